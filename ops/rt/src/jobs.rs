@@ -16,11 +16,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::{console, lock};
+
+/// The result of a blocking job, with its type erased.
+type AnyResult = Box<dyn Any + Send>;
 
 /// The failure of a blocking job.
 #[derive(Debug, thiserror::Error)]
@@ -72,13 +76,7 @@ impl Jobs {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let guard = self.running.enter(name);
-        self.start(async move {
-            let _guard = guard;
-            if let Err(panic) = AssertUnwindSafe(job).catch_unwind().await {
-                tracing::error!(job = name, "job panicked: {}", panic_message(&*panic));
-            }
-        });
+        self.start(name, Box::pin(job), log_panic);
     }
 
     /// Starts an essential job: if it panics, the process stops.
@@ -89,13 +87,7 @@ impl Jobs {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let guard = self.running.enter(name);
-        self.start(async move {
-            let _guard = guard;
-            if let Err(panic) = AssertUnwindSafe(job).catch_unwind().await {
-                stop_process(name, &panic_message(&*panic));
-            }
-        });
+        self.start(name, Box::pin(job), |name, message| stop_process(name, message));
     }
 
     /// Runs blocking work on a thread of its own, and returns its result.
@@ -115,19 +107,33 @@ impl Jobs {
         W: FnOnce() -> T + Send + 'static,
     {
         let guard = self.running.enter(name);
-        let handle = self.start_blocking(move || {
+        let handle = self.start_blocking(Box::new(move || {
             let _guard = guard;
-            work()
-        });
+            Box::new(work())
+        }));
         async move {
-            handle.await.map_err(|error| match error.try_into_panic() {
+            let result = handle.await.map_err(|error| match error.try_into_panic() {
                 Ok(panic) => JobError::Panicked { name, message: panic_message(&*panic) },
                 Err(_cancelled) => JobError::Cancelled { name },
-            })
+            })?;
+            Ok(*result.downcast().expect("the job returns the result of `work`"))
         }
     }
 
-    fn start(&self, job: impl Future<Output = ()> + Send + 'static) {
+    /// Jobs are boxed, because tokio's task machinery is compiled again for each type of job.
+    fn start(
+        &self,
+        name: &'static str,
+        job: BoxFuture<'static, ()>,
+        on_panic: fn(&'static str, &str),
+    ) {
+        let guard = self.running.enter(name);
+        let job = async move {
+            let _guard = guard;
+            if let Err(panic) = AssertUnwindSafe(job).catch_unwind().await {
+                on_panic(name, &panic_message(&*panic));
+            }
+        };
         #[cfg(feature = "testing")]
         if let Some(runtime) = &self.simulated {
             self.tracker.spawn_on(job, runtime);
@@ -136,10 +142,7 @@ impl Jobs {
         self.tracker.spawn(job);
     }
 
-    fn start_blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> JoinHandle<T> {
+    fn start_blocking(&self, work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
         #[cfg(feature = "testing")]
         if let Some(runtime) = &self.simulated {
             // The work itself takes no simulated time, so a delay lets other jobs run meanwhile.
@@ -212,6 +215,10 @@ impl Drop for RunningGuard {
     fn drop(&mut self) {
         self.running.leave(self.name);
     }
+}
+
+fn log_panic(name: &'static str, message: &str) {
+    tracing::error!(job = name, "job panicked: {message}");
 }
 
 /// Stops the process. It aborts, because exit handlers would run while other threads still write.
