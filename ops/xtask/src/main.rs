@@ -66,9 +66,8 @@ fn fix() -> anyhow::Result<()> {
 }
 
 fn golden_tests(update: bool) -> anyhow::Result<()> {
-    // The reference pages come first, because tidy counts their words. Naming their package would
-    // build its dependencies a second time, with fewer features.
-    cargo(&["test", "--locked", "--lib", "reference::"], update)?;
+    // Naming the package would build its dependencies a second time, with fewer features.
+    cargo(&["test", "--locked", "--no-default-features", "--lib", "reference::"], update)?;
     let mut args = vec!["test", "--locked"];
     args.extend(GOLDEN_CRATES.iter().flat_map(|name| ["-p", name]));
     cargo(&args, update)

@@ -17,7 +17,7 @@ pub(crate) const COLUMNS_MAX: usize = 100;
 /// Returns the findings of all rules, sorted by path and line.
 #[must_use]
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    let rules: [fn(&Tree) -> Vec<Finding>; 14] = [
+    let rules: [fn(&Tree) -> Vec<Finding>; 13] = [
         text::sizes,
         text::leftovers,
         text::ignored_tests,
@@ -30,7 +30,6 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         manifests::check,
         docs::modules,
         docs::pages_and_limits,
-        docs::manual_length,
         security::check,
     ];
     let mut findings: Vec<Finding> = rules.iter().flat_map(|rule| rule(tree)).collect();

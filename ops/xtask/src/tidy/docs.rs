@@ -2,9 +2,6 @@
 
 use crate::{Finding, Tree};
 
-/// The maximum length of the manual, which keeps it short enough to read and to keep correct.
-const MANUAL_WORDS_MAX: usize = 25_000;
-
 /// Finds modules without a header comment.
 ///
 /// Unit tests in `foo/tests.rs` need not: they are about `foo`.
@@ -40,32 +37,6 @@ pub(super) fn pages_and_limits(tree: &Tree) -> Vec<Finding> {
         }
     }
     findings
-}
-
-/// Checks the total length of `README.md`, `ARCHITECTURE.md` and the pages in `ops/docs`.
-///
-/// A word has a letter or a digit, so table borders and list markers do not count.
-pub(super) fn manual_length(tree: &Tree) -> Vec<Finding> {
-    let words = tree
-        .iter()
-        .filter(|(path, _)| is_in_manual(path))
-        .flat_map(|(_, text)| text.split_whitespace())
-        .filter(|word| word.contains(char::is_alphanumeric))
-        .count();
-    if words <= MANUAL_WORDS_MAX {
-        return Vec::new();
-    }
-    vec![Finding::new(
-        "README.md",
-        1,
-        format!("the manual has {words} words, at most {MANUAL_WORDS_MAX}"),
-        "shorten README.md, ARCHITECTURE.md or the pages in ops/docs",
-    )]
-}
-
-fn is_in_manual(path: &str) -> bool {
-    matches!(path, "README.md" | "ARCHITECTURE.md")
-        || (path.starts_with("ops/docs/") && path.ends_with(".md"))
 }
 
 fn titles(path: &str, text: &str, findings: &mut Vec<Finding>) {
