@@ -117,8 +117,12 @@ clang clang-dev g++ make; openSUSE: zypper install clang clang-devel gcc make), 
   has_libclang || die "libclang is still not found: set LIBCLANG_PATH to the folder that holds it"
 }
 
+# The output of the profile that is being built.
+build_folder="$CARGO_TARGET_DIR/debug"
+
 rocksdb_is_built() {
-  compgen -G "$CARGO_TARGET_DIR/debug/build/librocksdb-sys-*/out/librocksdb.a" >/dev/null
+  [[ -z "${ROCKSDB_LIB_DIR:-}" ]] || return 0
+  compgen -G "$build_folder/build/librocksdb-sys-*/out/librocksdb.a" >/dev/null
 }
 
 # Says why the first build takes long, and from then on shows progress every half minute. Sets
@@ -141,7 +145,7 @@ $CARGO_TARGET_DIR (about 5 GB; delete it to get the space back).
     while ! rocksdb_is_built; do
       sleep 30 &
       wait $!
-      count=$(find "$CARGO_TARGET_DIR"/debug/build/librocksdb-sys-*/out -name '*.o' 2>/dev/null \
+      count=$(find "$build_folder"/build/librocksdb-sys-*/out -name '*.o' 2>/dev/null \
         | wc -l)
       elapsed_since "$start"
       ((count == 0)) || say "  RocksDB: $count of about $ROCKSDB_FILES files compiled, $elapsed"

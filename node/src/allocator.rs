@@ -3,7 +3,7 @@
 /// Starts the allocator's background thread, which releases memory that has been unused for a
 /// second. Short commands skip it, because it slows the start.
 pub(crate) fn release_unused_memory() {
-    #[cfg(target_os = "linux")]
+    #[cfg(all(target_os = "linux", feature = "jemalloc"))]
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
         tracing::debug!(%error, "cannot start the thread that releases unused memory");
     }

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 /// jemalloc is faster than the system's allocator for the frequent allocations of RocksDB and
 /// nexus, and returns unused memory to the system.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "jemalloc"))]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

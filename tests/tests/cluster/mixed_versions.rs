@@ -1,10 +1,6 @@
 //! An earlier release and this one share a cluster, and this one opens the earlier data folder.
 //!
-//! Build or download the earlier release, then:
-//!
-//! ```text
-//! NEXUS_TEST_OLD_BINARY=/path/to/nexus cargo nextest run --run-ignored only mixed_versions
-//! ```
+//! `ops/test --releases` builds the earlier releases, and runs these tests.
 
 use std::path::PathBuf;
 

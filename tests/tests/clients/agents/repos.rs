@@ -1,5 +1,5 @@
-//! The real Claude Code and Codex work on the tasks of a repository: three machines in network
-//! namespaces, each with a clone of this project's own history.
+//! The real Claude Code and Codex work on the tasks of a repository: three machines,
+//! each with a clone of this project's own history.
 //!
 //! A failing test prints what each model answered, besides the tasks and the nodes' logs.
 #![cfg(target_os = "linux")]
@@ -12,10 +12,8 @@ mod restricted;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use nexus_tests::agent::git;
-use nexus_tests::network::Network;
 use nexus_tests::process::text;
 use nexus_tests::repos::{Link, NAMES, PROJECT, Task, Team, TeamSetup};
 use nexus_tests::scripted::{Clients, Home, Model};
@@ -33,9 +31,6 @@ const CHECK: &str = "LC_ALL=C bash -n ops/test";
 /// Maximum characters that a failing test prints of a model's input.
 const INPUT_CHARS_MAX: usize = 3_000;
 
-/// The letter of the next network. Without nextest, all tests share one process.
-static NETWORK_LETTER: AtomicU8 = AtomicU8::new(b'a');
-
 /// A team whose machines have a real agent each, with its own scripted model.
 struct RealTeam {
     team: Team,
@@ -52,11 +47,9 @@ impl RealTeam {
         programs: [Program; 3],
         scripts: impl FnOnce(&Path) -> [Value; 3],
     ) -> Option<Self> {
-        let letter = char::from(NETWORK_LETTER.fetch_add(1, Ordering::Relaxed));
         let clients = required("the real clients", Clients::find())?;
         let checkout = required("a project with history", full_checkout().await)?;
-        let network = required("network namespaces, which need root and ip", Network::new(letter))?;
-        let mut setup = TeamSetup::new(Link::Namespaces(network));
+        let mut setup = TeamSetup::new(Link::proxy());
         let folder = setup.folder().to_owned();
         let bus = SystemBus::start(&folder).await.ok_or("dbus-daemon is missing");
         let bus = required("machines that sleep", bus)?;
@@ -66,7 +59,7 @@ impl RealTeam {
         let mut models = Vec::new();
         for (at, steps) in scripts(&folder).iter().enumerate() {
             let (node, home) = (&mut setup.nodes[at], &homes[at]);
-            let model = Model::start_in(node.namespace.as_deref(), &folder, NAMES[at], steps).await;
+            let model = Model::start(&folder, NAMES[at], steps).await;
             std::fs::remove_file(home.path().join("bin/claude")).unwrap();
             // Building the command writes the client's settings.
             drop(programs[at].command(&clients, home, &model));

@@ -1,0 +1,20 @@
+# shellcheck shell=bash
+# Builds earlier releases for the mixed-version tests. Sourced after ops/needs.sh, never run.
+
+# 0.13.0. Change it after each release.
+export LAST_RELEASE=51d48003
+# The last release before state version 9.
+export RELEASE_WITHOUT_REPOSITORIES=869b917
+readonly RELEASES="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/releases"
+
+# Builds the binary of the commit $1 as $RELEASES/$1, unless it exists.
+build_release() (
+  [[ ! -x "$RELEASES/$1" ]] || return 0
+  mkdir -p "$RELEASES" && source=$(mktemp -d) || return
+  trap 'rm -rf "$source"' EXIT
+  git archive "$1" | tar -x -m -C "$source" && cd "$source" || return
+  # The binary runs for seconds, so optimising it would not pay.
+  sed -i.orig 's/opt-level = [123]/opt-level = 0/' Cargo.toml
+  CARGO_TARGET_DIR="$source/target" CARGO_INCREMENTAL=0 cargo build --locked --bin nexus \
+    && strip -o "$RELEASES/$1.new" target/debug/nexus && mv "$RELEASES/$1.new" "$RELEASES/$1"
+)
