@@ -57,6 +57,27 @@ impl Confinement {
     pub(crate) fn enclosing_data(&self) -> Option<&Path> {
         self.hidden.as_deref().filter(|data| self.folder.starts_with(data))
     }
+
+    /// Returns the paths that cover the data folder, except the run's workspace and its objects.
+    pub(crate) fn hidden_paths(&self) -> Vec<PathBuf> {
+        let Some(data) = &self.hidden else { return Vec::new() };
+        let kept: Vec<_> = self.borrowed.iter().chain([&self.folder]).collect();
+        paths_except(data.clone(), &kept)
+    }
+}
+
+/// Returns the files and folders that cover all of `path` except `kept`.
+fn paths_except(path: PathBuf, kept: &[&PathBuf]) -> Vec<PathBuf> {
+    // A rule for a link also covers its target.
+    let real = path.canonicalize().unwrap_or_else(|_| path.clone());
+    if kept.iter().any(|kept| real == **kept || (real != path && real.starts_with(kept))) {
+        return Vec::new();
+    }
+    if !kept.iter().any(|kept| kept.starts_with(&real)) {
+        return vec![path];
+    }
+    let entries = std::fs::read_dir(real).into_iter().flatten().flatten();
+    entries.flat_map(|entry| paths_except(entry.path(), kept)).collect()
 }
 
 /// An agent's way of sandboxing commands. The default is no sandbox.

@@ -67,15 +67,9 @@ impl Policy {
 
     /// Returns deny rules for the data folder. They also cover searches and `@file` mentions.
     fn data_rules(&self) -> Vec<String> {
-        let Some(data) = &self.confinement.hidden else { return Vec::new() };
-        let mut paths = Vec::from_iter(nexus_rt::platform::PROCESS_FOLDER.map(PathBuf::from));
-        if self.confinement.enclosing_data().is_some() {
-            // Claude Code's own sandbox, if it is on, applies these rules to git too.
-            let entries = entries_except(data, self.confinement.borrowed.as_deref()).into_iter();
-            paths.extend(entries.filter(|entry| !self.confinement.folder.starts_with(entry)));
-        } else {
-            paths.push(data.clone());
-        }
+        let mut paths = self.confinement.hidden_paths();
+        let processes = nexus_rt::platform::PROCESS_FOLDER.filter(|_| !paths.is_empty());
+        paths.splice(..0, processes.map(PathBuf::from));
         let rules = |path: &PathBuf| {
             let mut pattern = String::new();
             for letter in path.to_string_lossy().chars() {
@@ -154,23 +148,6 @@ impl Policy {
                 && plans.as_deref().is_some_and(is_in));
         (!is_safe).then_some(("ask", "this run needs approval for this tool"))
     }
-}
-
-/// Returns the files and folders that cover all of `folder` except `kept`.
-fn entries_except(folder: &Path, kept: Option<&Path>) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    let cover = |entry: PathBuf| match kept.filter(|kept| kept.starts_with(&entry)) {
-        Some(kept) if kept != entry => entries_except(&entry, Some(kept)),
-        Some(_) => Vec::new(),
-        // A rule for a link also covers its target.
-        None if kept
-            .is_some_and(|kept| entry.canonicalize().is_ok_and(|it| it.starts_with(kept))) =>
-        {
-            Vec::new()
-        }
-        None => vec![entry],
-    };
-    entries.map(|entry| entry.path()).flat_map(cover).collect()
 }
 
 /// Writes a script that starts bash with an empty data folder. The user namespace also blocks

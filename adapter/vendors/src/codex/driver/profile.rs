@@ -12,6 +12,8 @@ use crate::driver::Confinement;
 
 /// The id of the profile.
 pub(super) const PROFILE: &str = "nexus-run";
+/// The names that Codex keeps read-only in each writable folder, unless they have a rule.
+const PROTECTED_BY_CODEX: [&str; 4] = [".git", ".agents", ".codex", ".aws"];
 
 /// Returns the configuration overrides of a thread; `current` is the result of `config/read`.
 pub(super) fn overrides(
@@ -44,7 +46,16 @@ pub(super) fn overrides(
         let rules = borrowed_objects(confinement).into_iter().chain(read_only_paths(confinement));
         files.extend(rules.map(|(path, access)| (key(&path), json!(access))));
     }
-    files.insert(key(confinement.hidden.as_deref().unwrap_or(temporary)), json!("deny"));
+    // An approved command keeps the denials, but loses the exceptions inside them. If its folder
+    // were among those, it would run in the user's home instead.
+    let mut denied = confinement.hidden_paths();
+    denied.extend(denied.is_empty().then(|| temporary.to_owned()));
+    files.extend(denied.iter().map(|path| (key(path), json!("deny"))));
+    files.extend(confinement.enclosing_data().map(|data| (key(data), json!("read"))));
+    if is_full {
+        // Codex would create these to make them read-only, which only root can.
+        files.extend(PROTECTED_BY_CODEX.map(|name| (format!("/{name}"), json!("write"))));
+    }
     let permissions = json!({PROFILE: {"filesystem": files, "network": {"enabled": has_network}}});
     if is_full {
         return json!({"permissions": permissions});
@@ -74,9 +85,7 @@ pub(super) fn overrides(
 /// Returns the rules that let git work in a workspace.
 fn borrowed_objects(confinement: &Confinement) -> Vec<(PathBuf, &'static str)> {
     let Some(borrowed) = &confinement.borrowed else { return Vec::new() };
-    // Inside a denied folder, Codex shows a read-only folder only below a writable one.
-    let mut rules = vec![(borrowed.clone(), "write")];
-    rules.extend(["objects", "lfs"].map(|name| (borrowed.join(name), "read")));
+    let mut rules = vec![(borrowed.clone(), "read")];
     // Codex keeps `.git` read-only, but Git LFS writes there even during `git status`.
     let lfs = confinement.folder.join(".git/lfs");
     if lfs.canonicalize().is_ok_and(|real| real == lfs) {
@@ -106,10 +115,10 @@ fn read_only_paths(confinement: &Confinement) -> Vec<(PathBuf, &'static str)> {
 mod tests {
     use super::*;
 
-    fn rules(folder: &str, borrowed: Option<&str>, read_only: &[&str]) -> Value {
+    fn rules(data: &str, folder: &str, borrowed: Option<&str>, read_only: &[&str]) -> Value {
         let confinement = Confinement {
             folder: folder.into(),
-            hidden: Some("/data".into()),
+            hidden: Some(data.into()),
             borrowed: borrowed.map(PathBuf::from),
             read_only: read_only.iter().map(PathBuf::from).collect(),
             agent_home: "/home/.codex".into(),
@@ -124,21 +133,35 @@ mod tests {
     }
 
     #[test]
-    fn codex_reads_a_replicas_objects_and_cannot_write_them() {
-        let rules = rules("/data/tasks/1/shop", Some("/data/repos/a.git/shared"), &[]);
-        assert_eq!(rules["/data"], "deny");
-        assert_eq!(rules["/data/repos/a.git/shared/objects"], "read");
-        assert_eq!(rules["/data/repos/a.git/shared/lfs"], "read");
-        assert!(rules["/data/repos/a.git"].is_null());
+    fn no_denied_folder_contains_the_workspace() {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path().canonicalize().unwrap().display().to_string();
+        let path = |name: &str| format!("{data}/{name}");
+        let expected = [
+            ("tasks/1/shop", "write"),
+            ("repos/a.git/shared", "read"),
+            ("tasks/1/.shop.nexus", "deny"),
+            ("tasks/2", "deny"),
+            ("repos/a.git/refs", "deny"),
+            ("keys", "deny"),
+        ];
+        for (name, _) in expected {
+            std::fs::create_dir_all(path(name)).unwrap();
+        }
+        let rules = rules(&data, &path(expected[0].0), Some(&path(expected[1].0)), &[]);
+        for (name, access) in expected {
+            assert_eq!(rules[path(name)], access, "{name}");
+        }
+        assert!(rules[&data] == "read" && rules[path("tasks")].is_null(), "{rules}");
     }
 
     #[test]
     fn codex_cannot_write_the_config_of_an_added_clone() {
         let protected = ["/src/team/shop/.git", "/other/.git"];
-        let above = rules("/src", None, &protected);
+        let above = rules("/data", "/src", None, &protected);
         assert_eq!(above["/src/team/shop/.git"], "read");
         assert!(above["/src/team"] == "write" && above["/other/.git"].is_null(), "{above}");
         let hooks = "/src/team/shop/.git/hooks";
-        assert_eq!(rules(hooks, None, &protected)[hooks], "read");
+        assert_eq!(rules("/data", hooks, None, &protected)[hooks], "read");
     }
 }

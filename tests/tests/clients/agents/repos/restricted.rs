@@ -72,3 +72,18 @@ async fn restricted_agents_can_run_git_status_diff_and_log() {
         Box::pin(check_git_commands(&real, at)).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn approved_codex_command_runs_in_the_workspace() {
+    let command = PROGRAMS[LAP].asking("pwd > where.txt; cat ../../../token >> where.txt");
+    let start = RealTeam::start(PROGRAMS, |_| PROGRAMS.map(|_| json!([command, {"text": ANSWER}])));
+    let Some(real) = Box::pin(start).await else { return };
+    real.add_worker(LAP, &[]).await;
+    let (lap, id) = (&real.team.machines[LAP], real.team.add_plain_task("Look", &[]).await);
+    Box::pin(approve_commands(lap, &id)).await;
+    real.wait_for_review(&id, ANSWER).await;
+
+    let workspace = lap.workspace(&id).unwrap();
+    let written = std::fs::read_to_string(workspace.join("where.txt")).unwrap();
+    assert_eq!(written.trim_end(), workspace.to_str().unwrap());
+}
