@@ -7,7 +7,8 @@
 //! 1. `engine`: finds the engine, and looks up and builds images; `contents`: inspects an image.
 //! 2. `instance`: one container, from its start to its removal; `arguments`: its command line.
 //! 3. `sessions`: copies an agent's session into and out of a container.
-//! 4. `user_folder`: keeps the settings in a user's folder read-only.
+//! 4. `user_folder`: keeps the settings in a user's folder read-only; `logins`: refuses those that
+//!    a container would invalidate.
 //!
 //! A container can put links anywhere in its folder and its home. The node never writes into that
 //! home, and reads it without following links.
@@ -16,6 +17,7 @@ mod arguments;
 mod contents;
 mod engine;
 mod instance;
+mod logins;
 pub(crate) mod sessions;
 mod user_folder;
 
@@ -29,6 +31,7 @@ pub use contents::Contents;
 pub use engine::{Build, Engine};
 pub(crate) use instance::{Instance, engine_error, explain_exit};
 pub use instance::{leftovers, remove_leftover};
+pub use logins::check_login;
 use nexus_contract::agents::AgentKind;
 use nexus_vendors::Info;
 use nexus_vendors::install::CLIENT_BINARY;

@@ -57,6 +57,7 @@ impl Components {
         let AgentPaths { homes, home, search_path } = paths;
         let homes = homes.with_transcripts(folder.join("transcripts"));
         let sessions = Arc::new(Sessions::new(homes.clone()));
+        let repos = Repos::new(context, &homes);
         let programs = Arc::new(Programs::new(homes, Some(search_path), &home));
         let runs = Runs::with_limits(
             folder.clone(),
@@ -105,7 +106,7 @@ impl Components {
             models,
             profiles,
             usage,
-            repos: Repos::new(context),
+            repos,
         }
     }
 }

@@ -18,6 +18,7 @@ use nexus_domain::repos::{self, NetworkAccess};
 use nexus_node_config::{LocalTrust, Settings};
 use nexus_node_core::Context;
 use nexus_rt::error_chain;
+use nexus_vendors::Homes;
 use tokio::sync::{Mutex, OnceCell};
 
 use crate::error::RepoError;
@@ -70,6 +71,7 @@ impl Prepared {
 pub struct Containers {
     context: Context,
     replicas: Arc<Replicas>,
+    homes: Homes,
     folder: PathBuf,
     /// The containers of an earlier node process.
     leftovers: Vec<PathBuf>,
@@ -84,12 +86,13 @@ pub struct Containers {
 }
 
 impl Containers {
-    pub(crate) fn new(context: &Context, replicas: &Arc<Replicas>) -> Arc<Self> {
+    pub(crate) fn new(context: &Context, replicas: &Arc<Replicas>, homes: &Homes) -> Arc<Self> {
         let folder = context.data.join(FOLDER);
         let folder = std::path::absolute(&folder).unwrap_or(folder);
         Arc::new(Self {
             context: context.clone(),
             replicas: Arc::clone(replicas),
+            homes: homes.clone(),
             leftovers: containers::leftovers(&folder),
             folder,
             cleaned: OnceCell::new(),
@@ -166,7 +169,9 @@ impl Containers {
         match Box::pin(self.inspect_if_built(plan)).await {
             Ok(inspected) => {
                 let (prepared, contents) = inspected?;
-                let why = contents.check(agent, &prepared.name).err()?;
+                let is_passed = prepared.rules.logins.contains(&agent);
+                let login = if is_passed { self.check_login(agent) } else { Ok(()) };
+                let why = contents.check(agent, &prepared.name).and(login).err()?;
                 Some(WorkerProblem { why, agent: Some(name.to_owned()) })
             }
             Err(error) => Some(WorkerProblem { why: error.to_string(), agent: None }),
@@ -189,6 +194,11 @@ impl Containers {
             }
         };
         self.cleaned.get_or_init(remove).await;
+    }
+
+    /// Checks that an agent's login can be passed to containers.
+    pub(crate) fn check_login(&self, agent: AgentKind) -> Result<(), String> {
+        containers::check_login(&self.homes, agent)
     }
 
     /// Returns the file with the owner's rules.

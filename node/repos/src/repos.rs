@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use nexus_node_core::Context;
+use nexus_vendors::Homes;
 use tokio_util::sync::CancellationToken;
 
 use crate::reviews::ReviewChecks;
@@ -28,9 +29,9 @@ pub struct Repos {
 
 impl Repos {
     /// Builds the components. No git runs until a repository needs it.
-    pub fn new(context: &Context) -> Arc<Self> {
+    pub fn new(context: &Context, homes: &Homes) -> Arc<Self> {
         let replicas = Replicas::new(context);
-        let containers = Containers::new(context, &replicas);
+        let containers = Containers::new(context, &replicas, homes);
         let checks = Checks::new(context, &replicas, &containers);
         let origins = Origins::new(context, &replicas, &checks);
         let queue = MergeQueue::new(context, &replicas, &checks, &origins);

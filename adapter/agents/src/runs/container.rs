@@ -25,7 +25,8 @@ use super::table::Task;
 use super::{Limits, Shared, environment};
 use crate::containers::sessions::SessionCopy;
 use crate::containers::{
-    Container, Instance, RUN_FOLDER, Rules, Variables, client_path, engine_error, explain_exit,
+    Container, Instance, RUN_FOLDER, Rules, Variables, check_login, client_path, engine_error,
+    explain_exit,
 };
 
 /// The interval for copying the session. A checkpoint waits longer than this after a tool call.
@@ -127,6 +128,12 @@ impl Place<'_> {
         };
         let agent = task.request.agent;
         let passed = wanted.passed_files(shared.programs.homes(), agent);
+        let homes = shared.programs.homes();
+        let logins = homes.vendor(agent).login_files();
+        // `containerFiles` can name a login too.
+        if passed.iter().any(|(file, _)| logins.iter().any(|name| file.ends_with(name))) {
+            check_login(homes, agent).map_err(io::Error::other)?;
+        }
         let container = self.describe(wanted, std::mem::take(&mut launch.environment));
         let (instance, copy) = self.create(container, &wanted.folder, passed.clone()).await?;
         let (copy, home) = (Arc::new(Mutex::new(copy)), instance.home().to_owned());

@@ -33,6 +33,9 @@ impl Registry {
         let had_container = holder.is_some_and(|holder| holder.needs_container == Some(true));
         let asked = request.container.clone().unwrap_or_default();
         check_names(&asked)?;
+        for agent in asked.logins.iter().flatten().filter_map(|name| name.parse().ok()) {
+            self.containers.check_login(agent).map_err(|why| invalid(&why))?;
+        }
         let choice = choice(asked, known.and_then(|known| known.container.as_ref()))?;
         let has_container =
             choice.as_ref().map_or(had_container, |it| *it != ContainerChoice::Remove);
