@@ -217,6 +217,29 @@ impl Replica {
         Ok(resolve(format!("{id}^{{tree}}"))?.filter(|tree| *tree == id))
     }
 
+    /// Returns the commits of `tip` that `known` lacks, newest first. A merge counts only if it has
+    /// changes of its own.
+    ///
+    /// # Errors
+    /// If one of the commits is not here.
+    pub fn changing_commits(
+        &self,
+        tip: &str,
+        known: Option<&str>,
+    ) -> Result<Vec<String>, GitError> {
+        let (git, mut commits) = (self.git(), Vec::new());
+        let mut list = vec!["rev-list", "--parents", check_id(tip)?, "--not"];
+        list.extend(known.map(check_id).transpose()?);
+        for line in git.text(&list)?.lines() {
+            let (commit, parents) = line.split_once(' ').unwrap_or((line, ""));
+            let own_changes = ["diff-tree", "--cc", "--no-commit-id", "--unified=0", commit];
+            if !parents.contains(' ') || !git.run(&own_changes)?.trim_ascii().is_empty() {
+                commits.push(commit.to_owned());
+            }
+        }
+        Ok(commits)
+    }
+
     /// Writes the files of a tree into an empty folder, without any filter.
     ///
     /// # Errors

@@ -1,10 +1,13 @@
 //! One attempt to land a task: merge onto the head, check, and report the outcome.
 
+use std::collections::BTreeSet;
+
 use nexus_agents::repos::PushOutcome;
 use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{LandMode, Landing, Report};
 use nexus_domain::repos::Target;
-use nexus_domain::tasks;
+use nexus_domain::tasks::{self, Commits, Stage};
+use nexus_domain::{Fault, Read};
 use nexus_node_format::tasks::short_commit;
 
 use super::MergeQueue;
@@ -61,6 +64,9 @@ impl<'a> Lander<'a> {
             Trial::Failed(check) => Report::MergeCheckFailed { head, check },
             Trial::Passed { commit, check } => {
                 let landing = if target.settings.land == LandMode::PullRequest && commit != head {
+                    if let Some(why) = Box::pin(self.unreviewed_commits(&target.branch)).await? {
+                        return job.report(cluster, Report::NeedsPerson { why }).await;
+                    }
                     Landing::PullRequest { url: self.open_pull_request(&target.branch).await? }
                 } else {
                     let to = queue.replicas.publish(repo, &commit, None).await?;
@@ -88,6 +94,39 @@ impl<'a> Lander<'a> {
             .await?;
         self.last = Some((head.to_owned(), commands, trial.clone()));
         Ok(trial)
+    }
+
+    /// Returns the reason not to push the result: it has ancestors that are neither on origin's
+    /// branch nor in a review, such as a commit that was purged from origin.
+    async fn unreviewed_commits(&self, branch: &str) -> Result<Option<String>, RepoError> {
+        let (queue, job) = (self.queue, self.job);
+        let reviews = queue.context.cluster.read_local(|view| reviews(view, job.task))?;
+        let replica = queue.replicas.open(&job.repo).await?;
+        let owner = queue.replicas.owner_clone(&job.repo).await?;
+        let (result, name) = (job.result.commit.clone(), branch.to_owned());
+        let find = move || {
+            let origin = owner.fetch_origin(&replica, &name)?;
+            let mut commits = replica.changing_commits(&result, origin.as_deref())?;
+            for review in reviews {
+                if replica.has(&review.result)? {
+                    let reviewed = replica.changing_commits(&review.result, Some(&review.base))?;
+                    commits.retain(|commit| !reviewed.contains(commit));
+                }
+            }
+            Ok(commits)
+        };
+        let commits = blocking(&queue.context.jobs, find).await?;
+        Ok(commits.first().map(|newest| {
+            format!(
+                "its pull request would publish commits that are neither on origin/{branch} nor in \
+                 a review ({} in all, the newest is {}), so nothing was pushed. If they belong on \
+                 origin, push them and reassign the task. Otherwise cherry-pick its commit from \
+                 `git fetch nexus task/{}` onto origin/{branch}, and cancel it",
+                commits.len(),
+                short_commit(newest),
+                job.task
+            )
+        }))
     }
 
     /// Pushes the result to origin and opens a pull request. Any machine can repeat this after a
@@ -138,4 +177,17 @@ impl<'a> Lander<'a> {
         }
         Err(RepoError::Conflict(format!("task {} is not merged by this machine", job.task)))
     }
+}
+
+/// Returns the approved changes of a task in the queue, and of the tasks that it builds on.
+fn reviews(state: &impl Read, task: u64) -> Result<Vec<Commits>, Fault> {
+    let (mut pending, mut seen, mut found) = (vec![task], BTreeSet::new(), Vec::new());
+    while let Some(id) = pending.pop() {
+        let Some(work) = tasks::task(state, id)?.and_then(|task| task.work) else { continue };
+        if seen.insert(id) && (id == task || work.stage == Stage::Done) {
+            found.extend(work.code.and_then(|code| code.commits()));
+            pending.extend(work.needs);
+        }
+    }
+    Ok(found)
 }

@@ -130,3 +130,17 @@ async fn branch_mode_keeps_branches_on_which_later_tasks_build() {
     assert_eq!(mini.pull().await, start);
     assert_eq!(mini.git_in(&team.origin(), &["branch", "--format=%(refname:short)"]).await, "main");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pull_request_never_publishes_a_commit_that_origin_has_dropped() {
+    let team = Team::with_project(&[("key.txt", "secret\n")], &["--land", "pr"]).await;
+    let mini = &team.machines[MINI];
+    let purged = head(&team).await;
+    mini.git(&["push", "--force", "origin", "HEAD^:main"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.approve(&id).await;
+
+    let why = team.wait_for_stage(&id, "escalated").await.steps("escalated").concat();
+    assert_has(&why, &format!("1 in all, the newest is {purged:.7}"));
+    assert_eq!(mini.git_in(&team.origin(), &["branch", "--format=%(refname:short)"]).await, "main");
+}
