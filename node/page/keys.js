@@ -78,10 +78,12 @@ function press(key) {
  * @returns {boolean} Whether the key was used.
  */
 function onShortcut(event) {
-  const isSecond = Date.now() < sequenceEndsAt;
+  const isInTime = Date.now() < sequenceEndsAt;
+  // A late second key was not meant for the current row, so it does nothing.
+  const isSecond = isInTime || (sequenceEndsAt > 0 && event.key !== "g");
   sequenceEndsAt = 0;
   if (isSecond) {
-    all("[data-go]").find((link) => link.dataset.go === event.key)?.click();
+    if (isInTime) all("[data-go]").find((link) => link.dataset.go === event.key)?.click();
   } else if (event.key === "g") {
     sequenceEndsAt = Date.now() + SEQUENCE_TIMEOUT;
   } else if (event.key === "/") {

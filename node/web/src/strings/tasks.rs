@@ -83,6 +83,8 @@ catalogue! {
     view_changes = "View the changes", "查看更改";
 
     approve_start = "Approve start", "批准开始";
+    confirm_start(title, author) = "Start the high-risk task “{title}”, written by {author}?",
+        "开始由 {author} 创建的高风险任务“{title}”？";
     review = "Review", "评审";
     approve = "Approve", "批准";
     approve_and_merge = "Approve and merge", "批准并合并";

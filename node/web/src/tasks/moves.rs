@@ -118,13 +118,17 @@ impl Move {
         let link = |url: String| {
             html! { a class=[class] href=(url) data-to=[self.column] data-key=[key] { (label) } }
         };
+        let question = (self.control == Control::Post("confirm")).then(|| {
+            let author = task.created_by.strip_prefix("person:").unwrap_or(&task.created_by);
+            strings::confirm_start(task.display_title(), author)
+        });
         match self.control {
             Control::Post(action) => html! {
                 form method="post" action=(page) {
                     @if let Some(back) = back { (ui::hidden("back", back)) }
                     (epoch(task))
                     button class=[class] name="do" value=(action) data-to=[self.column]
-                        data-key=[key] { (label) }
+                        data-key=[key] data-confirm=[question] { (label) }
                 }
             },
             Control::Dialog(id) if back.is_none() => html! {
