@@ -121,7 +121,10 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
     let result =
         args.caller.call::<Decide>(&input, out, |found, out| show(&input, found, out)).await;
     match result {
-        Err(Failure::Refused(error)) if !out.is_json() && is_not_a_voter(&error) => {
+        Err(Failure::Refused(error)) if !out.is_json() && error.code == ErrorCode::Conflict => {
+            if input.action != Action::Vote || may_vote(&args.caller, input.id, out).await {
+                return Err(Failure::Refused(error));
+            }
             let id = input.id.unwrap_or_default();
             let text =
                 format!("you cannot vote, because you opened vote {id} or were offline then");
@@ -131,9 +134,17 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
 }
 
-/// Recognizes the refusal by its text, which is replicated and therefore cannot change.
-fn is_not_a_voter(error: &ApiError) -> bool {
-    error.code == ErrorCode::Conflict && error.describe_call().contains("you cannot vote, because")
+/// Returns false if a vote is open, and the person is not among its voters.
+async fn may_vote(caller: &CallerArgs, id: Option<u64>, out: &mut Out) -> bool {
+    let (person, mut is_excluded) = (caller.person.id(), false);
+    let input = DecideInput { action: Action::List, id, ..DecideInput::default() };
+    let inspect = |found: DecideOutput, _: &mut Out| {
+        is_excluded = found.decisions.iter().any(|decision| {
+            let mut voters = decision.votes.iter().map(|vote| &vote.by).chain(&decision.missing);
+            decision.state == State::Voting && voters.all(|voter| voter.id != person)
+        });
+    };
+    caller.call::<Decide>(&input, out, inspect).await.is_err() || !is_excluded
 }
 
 fn settle_hint(id: u64) -> String {
