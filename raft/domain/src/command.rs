@@ -231,6 +231,7 @@ impl Command {
             Self::Board(command) if command.needs_repositories_version() => {
                 crate::VERSION_REPOSITORIES
             }
+            Self::Repo(command) if command.needs_outcomes_version() => crate::VERSION_OUTCOMES,
             Self::Repo(command) if command.needs_containers_version() => crate::VERSION_CONTAINERS,
             Self::Repo(command) if command.needs_notifications_version() => {
                 crate::VERSION_NOTIFICATIONS

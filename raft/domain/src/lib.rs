@@ -184,5 +184,9 @@ pub const VERSION_CONTAINERS: u32 = 11;
 /// The state version that indexes meetings by member, and instances apart from conversations.
 pub const VERSION_CALLER_INDEXES: u32 = 12;
 
+/// The state version in which a submission can be a question and have warnings, and a prompt to a
+/// task's session resumes the task.
+pub const VERSION_OUTCOMES: u32 = 13;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_CALLER_INDEXES;
+pub const SUPPORTED: u32 = VERSION_OUTCOMES;

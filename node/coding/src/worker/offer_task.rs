@@ -323,6 +323,7 @@ impl OfferTasks {
             base: changes.base.clone(),
             result: self.publish(attempt, repo, prepared, &changes.commit).await?,
             check: None,
+            remarks: None,
             text: self.describe(attempt, prepared, changes),
             evidence: evidence(run, &changes.files, changes.diff.clone()),
         };

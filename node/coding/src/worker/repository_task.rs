@@ -317,6 +317,7 @@ impl RepositoryTasks {
             base: commit.base.clone(),
             result: self.repos.replicas.publish(repo, &commit.id, None).await?,
             check: check.cloned(),
+            remarks: None,
             text: sentences.join(" "),
             evidence: evidence(run, &changes.files, changes.diff),
         };

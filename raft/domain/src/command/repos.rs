@@ -11,6 +11,7 @@ use minicbor::{Decode, Encode};
 use super::Origin;
 use super::board::Evidence;
 use crate::entry::NodeId;
+use crate::tasks::Remarks;
 
 /// The way in which accepted work reaches the target branch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -212,6 +213,9 @@ pub struct Submission {
     /// The changed files, the diff if it is short, and the agent's summary.
     #[n(4)]
     pub evidence: Evidence,
+    /// The outcome of the turn, and warnings for the reviewer. State version 13.
+    #[n(5)]
+    pub remarks: Option<Remarks>,
 }
 
 /// The effect of landing a task.
@@ -323,6 +327,14 @@ pub enum Report {
         /// The check, if the repository has one.
         #[n(0)]
         check: Option<Check>,
+    },
+    /// Work has resumed in the workspace of a task that was submitted or escalated. The task is in
+    /// progress again, even if that machine has no free slot. State version 13.
+    #[n(11)]
+    FollowedUp {
+        /// The prompt, or a description of the work.
+        #[n(0)]
+        text: String,
     },
 }
 
@@ -492,6 +504,13 @@ impl RepoCommand {
     /// Returns whether the command needs state version 11.
     pub(super) fn needs_containers_version(&self) -> bool {
         matches!(self, Self::Add(add) if add.container.is_some())
+    }
+
+    /// Returns whether the command needs state version 13.
+    pub(super) fn needs_outcomes_version(&self) -> bool {
+        let Self::Report { report, .. } = self else { return false };
+        matches!(report, Report::FollowedUp { .. })
+            || matches!(report, Report::Submitted(submission) if submission.remarks.is_some())
     }
 
     /// Returns the kind of sender that may propose this command.

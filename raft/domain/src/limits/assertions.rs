@@ -119,6 +119,11 @@ const _: () = assert!(
         + 1_024
         <= repos::SUBMISSION_BYTES_MAX
 );
+// Remarks fit into the room that a shortened output of the check leaves.
+const _: () = assert!(
+    2 * repos::NOTES_MAX * (repos::REMARK_CHARS_MAX + 1) + repos::REMARK_CHARS_MAX
+        < team::OUTPUT_CHARS_MAX
+);
 const _: () = assert!(repos::NOTES_MAX * team::NOTE_CHARS_MAX * 4 + 4_096 <= ENTRY_BYTES_MAX);
 // A removal also changes the row of each repository.
 const _: () = assert!(

@@ -24,6 +24,8 @@ pub const AGENTS_MAX: usize = 32;
 pub const QUEUE_MAX: usize = 1_000;
 /// Warnings about one workspace. Later ones are dropped.
 pub const NOTES_MAX: usize = 10;
+/// Characters of a warning or a refused host in a submission, which has to fit an entry.
+pub const REMARK_CHARS_MAX: usize = 300;
 /// Rescued branches of one task, which are part of its row.
 pub const RESCUED_MAX: usize = 32;
 /// Consecutive failed checks that go back to the agent. The next one goes to a person.

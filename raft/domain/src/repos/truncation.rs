@@ -8,10 +8,13 @@ use alloc::vec::Vec;
 
 use crate::command::RepoCommand;
 use crate::command::repos::{Check, Pause, Report, Submission, WorkerProblem};
-use crate::limits::repos::{AGENTS_MAX, COMMAND_CHARS_MAX, NOTES_MAX, SUBMISSION_BYTES_MAX};
+use crate::limits::repos::{
+    AGENTS_MAX, COMMAND_CHARS_MAX, NOTES_MAX, REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX,
+};
 use crate::limits::team::{
     DIFF_BYTES_MAX, FILES_MAX, LINE_CHARS_MAX, NOTE_CHARS_MAX, OUTPUT_CHARS_MAX,
 };
+use crate::tasks::Remarks;
 use crate::{codec, texts};
 
 impl RepoCommand {
@@ -56,6 +59,7 @@ fn cut_report(report: &mut Report) {
         Report::NotCommitted { why } => cut(why, OUTPUT_CHARS_MAX),
         Report::Blocked { why: Some(why) }
         | Report::Interrupted { why }
+        | Report::FollowedUp { text: why }
         | Report::NeedsPerson { why } => cut(why, NOTE_CHARS_MAX),
         Report::Landed { check: Some(check), .. }
         | Report::Checked { check: Some(check) }
@@ -76,10 +80,22 @@ fn cut_submission(submission: &mut Submission) {
     if let Some(check) = &mut submission.check {
         cut_check(check);
     }
+    if let Some(Remarks { warnings, refused_hosts, .. }) = &mut submission.remarks {
+        for list in [warnings, refused_hosts] {
+            list.truncate(NOTES_MAX);
+            list.iter_mut().for_each(|text| cut(text, REMARK_CHARS_MAX));
+        }
+    }
     if submission.evidence.diff.len() > DIFF_BYTES_MAX
         || codec::encode_value(&*submission).len() > SUBMISSION_BYTES_MAX
     {
         submission.evidence.diff.clear();
+    }
+    if submission.remarks.is_some()
+        && codec::encode_value(&*submission).len() > SUBMISSION_BYTES_MAX
+        && let Some(check) = &mut submission.check
+    {
+        cut(&mut check.output, REMARK_CHARS_MAX);
     }
 }
 

@@ -136,7 +136,7 @@ impl Card {
         work.first_reviewer = None;
         if let Some(code) = &mut work.code {
             (code.merger, code.approval, code.blocked) = (None, None, None);
-            code.is_handed_over = false;
+            (code.is_handed_over, code.is_follow_up) = (false, None);
             code.is_check_pending.take_if(|_| stage != Stage::Review);
         }
     }
@@ -172,6 +172,10 @@ impl Card {
             self.work.check_failures = None;
         }
         code::bind_by_project(context.state, &mut self.work)?;
+        if let Some(remarks) = self.work.code.as_mut().and_then(|code| code.remarks.as_mut()) {
+            // The next submission is not the question of the previous owner.
+            remarks.outcome = super::Outcome::Result;
+        }
         let name = people::name_of(context.state, to)?;
         self.add_step(context, StepKind::Assigned, &format!("to {name}"), None)?;
         self.begin(context)

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::card::Card;
-use super::{Action, Commits, Stage, StepKind, Task, Work, leases, steps};
+use super::{Action, Commits, Remarks, Stage, StepKind, Task, Work, leases, steps};
 use crate::command::repos::{Check, Checkpoint, Stored};
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
@@ -82,6 +82,13 @@ pub struct Code {
     /// The machine from which the result was pushed. State version 10.
     #[n(19)]
     pub pushed_from: Option<NodeId>,
+    /// The worker's remarks on the latest result. State version 13.
+    #[n(20)]
+    pub remarks: Option<Remarks>,
+    /// In progress: true if a person directs the work, so that the worker only waits for its end
+    /// and submits it. State version 13.
+    #[n(21)]
+    pub is_follow_up: Option<bool>,
 }
 
 impl Code {
@@ -104,6 +111,7 @@ impl Code {
         self.base = Some(Stored { commit: base.into(), copies: result.copies.clone() });
         (self.result, self.is_checkpoint_newer) = (Some(result.clone()), false);
         (self.must_merge_head, self.interruption, self.pushed_from) = (false, None, None);
+        self.remarks = None;
     }
 
     /// Ends the checkpoint, from which a worker would otherwise resume instead of the result. The

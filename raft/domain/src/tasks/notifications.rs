@@ -8,11 +8,12 @@ use super::{Stage, Step, Work, comments_for_owner, steps};
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
 use crate::context::Context;
+use crate::limits::team;
 use crate::mail::{self, Subject};
 use crate::store::{Fault, Read, Store};
 use crate::tasks::{self, Task};
 use crate::wording::{self, Brief, TaskNews, TaskNotification};
-use crate::{people, system};
+use crate::{people, system, texts};
 
 /// Returns the brief for a task's owner: the latest feedback and comments, the text and the
 /// criteria.
@@ -20,10 +21,31 @@ use crate::{people, system};
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn brief(state: &impl Read, task: &Task, work: &Work) -> Result<String, Fault> {
+    brief_with(state, task, work, tasks::text(state, task.id)?)
+}
+
+/// Like [`brief`], with as much of the description as fits into a message.
+fn short_brief(context: &Context<'_, impl Store>, card: &Card) -> Result<String, Fault> {
+    let shorten = |text: String| {
+        let mut start = texts::truncate(&text, team::OUTPUT_CHARS_MAX);
+        if start != text && context.version >= crate::VERSION_OUTCOMES {
+            start.push_str("\n[The description continues: call get_task to read all of it.]");
+        }
+        start
+    };
+    let description = tasks::text(context.state, card.task.id)?.map(shorten);
+    brief_with(context.state, &card.task, &card.work, description)
+}
+
+fn brief_with(
+    state: &impl Read,
+    task: &Task,
+    work: &Work,
+    description: Option<String>,
+) -> Result<String, Fault> {
     let rejection = steps(state, task.id)
         .find(|step| !step.as_ref().is_ok_and(|step| !step.kind.is_rejection()))
         .transpose()?;
-    let description = tasks::text(state, task.id)?;
     let comments = comments_for_owner(state, task.id)?;
     let brief = Brief {
         rejection: rejection.as_ref(),
@@ -68,7 +90,7 @@ fn owner(card: &Card) -> Option<&str> {
 pub(super) fn assigned(context: &mut Context<'_, impl Store>, card: &Card) -> Result<(), Fault> {
     let Some(to) = owner(card) else { return Ok(()) };
     let author = people::name_of(context.state, &card.task.created_by)?;
-    let brief = brief(context.state, &card.task, &card.work)?;
+    let brief = short_brief(context, card)?;
     send(context, card, to, TaskNews::Assigned { author: &author, brief: &brief })
 }
 
@@ -112,7 +134,7 @@ pub(super) fn notify_edited(
         return Ok(());
     };
     let by = people::name_of(context.state, &card.by)?;
-    let brief = brief(context.state, &card.task, &card.work)?;
+    let brief = short_brief(context, card)?;
     send(context, card, to, TaskNews::Edited { by: &by, summary, brief: &brief })
 }
 

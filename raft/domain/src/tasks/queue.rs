@@ -208,6 +208,7 @@ pub(super) fn report(
         | Report::Checkpoint(_)
         | Report::Submitted(_)
         | Report::Checked { .. }
+        | Report::FollowedUp { .. }
         | Report::NotCommitted { .. } => Err(card.conflict("no agent works on it").into()),
     }
 }

@@ -20,6 +20,10 @@ pub(crate) fn report(
 ) -> Result<Reply, CommandError> {
     let mut card = Card::load(context, task)?;
     leases::check_epoch(&card, epoch)?;
+    if let Report::FollowedUp { text } = report {
+        follow_up(context, &mut card, text)?;
+        return card.save(context);
+    }
     if card.work.stage == Stage::Merging {
         queue::report(context, &mut card, report)?;
         return card.save(context);
@@ -73,8 +77,30 @@ fn from_worker(
             return Err(card.conflict("it is not in the merge queue").into());
         }
         Report::Checked { .. } => return Err(card.conflict("it waits for no check").into()),
+        Report::FollowedUp { text } => follow_up(context, card, text)?,
     }
     Ok(())
+}
+
+/// Returns a task to the machine in whose workspace the work has resumed. An approval ends.
+fn follow_up(
+    context: &mut Context<'_, impl Store>,
+    card: &mut Card,
+    text: &str,
+) -> Result<(), CommandError> {
+    if !matches!(card.work.stage, Stage::Review | Stage::Merging | Stage::Escalated) {
+        return Err(card.conflict("it takes no follow-up now").into());
+    }
+    let is_here = card.work.started.as_ref().is_some_and(|it| it.node == context.node);
+    if !is_here || card.work.repo().is_none() {
+        return Err(card.conflict("its workspace is not on this machine").into());
+    }
+    card.add_step(context, StepKind::Returned, text, None)?;
+    card.work.check_failures = None;
+    card.begin(context)?;
+    code::of(card)?.is_follow_up = Some(true);
+    // The machine may have stopped being a worker during the review.
+    Ok(failover::schedule_failover(context)?)
 }
 
 /// Records the base of a task's workspace, and returns whether that has changed.
@@ -123,12 +149,13 @@ fn submit(
     card: &mut Card,
     submission: &Submission,
 ) -> Result<(), CommandError> {
-    let Submission { base, result, check, text, evidence } = submission;
+    let Submission { base, result, check, text, evidence, remarks } = submission;
     repos::check_commit("base", base)?;
     check.as_ref().map_or(Ok(()), |check| repos::check_commit("check", &check.commit))?;
     let code = code::of(card)?;
     code::check_stored(context.state, code, result)?;
     code.set_result(base, result);
+    code.remarks.clone_from(remarks);
     card.work.base = Some(base.clone());
     if let Some(check) = check.as_ref().filter(|check| !check.passed()) {
         return result_checks::fail(context, card, check);

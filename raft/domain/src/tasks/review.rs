@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use super::card::Card;
 use super::machines::Machines;
 use super::{
-    Action, Code, Stage, Step, StepKind, code, evidence, first_review, last_submission, leases,
-    notifications, queue, result_checks, scheduler,
+    Action, Code, Outcome, Stage, Step, StepKind, code, evidence, first_review, last_submission,
+    leases, notifications, queue, result_checks, scheduler,
 };
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
@@ -29,7 +29,8 @@ pub(super) fn submit(
 ) -> Result<(), CommandError> {
     evidence::check(evidence)?;
     let is_shown = evidence::shows_something(evidence, context.version)
-        || card.work.code.as_ref().is_some_and(Code::has_changes);
+        || card.work.code.as_ref().is_some_and(Code::has_changes)
+        || matches!(card.work.outcome(), Outcome::Question | Outcome::GaveUp);
     if !is_shown && card.work.refusals < team::STRIKES_MAX {
         card.work.refusals = card.work.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
@@ -56,7 +57,7 @@ pub(super) fn submit(
         let why = context.render(&Reason::NoEvidenceThreeTimes);
         return Ok(open_review_to_people(context, card, &why)?);
     }
-    if first_review::request(context, card)? {
+    if card.work.outcome() == Outcome::Result && first_review::request(context, card)? {
         return Ok(());
     }
     Ok(ask_approver(context, card, text, evidence, check)?)
@@ -116,6 +117,13 @@ pub(super) fn accept(
     check_reviewer(card, Action::Accept)?;
     if why.is_empty() && !card.is_by_person() {
         return Err(Rejection::invalid("text", "must say why the criteria are met").into());
+    }
+    let checkpoint = card.work.code.as_ref().and_then(|code| code.checkpoint.as_ref());
+    if matches!(card.work.outcome(), Outcome::Question | Outcome::GaveUp)
+        && checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty())
+    {
+        let why = "its agent has unfinished changes, so reply to it or cancel the task";
+        return Err(card.conflict(why).into());
     }
     let approval = reason(context, card, why)?;
     card.add_step(context, StepKind::Accepted, why, None)?;

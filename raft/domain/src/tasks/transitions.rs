@@ -16,7 +16,7 @@ use crate::reply::Reply;
 use crate::store::{Read, Store};
 use crate::tasks::Task;
 use crate::wording::Reason;
-use crate::{conversations, people, tables, texts};
+use crate::{VERSION_OUTCOMES, conversations, people, repos, tables, texts};
 
 pub(super) fn run(
     context: &mut Context<'_, impl Store>,
@@ -117,6 +117,14 @@ fn confirm(
         return Err(card.conflict(why).into());
     }
     card.work.is_confirmed = true;
+    // The agent that wrote the task may have exited by the time of the review.
+    if context.version >= VERSION_OUTCOMES
+        && !people::is_person(&card.task.created_by)
+        && (card.work.approver.is_none() && card.work.owner.is_none())
+        && repos::by_name(context.state, &card.work.project)?.is_some()
+    {
+        card.work.approver = Some(card.by.clone());
+    }
     card.add_step(context, StepKind::Confirmed, text, None)?;
     if card.work.stage == Stage::Unconfirmed {
         card.enqueue_and_begin(context)?;

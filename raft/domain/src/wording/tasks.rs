@@ -9,7 +9,7 @@ use super::repos::check_outcome;
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
 use crate::limits::team;
-use crate::tasks::{Code, Step, StepKind, Task, Work};
+use crate::tasks::{Code, Outcome, Step, StepKind, Task, Work};
 use crate::{calendar, texts};
 
 /// The length of a task's title in the first line of a notification.
@@ -61,6 +61,9 @@ impl TaskNotification<'_> {
             }
             TaskNews::Unassigned { why } => {
                 format!("{task} is no longer assigned to you: {why}\nStop working on it.")
+            }
+            TaskNews::Submitted { evidence, .. } if self.work.outcome() != Outcome::Result => {
+                format!("{task} waits for your reply.\n\n{}", evidence.output)
             }
             TaskNews::Submitted { by, comment, evidence, check } => format!(
                 "{task} is ready for your review.\nSubmitted by {by}.\n\n{}{}{}",
@@ -226,7 +229,7 @@ impl Text for Brief<'_> {
             parts.extend(output.map(|output| format!("Output of the check:\n{output}")));
         }
         parts.extend(self.comments.map(String::from));
-        parts.extend(self.description.map(|text| texts::truncate(text, team::OUTPUT_CHARS_MAX)));
+        parts.extend(self.description.map(String::from));
         parts.push(criteria(self.criteria));
         parts.join("\n\n")
     }

@@ -55,6 +55,7 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
         check: Some(check),
         text: "The work is done.".to_owned(),
         evidence: Evidence { files: changed_files(assignment), ..Evidence::default() },
+        remarks: None,
     };
     machine.report(assignment, Report::Submitted(Box::new(submission))).await
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::Sequence;
-use crate::command::board::{Evidence, Move, Placement, Plan};
+use crate::command::board::{Move, Placement, Plan};
 use crate::command::presence::{NodeChange, NodeState};
 use crate::command::repos::{
     AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
@@ -203,7 +203,7 @@ impl Sequence {
                 result: self.stored(repo),
                 check: Some(self.check(75)),
                 text: "Here.".into(),
-                evidence: Evidence::default(),
+                ..Submission::default()
             })),
         }
     }

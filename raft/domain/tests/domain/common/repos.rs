@@ -6,6 +6,7 @@ use nexus_domain::command::repos::{
     AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Landing, Pause, RepoSettings,
     Report, Stored, Submission, WorkerProblem,
 };
+use nexus_domain::tasks::{Outcome, Remarks};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -135,8 +136,10 @@ fn container() -> BoxedStrategy<ContainerChoice> {
 fn report() -> BoxedStrategy<Report> {
     let submission = (commit(), stored(), option::of(check()), text(), texts()).prop_map(
         |(base, result, check, text, files)| {
+            let question = Remarks { outcome: Outcome::Question, ..Remarks::default() };
+            let remarks = check.is_none().then(|| Remarks { warnings: files.clone(), ..question });
             let evidence = Evidence { files, ..Evidence::default() };
-            Box::new(Submission { base, result, check, text, evidence })
+            Box::new(Submission { base, result, check, text, evidence, remarks })
         },
     );
     let landing = prop_oneof![
@@ -153,6 +156,7 @@ fn report() -> BoxedStrategy<Report> {
             Report::Checkpoint(Checkpoint { files, session, changed })
         }),
         submission.prop_map(Report::Submitted),
+        text().prop_map(|text| Report::FollowedUp { text }),
         text().prop_map(|why| Report::NotCommitted { why }),
         option::of(text()).prop_map(|why| Report::Blocked { why }),
         text().prop_map(|why| Report::Interrupted { why }),

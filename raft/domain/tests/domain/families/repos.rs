@@ -149,6 +149,7 @@ fn the_largest_submission_fits_an_entry_without_its_diff() {
         check: Some(check),
         text: long(),
         evidence: Evidence { files, diff, output: long() },
+        remarks: None,
     };
     let submitted = report(&cluster, 1, Report::Submitted(Box::new(submission)));
     cluster.run("", submitted);

@@ -17,6 +17,7 @@ pub(crate) mod tokens;
 mod v10;
 mod v11;
 pub(crate) mod v12;
+pub(crate) mod v13;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -44,7 +45,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 24] {
+pub(crate) fn all() -> [Log; 25] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -71,5 +72,6 @@ pub(crate) fn all() -> [Log; 24] {
         Log { prefix: "v11/profiles-", entries: profiles::log(), shared: 0 },
         Log { prefix: "v11/tokens-", entries: tokens::log(), shared: 0 },
         Log { prefix: "v12/", entries: v12::log(), shared: 0 },
+        Log { prefix: "v13/", entries: v13::log(), shared: 0 },
     ]
 }

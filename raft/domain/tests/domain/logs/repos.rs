@@ -17,7 +17,7 @@ use nexus_domain::{Entry, Rejection, Reply};
 use super::{Call, base, v9, v10};
 
 /// The number of repository commands, counting each `Report` and `Landing`.
-pub(crate) const COMMANDS: usize = 23;
+pub(crate) const COMMANDS: usize = 24;
 
 const ANNA: &str = "person:anna";
 
@@ -48,6 +48,7 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
             Report::Conflict { .. } => 19,
             Report::MergeCheckFailed { .. } => 20,
             Report::Checked { .. } => 22,
+            Report::FollowedUp { .. } => 23,
         },
     }
 }
@@ -190,7 +191,8 @@ fn by_machine() -> Vec<Call> {
     let submitted = |epoch, digit, exit_code| {
         let evidence = Evidence { files: vec!["cart.rs".into()], ..Evidence::default() };
         let (base, result, check) = (commit("2"), stored(digit), Some(check(digit, exit_code)));
-        let submission = Submission { base, result, check, text: "Here.".into(), evidence };
+        let submission =
+            Submission { base, result, check, text: "Here.".into(), evidence, remarks: None };
         report(1, epoch, Report::Submitted(Box::new(submission)))
     };
     let notes = vec!["a submodule is missing".into()];

@@ -173,8 +173,13 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
                 result,
                 text: words(args),
                 evidence: evidence(args),
+                remarks: key(args, "asks")?.filter(|asks| *asks).map(|_: bool| tasks::Remarks {
+                    outcome: tasks::Outcome::Question,
+                    ..tasks::Remarks::default()
+                }),
             }))
         }
+        "followed-up" => Report::FollowedUp { text: words(args) },
         "not-committed" => Report::NotCommitted { why: words(args) },
         "checked" => {
             let checked = commit(&words(args));

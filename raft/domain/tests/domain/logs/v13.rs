@@ -1,0 +1,55 @@
+//! A log of state version 13, in which a task's turns end in each outcome and get follow-ups.
+
+use nexus_domain::Entry;
+use nexus_domain::command::board::{Evidence, Plan};
+use nexus_domain::command::repos::{AddRepo, RepoCommand, Report, Stored, Submission};
+use nexus_domain::command::{BoardCommand, Command, DueKind, SystemCommand};
+use nexus_domain::tasks::{Outcome, Remarks};
+
+use super::{Call, base, v4};
+
+const ANNA: &str = "person:anna";
+
+/// Returns the log.
+pub(crate) fn log() -> Vec<Entry> {
+    let upgrades = (5..=13).map(|to| ("", Command::System(SystemCommand::Upgrade { to })));
+    let outcomes = [Outcome::Answer, Outcome::Question, Outcome::GaveUp, Outcome::Result];
+    let turns = (1..).zip(outcomes).flat_map(turn);
+    let calls = v4::begin(13).into_iter().chain(upgrades).chain(start()).chain(turns);
+    base::entries((2u64..).zip(calls), u64::MAX)
+}
+
+fn start() -> [Call; 3] {
+    let add = AddRepo {
+        repo: "a".repeat(40),
+        name: "shop".into(),
+        folder: "/shop".into(),
+        branch: "main".into(),
+        head: "1".repeat(40),
+        agent: "codex".into(),
+        max_agents: 1,
+        ..AddRepo::default()
+    };
+    let (criteria, project) = (vec!["it sums".into()], "shop".into());
+    let plan = Plan { title: "Cart".into(), criteria, project, ..Plan::default() };
+    let (kind, id) = (DueKind::AssignTasks, "board".into());
+    [
+        (ANNA, Command::Repo(RepoCommand::Add(Box::new(add)))),
+        (ANNA, Command::Board(BoardCommand::Create(Box::new(plan)))),
+        ("", Command::System(SystemCommand::Fire { kind, id, generation: 1, due: 0 })),
+    ]
+}
+
+fn turn((epoch, outcome): (u64, Outcome)) -> [Call; 2] {
+    let (warnings, refused_hosts) = (vec!["A test is gone.".into()], vec!["example.com".into()]);
+    let submission = Submission {
+        base: "1".repeat(40),
+        result: Stored { commit: "2".repeat(40), copies: vec![1] },
+        evidence: Evidence { output: "Gross or net?".into(), ..Evidence::default() },
+        remarks: Some(Remarks { outcome, warnings, refused_hosts }),
+        ..Submission::default()
+    };
+    [Report::Submitted(Box::new(submission)), Report::FollowedUp { text: "Net.".into() }].map(
+        |report| ("", Command::Repo(RepoCommand::Report { task: 1, epoch, tokens: None, report })),
+    )
+}
