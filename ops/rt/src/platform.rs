@@ -25,6 +25,10 @@ pub const HAS_LAUNCHD: bool = system::HAS_LAUNCHD;
 pub const HAS_BUILT_IN_SANDBOX: bool = system::HAS_BUILT_IN_SANDBOX;
 /// True if containers share this system's kernel, and so its binaries, sockets and processes.
 pub const HAS_NATIVE_CONTAINERS: bool = system::HAS_NATIVE_CONTAINERS;
+/// The flags for receiving open files over a socket, so that no child inherits them.
+pub const RECEIVE_FILES: rustix::net::RecvFlags = system::RECEIVE_FILES;
+/// A command that prevents idle sleep until its input ends. Closing the lid still works.
+pub const PREVENT_IDLE_SLEEP: (&str, &[&str]) = system::PREVENT_IDLE_SLEEP;
 /// True if graphical programs need `DISPLAY` or `WAYLAND_DISPLAY`.
 pub const NEEDS_DISPLAY_VARIABLE: bool = system::NEEDS_DISPLAY_VARIABLE;
 /// True if desktop notifications go to the Notification Center, and not to a D-Bus service.
@@ -63,6 +67,12 @@ pub fn pid_namespace() -> Option<String> {
 #[must_use]
 pub fn has_battery() -> bool {
     system::has_battery()
+}
+
+/// Returns whether the machine is running on its battery.
+#[must_use]
+pub fn is_on_battery() -> bool {
+    system::is_on_battery()
 }
 
 /// Returns whether this process ignores `SIGHUP`, as under `nohup`; `None` if that is unknown.

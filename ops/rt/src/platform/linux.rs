@@ -9,6 +9,9 @@ use rustix::time::ClockId;
 pub(super) const HAS_LAUNCHD: bool = false;
 pub(super) const HAS_BUILT_IN_SANDBOX: bool = false;
 pub(super) const HAS_NATIVE_CONTAINERS: bool = true;
+pub(super) const RECEIVE_FILES: rustix::net::RecvFlags = rustix::net::RecvFlags::CMSG_CLOEXEC;
+pub(super) const PREVENT_IDLE_SLEEP: (&str, &[&str]) =
+    ("systemd-inhibit", &["--what=idle", "--who=nexus", "--why=A task is in progress", "cat"]);
 pub(super) const NEEDS_DISPLAY_VARIABLE: bool = true;
 pub(super) const HAS_NOTIFICATION_CENTER: bool = false;
 pub(super) const PROCESS_FOLDER: Option<&str> = Some("/proc");
@@ -40,6 +43,13 @@ pub(super) fn pid_namespace() -> Option<String> {
 pub(super) fn has_battery() -> bool {
     let supplies = fs::read_dir("/sys/class/power_supply").into_iter().flatten();
     supplies.flatten().any(|supply| is_internal_battery(&supply.path()))
+}
+
+pub(super) fn is_on_battery() -> bool {
+    let supplies = fs::read_dir("/sys/class/power_supply").into_iter().flatten().flatten();
+    supplies.map(|supply| supply.path()).filter(|it| is_internal_battery(it)).any(|battery| {
+        fs::read_to_string(battery.join("status")).is_ok_and(|it| it.trim() == "Discharging")
+    })
 }
 
 /// The batteries of mice and headsets are listed too, with the scope `Device`.

@@ -17,6 +17,8 @@ use crate::process_table::inspect;
 pub(super) const HAS_LAUNCHD: bool = true;
 pub(super) const HAS_BUILT_IN_SANDBOX: bool = true;
 pub(super) const HAS_NATIVE_CONTAINERS: bool = false;
+pub(super) const RECEIVE_FILES: rustix::net::RecvFlags = rustix::net::RecvFlags::empty();
+pub(super) const PREVENT_IDLE_SLEEP: (&str, &[&str]) = ("/usr/bin/caffeinate", &["-i", "cat"]);
 pub(super) const NEEDS_DISPLAY_VARIABLE: bool = false;
 pub(super) const HAS_NOTIFICATION_CENTER: bool = true;
 pub(super) const PROCESS_FOLDER: Option<&str> = None;
@@ -46,6 +48,11 @@ pub(super) fn pid_namespace() -> Option<String> {
 pub(super) fn has_battery() -> bool {
     let output = Command::new("/usr/bin/pmset").args(["-g", "batt"]).output();
     output.is_ok_and(|output| lists_internal_battery(&String::from_utf8_lossy(&output.stdout)))
+}
+
+pub(super) fn is_on_battery() -> bool {
+    let output = Command::new("/usr/bin/pmset").args(["-g", "batt"]).output();
+    output.is_ok_and(|output| String::from_utf8_lossy(&output.stdout).contains("'Battery Power'"))
 }
 
 fn lists_internal_battery(pmset_output: &str) -> bool {
