@@ -161,7 +161,11 @@ enum Verb {
 pub fn main() -> ExitCode {
     // A client waits for its hooks several times a turn.
     let mut words = std::env::args_os().skip(1);
-    if words.next().is_some_and(|verb| verb == "hook")
+    let verb = words.next().unwrap_or_default();
+    if verb == nexus_node_cli::sandbox_helper::ARGUMENT {
+        return nexus_node_cli::sandbox_helper::main();
+    }
+    if verb == "hook"
         && let Some(start) = HookInvocation::parse(words)
     {
         return start.run();

@@ -30,10 +30,15 @@ pub struct Protected {
 }
 
 impl Protected {
+    /// Returns whether a folder is the node's. The worktrees may lie outside its data folder.
+    fn contains(&self, folder: &Path) -> bool {
+        folder.starts_with(&self.data) || folder.starts_with(&self.worktrees)
+    }
+
     /// Returns whether a run may start in a folder. The node's state of a workspace lies beside
     /// the workspace, and must stay out of reach.
     fn admits(&self, folder: &Path) -> bool {
-        if !folder.starts_with(&self.data) {
+        if !self.contains(folder) {
             return true;
         }
         let Ok(below) = folder.strip_prefix(&self.worktrees) else { return false };
@@ -69,11 +74,16 @@ async fn describe(
             "the run's folder is inside the data folder of nexus: choose another",
         ));
     }
-    let read_only = match protected.filter(|it| is_strict && !folder.starts_with(&it.data)) {
+    let read_only = match protected.filter(|it| is_strict && !it.contains(&folder)) {
         Some(protected) if !protected.clones.is_empty() => {
             let clones = protected.clones.clone();
             let paths = jobs.blocking("find git config", move || trusted_paths(&clones));
-            paths.await.map_err(|error| io::Error::other(error.to_string()))?
+            let mut paths = paths.await.map_err(|error| io::Error::other(error.to_string()))?;
+            // That folder also has the workspaces of checks.
+            let outside =
+                protected.worktrees.parent().filter(|it| !it.starts_with(&protected.data));
+            paths.extend(outside.map(Path::to_owned));
+            paths
         }
         Some(_) | None => Vec::new(),
     };

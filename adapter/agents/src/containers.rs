@@ -115,9 +115,9 @@ impl FromIterator<(OsString, OsString)> for Variables {
     }
 }
 
-/// A file or folder of the host that a container sees.
+/// A file or folder of the host that a container or a sandbox sees.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Mount {
+pub struct Mount {
     pub(crate) source: PathBuf,
     pub(crate) target: PathBuf,
     pub(crate) is_writable: bool,

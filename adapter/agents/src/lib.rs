@@ -12,20 +12,24 @@
 //! 6. [`terminals`]: stops agents that run in a user's terminal.
 //! 7. [`endpoints`]: added models, behind a local relay.
 //! 8. [`repos`]: the replicas of repositories, and the workspaces of their tasks.
-//! 9. [`containers`]: podman and docker, in which runs and a repository's commands can be started.
+//! 9. [`Executor`]: the place of a task's commands, which is the host, a [`sandbox`], or one of the
+//!    [`containers`] of podman and docker.
 
 pub mod changes;
 pub mod confinement;
 pub mod containers;
 pub mod endpoints;
+mod executor;
 mod git;
 mod preserve;
 pub mod programs;
 pub mod repos;
 pub mod runs;
+pub mod sandbox;
 pub mod sessions;
 pub mod terminals;
 pub mod transfer;
 pub mod worktrees;
 
+pub use executor::Executor;
 pub use git::{GitError, set_git_scratch_folder};

@@ -19,6 +19,7 @@ pub use replica::{
     Changes, Incoming, LargeFile, LoggedRefs, Replica, TaskRefs, Wanted, is_object_id,
 };
 pub use workspace::{
-    Committed, Isolation, Merged, MissingSubmodule, Snapshot, Workspace, workspace_isolation,
+    Committed, Isolation, Merged, Message, MissingSubmodule, Snapshot, Visits, Workspace,
+    workspace_isolation,
 };
 pub(crate) use workspace::{borrowed_folder, is_state_folder};

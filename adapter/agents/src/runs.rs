@@ -18,6 +18,7 @@
 mod attempt;
 mod background;
 pub(crate) mod command;
+pub mod command_rules;
 mod container;
 pub(crate) mod environment;
 mod exchange;
@@ -32,6 +33,7 @@ mod process;
 mod process_tree;
 mod record;
 mod request;
+mod sandboxed;
 mod shared;
 mod table;
 mod terminal;
@@ -52,14 +54,15 @@ use tokio::time::timeout;
 
 use crate::programs::Programs;
 use background::BackgroundSession;
-pub use container::RunContainer;
+pub use container::{RunContainer, SOCKET_FOLDER};
 use exchange::Input;
 pub use exchange::{ApprovalHandler, ApprovalPrompt};
 pub use fence::Fence;
 use file::RunsFile;
 use process_tree::ProcessTree;
 use record::Record;
-pub use request::{PriorSession, RunError, RunRequest, TEXT_CHARACTERS_MAX};
+pub use request::{PriorSession, RunError, RunRequest, TASK_CHARACTERS_MAX, TEXT_CHARACTERS_MAX};
+pub use sandboxed::RunSandbox;
 use table::{RunTable, Task};
 
 /// Extra time that [`Runs::shutdown`] waits for processes that have to be killed.

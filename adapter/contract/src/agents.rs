@@ -328,16 +328,22 @@ pub struct Outage {
     /// The time at which the limit resets, in seconds since 1970, if the agent reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resets_at: Option<u64>,
+    /// True if the provider has refused the login.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub needs_login: bool,
 }
 
 impl Outage {
     /// A server or connection error.
-    pub const UNAVAILABLE: Self = Self { is_usage_limit: false, resets_at: None };
+    pub const UNAVAILABLE: Self =
+        Self { is_usage_limit: false, resets_at: None, needs_login: false };
+    /// A missing, expired or revoked login.
+    pub const LOGGED_OUT: Self = Self { needs_login: true, ..Self::UNAVAILABLE };
 
     /// Returns a usage or rate limit.
     #[must_use]
     pub fn usage_limit(resets_at: Option<u64>) -> Self {
-        Self { is_usage_limit: true, resets_at }
+        Self { is_usage_limit: true, resets_at, needs_login: false }
     }
 }
 

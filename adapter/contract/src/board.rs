@@ -2,7 +2,7 @@
 
 mod code;
 
-pub use code::{Check, Code, Overlap, PATH_TASKS, Placement};
+pub use code::{Check, Code, Outcome, Overlap, PATH_TASKS, Placement};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

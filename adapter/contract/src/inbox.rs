@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::approvals::ApprovalView;
+use crate::board::Outcome;
 use crate::decisions::Decision;
 use crate::meetings::Meeting;
 use crate::rights::AccessRequestView;
@@ -32,6 +33,18 @@ pub struct Pending {
     /// The rows of the Inbox, worst first: the above, and the unread messages.
     #[serde(default)]
     pub items: Vec<Item>,
+    /// The workers that cannot start tasks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paused_workers: Vec<PausedWorker>,
+}
+
+/// A worker that takes no tasks until a problem of its machine is fixed.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PausedWorker {
+    /// The machine's name.
+    pub machine: String,
+    /// The problem, and its fix.
+    pub why: String,
 }
 
 /// The kind of an [`Item`], the most urgent first.
@@ -81,4 +94,10 @@ pub struct Item {
     pub at: String,
     /// The path of its page in the web UI.
     pub link: String,
+    /// For a review: the outcome, if the task waits for a reply rather than an approval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<Outcome>,
+    /// For an escalation: true if it is about the worker `from`, and not about a task.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_worker: bool,
 }

@@ -1,6 +1,7 @@
 //! Replicated git repositories: adding, listing and removing them, and access with plain git.
 
 mod container;
+mod environment;
 
 use std::sync::LazyLock;
 
@@ -12,6 +13,9 @@ use crate::http::Body;
 use crate::marks::{ReadMarks, is_false};
 use crate::schema;
 pub use container::{ContainerRequest, ContainerView, NetworkAccess};
+pub use environment::{
+    Baseline, EnvironmentRequest, EnvironmentView, Proposal, TryRequest, WorkerRules,
+};
 
 /// `GET` the [`RepoList`]. `POST` an [`AddRequest`]; returns [`Added`].
 ///
@@ -91,6 +95,9 @@ pub struct AddRequest {
     /// The changes to the container of agents and commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<ContainerRequest>,
+    /// The changes to this machine's sandbox and rules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<EnvironmentRequest>,
     /// The read-only profile that reviews each submission before its approver; empty for none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reviewer: Option<String>,
@@ -172,6 +179,9 @@ pub struct RepoView {
     /// The container of its agents and commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<ContainerView>,
+    /// The sandbox and the rules of this machine, if it has the repository.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<EnvironmentView>,
     /// The ids of the tasks in the merge queue, in order.
     pub queue: Vec<String>,
     /// The problems of the repository, and of this machine's clone.
@@ -195,6 +205,9 @@ pub struct Added {
     pub repository: RepoView,
     /// Remarks for the user, such as that the clone has commits which the cluster lacks.
     pub notes: Vec<String>,
+    /// Suggestions for the commands that nobody has chosen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<Proposal>,
 }
 
 /// The result of removing a repository from this machine.

@@ -3,9 +3,11 @@
 //! Drivers translate between lines and [`Event`]s. `nexus_agents::runs` owns processes, sockets and
 //! timeouts. Unknown lines produce no event, because every release adds new kinds.
 
+mod background_work;
 mod confinement;
 mod context;
 pub(crate) mod events;
+pub mod task_sandbox;
 
 #[cfg(test)]
 mod tests;
@@ -20,10 +22,16 @@ use std::time::Duration;
 use nexus_contract::agents::PermissionMode;
 use serde_json::Value;
 
+pub(crate) use background_work::BackgroundWork;
 pub(crate) use confinement::resolve;
 pub use confinement::{Confinement, PROJECT_SETTINGS, Sandbox};
 pub use context::{ENV_CONVERSATION_FILE, McpServer, Preparation, RunContext};
 pub use events::{ApprovalRequest, Decision, Event};
+pub use task_sandbox::{SandboxNeeds, TaskSandbox};
+
+/// The answer to a question that an agent asks with a tool while nobody is watching.
+pub(crate) const UNATTENDED: &str = "Nobody is watching. Decide yourself, or end your turn with \
+                                     the question and the line \"Outcome: question\".";
 
 /// A prompt, and the settings to run it with.
 #[derive(Debug, Clone, Copy)]
@@ -44,6 +52,10 @@ pub struct Turn<'a> {
     pub is_shared: bool,
     /// Restrictions that override the settings of the owner and of the folder.
     pub confinement: Option<&'a Arc<Confinement>>,
+    /// The task's sandbox, which takes the place of `confinement`.
+    pub sandbox: Option<&'a Arc<TaskSandbox>>,
+    /// True in a task's workspace, where the end of the turn ends all background work.
+    pub is_task: bool,
     /// A shell command for which each tool call has to wait, if [`Driver::takes_gate`].
     pub gate: Option<&'a str>,
     /// The services of the node, if [`Driver::needs_context`].
@@ -94,6 +106,11 @@ pub trait Driver: Debug + Sync {
         false
     }
 
+    /// Returns true if the agent works in a [`TaskSandbox`]. Others keep their [`Confinement`].
+    fn takes_sandbox(&self) -> bool {
+        false
+    }
+
     /// Returns true if the driver enforces a [`Confinement`].
     fn can_confine(&self) -> bool {
         false
@@ -115,6 +132,18 @@ pub trait Driver: Debug + Sync {
     /// If a file of the sandbox cannot be written.
     fn sandbox(&self, _confinement: &Confinement, _hidden: &Path) -> io::Result<Sandbox> {
         Ok(Sandbox::default())
+    }
+
+    /// Prepares a turn with [`Turn::sandbox`].
+    ///
+    /// # Errors
+    /// If the driver cannot send the agent's commands into the sandbox, or a file cannot be
+    /// written.
+    fn sandbox_needs(&self, _sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
+        Err(io::Error::other(
+            "this version of the agent cannot work in a task's sandbox: update it, or run `nexus \
+             repo add --sandbox=false`",
+        ))
     }
 
     /// Returns true if the agent fails when it is asked to resume a session that it does not have.

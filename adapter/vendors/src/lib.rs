@@ -95,6 +95,11 @@ pub fn of(agent: AgentKind) -> Option<VendorRef> {
     all_and_added().find(|vendor| vendor.kind() == agent)
 }
 
+/// Returns whether an agent works in the sandbox of a task.
+pub fn takes_sandbox(agent: AgentKind) -> bool {
+    driver_of(agent).is_some_and(driver::Driver::takes_sandbox)
+}
+
 /// Returns the driver of an agent, if nexus can start it.
 pub fn driver_of(agent: AgentKind) -> Option<&'static dyn driver::Driver> {
     of(agent)?.driver()

@@ -209,9 +209,7 @@ fn glibc_minor(bytes: &[u8]) -> Option<u32> {
             Some(sum.unwrap_or(0) * 10 + u32::from(byte - b'0'))
         })
     };
-    let found =
-        bytes.windows(GLIBC_PREFIX.len()).enumerate().filter(|(_, bytes)| *bytes == GLIBC_PREFIX);
-    found.filter_map(|(at, _)| minor(at)).max()
+    memchr::memmem::find_iter(bytes, GLIBC_PREFIX).filter_map(minor).max()
 }
 
 /// A reader that finds the newest glibc version whose symbols a binary requires.

@@ -35,9 +35,9 @@ const INITIAL_MESSAGES: usize = 10;
 #[command(after_help = AFTER_HELP)]
 pub struct AttachArgs {
     /// An agent's name, a session id from `nexus sessions`, or a prefix of the id
-    session: String,
+    pub(crate) session: String,
     #[command(flatten)]
-    machine: MachineArgs,
+    pub(crate) machine: MachineArgs,
 }
 
 /// Follows the session until the end of the input.

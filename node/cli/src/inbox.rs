@@ -105,6 +105,10 @@ fn show_pending(entries: &[(Item, Subject<'_>)], out: &mut Out) {
                 out.line(&format!("Meeting {id} has a draft for you to review: {}", meeting.topic));
                 out.hint(&format!("nexus meeting show {id}"));
             }
+            Subject::Worker(worker) => {
+                out.line(&format!("{} cannot start tasks: {}", worker.machine, worker.why));
+                out.hint("it resumes by itself once that is fixed");
+            }
             Subject::Task(task) => show_task(task, out),
             Subject::Vote(decision) => {
                 let (id, options) = (decision.id, decision.options.join(" | "));
@@ -119,15 +123,21 @@ fn show_pending(entries: &[(Item, Subject<'_>)], out: &mut Out) {
 
 fn show_task(task: &Task, out: &mut Out) {
     let (id, stage) = (&task.id, task.stage());
-    out.line(&format!("Task {id} ({}): {}", stage.label(), task.display_title()));
+    out.line(&format!("Task {id} ({}): {}", crate::task::stage_label(task), task.display_title()));
+    for text in task.code().iter().flat_map(|code| code.answer.iter().chain(&code.warnings)) {
+        text.lines().for_each(|line| out.line(&format!("  {line}")));
+    }
+    if task.outcome().is_some() {
+        return out.hint(&format!("nexus task reply {id} TEXT"));
+    }
     if let Some(why) = task.board.as_ref().and_then(|work| work.trouble.as_ref()) {
         out.line(&format!("  {why}"));
     }
     let next = if task.allows(Action::Accept) {
         format!(", then nexus task approve {id} or nexus task request-changes {id}")
-    } else if task.allows(Action::Claim) {
+    } else if task.allows(Action::Claim) && task.board.is_none() {
         format!(", then nexus task claim {id}")
-    } else if stage == Stage::PendingApproval {
+    } else if matches!(stage, Stage::PendingApproval | Stage::Ready | Stage::Waiting) {
         format!(", then nexus task confirm {id}")
     } else if stage == Stage::Escalated {
         format!(", then nexus task reassign {id} to retry, or nexus task cancel {id}")

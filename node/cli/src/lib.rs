@@ -67,6 +67,7 @@ use std::process::ExitCode;
 use clap::Args;
 use error::Invocation;
 use nexus_adapter::{ClientError, EndpointSource, LocalNode, environment};
+pub use nexus_agents::sandbox::helper as sandbox_helper;
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_node_config::{Folder, FolderError, Holder, value};
 use out::Out;

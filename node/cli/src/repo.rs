@@ -1,9 +1,11 @@
 //! `nexus repo`: adds, lists, removes and clones the cluster's git repositories.
 
 mod add;
+mod check;
 mod clone;
 mod container;
 pub mod git_service;
+mod sandbox;
 mod transfer;
 
 use nexus_contract::repos::{PATH_REPOS, Problem, Removed, RepoList, RepoView};
@@ -42,6 +44,12 @@ pub struct RepoArgs {
 enum Verb {
     /// Share a repository with the cluster and run its tasks here, or change its settings
     Add(Box<add::AddArgs>),
+    /// Run the setup and the check on the target branch, as this machine does for a task
+    Check {
+        /// The repository's name [default: that of this clone]
+        #[arg(value_name = "NAME", value_parser = parse_name)]
+        repository: Option<String>,
+    },
     /// List the repositories
     #[command(alias = "ls")]
     List,
@@ -64,6 +72,14 @@ pub async fn run(args: RepoArgs, out: &mut Out) -> Result<Exit, Failure> {
     let RepoArgs { verb, caller } = args;
     match verb.unwrap_or(Verb::List) {
         Verb::Add(args) => add::run(*args, &caller, out).await,
+        Verb::Check { mut repository } => {
+            if repository.is_none() {
+                repository = crate::task::project::of_current_clone(&caller.local).await;
+            }
+            let usage = "this folder is in no added repository: give a name from `nexus repo list`";
+            let name = repository.ok_or_else(|| Failure::Usage(usage.to_owned()))?;
+            return check::run(&name, false, &caller, out).await;
+        }
         Verb::List => list(&caller, out).await,
         Verb::Remove { repository } => remove(&repository, &caller, out).await,
         Verb::Clone(args) => clone::run(args, &caller, out).await,
@@ -85,7 +101,13 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
         let header = ["NAME", "BRANCH", "HEAD", "MACHINES", "LAND", "QUEUE", "CHECK"];
         out.table(&header, list.repositories.iter().map(row).collect());
     }
-    for RepoView { name, container, .. } in &list.repositories {
+    for RepoView { name, container, environment, .. } in &list.repositories {
+        if environment.as_ref().is_some_and(|environment| environment.sandbox) {
+            out.line(&format!("Tasks of {name} run in a sandbox on this machine."));
+        }
+        for line in environment.iter().flat_map(sandbox::describe_rules) {
+            out.line(&format!("{line} (for {name})"));
+        }
         if let Some(container) = container {
             out.line(&format!("Container of {name}: {container}"));
         }
@@ -118,6 +140,9 @@ fn row(repository: &RepoView) -> Vec<String> {
 }
 
 fn show_problems(repository: &RepoView, out: &mut Out) {
+    for text in repository.environment.iter().flat_map(|environment| &environment.warnings) {
+        out.warning(&format!("{}: {text}", repository.name));
+    }
     for Problem { text, fix } in &repository.problems {
         out.warning(&format!("{}: {text}", repository.name));
         if let Some(fix) = fix {

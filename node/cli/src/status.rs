@@ -109,6 +109,11 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     let report = Report::new(&view, args.verbose);
     let exit = if report.level == HealthLevel::Bad { Exit::Unavailable } else { Exit::Done };
     report.print(out);
+    if args.local.given_endpoint().is_none()
+        && let Some(line) = crate::task::set_aside::summary(args.local.folder()?.path())
+    {
+        out.line(&line);
+    }
     Ok(exit)
 }
 

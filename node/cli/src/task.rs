@@ -1,14 +1,20 @@
 //! `nexus task`: creates, shows and changes tasks.
 
 mod approve;
+mod attachments;
 mod diff;
 mod offer;
-mod project;
+mod open;
+pub(crate) mod project;
+pub(crate) mod set_aside;
 mod show;
+
+use std::path::PathBuf;
 
 use nexus_contract::board::{Action, Board, BoardInput, Risk};
 use nexus_contract::limits;
 use nexus_contract::tasks::{CreateTask, CreateTaskInput, ListTasks, ListTasksInput};
+pub(crate) use show::stage_label;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -59,6 +65,8 @@ enum Verb {
         #[arg(long)]
         diff: bool,
     },
+    /// Open a shell in a task's workspace, to try the result or take over
+    Open(open::OpenArgs),
     /// Change a task that is not finished
     Edit(Box<EditArgs>),
     /// Comment on a task; its owner is notified
@@ -75,8 +83,8 @@ enum Verb {
         #[arg(long, value_name = "N", requires = "file")]
         line: Option<u64>,
     },
-    /// Let a task start. Required for high-risk tasks, and before a worker runs a task that an
-    /// agent created
+    /// Let one or more tasks start. Required for high-risk tasks, and before a worker runs a task
+    /// that an agent created
     Confirm(TaskRef),
     /// Assign a task to yourself and start it
     #[command(visible_alias = "take")]
@@ -98,11 +106,11 @@ enum Verb {
         #[arg(long, value_name = "TEXT")]
         diff: Option<String>,
     },
-    /// Approve a submitted task, and merge it if it belongs to a repository
+    /// Approve one or more submitted tasks, and merge those that belong to a repository
     #[command(alias = "accept")]
     Approve(approve::ApproveArgs),
-    /// Request changes to a submitted task
-    #[command(alias = "return")]
+    /// Request changes to a submitted task, or reply to its agent's question
+    #[command(visible_alias = "reply", alias = "return")]
     RequestChanges {
         /// The task's id
         id: String,
@@ -154,6 +162,8 @@ enum Verb {
         /// Get no new tasks after using this many tokens in a day; 0 for no limit
         tokens: u64,
     },
+    /// List or delete the files that were in no commit when their workspace was removed
+    SetAside(set_aside::SetAsideArgs),
     /// List the workers: the machines that start agents for tasks
     #[command(alias = "workers")]
     Machines,
@@ -167,6 +177,17 @@ struct TaskRef {
     text: Vec<String>,
 }
 
+impl TaskRef {
+    /// Returns one task, or several if the comment consists only of further ids.
+    fn each(self) -> Vec<Self> {
+        let is_id = |word: &String| !word.is_empty() && word.bytes().all(|it| it.is_ascii_digit());
+        if !self.text.iter().all(is_id) {
+            return vec![self];
+        }
+        std::iter::once(self.id).chain(self.text).map(|id| Self { id, text: Vec::new() }).collect()
+    }
+}
+
 #[derive(Debug, clap::Args)]
 struct AddArgs {
     /// The title, on one line
@@ -177,6 +198,9 @@ struct AddArgs {
     /// Add a description; `-` reads standard input
     #[arg(long)]
     text: Option<String>,
+    /// Give the agent this file or image, of up to 3 MiB (repeatable)
+    #[arg(long, value_name = "FILE", requires = "criterion")]
+    attach: Vec<PathBuf>,
     /// Assign it to this agent or person, who is notified only if it has criteria
     #[arg(long, value_name = "NAME")]
     owner: Option<String>,
@@ -278,6 +302,8 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
             return caller.call::<Board>(&of(Action::Show, id), out, show::task).await;
         }
         Verb::Approve(approval) => return approve::run(caller, approval, out).await,
+        Verb::Open(wanted) => return open::run(caller, wanted, out).await,
+        Verb::SetAside(wanted) => return set_aside::run(&caller.local, &wanted, out),
         Verb::Add(new) => return add(caller, *new, out).await,
         Verb::Offer(wanted) => return offer::change(caller, Some(wanted), None, out).await,
         Verb::Limit { tokens } => return offer::change(caller, None, Some(tokens), out).await,
@@ -286,7 +312,7 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Comment { id, text, file, line } => {
             BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text }) }
         }
-        Verb::Confirm(task) => with_comment(Action::Confirm, task),
+        Verb::Confirm(tasks) => return confirm(caller, tasks, out).await,
         Verb::Claim(task) => with_comment(Action::Claim, task),
         Verb::Release(task) => with_comment(Action::Release, task),
         Verb::RequestChanges { id, text } => with_comment(Action::Return, TaskRef { id, text }),
@@ -311,8 +337,20 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Depend { id, after } => BoardInput { depends_on: after, ..of(Action::Depend, id) },
         Verb::Promise { id, at, ask } => BoardInput { at, owner: ask, ..of(Action::Promise, id) },
     };
+    change(caller, &input, out).await
+}
+
+async fn confirm(caller: &CallerArgs, tasks: TaskRef, out: &mut Out) -> Result<Exit, Failure> {
+    for TaskRef { id, text } in tasks.each() {
+        let (action, task_id, text) = (Action::Confirm, Some(id), Some(text.join(" ")));
+        change(caller, &BoardInput { action, task_id, text, ..BoardInput::default() }, out).await?;
+    }
+    Ok(Exit::Done)
+}
+
+async fn change(caller: &CallerArgs, input: &BoardInput, out: &mut Out) -> Result<Exit, Failure> {
     caller
-        .call::<Board>(&input, out, |done, out| {
+        .call::<Board>(input, out, |done, out| {
             out.line(&show::summary(&done.message, done.task.as_ref()));
         })
         .await
@@ -342,7 +380,7 @@ async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, F
     let default = if takes_default { project::of_current_clone(&caller.local).await } else { None };
     let mut input = CreateTaskInput {
         title: Some(new.title.trim().to_owned()),
-        text: text_or_stdin(new.text)?,
+        text: attachments::add_to(text_or_stdin(new.text)?, &new.attach, caller).await?,
         criteria: Some(new.criterion).filter(|criteria| !criteria.is_empty()),
         approver: new.approver,
         depends_on: new.after,

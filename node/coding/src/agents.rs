@@ -9,6 +9,7 @@ use nexus_node_repos::Repos;
 
 use crate::access::audit::AuditLog;
 use crate::approvals::pending::Approvals;
+use crate::approvals::repository_rules::RepositoryRules;
 use crate::approver::Approver;
 use crate::archives::SessionArchives;
 use crate::components::Components;
@@ -96,6 +97,8 @@ pub struct Agents {
     pub usage_reports: UsageReports,
     /// The replicated repositories.
     pub repos: Arc<Repos>,
+    /// Widens what the tasks of a repository may do on this machine.
+    pub repository_rules: RepositoryRules,
     runs: Runs,
 }
 
@@ -131,6 +134,11 @@ impl Agents {
             mentions: Mentions::new(&components, rules, &router),
             usage_reports: UsageReports::new(&components, &router),
             search: ClusterSearch::new(&components, &router),
+            repository_rules: RepositoryRules::new(
+                &context.cluster,
+                &components.repos,
+                &components.approvals,
+            ),
             router,
             lists,
             grants,

@@ -2,4 +2,5 @@
 
 pub(crate) mod pending;
 pub(crate) mod prompts;
+pub(crate) mod repository_rules;
 mod session_rules;

@@ -13,7 +13,7 @@ use crate::access::audit::AuditLog;
 use crate::access::control::AccessControl;
 use crate::access::remote_approval::RemoteApproval;
 use crate::approvals::pending::Approvals;
-use crate::approvals::prompts::PromptForwarder;
+use crate::approvals::repository_rules::RepositoryRules;
 use crate::models::Models;
 use crate::peers::Peers;
 use crate::profiles::Profiles;
@@ -86,7 +86,11 @@ impl Components {
         let models = Models::new(context, &runs, &programs, &peers);
         let profiles = Profiles::new(context, &peers, &control);
         let usage = Usage::new(context, &arrivals, &peers, &store);
-        runs.set_approval_handler(Arc::new(PromptForwarder(Arc::downgrade(&approvals))));
+        runs.set_approval_handler(Arc::new(RepositoryRules::new(
+            &context.cluster,
+            &repos,
+            &approvals,
+        )));
         Self {
             context: context.clone(),
             runs,

@@ -1,8 +1,8 @@
 //! Runs: starting, following and stopping them, here and on other machines.
 
-mod containers;
 pub(crate) mod control;
 pub(crate) mod interrupts;
+mod isolation;
 pub(crate) mod launcher;
 pub(crate) mod recorder;
 pub(crate) mod remote;

@@ -6,18 +6,23 @@
 //!
 //! Beside them, `cleanup` removes the folders of finished tasks, `pauses` waits out usage limits,
 //! `offers` tells the log which repositories and agents this machine has, and `health` which of
-//! them are broken. `first_reviews` runs a repository's first reviewer.
+//! them are broken. `first_reviews` runs a repository's first reviewer, and `follow_ups` resumes
+//! a task whose workspace a person works in.
 
 mod agent_runs;
 mod assignments;
+mod attachments;
 mod attempt;
+mod awake;
 mod checkpoints;
 mod cleanup;
 mod dependencies;
 mod first_reviews;
 mod folders;
+mod follow_ups;
 mod handover;
 mod health;
+mod logins;
 mod offer_task;
 mod offers;
 mod pauses;
@@ -36,6 +41,7 @@ use checkpoints::Checkpoints;
 use cleanup::Cleanup;
 use first_reviews::FirstReviews;
 use folders::Folders;
+use follow_ups::FollowUps;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use health::Health;
@@ -59,6 +65,8 @@ pub struct Worker {
     runner: TaskRunner,
     /// The tool use of agents that work on tasks.
     pub progress: Progress,
+    /// The work that people start in the workspaces of tasks.
+    pub follow_ups: Arc<FollowUps>,
     /// This machine's offers and its daily limit.
     pub settings: Arc<WorkerSettings>,
     assignments: Arc<Assignments>,
@@ -75,12 +83,20 @@ impl Worker {
         let assignments = Assignments::new(components);
         let settings = WorkerSettings::new(components);
         let checkpoints = Checkpoints::new(components, &assignments);
-        let folders = Folders::new(context);
-        let runner =
-            TaskRunner::new(components, router, &assignments, &settings, &folders, &checkpoints);
+        let folders = Folders::new(context, components.repos.folders.tasks.clone());
+        let follow_ups = FollowUps::new(components, &folders);
+        let runner = TaskRunner::new(
+            components,
+            router,
+            &assignments,
+            &settings,
+            (&folders, &follow_ups),
+            &checkpoints,
+        );
         Arc::new(Self {
             context: context.clone(),
             runner,
+            follow_ups,
             progress: Progress::new(components, &assignments),
             cleanup: Cleanup::new(components, &settings, &folders, &checkpoints),
             pauses: Pauses::new(context, &settings),
@@ -98,6 +114,7 @@ impl Worker {
             tokio::join!(
                 Box::pin(self.follow_assignments()),
                 Box::pin(self.cleanup.run()),
+                Box::pin(self.follow_ups.run()),
                 Box::pin(self.first_reviews.run()),
                 Box::pin(self.pauses.end_on_time()),
                 Box::pin(self.health.report_changes()),

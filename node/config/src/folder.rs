@@ -127,6 +127,11 @@ impl Folder {
         &self.0
     }
 
+    /// Returns the folder of the tasks' workspaces.
+    pub fn workspaces(&self) -> PathBuf {
+        self.0.join(nexus_domain::tasks::WORKTREES)
+    }
+
     /// Returns whether a path is inside the worktree of a task. Resolves symbolic links.
     pub fn is_in_task_worktree(&self, path: &Path) -> bool {
         let worktrees = self.0.join(nexus_domain::tasks::WORKTREES).canonicalize();

@@ -2,9 +2,9 @@
 //! notifications.
 
 use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
-use nexus_contract::board::{Risk, Stage};
+use nexus_contract::board::{Outcome, Risk, Stage};
 use nexus_contract::decisions::{Decision, State};
-use nexus_contract::inbox::{Item, ItemKind, Pending};
+use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending};
 use nexus_contract::meetings::Meeting;
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
@@ -33,6 +33,8 @@ pub enum Subject<'a> {
     Task(&'a Task),
     /// A vote.
     Vote(&'a Decision),
+    /// A worker that cannot start tasks.
+    Worker(&'a PausedWorker),
 }
 
 /// Returns the items that wait for `person`, worst first.
@@ -44,8 +46,9 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     let tasks =
         pending.tasks.iter().filter_map(|it| Some((task_item(it, person)?, Subject::Task(it))));
     let votes = pending.decisions.iter().map(|it| (vote_item(it), Subject::Vote(it)));
+    let workers = pending.paused_workers.iter().map(|it| (worker_item(it), Subject::Worker(it)));
     let mut all: Vec<_> =
-        approvals.chain(requests).chain(drafts).chain(tasks).chain(votes).collect();
+        approvals.chain(requests).chain(drafts).chain(tasks).chain(votes).chain(workers).collect();
     all.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
     all
 }
@@ -61,10 +64,16 @@ pub fn headline(item: &Item) -> String {
     let text = match item.kind {
         ItemKind::Approval => format!("{from} needs approval"),
         ItemKind::Question => format!("{from} has a question"),
+        ItemKind::Escalation if item.is_worker => format!("{from} cannot start tasks"),
         ItemKind::Escalation => "A task needs a person".to_owned(),
         ItemKind::Confirmation => "A task needs confirmation".to_owned(),
         ItemKind::AccessRequest => format!("{from} requests access"),
-        ItemKind::Review => "A task is ready for review".to_owned(),
+        ItemKind::Review => match item.outcome {
+            None => "A task is ready for review".to_owned(),
+            Some(Outcome::Answer) => format!("{from} has answered"),
+            Some(Outcome::Question) => format!("{from} has a question"),
+            Some(Outcome::GaveUp) => format!("{from} gave up"),
+        },
         ItemKind::Vote => "A vote is open".to_owned(),
         ItemKind::Draft => "A draft needs your opinion".to_owned(),
         ItemKind::Message => format!("Message from {from}"),
@@ -77,7 +86,18 @@ pub fn headline(item: &Item) -> String {
 pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
     let (link, title) = (format!("/#{key}"), one_line(title));
     let (from_id, from, at) = (String::new(), String::new(), String::new());
-    Item { key, kind, is_risky: false, title, from_id, from, at, link }
+    Item {
+        key,
+        kind,
+        is_risky: false,
+        title,
+        from_id,
+        from,
+        at,
+        link,
+        outcome: None,
+        is_worker: false,
+    }
 }
 
 /// Returns the key of an item. An id that does not fit into a key is replaced by its hash.
@@ -136,6 +156,7 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
     let (kind, prefix) = match task.stage() {
         Stage::Escalated => (ItemKind::Escalation, "escalation"),
         Stage::PendingApproval => (ItemKind::Confirmation, "confirmation"),
+        Stage::Waiting | Stage::Ready if work.is_some() => (ItemKind::Confirmation, "confirmation"),
         Stage::Review => (ItemKind::Review, "review"),
         Stage::InProgress if task.updated_by == person => return None,
         Stage::Waiting | Stage::Ready | Stage::InProgress => (ItemKind::Assignment, "task"),
@@ -148,7 +169,7 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
     });
     let key = key(prefix, &format!("{}-{}", task.id, hash(&round.unwrap_or_default())));
     let owner = work.and_then(|work| work.owner.as_ref()).filter(|owner| owner.id != person);
-    let page: &[&str] = if kind == ItemKind::Review {
+    let page: &[&str] = if kind == ItemKind::Review && task.outcome().is_none() {
         &["tasks", &task.id, "review"]
     } else {
         &["tasks", &task.id]
@@ -159,8 +180,14 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
         from: owner.map(|owner| one_line(shown_name(&owner.id, &owner.name))).unwrap_or_default(),
         at: task.updated_at.clone(),
         link: link(page),
+        outcome: task.outcome(),
         ..item(kind, key, &task.display_title())
     })
+}
+
+fn worker_item(PausedWorker { machine, why }: &PausedWorker) -> Item {
+    let key = key("worker", &hash(&format!("{machine} {why}")));
+    Item { from: one_line(machine), is_worker: true, ..item(ItemKind::Escalation, key, why) }
 }
 
 fn vote_item(decision: &Decision) -> Item {

@@ -1,6 +1,7 @@
 //! Formatting of text and times, shared by the CLI, the web UI and the tools.
 
 pub mod approval;
+pub mod attachments;
 pub mod health;
 pub mod inbox;
 pub mod names;

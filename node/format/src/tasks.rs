@@ -4,12 +4,26 @@ use nexus_contract::board::{Check, Overlap, Participant, Placement, Stage, Step,
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::Task;
 use nexus_domain::chat::CLUSTER;
+use nexus_domain::command::repos;
 
 use crate::names::shown_name;
 use crate::time::local_text;
 
 /// The length of an abbreviated commit id.
 pub const SHORT_COMMIT_CHARS: usize = 7;
+
+/// Converts a check from the state's type to the contract's.
+pub fn check_view(check: repos::Check) -> Check {
+    Check {
+        passed: check.passed(),
+        command: check.command,
+        commit: check.commit,
+        exit_code: check.exit_code,
+        timed_out: check.timed_out,
+        output: check.output,
+        duration_ms: check.millis,
+    }
+}
 /// The sentence in a task's message that only suits a reader who is shown the diff.
 pub const INCOMPLETE_DIFF_NOTE: &str = " The diff here is incomplete.";
 /// The maximum number of files that an overlap names.

@@ -51,6 +51,7 @@ pub(super) fn answer(
     let agents = &shared.node.agents;
     if sender.owns_session {
         agents.hooks.on_hook(&event);
+        agents.worker.follow_ups.on_hook(&event);
     }
     agents.worker.progress.on_hook(&event);
     let remark =

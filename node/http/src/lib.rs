@@ -202,6 +202,8 @@ fn repo_routes() -> Router<Arc<Shared>> {
         .route(&format!("{PATH_REPOS}/{{name}}"), delete(repos::remove))
         // POST: Update this machine's copy of a repository (internal)
         .route(&format!("{PATH_REPOS}/{{name}}/sync"), post(repos::sync))
+        // POST: Run setup and check on the target branch, on this machine
+        .route(&format!("{PATH_REPOS}/{{name}}/check"), post(repos::check))
         // POST: Wait for a due push to origin (internal)
         .route(&format!("{PATH_REPOS}/{{name}}/wait-for-origin"), post(repos::wait_for_origin))
         // POST: Move a branch that git has pushed (internal)

@@ -8,7 +8,9 @@ use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
 use nexus_contract::ApiError;
 use nexus_contract::http::Done;
-use nexus_contract::repos::{Added, CloneSource, Progress, Removed, RepoList};
+use nexus_contract::repos::{
+    Added, Baseline, CloneSource, Progress, Removed, RepoList, TryRequest,
+};
 
 use crate::Shared;
 use crate::query::{ByPerson, Query};
@@ -54,6 +56,16 @@ pub(super) async fn sync(
     let name = parse_name(name)?;
     Box::pin(shared.node.agents.repos.registry.sync(&name)).await?;
     Ok(Json(Done::new("This machine's copy is up to date.")))
+}
+
+/// `POST /api/repos/{name}/check`.
+pub(super) async fn check(
+    State(shared): State<Arc<Shared>>,
+    name: Name,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Baseline>, ErrorResponse> {
+    let (name, TryRequest { reuse }) = (parse_name(name)?, parse_body(body)?);
+    Ok(Json(Box::pin(shared.node.agents.repos.registry.try_commands(&name, reuse)).await?))
 }
 
 /// `POST /api/repos/{name}/push`.

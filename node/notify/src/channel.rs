@@ -274,7 +274,10 @@ fn own_items(state: &impl Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault
                 vote.state == State::Voting
                     && decisions::decision(state, vote.id)?.is_some_and(|it| it.by == inbox.person)
             }
-            Subject::Approval(_) | Subject::AccessRequest(_) | Subject::Draft(_) => false,
+            Subject::Approval(_)
+            | Subject::AccessRequest(_)
+            | Subject::Draft(_)
+            | Subject::Worker(_) => false,
         };
         if is_own {
             keys.insert(item.key);

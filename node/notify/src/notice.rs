@@ -141,6 +141,8 @@ pub(crate) mod tests {
     /// Returns a message from ada.
     pub(crate) fn item(key: &str, title: &str) -> Item {
         Item {
+            is_worker: false,
+            outcome: None,
             key: key.to_owned(),
             kind: ItemKind::Message,
             is_risky: false,

@@ -1,9 +1,11 @@
 //! Runs a repository's setup and check commands, and merges, in workspaces where no agent works.
 //!
-//! The commands come from the settings or from the head, never from the commit under test, so a
-//! task cannot weaken its own check. `commands` resolves them, `pool` bounds the workspaces, and
+//! The commands come from the settings or from the head, never from the commit under test, though
+//! a task can change the scripts that they run. `commands` resolves them, `baseline` tries them on
+//! the head, `pool` bounds the workspaces, and
 //! `workspace` works in one of them.
 
+mod baseline;
 mod commands;
 mod pool;
 mod workspace;
@@ -14,9 +16,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 pub use commands::Commands;
-use nexus_agents::repos::{Isolation, Merged, Workspace};
+use nexus_agents::repos::{Merged, Workspace};
 use nexus_agents::runs::Fence;
+use nexus_agents::sandbox::{NetworkLog, remove_folder};
 use nexus_domain::command::repos::Check;
+use nexus_domain::limits::repos::NOTES_MAX;
 use nexus_domain::repos::{self, Target};
 use nexus_domain::{Event, Fault, NodeId, Read};
 use nexus_node_core::Context;
@@ -26,12 +30,11 @@ pub(crate) use pool::Slot;
 use workspace::CheckWorkspace;
 
 use crate::containers::Containers;
+use crate::environments::Environments;
 use crate::error::{RepoError, blocking};
 use crate::log::{mergers, repository, target, wait_for_event};
 use crate::replicas::Replicas;
-
-/// The parent of all check workspaces, relative to the data folder.
-const FOLDER: &str = "repos/checks";
+use crate::workspace_folders::WorkspaceFolders;
 
 /// The outcome of merging a commit onto the head and checking the result.
 #[derive(Debug, Clone)]
@@ -50,6 +53,9 @@ pub struct Checks {
     context: Context,
     replicas: Arc<Replicas>,
     containers: Arc<Containers>,
+    environments: Arc<Environments>,
+    /// The parent of all check workspaces.
+    folder: PathBuf,
     pools: Mutex<BTreeMap<String, Arc<Pool>>>,
 }
 
@@ -58,12 +64,16 @@ impl Checks {
         context: &Context,
         replicas: &Arc<Replicas>,
         containers: &Arc<Containers>,
+        environments: &Arc<Environments>,
+        folders: &WorkspaceFolders,
     ) -> Arc<Self> {
         let (context, replicas) = (context.clone(), Arc::clone(replicas));
         Arc::new(Self {
             context,
             replicas,
             containers: Arc::clone(containers),
+            environments: Arc::clone(environments),
+            folder: folders.checks.clone(),
             pools: Mutex::default(),
         })
     }
@@ -188,29 +198,38 @@ impl Checks {
             return Ok(Some(failed));
         }
         let Some(check) = &commands.check else { return Ok(None) };
-        let workspace = self.workspace(repo, slot.await).await?;
-        let plan = self.containers.plan(repo, None)?;
-        let workspace =
-            workspace.with_container(self.containers.for_commands(plan.as_ref()).await?);
+        let executor = Box::pin(self.executor(repo, None, true)).await?;
+        let workspace = self.workspace(repo, slot.await).await?.with_executor(executor);
         let setup = commands.setup.as_deref();
-        Box::pin(workspace.check(commit, setup, check, commands.timeout, fence)).await.map(Some)
+        let ran = Box::pin(workspace.check(commit, setup, check, commands.timeout, fence)).await?;
+        self.explain(repo, &workspace, ran).map(Some)
+    }
+
+    /// Names refused hosts in a failed check, or returns an error if the network has caused it.
+    fn explain(
+        &self,
+        repo: &str,
+        workspace: &CheckWorkspace,
+        mut ran: Check,
+    ) -> Result<Check, RepoError> {
+        if !ran.passed() {
+            let log = workspace.network_log();
+            self.environments.check_network(repo, &log, &ran.output)?;
+            ran.output.insert_str(0, &refused_hosts_note(&log).unwrap_or_default());
+        }
+        Ok(ran)
     }
 
     fn pool(&self, repo: &str) -> Arc<Pool> {
         let mut pools = lock(&self.pools);
-        let new = || Arc::new(Pool::new(self.folder().join(repo)));
+        let new = || Arc::new(Pool::new(self.folder.join(repo)));
         Arc::clone(pools.entry(repo.to_owned()).or_insert_with(new))
-    }
-
-    fn folder(&self) -> PathBuf {
-        self.context.data.join(FOLDER)
     }
 
     async fn workspace(&self, repo: &str, slot: Slot) -> Result<CheckWorkspace, RepoError> {
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await?;
-        let plan = self.containers.plan(repo, None)?;
-        let isolation = plan.map_or(Isolation::Host, |_| Isolation::Container { image: None });
+        let isolation = self.environments.isolation(repo, None)?;
         let workspace =
             Workspace::new(slot.folder().to_owned(), replica, owner).with_isolation(isolation);
         Ok(CheckWorkspace::new(workspace, slot, self.context.jobs.clone()))
@@ -256,20 +275,37 @@ impl Checks {
     }
 
     async fn delete_all_but(&self, kept: &BTreeSet<String>) {
-        let entries = fs::read_dir(self.folder()).into_iter().flatten().flatten();
+        let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
         let mut unused: Vec<_> = entries.flat_map(|it| it.file_name().into_string()).collect();
         unused.retain(|repo| !kept.contains(repo));
         for repo in unused {
-            let (slots, folder) = (self.pool(&repo).all().await, self.folder().join(repo));
+            let (slots, folder) = (self.pool(&repo).all().await, self.folder.join(&repo));
+            let caches =
+                ["caches", "caches.old"].map(|it| self.environments.folder(&repo).join(it));
             let delete = move || {
                 let _slots = slots;
-                if let Err(error) = fs::remove_dir_all(&folder) {
+                if let Err(error) =
+                    caches.iter().chain([&folder]).try_for_each(|it| remove_folder(it))
+                {
                     tracing::warn!(%error, "cannot delete {}", folder.display());
                 }
             };
             self.context.jobs.blocking("delete check workspaces", delete).await.ok();
         }
     }
+}
+
+/// Returns a line that names the hosts which a sandbox has refused, if there are any.
+pub fn refused_hosts_note(log: &NetworkLog) -> Option<String> {
+    let hosts: Vec<_> = log.refused.iter().take(NOTES_MAX).map(String::as_str).collect();
+    (!hosts.is_empty()).then(|| {
+        format!(
+            "The sandbox refused {}. To allow that, run `nexus repo add --allow-host {}` in the \
+             worker's clone.\n",
+            hosts.join(", "),
+            hosts.join(" --allow-host ")
+        )
+    })
 }
 
 /// Returns the repositories that a node holds, and for each whether it has a task that the node may

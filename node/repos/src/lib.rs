@@ -6,12 +6,13 @@
 //! [`Repos`] only wires the components together. Start with [`Replicas`], which moves objects
 //! between machines and makes the replicas follow the log.
 //!
-//! Layers: repos → backups, queue, registry → origins → reviews → checks → containers →
-//! jobs, lease, replicas → log → error, text, fixture.
+//! Layers: repos → backups, queue, registry → origins → reviews → checks → environments →
+//! containers → jobs, lease, replicas → log → error, text, fixture, `workspace_folders`.
 
 pub mod backups;
 mod checks;
 mod containers;
+mod environments;
 mod error;
 #[cfg(test)]
 mod fixture;
@@ -25,9 +26,11 @@ mod replicas;
 mod repos;
 mod reviews;
 mod text;
+mod workspace_folders;
 
-pub use checks::{Checks, Commands};
+pub use checks::{Checks, Commands, refused_hosts_note};
 pub use containers::{ContainerPlan, Containers};
+pub use environments::Environments;
 pub use error::{RepoError, blocking};
 pub use lease::hold_lease;
 pub use log::{on_this_machine, propose, repository, wait_for_event};
@@ -36,3 +39,4 @@ pub use queue::MergeQueue;
 pub use registry::{AgentCheck, Registry};
 pub use replicas::Replicas;
 pub use repos::Repos;
+pub use workspace_folders::WorkspaceFolders;

@@ -7,8 +7,10 @@
 mod add;
 mod choices;
 mod container;
+mod environment;
 mod list;
 mod origin;
+mod proposal;
 mod push;
 mod remove;
 mod reviewer;
@@ -30,6 +32,7 @@ use nexus_node_core::{Call, Context, names};
 
 use crate::checks::Checks;
 use crate::containers::Containers;
+use crate::environments::Environments;
 use crate::error::{RepoError, blocking};
 use crate::replicas::Replicas;
 
@@ -43,6 +46,7 @@ pub struct Registry {
     replicas: Arc<Replicas>,
     checks: Arc<Checks>,
     containers: Arc<Containers>,
+    environments: Arc<Environments>,
     /// This process's binary, found at the start: Linux reports a replaced one as deleted.
     program: PathBuf,
     /// Serializes adding, cloning and removing.
@@ -99,12 +103,14 @@ impl Registry {
         replicas: &Arc<Replicas>,
         checks: &Arc<Checks>,
         containers: &Arc<Containers>,
+        environments: &Arc<Environments>,
     ) -> Arc<Self> {
         Arc::new(Self {
             context: context.clone(),
             replicas: Arc::clone(replicas),
             checks: Arc::clone(checks),
             containers: Arc::clone(containers),
+            environments: Arc::clone(environments),
             // Without a path, the launcher searches the `PATH`.
             program: nexus_rt::platform::own_executable().unwrap_or_default(),
             changes: tokio::sync::Mutex::default(),

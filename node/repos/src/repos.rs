@@ -7,7 +7,9 @@ use nexus_vendors::Homes;
 use tokio_util::sync::CancellationToken;
 
 use crate::reviews::ReviewChecks;
-use crate::{Checks, Containers, MergeQueue, Origins, Registry, Replicas};
+use crate::{
+    Checks, Containers, Environments, MergeQueue, Origins, Registry, Replicas, WorkspaceFolders,
+};
 
 /// The components for repositories that other crates call.
 #[derive(Debug)]
@@ -16,6 +18,10 @@ pub struct Repos {
     pub replicas: Arc<Replicas>,
     /// Describes the containers of agents and commands.
     pub containers: Arc<Containers>,
+    /// Decides where commands run.
+    pub environments: Arc<Environments>,
+    /// The parents of workspaces.
+    pub folders: WorkspaceFolders,
     /// Runs a repository's setup and check commands.
     pub checks: Arc<Checks>,
     /// Follows each repository's origin, and pushes to it.
@@ -32,13 +38,17 @@ impl Repos {
     pub fn new(context: &Context, homes: &Homes) -> Arc<Self> {
         let replicas = Replicas::new(context);
         let containers = Containers::new(context, &replicas, homes);
-        let checks = Checks::new(context, &replicas, &containers);
+        let environments = Environments::new(context, &containers, &homes.user);
+        let folders = WorkspaceFolders::prepare(&context.data, &homes.user);
+        let checks = Checks::new(context, &replicas, &containers, &environments, &folders);
         let origins = Origins::new(context, &replicas, &checks);
         let queue = MergeQueue::new(context, &replicas, &checks, &origins);
-        let registry = Registry::new(context, &replicas, &checks, &containers);
+        let registry = Registry::new(context, &replicas, &checks, &containers, &environments);
         Arc::new(Self {
             replicas,
             containers,
+            environments,
+            folders,
             checks,
             origins,
             queue,
@@ -58,7 +68,11 @@ impl Repos {
             Box::pin(self.origins.run()),
             Box::pin(self.queue.run()),
         );
-        let jobs = futures::future::join(jobs, Box::pin(self.containers.remove_leftovers()));
+        let jobs = futures::future::join3(
+            jobs,
+            Box::pin(self.checks.keep_baselines()),
+            Box::pin(self.containers.remove_leftovers()),
+        );
         token.run_until_cancelled(jobs).await;
     }
 }

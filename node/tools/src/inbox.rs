@@ -1,13 +1,14 @@
 //! The items that wait for a person. The web UI, `nexus inbox` and notifications share this list.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_contract::ApiError;
 use nexus_contract::chat::GLOBAL;
-use nexus_contract::inbox::{Item, ItemKind, Pending};
+use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending};
 use nexus_domain::command::Room;
-use nexus_domain::{Fault, Read, chat, rooms};
+use nexus_domain::{Fault, Read, chat, repos, rooms};
 use nexus_node_coding::Approver;
+use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::inbox::{self, Subject, link};
 use nexus_node_format::names::shown_name;
@@ -56,6 +57,10 @@ impl Inbox {
             decisions: decisions::decisions_for(context, person),
             review_notifications: people::review_notifications(context, person)?,
             items: Vec::new(),
+            paused_workers: context
+                .cluster
+                .read_local(|view| paused_workers(view))
+                .map_err(errors::read_failed)?,
         };
         let times = context.cluster.read_local(|view| load_times(view, &pending, person));
         let times = times.map_err(errors::read_failed)?;
@@ -81,6 +86,22 @@ impl Inbox {
     }
 }
 
+/// Returns each problem of a worker once, however many repositories it affects.
+fn paused_workers(state: &impl Read) -> Result<Vec<PausedWorker>, Fault> {
+    let mut found = BTreeSet::new();
+    for repo in repos::all(state)? {
+        for holder in repo.holders {
+            let Some(problem) = holder.problem else { continue };
+            let configs = nexus_domain::tasks::worker_configs(state)?;
+            if configs.get(&holder.node).is_some_and(|config| config.offer_in(&repo.id).is_some()) {
+                let machine = Machines::load(state)?.name(holder.node);
+                found.insert(PausedWorker { machine, why: problem.why });
+            }
+        }
+    }
+    Ok(found.into_iter().collect())
+}
+
 /// Returns the start of each vote's phase, and the time of each draft's message.
 fn load_times(
     state: &impl Read,
@@ -102,7 +123,10 @@ fn load_times(
                 let found = chat::after(state, &room, id.saturating_sub(1), 1)?;
                 found.first().filter(|message| message.id == id).map(|message| message.at)
             }
-            Subject::Approval(_) | Subject::AccessRequest(_) | Subject::Task(_) => None,
+            Subject::Approval(_)
+            | Subject::AccessRequest(_)
+            | Subject::Task(_)
+            | Subject::Worker(_) => None,
         };
         if let Some(at) = at {
             times.insert(item.key, at);

@@ -12,7 +12,7 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::inbox::{Item, ItemKind, Pending};
 use nexus_contract::mail::{Read, ReadInput};
 use nexus_contract::rights::Access;
-use nexus_contract::{ApiError, limits};
+use nexus_contract::{ApiError, board, limits};
 use nexus_node_format::inbox::{Subject, entries, rank};
 use nexus_node_format::time;
 use nexus_node_tools::inbox::message_item;
@@ -96,7 +96,9 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
 /// Answers an approval, or marks messages as read.
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     match form.get("do") {
-        "allow" | "allow_session" | "deny" => approval::answer(visit, form).await?,
+        "allow" | "allow_session" | "allow_repository" | "deny" => {
+            approval::answer(visit, form).await?
+        }
         "read" => read_upto(visit, form).await?,
         action => return Err(pages::unknown_action(action)),
     }
@@ -109,10 +111,16 @@ pub(crate) fn headline(item: &Item) -> String {
     match item.kind {
         ItemKind::Approval => strings::approval(from),
         ItemKind::Question => strings::question(from),
+        ItemKind::Escalation if item.is_worker => strings::worker_paused(from),
         ItemKind::Escalation => strings::escalation().to_owned(),
         ItemKind::Confirmation => strings::confirmation().to_owned(),
         ItemKind::AccessRequest => strings::access_request(from),
-        ItemKind::Review => strings::review().to_owned(),
+        ItemKind::Review => match item.outcome {
+            None => strings::review().to_owned(),
+            Some(board::Outcome::Answer) => strings::answered(from),
+            Some(board::Outcome::Question) => strings::question(from),
+            Some(board::Outcome::GaveUp) => strings::gave_up(from),
+        },
         ItemKind::Vote => strings::vote().to_owned(),
         ItemKind::Draft => strings::draft().to_owned(),
         ItemKind::Message => strings::message(from),
@@ -127,6 +135,7 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
         ItemKind::Escalation => (lucide::LuTriangleAlert, Tone::Attention),
         ItemKind::Confirmation => (lucide::LuCirclePause, Tone::Attention),
         ItemKind::AccessRequest => (lucide::LuKeyRound, Tone::Attention),
+        ItemKind::Review if item.outcome.is_some() => (lucide::LuCircleHelp, Tone::Attention),
         ItemKind::Review => (lucide::LuGitPullRequest, Tone::Attention),
         ItemKind::Vote => (lucide::LuVote, Tone::Neutral),
         ItemKind::Draft => (lucide::LuFilePen, Tone::Neutral),
@@ -150,9 +159,8 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
     };
     let body_repeats_preview = match content {
         Content::Pending(Subject::Approval(request)) => !request.input.is_null(),
-        Content::Pending(Subject::AccessRequest(_) | Subject::Vote(_)) | Content::Message(..) => {
-            true
-        }
+        Content::Pending(Subject::AccessRequest(_) | Subject::Vote(_) | Subject::Worker(_))
+        | Content::Message(..) => true,
         Content::Pending(Subject::Draft(_) | Subject::Task(_)) => false,
     };
     html! {
@@ -195,6 +203,10 @@ async fn contents(visit: &Visit<'_>, content: &Content<'_>) -> Result<Markup, Ap
         Content::Pending(Subject::Draft(it)) => Box::pin(chat::draft_form(visit, it)).await?,
         Content::Pending(Subject::Task(task)) => tasks::inbox_actions(visit, task),
         Content::Pending(Subject::Vote(vote)) => chat::vote_form(visit, vote),
+        Content::Pending(Subject::Worker(worker)) => html! {
+            p { (tasks::code::sentence(&worker.why)) }
+            p.muted.small { (strings::worker_resumes()) }
+        },
         Content::Message(message, earlier) => html! {
             (chat::reply_form(visit, message))
             form method="post" action="/" {

@@ -13,6 +13,7 @@ mod filters;
 mod forms;
 mod history;
 mod moves;
+pub(crate) mod remarks;
 
 pub(crate) use board::rows_in_project;
 pub(crate) use cards::{inbox_actions, stage_badge};

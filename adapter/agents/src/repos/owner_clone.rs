@@ -192,6 +192,23 @@ impl OwnerClone {
         &self.checkout
     }
 
+    /// Returns the filters other than Git LFS and git-crypt that the clone's files use. They would
+    /// run on the host.
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn used_custom_filters(&self) -> Result<Vec<String>, GitError> {
+        let mut used = Vec::new();
+        for name in self.checkout.config.custom_filters() {
+            let files = self.git().run(&["ls-files", "-z"])?;
+            let found =
+                self.git().run_with_input(&["check-attr", "-z", "--stdin", "filter"], &files)?;
+            let mut values = found.split(|byte| *byte == 0).skip(2).step_by(3);
+            used.extend(values.any(|value| value == name.as_bytes()).then_some(name));
+        }
+        Ok(used)
+    }
+
     /// Returns the git directory that has the objects and the config.
     pub(super) fn git_folder(&self) -> &Path {
         &self.checkout.common
@@ -238,7 +255,7 @@ impl OwnerClone {
         self.git().line(&["rev-parse", "--verify", "--quiet", "--end-of-options", &commit])
     }
 
-    fn git(&self) -> Git {
+    pub(super) fn git(&self) -> Git {
         Git::unconfined(self.root())
     }
 

@@ -266,6 +266,16 @@ impl Replica {
         Ok(Changes { files, diff: git.text_diff(base, commit, diff_bytes_max)? })
     }
 
+    /// Returns the files that a commit has deleted rather than renamed.
+    ///
+    /// # Errors
+    /// If one of the commits is not here.
+    pub fn deleted_files(&self, base: &str, commit: &str) -> Result<Vec<String>, GitError> {
+        let list = ["diff-tree", "-r", "-M", "--diff-filter=D", "--name-only", "-z"];
+        let names = self.git().run(&[&list[..], &[check_id(base)?, check_id(commit)?]].concat())?;
+        Ok(records(&names).map(|name| String::from_utf8_lossy(name).into()).collect())
+    }
+
     /// Writes the difference between two commits, of any size, as a patch that `git apply` takes.
     ///
     /// # Errors

@@ -5,47 +5,59 @@
 //! out of the agent's reach. It has the owner's settings and an index of its own, and writes to the
 //! replica's objects (`private_git`).
 //!
-//! 1. `checkout`: creates, restores and resets, with `included` files, `submodules` and `lfs`.
-//! 2. `staging`: turns the files into a tree; `history`: reads the agent's commits.
-//! 3. `snapshot`, `merge` and `commit` make commits; `markers` finds unresolved conflicts.
-//! 4. `removal`: deletes the workspace, and sets aside what exists nowhere else.
-//! 5. `container`: lets containers work in it, with `exports` of objects and commit `hooks`.
+//! 1. `checkout`: creates, restores and resets, with `included` files, `submodules`, `lfs` and
+//!    `clone_refs`.
+//! 2. `staging`: turns the files into a tree; `history`: reads the agent's commits, and
+//!    `other_work` its stashes and branches.
+//! 3. `snapshot`, `merge` and `commit` make commits, with a `message`;
+//!    `markers` finds unresolved conflicts.
+//! 4. `removal`: deletes the workspace with its `caches`, and sets aside what exists nowhere else.
+//! 5. `isolation`: lets sandboxes and containers work in it, with `exports` of objects, commit
+//!    `hooks` and `trusted_settings`.
 //!
 //! Operations on one workspace wait for each other, and each can be repeated after a crash.
 
 mod agent_git;
+mod caches;
 mod checkout;
+mod clone_refs;
 mod commit;
-mod container;
 mod exports;
 mod files;
 mod history;
 mod hooks;
 mod included;
+mod isolation;
 mod lfs;
 mod markers;
 mod merge;
+mod message;
+mod other_work;
 mod private_git;
 mod removal;
 mod snapshot;
 mod staging;
 mod submodules;
+mod trusted_settings;
+mod visits;
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use super::{OwnerClone, Replica};
-use crate::containers::Container;
+use crate::executor::Executor;
 use crate::git::{GitError, at};
 use crate::preserve::is_folder;
 use agent_git::AgentGit;
 pub use commit::Committed;
-pub use container::{Isolation, workspace_isolation};
+pub use isolation::{Isolation, workspace_isolation};
 pub use merge::Merged;
+pub use message::Message;
 use private_git::{PrivateGit, Record};
 pub use snapshot::Snapshot;
 pub use submodules::MissingSubmodule;
+pub use visits::Visits;
 
 /// The end of the name of the folder with the node's state. The whole name is `.NAME.nexus`.
 const STATE_SUFFIX: &str = ".nexus";
@@ -58,15 +70,21 @@ pub struct Workspace {
     owner: OwnerClone,
     /// The isolation that each operation records; `None` keeps the recorded one.
     isolation: Option<Isolation>,
-    /// The container of commit hooks.
-    container: Option<Box<Container>>,
+    /// The place of commit hooks.
+    executor: Executor,
 }
 
 impl Workspace {
     /// Returns the workspace in a folder, which need not exist.
     pub fn new(folder: PathBuf, replica: Replica, owner: OwnerClone) -> Self {
         let folder = std::path::absolute(&folder).unwrap_or(folder);
-        Self { private: private_git_of(folder), replica, owner, isolation: None, container: None }
+        Self {
+            private: private_git_of(folder),
+            replica,
+            owner,
+            isolation: None,
+            executor: Executor::HOST,
+        }
     }
 
     /// Returns the top of the work tree.
@@ -77,6 +95,16 @@ impl Workspace {
     /// Returns whether the workspace is complete: neither half created nor half removed.
     pub fn exists(&self) -> bool {
         self.private.has(Record::Branch) && is_folder(self.folder())
+    }
+
+    /// Writes a file for the agent that no commit will have, and returns its path.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, or the file cannot be written.
+    pub fn attach(&self, name: &str, content: &[u8]) -> Result<PathBuf, GitError> {
+        let (_lock, _commands) = (self.open()?, self.exclude_commands()?);
+        let name = format!(".git/attachments/{name}");
+        files::write(self.folder(), &name, content).map(|()| self.folder().join(name))
     }
 
     /// Waits for other operations on this workspace, and excludes them until the file is dropped.
@@ -120,9 +148,13 @@ impl Workspace {
         let agent = self.agent();
         if agent.open()?.is_none() {
             agent.init(&self.owner, commit)?;
+            if let Err(error) = self.copy_clone_refs(commit) {
+                tracing::warn!(%error, "a workspace lacks the tags of the owner's clone");
+            }
         }
         if let Some((target, tip)) = self.target()? {
             agent.write(&format!("refs/heads/{target}"), &tip)?;
+            agent.write(&format!("refs/remotes/origin/{target}"), &tip)?;
         }
         agent.copy_index(&self.private.index())?;
         agent.set_head(Some(branch), commit)?;

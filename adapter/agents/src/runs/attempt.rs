@@ -20,6 +20,7 @@ use super::gate::Gate;
 use super::listening::{Controls, EndReason, Listener, TurnState};
 use super::process::{Ended, Launch};
 use super::record::Outcome;
+use super::sandboxed::Sandboxed;
 use super::table::Task;
 use super::{preparation, shared};
 use crate::confinement;
@@ -124,6 +125,7 @@ impl Runner<'_> {
         match driver
             .fallback()
             .filter(|_| !first.supports_protocol() && self.task.request.endpoint.is_none())
+            .filter(|_| self.task.request.sandbox.is_none())
         {
             Some(other) => self.start(other, session, text).await,
             None => first,
@@ -159,32 +161,41 @@ impl Runner<'_> {
         session: Option<&str>,
         text: &str,
     ) -> Attempt {
+        let started = Box::pin(self.try_start(driver, session, text)).await;
+        started.unwrap_or_else(|reason| Attempt::refused(driver, reason))
+    }
+
+    /// Runs the agent, or returns the reason why it is not started.
+    async fn try_start(
+        &mut self,
+        driver: &'static dyn Driver,
+        session: Option<&str>,
+        text: &str,
+    ) -> Result<Attempt, String> {
         let Self { shared, task, until, .. } = *self;
         let (agent, vendor) = (task.request.agent, self.vendor());
-        let (program, folder, mut environment) = match preparation::locate(shared, task).await {
-            Ok(found) => found,
-            Err(reason) => return Attempt::refused(driver, reason),
-        };
-        let confinement = match self.confinement(driver, &program, &folder).await {
-            Ok(confinement) => confinement,
-            Err(reason) => return Attempt::refused(driver, reason),
-        };
         let cannot_start = |error: std::io::Error| format!("cannot start {agent}: {error}");
-        let context = match preparation::context(shared, task, driver) {
-            Ok(context) => context,
-            Err(error) => return Attempt::refused(driver, cannot_start(error)),
+        let (program, folder, mut environment) = preparation::locate(shared, task).await?;
+        let sandboxed =
+            Sandboxed::prepare(shared, task, driver, &program).await.map_err(cannot_start)?;
+        let confinement = match sandboxed {
+            Some(_) => None,
+            None => self.confinement(driver, &program, &folder).await?,
         };
-        let turn = turn(task, &folder, session, text, false);
+        let context = preparation::context(shared, task, driver).map_err(cannot_start)?;
         // Only the run of a task in a workspace gets a deadline.
-        let is_gated = driver.takes_gate() && crate::repos::borrowed_folder(&folder).is_some();
-        let gate_command = is_gated.then_some(Gate::COMMAND);
-        let turn = driver::Turn { confinement: confinement.as_ref(), gate: gate_command, ..turn };
-        let turn = driver::Turn { context: context.as_ref(), ..turn };
-        let arguments =
-            match preparation::arguments(shared, task, (driver, &turn), &mut environment) {
-                Ok(arguments) => arguments,
-                Err(error) => return Attempt::refused(driver, cannot_start(error)),
-            };
+        let is_task = crate::repos::borrowed_folder(&folder).is_some();
+        let is_gated = is_task && driver.takes_gate();
+        let turn = driver::Turn {
+            confinement: confinement.as_ref(),
+            sandbox: sandboxed.as_ref().map(|sandboxed| &sandboxed.facts),
+            is_task,
+            gate: is_gated.then_some(Gate::COMMAND),
+            context: context.as_ref(),
+            ..turn(task, &folder, session, text, false)
+        };
+        let arguments = preparation::arguments(shared, task, (driver, &turn), &mut environment)
+            .map_err(cannot_start)?;
         let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
         let (run, fence) = (task.run.as_str(), &*task.fence);
         let mut launch = Launch {
@@ -195,12 +206,12 @@ impl Runner<'_> {
             folder,
             program,
             environment,
-            container: None,
+            place: None,
             input,
         };
         let scratch = context.as_ref().map(|context| context.scratch.path());
-        let place =
-            Place { shared, task, session, scratch, reported: listener.reported.subscribe() };
+        let (sandboxed, reported) = (sandboxed.as_ref(), listener.reported.subscribe());
+        let place = Place { shared, task, sandboxed, session, scratch, reported };
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
         let process = async {
@@ -212,12 +223,15 @@ impl Runner<'_> {
             launch.environment.extend(relay.environment());
             relay.during(Box::pin(place.run(launch, controls, limits, &mut listener))).await
         };
-        let ended = process.await.map_err(cannot_start);
+        let ended = process.await;
+        let ended = ended.map_err(|it| {
+            if listener.progress.has_started { it.to_string() } else { cannot_start(it) }
+        });
         let attempt = Attempt { driver, progress: listener.progress, ended };
-        match &task.request.container {
+        Ok(match &task.request.container {
             Some(container) => attempt.in_container(container.login_hint(agent)),
             None => attempt,
-        }
+        })
     }
 
     /// Prepares the restrictions that the run needs, or explains why it is refused.
@@ -284,6 +298,8 @@ fn turn<'a>(
         model,
         is_shared,
         confinement: None,
+        sandbox: None,
+        is_task: false,
         gate: None,
         context: None,
     }

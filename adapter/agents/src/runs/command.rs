@@ -15,11 +15,11 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::{ChildStderr, ChildStdout, Command};
 use tokio::time::{Instant, sleep};
 
-use super::environment::{self, ENV_RUN};
 use super::fence::Fence;
 use super::process::guard;
 use super::process_tree::ProcessTree;
-use crate::containers::{Container, Instance, engine_error, explain_exit};
+use crate::containers::explain_exit;
+use crate::executor::{Executor, Started};
 
 /// Time between `SIGTERM` and `SIGKILL`.
 const KILL_GRACE: Duration = Duration::from_secs(2);
@@ -45,18 +45,17 @@ pub struct CommandOutput {
     pub duration: Duration,
 }
 
-/// Runs a shell command in a folder, and keeps the start and the end of its output. With a
-/// container that shares the folder, the command runs there.
+/// Runs a shell command in a folder, and keeps the start and the end of its output.
 ///
 /// All of its processes are killed when it exits or times out, and when the future is dropped.
 /// While its fence is closed, it does not start or is suspended, and its timeout stands still.
 ///
 /// # Errors
-/// If the shell or the container cannot be started.
+/// If the shell cannot be started, or its sandbox or container fails.
 pub async fn run_command(
     command: &str,
     folder: &Path,
-    container: Option<&Container>,
+    executor: &Executor,
     timeout: Duration,
     output_chars_max: usize,
     fence: Option<&Fence>,
@@ -65,8 +64,11 @@ pub async fn run_command(
         fence.opened().await;
     }
     let mark = format!("command_{:x}", u128::from_le_bytes(nexus_rt::unique_bytes()));
-    let instance = container.cloned().map(Instance::create).transpose()?;
-    let mut shell = shell(folder, instance.as_ref(), &mark)?;
+    let place = executor.clone().start()?;
+    let mut shell =
+        Command::from(place.command(&mark, &folder.canonicalize()?, "/bin/sh".as_ref()));
+    let has_engine = matches!(place, Started::Container(_));
+    shell.stderr(if has_engine { Stdio::piped() } else { Stdio::null() });
     // With two shells, syntax errors are redirected too.
     shell.args(["-c", "exec /bin/sh -c \"$1\" 2>&1", "sh", command]);
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
@@ -95,15 +97,15 @@ pub async fn run_command(
     cleanup.is_needed = false;
     tokio::time::timeout(DRAIN_TIMEOUT, excerpt.read(&mut pipe)).await.ok();
     let exit_code = status.and_then(|status| status.code());
-    if let Some(instance) = instance {
-        let errors = engine_errors(child.stderr().take()).await;
-        instance.remove().await;
-        if let Some(error) = engine_error(exit_code, &errors) {
-            return Err(io::Error::other(error));
-        }
-        if let Some(reason) = explain_exit(exit_code, &errors) {
-            excerpt.push(format!("\nnexus: {reason}\n").as_bytes());
-        }
+    let errors = engine_errors(child.stderr().take()).await;
+    // At a timeout, the node has ended the sandbox itself.
+    let failure = status.and_then(|_| place.failure(exit_code, &errors));
+    place.remove().await;
+    if let Some(error) = failure {
+        return Err(io::Error::other(error));
+    }
+    if let Some(reason) = explain_exit(exit_code, &errors).filter(|_| has_engine) {
+        excerpt.push(format!("\nnexus: {reason}\n").as_bytes());
     }
     Ok(CommandOutput {
         exit_code,
@@ -111,19 +113,6 @@ pub async fn run_command(
         output: excerpt.into_text(),
         duration,
     })
-}
-
-/// Returns the command that starts a shell whose processes have this mark.
-fn shell(folder: &Path, container: Option<&Instance>, mark: &str) -> io::Result<Command> {
-    let Some(instance) = container else {
-        let mut shell = Command::new("/bin/sh");
-        shell.env_clear().envs(environment::of_command(std::env::vars_os())).env(ENV_RUN, mark);
-        shell.current_dir(folder).stderr(Stdio::null());
-        return Ok(shell);
-    };
-    let mut engine = Command::from(instance.command(mark, &folder.canonicalize()?));
-    engine.arg("/bin/sh").stderr(Stdio::piped());
-    Ok(engine)
 }
 
 /// Reads the standard error of an engine that has exited.

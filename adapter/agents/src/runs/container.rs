@@ -21,6 +21,7 @@ use tokio::time::{Instant, timeout};
 use super::gate::Gate;
 use super::listening::{Controls, Listener};
 use super::process::{Ended, Launch, run_process};
+use super::sandboxed::Sandboxed;
 use super::table::Task;
 use super::{Limits, Shared, environment};
 use crate::containers::sessions::SessionCopy;
@@ -28,7 +29,10 @@ use crate::containers::{
     Container, Instance, RUN_FOLDER, Rules, Variables, check_login, client_path, engine_error,
     explain_exit,
 };
+use crate::executor::Started;
 
+/// The folder of the node's socket, inside a container or an agent's sandbox.
+pub const SOCKET_FOLDER: &str = "/nexus/socket";
 /// The interval for copying the session. A checkpoint waits longer than this after a tool call.
 const COPY_INTERVAL: Duration = Duration::from_millis(100);
 /// Variables of every agent. Claude Code needs the last one to skip approvals as root.
@@ -93,10 +97,11 @@ impl RunContainer {
     }
 }
 
-/// The place in which an agent is started: the run's container if it has one, or else the host.
+/// The place in which an agent is started: the run's container or sandbox, or else the host.
 pub(super) struct Place<'a> {
     pub(super) shared: &'a Shared,
     pub(super) task: &'a Task,
+    pub(super) sandboxed: Option<&'a Sandboxed>,
     /// The session to resume or fork.
     pub(super) session: Option<&'a str>,
     /// The folder with the driver's files for the agent.
@@ -124,7 +129,15 @@ impl Place<'_> {
     ) -> io::Result<Ended> {
         let (shared, task) = (self.shared, self.task);
         let Some(wanted) = task.request.container.as_deref() else {
-            return run_process(launch, controls, limits, listener).await;
+            let Some(sandboxed) = self.sandboxed else {
+                return run_process(launch, controls, limits, listener).await;
+            };
+            launch.environment.extend(sandboxed.variables.iter().cloned());
+            let program = sandboxed.facts.program.clone();
+            let launch = Launch { program, place: Some(&sandboxed.place), ..launch };
+            return sandboxed
+                .during(Box::pin(run_process(launch, controls, limits, listener)))
+                .await;
         };
         let agent = task.request.agent;
         let passed = wanted.passed_files(shared.programs.homes(), agent);
@@ -137,18 +150,19 @@ impl Place<'_> {
         let container = self.describe(wanted, std::mem::take(&mut launch.environment));
         let (instance, copy) = self.create(container, &wanted.folder, passed.clone()).await?;
         let (copy, home) = (Arc::new(Mutex::new(copy)), instance.home().to_owned());
+        let instance = Started::Container(Box::new(instance));
         let mut copier = Copier { copy, home, applied: None };
         let mut arguments: Vec<OsString> = ["-c", CONNECT, "sh"].map(OsString::from).into();
         arguments.extend([client_path().into(), agent.id().into(), launch.program.clone().into()]);
         arguments.append(&mut launch.arguments);
         let launch =
-            Launch { program: "/bin/sh".into(), arguments, container: Some(&instance), ..launch };
+            Launch { program: "/bin/sh".into(), arguments, place: Some(&instance), ..launch };
         let ended = tokio::select! {
             ended = Box::pin(run_process(launch, controls, limits, listener)) => ended,
             error = self.keep_copying(&mut copier) => Err(error),
         };
         let copied = self.copy_session(&mut copier).await;
-        if let Ok(home) = Folder::open(instance.home()) {
+        if let Ok(home) = Folder::open(&copier.home) {
             for (_, name) in &passed {
                 // The file may not have existed.
                 home.remove(name).ok();

@@ -98,9 +98,13 @@ fn is_kept(name: &OsStr, own: &[&str], nested: &[&str]) -> bool {
     if NEEDED.contains(&name.as_str()) || name.starts_with("XDG_SESSION_") || begins(own) {
         return true;
     }
-    !begins(&FOREIGN)
-        && !FOREIGN_NAMES.contains(&name.as_str())
-        && !SECRET_PARTS.iter().any(|part| name.contains(part))
+    !begins(&FOREIGN) && !FOREIGN_NAMES.contains(&name.as_str()) && !looks_secret(&name)
+}
+
+/// Returns whether the name of a variable or a setting suggests a secret.
+pub(crate) fn looks_secret(name: &str) -> bool {
+    let name = name.to_uppercase();
+    SECRET_PARTS.iter().any(|part| name.contains(part))
 }
 
 #[cfg(test)]

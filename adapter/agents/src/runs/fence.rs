@@ -226,6 +226,12 @@ impl Runs {
         timeout(SUSPEND_TIMEOUT, suspended).await.ok();
     }
 
+    /// Returns whether a run in a folder is running or queued.
+    pub fn is_active_in(&self, folder: &Path) -> bool {
+        let real = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+        !lock(&self.0.table).active_in(&[folder, real.as_path()]).is_empty()
+    }
+
     /// Kills the suspended runs in a folder, and waits until no run has processes there. That
     /// includes the runs of an earlier node process.
     pub async fn vacate(&self, folder: &Path) {

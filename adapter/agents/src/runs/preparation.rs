@@ -27,8 +27,14 @@ pub(super) async fn locate(
         return Ok((vendor_info(agent)?.binary.into(), container.folder.clone(), environment));
     }
     let program = program(shared, task).await?;
-    let environment = shared.environment(agent, &program);
-    Ok((program, confine()?, environment))
+    let (folder, mut environment) = (confine()?, shared.environment(agent, &program));
+    if let Some(mut path) = task.request.path.clone() {
+        // The agent may be a script beside its interpreter.
+        path.extend([":".into(), program.with_file_name("").into_os_string()]);
+        environment.push(("PATH".into(), path));
+    }
+    let folder = task.request.sandbox.as_ref().map_or(folder, |sandbox| sandbox.folder.clone());
+    Ok((program, folder, environment))
 }
 
 /// Returns the binary of a task's agent on the host.

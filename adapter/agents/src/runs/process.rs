@@ -18,7 +18,7 @@ use super::fence::Fence;
 use super::gate::Gate;
 use super::listening::{Controls, EndReason, Listener, Sources, listen};
 use super::process_tree::ProcessTree;
-use crate::containers::Instance;
+use crate::executor::Started;
 
 /// The command to start.
 #[derive(Debug)]
@@ -31,8 +31,8 @@ pub(super) struct Launch<'a> {
     pub(super) arguments: Vec<OsString>,
     pub(super) folder: PathBuf,
     pub(super) environment: Vec<(OsString, OsString)>,
-    /// The container in which the program runs. It has an environment of its own.
-    pub(super) container: Option<&'a Instance>,
+    /// The sandbox or container in which the program runs; `None` for the host.
+    pub(super) place: Option<&'a Started>,
     /// The lines for standard input; `None` if the agent reads none.
     pub(super) input: Option<mpsc::UnboundedReceiver<String>>,
 }
@@ -65,12 +65,12 @@ pub(super) async fn run_process(
         return Ok(Ended { why: EndReason::Stopped, code: None, errors: String::new() });
     }
     let (run, fence, input) = (launch.run, launch.fence, launch.input.take());
-    let gate = match launch.container {
+    let gate = match launch.place.and_then(Started::run_folder) {
         _ if !launch.is_gated => None,
-        Some(instance) => Some(Gate::create_in(&instance.run_folder()).await?),
+        Some(folder) => Some(Gate::create_in(&folder).await?),
         None => Some(Gate::create().await?),
     };
-    launch.environment.extend(gate.as_ref().map(Gate::variable));
+    launch.environment.extend(gate.as_ref().filter(|_| launch.place.is_none()).map(Gate::variable));
     let mut child = start(launch, input.is_some())?;
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     let _guard = group.and_then(guard);
@@ -143,9 +143,11 @@ async fn feed(
 /// on the node's terminal, or be suspended for trying.
 fn start(launch: Launch<'_>, reads: bool) -> std::io::Result<Box<dyn ChildWrapper>> {
     let mut command;
-    if let Some(instance) = launch.container {
-        command = Command::from(instance.command(launch.run, &launch.folder));
-        command.arg(launch.program);
+    if let Some(place) = launch.place {
+        command = Command::from(place.command(launch.run, &launch.folder, &launch.program));
+        if matches!(place, Started::Sandbox(_)) {
+            command.envs(launch.environment);
+        }
     } else {
         command = Command::new(launch.program);
         command.current_dir(launch.folder);

@@ -1,17 +1,20 @@
 //! A request for a run, and its validation.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use nexus_contract::acp_agents::AcpAgent;
 use nexus_contract::agents::{AgentKind, PermissionMode, SessionMessage};
 
-use super::RunContainer;
+use super::{RunContainer, RunSandbox};
 use crate::confinement::Protected;
 use crate::endpoints::Endpoint;
 use crate::programs::Programs;
 
 /// The maximum length of a prompt.
 pub const TEXT_CHARACTERS_MAX: usize = 20_000;
+/// The maximum length of a prompt that nexus has built, which has a task's whole description.
+pub const TASK_CHARACTERS_MAX: usize = 120_000;
 const SESSION_CHARACTERS_MAX: usize = 120;
 const FOLDER_UNKNOWN: &str = "this session is open in an unknown folder, and your permission \
                               covers only some folders: start a new session in one of them";
@@ -45,6 +48,12 @@ pub struct RunRequest {
     pub protected: Option<Protected>,
     /// The container in which the agent runs; `None` for the host.
     pub container: Option<Box<RunContainer>>,
+    /// The sandbox in which its commands run, if it has no container.
+    pub sandbox: Option<Box<RunSandbox>>,
+    /// The `PATH` of an agent that has neither; `None` for the node's.
+    pub path: Option<OsString>,
+    /// True if nexus has built the prompt, which may then be longer.
+    pub is_built_prompt: bool,
     /// A remark that is shown as the first step of the run.
     pub remark: Option<&'static str>,
     /// The sender.
@@ -149,7 +158,8 @@ impl RunRequest {
             return Err(RunError::NoText(self.agent));
         }
         let characters = self.text.chars().count();
-        if characters > TEXT_CHARACTERS_MAX {
+        if characters > if self.is_built_prompt { TASK_CHARACTERS_MAX } else { TEXT_CHARACTERS_MAX }
+        {
             return Err(RunError::TooLong(characters));
         }
         if let Some(id) = self.session_id.iter().chain(&self.fork_of).find(|id| !is_session_id(id))
@@ -177,6 +187,7 @@ impl RunRequest {
     pub(super) fn refuses_open(&self) -> Option<String> {
         let limit = match self.freedom {
             _ if self.container.is_some() => "a container",
+            _ if self.sandbox.is_some() => "a sandbox",
             PermissionMode::ReadOnly => "read-only access",
             PermissionMode::Edit | PermissionMode::Full if self.is_restricted => "your permissions",
             PermissionMode::Edit | PermissionMode::Full => return None,

@@ -63,6 +63,44 @@ pub struct Code {
     /// The other unfinished tasks that changed the same files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub overlaps: Vec<Overlap>,
+    /// In review: the way in which the agent's turn ended, unless that was with a result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<Outcome>,
+    /// The agent's words, if there is an outcome. Requesting changes replies to them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answer: Option<String>,
+    /// Warnings for the reviewer, such as deleted tests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// The hosts that the sandbox did not let the task reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused_hosts: Vec<String>,
+}
+
+/// The end of a turn that left nothing to check or merge.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    /// The agent has answered without changing a file.
+    Answer,
+    /// The agent needs a reply to continue.
+    Question,
+    /// The agent cannot do the task.
+    GaveUp,
+}
+
+impl crate::tasks::Task {
+    /// Returns the task's commits, if it belongs to a repository.
+    #[must_use]
+    pub fn code(&self) -> Option<&Code> {
+        self.board.as_ref()?.code.as_ref()
+    }
+
+    /// Returns the outcome that waits for a reply.
+    #[must_use]
+    pub fn outcome(&self) -> Option<Outcome> {
+        self.code()?.outcome
+    }
 }
 
 impl Code {

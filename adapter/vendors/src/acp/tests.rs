@@ -78,6 +78,8 @@ impl Fixture {
             is_shared: false,
             confinement: self.confinement.as_ref(),
             gate: None,
+            sandbox: None,
+            is_task: false,
             context: Some(&self.context),
         }
     }

@@ -2,6 +2,7 @@
 
 mod outage;
 mod policy;
+mod sandboxed;
 mod usage;
 
 use std::ffi::OsString;
@@ -14,7 +15,8 @@ use serde_json::{Value, json};
 
 use crate::driver::events::{failure, message_text, result, text_at, tool_label};
 use crate::driver::{
-    ApprovalRequest, BackgroundUi, Confinement, Decision, Driver, Event, Protocol, Sandbox, Turn,
+    ApprovalRequest, BackgroundUi, BackgroundWork, Confinement, Decision, Driver, Event, Protocol,
+    Sandbox, SandboxNeeds, TaskSandbox, Turn,
 };
 use outage::OutageDetector;
 use policy::{Policy, REGISTRATION};
@@ -48,7 +50,12 @@ impl Driver for ClaudeDriver {
         all.extend(turn.is_fork.then_some("--fork-session"));
         let model = turn.model_option();
         all.extend(model.as_deref());
-        let confined = policy(turn).map(|policy| policy.arguments()).unwrap_or_default();
+        // Nothing would wake the agent after its turn.
+        all.extend(turn.is_task.then_some("--disallowedTools=ScheduleWakeup,CronCreate"));
+        let confined = match turn.sandbox {
+            Some(sandbox) => sandboxed::arguments(sandbox),
+            None => policy(turn).map(|policy| policy.arguments()).unwrap_or_default(),
+        };
         all.into_iter().map(OsString::from).chain(confined).collect()
     }
 
@@ -65,6 +72,8 @@ impl Driver for ClaudeDriver {
         Box::new(StreamJson {
             text,
             policy: policy(turn),
+            sandbox: turn.sandbox.cloned(),
+            background: BackgroundWork::new(turn.is_task),
             sent: 0,
             acknowledged: 0,
             is_interrupted: false,
@@ -76,6 +85,14 @@ impl Driver for ClaudeDriver {
         let shell = policy::write_shell(confinement, hidden)?;
         let probes = vec![(shell.clone(), ["-c", "true"].as_slice())];
         Ok(Sandbox { is_built_in: false, probes, shell: Some(shell) })
+    }
+
+    fn takes_sandbox(&self) -> bool {
+        true
+    }
+
+    fn sandbox_needs(&self, sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
+        sandboxed::needs(sandbox)
     }
 
     fn background(&self) -> Option<&'static BackgroundUi> {
@@ -103,6 +120,8 @@ fn policy(turn: &Turn<'_>) -> Option<Policy> {
 struct StreamJson {
     text: String,
     policy: Option<Policy>,
+    sandbox: Option<Arc<TaskSandbox>>,
+    background: BackgroundWork,
     /// Messages sent, and messages echoed. Claude Code echoes a message when it starts to work on
     /// it; one that arrives too late for a turn starts the next turn.
     sent: u32,
@@ -112,6 +131,34 @@ struct StreamJson {
 }
 
 impl StreamJson {
+    fn has_callback(&self) -> bool {
+        self.policy.is_some() || self.sandbox.is_some()
+    }
+
+    fn answer_callback(&self, line: &Value) -> String {
+        let event = line.pointer("/request/input").unwrap_or(&Value::Null);
+        let decision = match &self.policy {
+            Some(policy) => policy.decide(event),
+            None => sandboxed::refusal(event).map(|reason| ("deny", reason)),
+        };
+        Policy::answer(line, decision)
+    }
+
+    /// Replaces an event that nexus answers by itself with that answer.
+    fn intercept(&mut self, event: Event) -> Event {
+        let answer = match (&event, &self.sandbox) {
+            (Event::ApprovalRequested(request), Some(sandbox)) => {
+                let decision = sandboxed::decide(sandbox, request);
+                self.answer(&request.id, &decision)
+            }
+            (Event::Finished(Ok(_)), _) if !self.is_interrupted => {
+                self.background.reminder().map(|text| self.user_message(text))
+            }
+            _ => None,
+        };
+        answer.map_or(event, Event::Send)
+    }
+
     fn user_message(&mut self, text: &str) -> String {
         self.sent += 1;
         json!({"type": "user", "message": {"role": "user", "content": text}}).to_string()
@@ -121,7 +168,7 @@ impl StreamJson {
 impl Protocol for StreamJson {
     fn start(&mut self) -> Option<String> {
         // The prompt waits until Claude Code has confirmed the callback.
-        if self.policy.is_some() {
+        if self.has_callback() {
             return Some(Policy::registration());
         }
         let text = std::mem::take(&mut self.text);
@@ -129,9 +176,9 @@ impl Protocol for StreamJson {
     }
 
     fn on_line(&mut self, line: &Value) -> Vec<Event> {
-        if let Some(policy) = &self.policy {
+        if self.has_callback() {
             if text_at(line, "/request/subtype") == "hook_callback" {
-                return vec![Event::Send(policy.answer(line))];
+                return vec![Event::Send(self.answer_callback(line))];
             }
             if self.sent == 0 && text_at(line, "/response/request_id") == REGISTRATION {
                 if text_at(line, "/response/subtype") != "success" {
@@ -149,7 +196,10 @@ impl Protocol for StreamJson {
         if self.acknowledged > 0 && self.acknowledged < self.sent && !self.is_interrupted {
             events.retain(|events| !matches!(events, Event::Finished(_)));
         }
-        events
+        if let kind @ ("task_started" | "task_notification") = text_at(line, "/subtype") {
+            self.background.set(text_at(line, "/task_id"), kind == "task_started");
+        }
+        events.into_iter().map(|event| self.intercept(event)).collect()
     }
 
     fn ends_tool_call(&self, line: &Value) -> bool {

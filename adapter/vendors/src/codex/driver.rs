@@ -9,6 +9,7 @@ pub(crate) mod exec;
 mod gate;
 mod outage;
 mod profile;
+mod sandboxed;
 pub(super) mod server;
 
 use std::collections::BTreeMap;
@@ -22,7 +23,10 @@ use nexus_rt::platform;
 use serde_json::{Value, json};
 
 use crate::driver::events::{count_at, step_text, text_at};
-use crate::driver::{Confinement, Decision, Driver, Event, Protocol, Sandbox, SharedServer, Turn};
+use crate::driver::{
+    BackgroundWork, Confinement, Decision, Driver, Event, Protocol, Sandbox, SandboxNeeds,
+    SharedServer, TaskSandbox, Turn,
+};
 use approvals::Approvals;
 use server::initialize;
 
@@ -36,7 +40,12 @@ pub(crate) struct CodexDriver;
 
 impl Driver for CodexDriver {
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
-        turn.gate.into_iter().flat_map(gate::arguments).chain(["app-server".into()]).collect()
+        let own = turn.sandbox.iter().flat_map(|_| sandboxed::ARGUMENTS).chain(["app-server"]);
+        turn.gate.into_iter().flat_map(gate::arguments).chain(own.map(Into::into)).collect()
+    }
+
+    fn takes_sandbox(&self) -> bool {
+        true
     }
 
     fn takes_gate(&self) -> bool {
@@ -71,6 +80,10 @@ impl Driver for CodexDriver {
         Ok(Sandbox { is_built_in: platform::HAS_BUILT_IN_SANDBOX, probes, shell: None })
     }
 
+    fn sandbox_needs(&self, sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
+        Ok(sandboxed::needs(sandbox))
+    }
+
     fn repeats_answer_at_end(&self) -> bool {
         true
     }
@@ -103,6 +116,8 @@ struct AppServerTurn {
     /// The highest permission mode that the thread may have. A shared thread keeps its own.
     freedom: PermissionMode,
     confinement: Option<Arc<Confinement>>,
+    sandbox: Option<Arc<TaskSandbox>>,
+    background: BackgroundWork,
     /// True in a container, where nobody else can trust the installed hooks.
     is_in_container: bool,
     /// The command of the hook that each tool call waits for.
@@ -127,6 +142,10 @@ enum Request {
     Initialize,
     /// The hooks, among which is the gate.
     Hooks,
+    /// The environment outside the task's sandbox, which must not exist.
+    LocalEnvironment,
+    /// The environment inside it.
+    Environment,
     /// The configuration that a confined thread has to override.
     Config,
     Thread,
@@ -170,7 +189,7 @@ impl AppServerTurn {
             thread: String::new(),
             turn: String::new(),
             text: turn.text.to_owned(),
-            freedom: if turn.is_shared || is_in_container {
+            freedom: if turn.is_shared || is_in_container || turn.sandbox.is_some() {
                 PermissionMode::Full
             } else {
                 turn.freedom
@@ -179,6 +198,8 @@ impl AppServerTurn {
                 .confinement
                 .filter(|it| !is_in_container && (it.is_strict || it.has_sandbox))
                 .cloned(),
+            sandbox: turn.sandbox.cloned(),
+            background: BackgroundWork::new(turn.is_task),
             is_in_container,
             gate: turn.gate.map(str::to_owned),
             hook_trust: None,
@@ -199,6 +220,9 @@ impl AppServerTurn {
 
     /// Returns the request that opens the thread, or first reads what a confined one overrides.
     fn prepare_thread(&mut self) -> String {
+        if let Some(params) = self.sandbox.as_deref().map(sandboxed::environment) {
+            return self.request(Request::Environment, "environment/add", &params);
+        }
         match self.confinement {
             Some(_) => self.request(Request::Config, "config/read", &json!({})),
             None => self.open_thread(&Value::Null),
@@ -219,6 +243,9 @@ impl AppServerTurn {
                 fields.insert("developerInstructions".into(), json!(INSTRUCTIONS));
             }
         }
+        if let Some(sandbox) = &self.sandbox {
+            extend(&mut params, sandboxed::thread(sandbox, config));
+        }
         if let (Some(trust), Some(fields)) = (self.hook_trust.take(), params.as_object_mut())
             && let Value::Object(overrides) = fields.entry("config").or_insert_with(|| json!({}))
         {
@@ -230,7 +257,10 @@ impl AppServerTurn {
     fn begin_turn(&mut self, text: &str) -> Event {
         self.result = None;
         let input = json!([{"type": "text", "text": text}]);
-        let params = json!({"threadId": self.thread, "input": input});
+        let mut params = json!({"threadId": self.thread, "input": input});
+        if let Some(sandbox) = &self.sandbox {
+            extend(&mut params, sandboxed::turn(sandbox));
+        }
         Event::Send(self.request(Request::Turn, "turn/start", &params))
     }
 
@@ -242,6 +272,27 @@ impl AppServerTurn {
         }
         let params = json!({"threadId": self.thread});
         vec![Event::Send(self.request(Request::Unsubscribe, "thread/unsubscribe", &params))]
+    }
+
+    /// Sends the prompt, unless the thread was opened with more access than requested.
+    fn on_thread(&mut self, answer: &Value) -> Vec<Event> {
+        if self.confinement.is_some()
+            && text_at(answer, "/activePermissionProfile/id") != profile::PROFILE
+        {
+            let error = "Codex did not apply the restrictions of this run: update Codex";
+            return vec![Event::Finished(Err(error.to_owned()))];
+        }
+        if is_more_permissive(answer, self.freedom) {
+            let asked = sandbox(self.freedom);
+            let text = format!(
+                "Codex opened the session with more access than {asked}, so the prompt was not sent"
+            );
+            return vec![Event::Finished(Err(text))];
+        }
+        text_at(answer, "/thread/id").clone_into(&mut self.thread);
+        let model = answer.get("model").and_then(Value::as_str).map(str::to_owned);
+        let text = std::mem::take(&mut self.text);
+        vec![Event::Session { id: self.thread.clone(), model }, self.begin_turn(&text)]
     }
 
     fn on_response(&mut self, purpose: Request, answer: Result<&Value, &str>) -> Vec<Event> {
@@ -262,28 +313,22 @@ impl AppServerTurn {
                 self.hook_trust = listed.ok().and_then(trust);
                 vec![Event::Send(self.prepare_thread())]
             }
+            (Request::Environment, Ok(_)) => {
+                let local = json!({"environmentId": "local"});
+                vec![Event::Send(self.request(
+                    Request::LocalEnvironment,
+                    "environment/info",
+                    &local,
+                ))]
+            }
+            (Request::LocalEnvironment, Err(_)) => {
+                vec![Event::Send(self.request(Request::Config, "config/read", &json!({})))]
+            }
+            (Request::Environment | Request::LocalEnvironment, _) => {
+                vec![Event::Finished(Err(sandboxed::UNSUPPORTED.to_owned()))]
+            }
             (Request::Config, Ok(config)) => vec![Event::Send(self.open_thread(config))],
-            (Request::Thread, Ok(answer))
-                if self.confinement.is_some()
-                    && text_at(answer, "/activePermissionProfile/id") != profile::PROFILE =>
-            {
-                let error = "Codex did not apply the restrictions of this run: update Codex";
-                vec![Event::Finished(Err(error.to_owned()))]
-            }
-            (Request::Thread, Ok(answer)) if is_more_permissive(answer, self.freedom) => {
-                let asked = sandbox(self.freedom);
-                let text = format!(
-                    "Codex opened the session with more access than {asked}, so the prompt was not \
-                     sent"
-                );
-                vec![Event::Finished(Err(text))]
-            }
-            (Request::Thread, Ok(answer)) => {
-                text_at(answer, "/thread/id").clone_into(&mut self.thread);
-                let model = answer.get("model").and_then(Value::as_str).map(str::to_owned);
-                let text = std::mem::take(&mut self.text);
-                vec![Event::Session { id: self.thread.clone(), model }, self.begin_turn(&text)]
-            }
+            (Request::Thread, Ok(answer)) => self.on_thread(answer),
             (Request::Turn, Ok(answer)) => {
                 text_at(answer, "/turn/id").clone_into(&mut self.turn);
                 let stop = self.is_interrupted.then(|| self.interrupt()).flatten();
@@ -319,11 +364,32 @@ impl AppServerTurn {
         }))
     }
 
+    fn track_background_work(&mut self, method: &str, params: &Value) {
+        let thread = text_at(params, "/threadId");
+        let is_command = text_at(params, "/item/type") == "commandExecution";
+        let id = match method {
+            "item/started" | "item/completed" if is_command => text_at(params, "/item/id"),
+            "turn/started" | "turn/completed" if thread != self.thread => thread,
+            _ => return,
+        };
+        self.background.set(id, method.ends_with("/started"));
+    }
+
+    /// Handles a request of the server. In a task's sandbox, nexus answers it.
+    fn on_request(&mut self, id: &Value, method: &str, params: &Value) -> Vec<Event> {
+        let event = self.approvals.on_request(id, method, params);
+        let (Event::ApprovalRequested(request), Some(_)) = (&event, &self.sandbox) else {
+            return vec![event];
+        };
+        sandboxed::answer(&mut self.approvals, request).map(Event::Send).collect()
+    }
+
     fn on_notification(&mut self, method: &str, params: &Value) -> Vec<Event> {
         if method == "account/rateLimits/updated" {
             self.resets_at = outage::reset_time(params);
             return Vec::new();
         }
+        self.track_background_work(method, params);
         let is_other = text_at(params, "/threadId") != self.thread;
         if is_other {
             // Output of a subagent is addressed to its parent agent.
@@ -352,6 +418,12 @@ impl AppServerTurn {
             // Reconnects are reported this way too, and the turn continues.
             "error" => Some(Event::Warning(text_at(params, "/error/message").to_owned())),
             "turn/completed" => {
+                if text_at(params, "/turn/status") == "completed"
+                    && !self.is_interrupted
+                    && let Some(text) = self.background.reminder()
+                {
+                    return vec![self.begin_turn(text)];
+                }
                 self.result = Some(match text_at(params, "/turn/status") {
                     "completed" => Ok(String::new()),
                     "interrupted" => Err("the turn was interrupted".to_owned()),
@@ -382,7 +454,7 @@ impl Protocol for AppServerTurn {
         let params = line.get("params").unwrap_or(&Value::Null);
         match (line.get("method").and_then(Value::as_str), line.get("id")) {
             (Some(_), Some(_)) if self.is_shared => Vec::new(),
-            (Some(method), Some(id)) => vec![self.approvals.on_request(id, method, params)],
+            (Some(method), Some(id)) => self.on_request(id, method, params),
             (Some(method), None) => self.on_notification(method, params),
             (None, Some(id)) => {
                 let purpose = id.as_u64().and_then(|id| self.requests.remove(&id));
@@ -424,6 +496,12 @@ impl Protocol for AppServerTurn {
 
     fn tool_folder(&self, input: &Value) -> Option<PathBuf> {
         approvals::command_folder(input)
+    }
+}
+
+fn extend(params: &mut Value, more: Value) {
+    if let (Value::Object(params), Value::Object(more)) = (params, more) {
+        params.extend(more);
     }
 }
 

@@ -23,6 +23,8 @@ fn turn<'a>(freedom: PermissionMode, session: Option<&'a str>, text: &'a str) ->
         is_fork: false,
         confinement: None,
         gate: None,
+        sandbox: None,
+        is_task: false,
         context: None,
     }
 }

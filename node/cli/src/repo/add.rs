@@ -6,32 +6,39 @@ use anyhow::Context as _;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use nexus_adapter::LocalNode;
 use nexus_agents::repos::OwnerClone;
-use nexus_contract::repos::{AddRequest, Added, LandMode, PATH_REPOS, RepoMachine, RepoView};
-use nexus_node_config::value;
+use nexus_contract::http::{Health, PATH_HEALTH};
+use nexus_contract::repos::{
+    AddRequest, Added, EnvironmentRequest, LandMode, PATH_REPOS, Proposal, RepoMachine, RepoView,
+};
+use nexus_node_config::{VERSION, value};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::terminal::revealed;
+use nexus_vendors::install::quoted;
 
 use super::container::ContainerArgs;
-use super::{show_problems, transfer};
+use super::sandbox::{self, SandboxArgs};
+use super::{check, show_problems, transfer};
 use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Failure, hint_restart_if_outdated};
+use crate::{Failure, hint_restart_if_outdated, prompt};
 
 const ACCESS_WARNING: &str = "every machine in the cluster can read this repository and push to it";
 const WORKER_WARNING: &str = "Every person in the cluster can make an agent run commands here";
 const COPY_WARNING: &str =
     "If the repository has no worker, this machine runs its checks and merges";
-const SANDBOX_WARNING: &str =
+const SANDBOX_WARNING: &str = "Those commands run in a sandbox, with the task's files, your \
+                               toolchains and package registries";
+const HOST_WARNING: &str =
     "Setup, check and commit hooks run code that agents have changed, without a sandbox";
 const CONTAINER_WARNING: &str = "Those commands run in containers, with the logins that you pass";
 
 const AFTER_HELP: &str = "\
 Every machine in the cluster can read the repository, and every person in the
-cluster can make an agent run commands on this machine. Setup, check and commit
-hooks run code that agents have changed, without a sandbox. With --image or
---devcontainer, they and the agents run in containers (podman or docker), which
-see only the task's files. There, --full gives no access to this machine.
+cluster can make an agent run commands on this machine. Those commands, setup,
+check and commit hooks run in a sandbox, and need no approval. With --full, they
+run as you. With --image or --devcontainer, they and the agents run in containers
+(podman or docker). There, --full gives no access to this machine.
 
 Run it again to change a setting, or after you have moved the clone. Settings
 that you leave out stay as they are. --setup, --check, --check-timeout and --land
@@ -83,6 +90,8 @@ pub(super) struct AddArgs {
     #[arg(long, value_name = "PROFILE")]
     reviewer: Option<String>,
     #[command(flatten)]
+    sandbox: SandboxArgs,
+    #[command(flatten)]
     container: ContainerArgs,
 }
 
@@ -105,9 +114,19 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         check_timeout_seconds: args.check_timeout.map(|it| u32::try_from(it).unwrap_or(u32::MAX)),
         land: args.land,
         container: args.container.request(),
+        environment: Some(args.sandbox.request()?),
         reviewer: args.reviewer,
     };
-    let added = send(&caller.local.node()?, &request, out).await?;
+    let node = caller.local.node()?;
+    let mut added = send(&node, &request, out).await?;
+    if let Some(proposal) = added.proposal.take_if(|_| prompt::is_interactive(out))
+        && prompt::confirm(&format!("Use{}?", flags(&proposal)), true, out)?
+    {
+        let (AddRequest { by, folder, .. }, Proposal { setup, check }) =
+            (request.clone(), proposal);
+        let accepted = AddRequest { by, folder, setup, check, ..AddRequest::default() };
+        added.repository = send(&node, &accepted, out).await?.repository;
+    }
     warn_of_missing_submodules(Path::new(&request.folder), out);
     Box::pin(warn_of_acp_agent_in_container(&added.repository, caller, out)).await;
     if out.is_json() {
@@ -117,7 +136,28 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     let RepoView { name, branch, head, .. } = &added.repository;
     out.line(&format!("Added {name}. Its branch {branch} is at {}.", short_commit(head)));
     show(&added, out);
+    if let Some(proposal) = &added.proposal {
+        out.hint(&format!("the project's files suggest `nexus repo add{}`", flags(proposal)));
+    }
+    let RepoView { setup, check, machines, .. } = &added.repository;
+    let is_worker = machines.iter().any(|machine| machine.is_local && machine.agent.is_some());
+    // A script is not kept waiting, and the repository is added whatever the result.
+    if is_worker
+        && (setup.is_some() || check.is_some())
+        && prompt::is_interactive(out)
+        && let Err(Failure::Refused(error)) = check::run(name, true, caller, out).await
+    {
+        out.warning(&error.to_string());
+    }
     Ok(())
+}
+
+/// Returns the flags that accept a proposal, each after a space.
+fn flags(Proposal { setup, check }: &Proposal) -> String {
+    let flag = |(name, command): (&str, &Option<String>)| {
+        Some(format!(" --{name} {}", quoted(command.as_ref()?)))
+    };
+    [("setup", setup), ("check", check)].into_iter().filter_map(flag).collect()
 }
 
 /// Warns if the repository has a container, and this machine's agent was added with `--acp`.
@@ -142,7 +182,14 @@ pub(super) async fn send(
     request: &AddRequest,
     out: &mut Out,
 ) -> Result<Added, Failure> {
-    let request = async { transfer::patient(node).post(PATH_REPOS, request).await };
+    let mut request = request.clone();
+    // A node that was not restarted after an upgrade would refuse the unknown field.
+    let is_outdated = node.get::<Health>(PATH_HEALTH).await.is_ok_and(|it| it.version != VERSION);
+    request.environment.take_if(|asked| {
+        is_outdated
+            && *asked == EnvironmentRequest { path: asked.path.clone(), ..Default::default() }
+    });
+    let request = async { transfer::patient(node).post(PATH_REPOS, &request).await };
     transfer::follow(node, out, request).await.map_err(hint_restart_if_outdated)
 }
 
@@ -189,15 +236,17 @@ pub(super) fn show(added: &Added, out: &mut Out) {
     let repository = &added.repository;
     let own = repository.machines.iter().find(|machine| machine.is_local);
     let is_worker = own.is_some_and(|own| own.agent.is_some());
+    let is_sandboxed = repository.environment.as_ref().is_some_and(|it| it.sandbox);
     if let Some(RepoMachine { agent: Some(agent), max_agents, full, .. }) = own {
-        let asks = if *full { ", without asking for approval" } else { "" };
+        let asks = if *full || is_sandboxed { ", without asking for approval" } else { "" };
         out.line(&format!(
             "This machine starts {agent} for its tasks, up to {max_agents} at a time{asks}."
         ));
     } else {
         out.line("This machine keeps a copy, and starts no agents.");
     }
-    for line in describe_commands(repository) {
+    let rules = repository.environment.iter().flat_map(sandbox::describe_rules);
+    for line in describe_commands(repository).into_iter().chain(rules) {
         out.line(&line);
     }
     if let Some(profile) = &repository.reviewer {
@@ -205,7 +254,13 @@ pub(super) fn show(added: &Added, out: &mut Out) {
     }
     out.line(&describe_landing(repository));
     let commands = if is_worker { WORKER_WARNING } else { COPY_WARNING };
-    let sandbox = if repository.container.is_some() { CONTAINER_WARNING } else { SANDBOX_WARNING };
+    let sandbox = if repository.container.is_some() {
+        CONTAINER_WARNING
+    } else if is_sandboxed {
+        SANDBOX_WARNING
+    } else {
+        HOST_WARNING
+    };
     out.warning(&format!("{ACCESS_WARNING}. {commands}. {sandbox}"));
     if let Some(container) = repository.container.as_ref().filter(|it| !it.ignored.is_empty()) {
         out.warning(&format!(
@@ -217,6 +272,12 @@ pub(super) fn show(added: &Added, out: &mut Out) {
         out.hint("to run tasks here, run `nexus repo add --max-agents 1` in the clone");
     }
     show_problems(repository, out);
+    if is_worker && sandbox == HOST_WARNING && own.is_some_and(|own| !own.full) {
+        out.hint(
+            "agents wait for approvals here: add --sandbox, or rules such as \
+             --allow \"cargo test\"",
+        );
+    }
     for note in &added.notes {
         out.hint(note);
     }

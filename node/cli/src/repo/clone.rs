@@ -39,7 +39,7 @@ pub(super) async fn run(
         .and_then(|remote| remote.clone_to(Path::new(&folder), &repository.branch, is_idle))
         .map_err(anyhow::Error::new)?;
     let added = if has_clone {
-        Added { repository, notes: Vec::new() }
+        Added { repository, notes: Vec::new(), proposal: None }
     } else {
         let is_holder = repository.machines.iter().any(|machine| machine.is_local);
         let request = AddRequest {
@@ -49,6 +49,7 @@ pub(super) async fn run(
             branch: Some(repository.branch),
             // A machine that replaces a lost clone keeps its agents.
             max_agents: (!is_holder).then_some(0),
+            environment: Some(super::sandbox::SandboxArgs::default().request()?),
             ..AddRequest::default()
         };
         add::send(&node, &request, out).await.inspect_err(|_| {

@@ -31,7 +31,7 @@ pub(super) struct ContainerArgs {
     /// Pass this agent's login to its containers on this machine (repeatable); "" for none
     #[arg(long, value_name = "AGENT")]
     pass_login: Vec<String>,
-    /// Pass this variable of the node to containers on this machine (repeatable); "" for none
+    /// Pass this variable of the node to the sandbox or containers here (repeatable); "" for none
     #[arg(long, value_name = "NAME")]
     pass_env: Vec<String>,
     /// Let this machine build the Dockerfile of any devcontainer.json; --allow-builds=false undoes

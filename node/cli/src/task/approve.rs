@@ -45,6 +45,21 @@ pub(super) async fn run(
     args: ApproveArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
+    let ApproveArgs { task, commit, wait } = args;
+    let (tasks, mut exit) = (task.each(), Exit::Done);
+    if commit.is_some() && tasks.len() > 1 {
+        return Err(Failure::Usage("--commit names one task's commit: give one id".to_owned()));
+    }
+    for task in tasks {
+        let one = ApproveArgs { task, commit: commit.clone(), wait };
+        if !matches!(approve(caller, one, out).await?, Exit::Done) {
+            exit = Exit::Failed;
+        }
+    }
+    Ok(exit)
+}
+
+async fn approve(caller: &CallerArgs, args: ApproveArgs, out: &mut Out) -> Result<Exit, Failure> {
     let ApproveArgs { task: TaskRef { id, text }, commit, wait } = args;
     let epoch = match &commit {
         Some(commit) => Some(epoch_of_commit(&get(caller, &id).await?, commit)?),
@@ -78,7 +93,7 @@ pub(super) async fn run(
     Ok(if is_done { Exit::Done } else { Exit::Failed })
 }
 
-async fn get(caller: &CallerArgs, id: &str) -> Result<Task, Failure> {
+pub(super) async fn get(caller: &CallerArgs, id: &str) -> Result<Task, Failure> {
     let input = GetTaskInput { task_id: id.to_owned() };
     Ok(caller.person.call::<GetTask>(&caller.local, &input).await?.0)
 }

@@ -8,7 +8,7 @@ use crate::LocalArgs;
 /// Returns the name of the added repository of which the current folder is a clone or worktree.
 ///
 /// Errors are not reported: creating the task reports an unreachable node itself.
-pub(super) async fn of_current_clone(local: &LocalArgs) -> Option<String> {
+pub(crate) async fn of_current_clone(local: &LocalArgs) -> Option<String> {
     let clone = OwnerClone::open(&std::env::current_dir().ok()?).ok()?;
     let list: RepoList = local.node().ok()?.get(PATH_REPOS).await.ok()?;
     if list.repositories.is_empty() {

@@ -1,6 +1,6 @@
 //! Prints tasks and lists of tasks.
 
-use nexus_contract::board::{Action, BoardOutput, Code, Participant, Stage, Work};
+use nexus_contract::board::{Action, BoardOutput, Code, Outcome, Participant, Stage, Work};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
@@ -60,10 +60,20 @@ fn table(tasks: &[Task], out: &mut Out) {
 
 fn row(task: &Task) -> Vec<String> {
     let tokens = task.board.as_ref().and_then(|work| work.tokens).map(|tokens| tokens.to_string());
-    [task.id.clone(), task.stage().label().to_owned(), task.display_title()]
+    [task.id.clone(), stage_label(task).to_owned(), task.display_title()]
         .into_iter()
         .chain([owner(task), tokens, task.board.as_ref().map(note)].map(Option::unwrap_or_default))
         .collect()
+}
+
+/// Returns a task's stage, or the outcome that waits for a reply.
+pub(crate) fn stage_label(task: &Task) -> &'static str {
+    match task.outcome() {
+        None => task.stage().label(),
+        Some(Outcome::Answer) => "answered",
+        Some(Outcome::Question) => "question",
+        Some(Outcome::GaveUp) => "gave up",
+    }
 }
 
 /// Returns the owner of a task, with the machine if it is known.
@@ -94,7 +104,9 @@ fn note(work: &Work) -> String {
     let reviewer = reviewer.map(|who| format!("reviewer: {}", who.name));
     let waiting = work.waiting.as_deref().map(local_times);
     let reason = work.trouble.clone().or(after).or(reviewer).or(waiting);
-    overlaps.into_iter().chain(reason).collect::<Vec<_>>().join("; ")
+    let has_warnings = work.stage == Stage::Review && !warning_lines(work).is_empty();
+    let warnings = has_warnings.then(|| "has warnings".to_owned());
+    warnings.into_iter().chain(overlaps).chain(reason).collect::<Vec<_>>().join("; ")
 }
 
 /// Returns the subcommand for an action, if there is one.
@@ -133,7 +145,11 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
             format!("Task {} also changed {}\n", overlap.task, overlap_files(overlap))
         });
     let cost = work.tokens.map(|tokens| format!("{tokens} tokens, {} s", work.seconds));
-    let actions: Vec<_> = task.actions.iter().copied().filter_map(subcommand).collect();
+    let name = |action: &Action| match task.outcome() {
+        Some(_) if *action == Action::Return => Some("reply"),
+        Some(_) | None => subcommand(*action),
+    };
+    let actions: Vec<_> = task.actions.iter().filter_map(name).collect();
     let parts = [
         ("Description", task.text.clone().unwrap_or_default()),
         ("Project", work.project.clone().unwrap_or_default()),
@@ -141,9 +157,10 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
         ("Acceptance criteria", work.criteria.join("\n")),
         ("Code", work.code.as_ref().map(code_lines).unwrap_or_default()),
         ("Overlaps", overlaps.collect()),
+        ("Warnings", warning_lines(&work)),
         ("Check (run by nexus)", check_lines(&work)),
         ("Result", task.result_uri.clone().unwrap_or_default()),
-        (summary_heading(&work), evidence.output),
+        (task.outcome().map_or(summary_heading(&work), |_| "The agent says"), evidence.output),
         ("Files", evidence.files.join("\n")),
         ("Diff", if evidence.diff_incomplete { String::new() } else { evidence.diff }),
         ("History", steps.collect()),
@@ -155,6 +172,19 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
         out.line(&format!("\n{title}:"));
         text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
+}
+
+fn warning_lines(work: &Work) -> String {
+    let Some(code) = &work.code else { return String::new() };
+    let machine = work.started_on.as_deref().unwrap_or("the worker");
+    let hosts = code.refused_hosts.iter().map(|host| {
+        format!(
+            "The sandbox refused {host}. To allow it, run `nexus repo add --allow-host {}` in the \
+             clone on {machine}.",
+            nexus_vendors::install::quoted(host)
+        )
+    });
+    code.warnings.iter().cloned().chain(hosts).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns a line for each of a task's branches and commits.

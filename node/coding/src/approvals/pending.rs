@@ -125,6 +125,17 @@ impl Dialogs {
         nexus_rt::lock(&self.open).get(id).cloned()
     }
 
+    pub(super) fn call(&self, id: &str) -> Option<AskCall> {
+        self.get(id).map(|dialog| dialog.call)
+    }
+
+    /// Returns a request for which a session waits.
+    pub(crate) fn waiting_in(&self, session: &str) -> Option<AskCall> {
+        let open = nexus_rt::lock(&self.open);
+        let mut waiting = open.values().filter(|dialog| dialog.end.is_none());
+        waiting.find(|dialog| dialog.call.session_id == session).map(|dialog| dialog.call.clone())
+    }
+
     /// Returns a dialog's folder and tool input.
     pub(crate) fn details(&self, id: &str) -> Option<(String, Value)> {
         self.get(id).map(|dialog| (dialog.call.cwd, dialog.call.input))

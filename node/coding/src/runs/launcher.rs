@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use nexus_agents::confinement::Protected;
 use nexus_agents::programs::Programs;
+use nexus_agents::repos::Visits;
 use nexus_agents::runs::{PriorSession, RunError, RunRequest, Runs};
 use nexus_agents::sessions::{ACTIVE_WINDOW, Origin};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session, SessionStatus};
@@ -16,7 +17,7 @@ use nexus_domain::repos;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 
-use super::containers::RunContainers;
+use super::isolation::RunIsolation;
 use super::recorder::RunRecorder;
 use super::shared_home::Claims;
 use crate::access::audit::AuditLog;
@@ -47,7 +48,7 @@ pub(crate) struct RunLauncher {
     models: Arc<Models>,
     claims: Arc<Claims>,
     recorder: Arc<RunRecorder>,
-    containers: RunContainers,
+    isolation: RunIsolation,
 }
 
 impl RunLauncher {
@@ -68,7 +69,7 @@ impl RunLauncher {
             models: Arc::clone(&components.models),
             claims: Arc::clone(claims),
             recorder: Arc::clone(recorder),
-            containers: RunContainers::new(components),
+            isolation: RunIsolation::new(components),
         }
     }
 
@@ -121,6 +122,9 @@ impl RunLauncher {
                 &request.text,
             )?,
             container: None,
+            sandbox: None,
+            path: None,
+            is_built_prompt: self.audit.task_authors.is_pending(&request.text),
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
             endpoint: added.endpoint,
@@ -157,12 +161,17 @@ impl RunLauncher {
         }
     }
 
-    /// Starts a run, in a container if its image or its folder asks for one.
+    /// Starts a run, in the container or sandbox that its image or its folder asks for.
     async fn start(&self, request: RunRequest, image: Option<&str>) -> Result<Run, ApiError> {
         // Identify the binary first: an unrelated program may have the same name.
         self.programs.find(request.agent).await;
         let start = |request| self.runs.start(request).map_err(api_error);
-        self.containers.start(request, image, start).await
+        let is_follow_up = !request.is_built_prompt && request.freedom != PermissionMode::ReadOnly;
+        let run = self.isolation.start(request, image, start).await?;
+        if is_follow_up && let Some(folder) = self.isolation.workspace_of(run.workspace.as_ref()) {
+            Visits::of(&folder).record_prompt(&run.text);
+        }
+        Ok(run)
     }
 
     fn prior_session(&self, origin: Origin) -> PriorSession {

@@ -14,11 +14,12 @@ use nexus_domain::{conversations, tasks};
 use nexus_raft::Cluster;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::assignments::{Assignment, Assignments, POLL_INTERVAL, RETRY_DELAY};
+use super::assignments::{Assignment, Assignments, POLL_INTERVAL, RETRY_DELAY, has_outcomes};
 use super::attempt::{Attempt, TaskError};
-use super::prompt;
 use super::settings::WorkerSettings;
+use super::{dependencies, prompt};
 use crate::access::audit::AuditLog;
+use crate::approvals::pending::Approvals;
 use crate::components::Components;
 use crate::models::Models;
 use crate::protocol::AgentRequest;
@@ -27,6 +28,9 @@ use crate::router::Router;
 /// The time for which a task's folder stays reserved for an agent that was told to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// The time for which an agent that waits for a person keeps its slot while other tasks are ready.
+const SLOT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
 /// The runs of the agents that work on tasks.
 #[derive(Debug)]
 pub(crate) struct AgentRuns {
@@ -34,6 +38,7 @@ pub(crate) struct AgentRuns {
     runs: Runs,
     models: Arc<Models>,
     audit: Arc<AuditLog>,
+    approvals: Arc<Approvals>,
     router: Arc<Router>,
     assignments: Arc<Assignments>,
     settings: Arc<WorkerSettings>,
@@ -51,6 +56,7 @@ impl AgentRuns {
             runs: components.runs.clone(),
             models: Arc::clone(&components.models),
             audit: Arc::clone(&components.audit),
+            approvals: Arc::clone(&components.approvals),
             router: Arc::clone(router),
             assignments: Arc::clone(assignments),
             settings: Arc::clone(settings),
@@ -90,7 +96,9 @@ impl AgentRuns {
         paragraphs: &[String],
     ) -> Result<Run, TaskError> {
         let Assignment { task, work } = &attempt.assignment;
-        let brief = self.cluster.read_local(|view| tasks::brief(view, task, work))?;
+        let brief = self.cluster.read_local(|view| {
+            Ok(tasks::brief(view, task, work)? + &dependencies::answers(view, work)?)
+        })?;
         let mut request = SendRequest {
             agent: session.map_or(attempt.agent(), |(agent, _)| agent).to_owned(),
             model: attempt.model(),
@@ -133,20 +141,33 @@ impl AgentRuns {
     /// Returns whether a container claims the session of an agent on another machine, which would
     /// put that session into the task after a failover.
     fn is_foreign(&self, attempt: &Attempt, agent: &str) -> bool {
-        let is_in_container =
-            workspace_isolation(&attempt.folder).is_some_and(|(_, it)| it != Isolation::Host);
+        let is_in_container = workspace_isolation(&attempt.folder)
+            .is_some_and(|(_, it)| matches!(it, Isolation::Container { .. }));
         let row = self.cluster.read_local(|view| conversations::caller_row(view, agent));
         is_in_container
             && row.is_ok_and(|row| row.is_some_and(|row| row.home != self.cluster.node()))
     }
 
-    /// Returns a run once it has succeeded, and renews the lease while it makes progress. Stops the
-    /// run if the assignment ends first.
+    /// Returns a run once it has succeeded, and renews the lease while it makes progress or waits
+    /// for a person. A long wait ends the run with its request as a question. Stops the run if the
+    /// assignment ends first.
     pub(crate) async fn follow(&self, attempt: &Attempt, id: &str) -> Result<Run, TaskError> {
         let assignment = &attempt.assignment;
         let (mut owner, mut reported) = (assignment.work.owner.clone(), (0, Instant::now()));
+        let mut waiting_since = None;
         while self.assignments.is_current(assignment) {
             let run = self.runs.get(id).ok_or(TaskError::Abandoned)?;
+            let request = self.approvals.dialogs.waiting_in(&run.session_id);
+            waiting_since = request.as_ref().map(|request| {
+                let same = waiting_since.take().filter(|(id, _)| *id == request.id);
+                same.unwrap_or_else(|| (request.id.clone(), Instant::now()))
+            });
+            if let Some((request, (_, since))) = request.as_ref().zip(waiting_since.as_ref())
+                && self.should_free_slot(assignment, since.elapsed())
+            {
+                Box::pin(self.stop(&attempt.by, id)).await;
+                return Ok(Run { output: prompt::unanswered(request), ..run });
+            }
             let agent = agent_id(&run);
             if !run.session_id.is_empty() && owner.as_ref() != Some(&agent) {
                 if !run.resumed && self.is_foreign(attempt, &agent) {
@@ -160,7 +181,8 @@ impl AgentRuns {
                 self.settings.check_daily_limit().await;
                 let is_done = run.status == RunStatus::Done;
                 return if is_done { Ok(run) } else { Err(TaskError::Run(Box::new(run))) };
-            } else if run.seq != reported.0 && reported.1.elapsed() >= assignment.report_interval()
+            } else if (run.seq != reported.0 || request.is_some())
+                && reported.1.elapsed() >= assignment.report_interval()
             {
                 let tokens = self.tokens_used(attempt, &run).await;
                 let written =
@@ -171,6 +193,26 @@ impl AgentRuns {
         }
         Box::pin(self.stop(&attempt.by, id)).await;
         Err(TaskError::Abandoned)
+    }
+
+    fn should_free_slot(&self, assignment: &Assignment, waited: Duration) -> bool {
+        let has_ready = || {
+            let first = self
+                .cluster
+                .read_local(|view| tasks::in_stage(view, tasks::Stage::Ready).next().transpose());
+            matches!(first, Ok(Some(_)))
+        };
+        let is_over = waited >= Duration::from_millis(assignment.work.lease_ticks)
+            || (waited >= SLOT_TIMEOUT && has_ready());
+        is_over && assignment.work.repo().is_some() && has_outcomes(&self.cluster)
+    }
+
+    /// Returns the newest run in a folder.
+    pub(crate) fn latest_in(&self, folder: &Path) -> Option<Run> {
+        let real = folder.canonicalize().ok()?;
+        let runs = self.runs.list(usize::MAX).into_iter();
+        runs.filter(|run| [folder, &real].contains(&Path::new(&run.workspace)))
+            .max_by(|one, other| one.started_at.total_cmp(&other.started_at))
     }
 
     /// Returns the tokens that a run's session has used in this attempt.

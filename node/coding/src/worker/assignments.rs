@@ -205,6 +205,12 @@ pub(crate) fn has_repositories(cluster: &Cluster) -> bool {
     version.is_ok_and(|version| version >= VERSION_REPOSITORIES)
 }
 
+/// Returns whether the cluster's state version has questions, warnings and follow-ups.
+pub(crate) fn has_outcomes(cluster: &Cluster) -> bool {
+    let version = cluster.read_local(|view| system::state_version(view));
+    version.is_ok_and(|version| version >= nexus_domain::VERSION_OUTCOMES)
+}
+
 /// Returns a delay that doubles with each failure, up to a maximum.
 pub(crate) fn backoff(first: Duration, failures: u64, max: Duration) -> Duration {
     let factor = 2_u32.saturating_pow(u32::try_from(failures).unwrap_or(u32::MAX));

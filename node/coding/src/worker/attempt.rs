@@ -111,15 +111,15 @@ impl From<ReadError> for TaskError {
 }
 
 /// Builds the evidence of a finished run, truncated to fit into a log entry.
-pub(crate) fn evidence(run: &Run, files: &[String], diff: Option<String>) -> Evidence {
+pub(crate) fn evidence(answer: &str, files: &[String], diff: Option<String>) -> Evidence {
     let shown = |name: &String| {
         let end = name.floor_char_boundary(FILE_NAME_BYTES_MAX);
         name.split_at(end).0.replace(char::is_control, "?")
     };
-    let before = run.output.chars().count().saturating_sub(team::OUTPUT_CHARS_MAX);
+    let before = answer.chars().count().saturating_sub(team::OUTPUT_CHARS_MAX);
     Evidence {
         files: files.iter().take(team::FILES_MAX).map(shown).collect(),
         diff: diff.unwrap_or_default(),
-        output: run.output.chars().skip(before).collect(),
+        output: answer.chars().skip(before).collect(),
     }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_agents::repos::Workspace;
+use nexus_agents::repos::{Visits, Workspace};
 use nexus_agents::worktrees::FinalTip;
 use nexus_domain::Event;
 use nexus_domain::tasks::{self, Stage, Task, Work};
@@ -129,6 +129,9 @@ impl Cleanup {
         repo: &str,
         folder: &Path,
     ) -> Result<Vec<String>, RepoError> {
+        if Visits::of(folder).has_shell() {
+            return Err(RepoError::Unavailable("a person has the workspace open".to_owned()));
+        }
         let replicas = &self.repos.replicas;
         let (owner, replica) = (replicas.owner_clone(repo).await?, replicas.open(repo).await?);
         let workspace = Workspace::new(folder.to_owned(), replica, owner);

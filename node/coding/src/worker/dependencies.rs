@@ -6,6 +6,10 @@ use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Stage, Task, Work};
 use nexus_domain::{Fault, NodeId, Read};
 
+use super::prompt::shortened;
+
+/// Maximum characters of all answers in a prompt.
+const ANSWERS_CHARS_MAX: usize = 24_000;
 /// Maximum number of earlier tasks that are read, nearest first. The commits of the nearer ones
 /// contain the rest, but their diffs do not.
 const DEPENDENCIES_MAX: usize = 64;
@@ -87,4 +91,20 @@ pub(crate) fn with_gaps(
     }
     found.sort_by_key(|dependency| dependency.task.finished_tick);
     Ok((found, unread.difference(&contained).copied().collect()))
+}
+
+/// Returns a paragraph with the final answer of each direct dependency.
+pub(crate) fn answers(state: &impl Read, work: &Work) -> Result<String, Fault> {
+    let mut text = String::new();
+    for id in &work.needs {
+        let title = tasks::task(state, *id)?.and_then(|task| task.title).unwrap_or_default();
+        let evidence = tasks::last_submission(state, *id)?.and_then(|step| step.evidence);
+        let Some(answer) = evidence.map(|it| it.output).filter(|it| !it.is_empty()) else {
+            continue;
+        };
+        let answer = shortened(&answer, ANSWERS_CHARS_MAX / work.needs.len());
+        text +=
+            &format!("\n\nThis task depends on task {id} ({title}), whose answer was:\n{answer}");
+    }
+    Ok(text)
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_agents::GitError;
-use nexus_agents::repos::{Changes, Isolation, Workspace};
+use nexus_agents::repos::{Changes, Workspace};
 use nexus_agents::runs::Runs;
 use nexus_contract::ErrorCode;
 use nexus_contract::agents::{PermissionMode, Run, RunStatus};
@@ -213,10 +213,9 @@ impl FirstReviews {
         replicas.fetch_stored(&job.repo, &job.result).await?;
         let (replica, owner) =
             (replicas.open(&job.repo).await?, replicas.owner_clone(&job.repo).await?);
-        // The run gets the same container, because it starts in this workspace.
-        let image = job.profile.settings.image.clone();
-        let plan = self.repos.containers.plan(&job.repo, image.as_deref())?;
-        let isolation = plan.map_or(Isolation::Host, |_| Isolation::Container { image });
+        // The run gets the same container or sandbox, because it starts in this workspace.
+        let image = job.profile.settings.image.as_deref();
+        let isolation = self.repos.environments.isolation(&job.repo, image)?;
         let workspace =
             Workspace::new(folder.to_owned(), replica.clone(), owner).with_isolation(isolation);
         let (base, commit) = (job.base.clone(), job.result.commit.clone());
@@ -250,8 +249,7 @@ impl FirstReviews {
     }
 
     fn root(&self) -> PathBuf {
-        let root = self.context.data.join(tasks::WORKTREES);
-        std::path::absolute(&root).unwrap_or(root)
+        self.repos.folders.tasks.clone()
     }
 
     /// Deletes the checkouts whose names have a prefix. No agent could write there.

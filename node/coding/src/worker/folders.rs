@@ -18,9 +18,7 @@ pub(crate) struct Folders {
 }
 
 impl Folders {
-    pub(crate) fn new(context: &Context) -> Arc<Self> {
-        let root = context.data.join(tasks::WORKTREES);
-        let root = std::path::absolute(&root).unwrap_or(root);
+    pub(crate) fn new(context: &Context, root: PathBuf) -> Arc<Self> {
         Arc::new(Self { context: context.clone(), root, locks: Mutex::default() })
     }
 
@@ -43,7 +41,16 @@ impl Folders {
 
     /// Returns the folder for a task's files that are in no commit.
     pub(crate) fn aside(&self, task: &Task) -> PathBuf {
-        self.root.with_file_name("coding").join("set-aside").join(folder_name(task))
+        let folder = self.context.data.join("coding/set-aside").join(folder_name(task));
+        std::path::absolute(&folder).unwrap_or(folder)
+    }
+
+    /// Returns the task's folder that a path lies in.
+    pub(crate) fn around(&self, path: &Path) -> Option<PathBuf> {
+        let root = path.ancestors().find(|folder| folder.ends_with(tasks::WORKTREES))?;
+        let mut names = path.strip_prefix(root).ok()?.iter();
+        let is_own = root.canonicalize().ok()? == self.root.canonicalize().ok()?;
+        is_own.then_some(self.root.join(names.next()?).join(names.next()?))
     }
 
     /// Returns the worktree of an offer's task. Its commits get the current time.

@@ -10,7 +10,9 @@ use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::{RepoCommand, WorkerProblem};
 use nexus_domain::{Event, VERSION_NOTIFICATIONS, system, tasks};
 use nexus_node_core::Context;
-use nexus_node_repos::{Containers, Replicas, RepoError, blocking, propose, repository};
+use nexus_node_repos::{
+    Containers, Environments, Replicas, RepoError, blocking, propose, repository,
+};
 use tokio::time::timeout;
 
 use super::assignments::wait_for_event;
@@ -25,12 +27,13 @@ const PROBLEM_INTERVAL: Duration = Duration::from_secs(5);
 /// The file that shows whether the folder of workspaces can be written.
 const PROBE_FILE: &str = ".write-test";
 
-/// Inspects this machine's clones, its folder of workspaces, its agents and their images.
+/// Inspects this machine's clones, its folder of workspaces, its agents and their environments.
 #[derive(Debug)]
 pub(crate) struct Health {
     context: Context,
     replicas: Arc<Replicas>,
     containers: Arc<Containers>,
+    environments: Arc<Environments>,
     models: Arc<Models>,
     programs: Arc<Programs>,
     settings: Arc<WorkerSettings>,
@@ -42,6 +45,7 @@ impl Health {
             context: components.context.clone(),
             replicas: Arc::clone(&components.repos.replicas),
             containers: Arc::clone(&components.repos.containers),
+            environments: Arc::clone(&components.repos.environments),
             models: Arc::clone(&components.models),
             programs: Arc::clone(&components.programs),
             settings: Arc::clone(settings),
@@ -65,14 +69,20 @@ impl Health {
             }
             let changed =
                 wait_for_event(&mut hints, |event| matches!(event, Event::Team | Event::Version));
-            timeout(interval, changed).await.ok();
+            tokio::select! {
+                _elapsed = timeout(interval, changed) => {}
+                () = self.environments.changed.notified() => {}
+            }
         }
     }
 
     /// Records the problem in a repository if it has changed, and returns whether there is none.
     async fn report(&self, repo: &str, offer: &Offer) -> Result<bool, RepoError> {
         let problem = match self.check_workspaces(repo).await {
-            Ok(()) => Box::pin(self.agent_problem(repo, offer)).await,
+            Ok(()) => {
+                let problem = Box::pin(self.agent_problem(repo, offer)).await;
+                problem.or_else(|| self.settings.logins.problem(&offer.agent))
+            }
             Err(error) if is_lasting(&error) => {
                 Some(WorkerProblem { why: error.to_string(), agent: None })
             }
@@ -103,7 +113,8 @@ impl Health {
     }
 
     async fn agent_problem(&self, repo: &str, offer: &Offer) -> Option<WorkerProblem> {
-        let plan = match self.containers.plan(repo, None) {
+        let usable = self.environments.check_usable(repo).await;
+        let plan = match usable.and_then(|()| self.containers.plan(repo, None)) {
             Ok(plan) => plan,
             Err(error) => return Some(WorkerProblem { why: error.to_string(), agent: None }),
         };

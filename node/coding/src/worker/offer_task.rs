@@ -96,7 +96,7 @@ impl OfferTasks {
             (prepared.repo, prepared.unpublished) = (None, Some(why));
         }
         let text = self.describe(attempt, &prepared, &changes);
-        let evidence = evidence(&run, &changes.files, changes.diff);
+        let evidence = evidence(&run.output, &changes.files, changes.diff);
         let ended = Observation::Ended { text, evidence };
         Box::pin(self.assignments.finish(&attempt.assignment, tokens, ended)).await;
         Ok(())
@@ -325,7 +325,7 @@ impl OfferTasks {
             check: None,
             remarks: None,
             text: self.describe(attempt, prepared, changes),
-            evidence: evidence(run, &changes.files, changes.diff.clone()),
+            evidence: evidence(&run.output, &changes.files, changes.diff.clone()),
         };
         let tokens = self.agents.tokens_used(attempt, run).await;
         let report = Report::Submitted(Box::new(submission));

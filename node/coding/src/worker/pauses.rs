@@ -17,6 +17,8 @@ use super::settings::WorkerSettings;
 
 /// The first pause if the reset time is unknown. It doubles each time that the task is interrupted.
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
+/// The pause after a refused login. From then on, the worker's problem keeps tasks away.
+const LOGIN_PAUSE_MILLIS: u64 = 10_000;
 const UNKNOWN_PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// The longest pause, which covers a weekly limit. A later reset time may be a mistake.
 const PAUSE_MILLIS_MAX: u64 = 7 * 24 * 3_600 * 1_000;
@@ -78,6 +80,9 @@ impl Pauses {
 
 /// Returns the end of a pause that starts at `now`. Both are in milliseconds since 1970.
 fn end_of_pause(outage: Outage, interruptions: u64, now: u64) -> u64 {
+    if outage.needs_login {
+        return now.saturating_add(LOGIN_PAUSE_MILLIS);
+    }
     let reset = outage.resets_at.map(|seconds| seconds.saturating_mul(1_000));
     // A reset in the past says nothing, and would restart the agent at once.
     let millis = reset.filter(|reset| *reset > now).map_or_else(

@@ -1,6 +1,9 @@
-//! The prompt of a task's agent, and the commit message in its answer.
+//! The prompt of a task's agent, and the outcome and the commit message in its answer.
 
-use nexus_agents::runs::TEXT_CHARACTERS_MAX;
+use nexus_agents::runs::TASK_CHARACTERS_MAX;
+use nexus_contract::approvals::AskCall;
+use nexus_domain::tasks::Outcome;
+use serde_json::Value;
 
 use super::attempt::Attempt;
 use crate::profiles;
@@ -14,12 +17,21 @@ pub(crate) const INSTRUCTIONS: &str = "Check what is already done in it. When yo
 pub(crate) const RESUME: &str = "If your last turn was cut off, the cause was a restart or a move \
                                  to another machine. Continue where you left off, and do not \
                                  repeat finished steps.";
+/// The paragraph on how a turn can end.
+pub(crate) const OUTCOMES: &str = "Nobody is watching, so decide what you can by yourself. \
+    Background work is stopped when your turn ends. If you cannot continue without a person, ask \
+    your question and end with the line \"Outcome: question\". If the task cannot be done, say why \
+    and end with the line \"Outcome: gave up\". In both cases your files stay as they are.";
+/// The paragraph for an agent whose commands run in the sandbox.
+pub(crate) const SANDBOX: &str = "Your commands run in a sandbox, and need no approval. They can \
+    write this folder and /tmp, open local ports, and reach package registries. Only this folder \
+    outlasts your turn. If you need a host that is refused, ask for it.";
 /// The start of the line with which an agent chooses its commit message.
 pub(crate) const COMMIT_MESSAGE: &str = "Commit message:";
 
 /// Maximum characters of one of the worker's paragraphs, and of all of them.
 const PARAGRAPH_CHARS_MAX: usize = 4_000;
-const PARAGRAPHS_CHARS_MAX: usize = 9_000;
+const PARAGRAPHS_CHARS_MAX: usize = 16_000;
 const OMISSION: &str = "\n[part of this text is left out]\n";
 
 /// Builds a prompt from the profile's instructions, the task's brief and the worker's paragraphs,
@@ -43,9 +55,49 @@ pub(crate) fn is_for(prompt: &str, task: u64, epoch: u64) -> bool {
 /// Returns the last commit message that an agent has given, without Markdown around it.
 pub(crate) fn commit_message(answer: &str) -> Option<&str> {
     let is_markup = |letter: char| letter.is_whitespace() || letter == '*';
+    // A message with a body follows in a code block.
+    let block = answer.rsplit_once(COMMIT_MESSAGE)?.1.trim_start_matches(is_markup);
+    if let Some((_language, text)) = block.strip_prefix("```").and_then(|it| it.split_once('\n')) {
+        return text.split("```").next().map(str::trim).filter(|message| !message.is_empty());
+    }
     let mut lines = answer.lines().rev().map(|line| unquoted(line.trim_matches(is_markup)));
     let rest = lines.find_map(|line| line.strip_prefix(COMMIT_MESSAGE))?;
     Some(unquoted(rest.trim_matches(is_markup))).filter(|message| !message.is_empty())
+}
+
+/// Returns the outcome that an answer names in its last such line, and the answer without that
+/// line.
+pub(crate) fn stated_outcome(answer: &str) -> Option<(Outcome, String)> {
+    let parse = |line: &str| {
+        let letters = line.chars().filter(|letter| letter.is_alphanumeric() || *letter == ':');
+        match letters.flat_map(char::to_lowercase).collect::<String>().strip_prefix("outcome:")? {
+            "question" => Some(Outcome::Question),
+            "gaveup" | "giveup" => Some(Outcome::GaveUp),
+            "result" | "done" => Some(Outcome::Result),
+            _ => None,
+        }
+    };
+    let outcome = answer.lines().rev().find_map(parse)?;
+    let words: Vec<_> = answer.lines().filter(|line| parse(line).is_none()).collect();
+    Some((outcome, words.join("\n").trim().to_owned()))
+}
+
+/// Returns the answer that stands for a request which nobody has answered.
+pub(crate) fn unanswered(request: &AskCall) -> String {
+    let questions = request.input.get("questions").and_then(Value::as_array).into_iter().flatten();
+    let questions: Vec<_> = questions.filter_map(|it| it.get("question")?.as_str()).collect();
+    // Every machine can read a task, but only those that may steer can read a request's input.
+    let text = if questions.is_empty() {
+        format!(
+            "The agent was stopped while it waited for permission to use {}. Reply to resume it, \
+             and it asks again. To let it work unattended, run `nexus repo add` on its machine \
+             with --sandbox or --allow COMMAND.",
+            request.tool
+        )
+    } else {
+        questions.join("\n")
+    };
+    format!("{text}\nOutcome: question")
 }
 
 /// Returns the opening of a prompt. Its first line becomes the session's title.
@@ -58,7 +110,7 @@ fn join(heading: &str, brief: &str, paragraphs: &[String]) -> String {
         paragraphs.iter().map(|paragraph| shortened(paragraph, PARAGRAPH_CHARS_MAX)).collect();
     let rest = shortened(&paragraphs.join("\n\n"), PARAGRAPHS_CHARS_MAX);
     let used = format!("{heading}\n\n\n\n{rest}").chars().count();
-    let brief = shortened(brief, TEXT_CHARACTERS_MAX.saturating_sub(used));
+    let brief = shortened(brief, TASK_CHARACTERS_MAX.saturating_sub(used));
     format!("{heading}\n\n{brief}\n\n{rest}")
 }
 
@@ -85,6 +137,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn outcome_is_read_in_any_markup_but_not_from_a_sentence() {
+        for line in ["Outcome: question", "**OUTCOME:** Question.", " `outcome:question`\r\n"] {
+            let expected = Some((Outcome::Question, "Net?".to_owned()));
+            assert_eq!(stated_outcome(&format!("Net?\r\n\r\n{line}")), expected);
+        }
+        assert_eq!(stated_outcome("Outcome: gave up").unwrap().0, Outcome::GaveUp);
+        assert_eq!(stated_outcome("I need no \"Outcome: question\" here."), None);
+    }
+
+    #[test]
+    fn commit_message_in_a_code_block_keeps_its_body() {
+        let answer = "**Commit message:**\n```text\nAdd a cart\n\nIt sums.\n```\nDone.";
+        assert_eq!(commit_message(answer), Some("Add a cart\n\nIt sums."));
+    }
+
+    #[test]
     fn prompt_identifies_its_assignment() {
         let prompt = heading(7, "Add a cart", 12) + "\n\nAttempt 1";
         assert!(is_for(&prompt, 7, 12));
@@ -97,7 +165,7 @@ mod tests {
     fn long_prompt_keeps_the_feedback_the_criteria_and_the_instructions() {
         let brief = format!("feedback {} criteria", "ü".repeat(30_000));
         let prompt = join("heading", &brief, &[INSTRUCTIONS.to_owned(), "x".repeat(30_000)]);
-        assert!(prompt.chars().count() <= TEXT_CHARACTERS_MAX);
+        assert!(prompt.chars().count() <= TASK_CHARACTERS_MAX);
         assert!(prompt.starts_with("heading\n\nfeedback "));
         assert!(prompt.contains(&format!(" criteria\n\n{INSTRUCTIONS}")));
     }

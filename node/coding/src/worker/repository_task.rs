@@ -1,39 +1,38 @@
 //! The flow of a task in a replicated repository: workspace, setup, agent, commit, check, submit.
 //!
 //! Each step can be repeated, so a restarted node runs the flow from its start. `base` chooses the
-//! commit from which a new workspace starts, `container` the place in which the work runs, and
-//! `submodules` stops a task that cannot succeed.
+//! commit from which a new workspace starts, `environment` prepares the place in which the work
+//! runs, `result` submits it with `warnings`, and `submodules` stops a task that cannot succeed.
 
 mod base;
-mod container;
+mod environment;
+mod result;
 mod submodules;
+mod warnings;
 
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use nexus_agents::repos::{CommandOutput, Committed, Workspace, run_command};
+use nexus_agents::repos::{Isolation, Visits, Workspace};
 use nexus_agents::runs::Fence;
 use nexus_agents::worktrees::FinalTip;
 use nexus_contract::agents::Run;
-use nexus_domain::command::repos::{Check, Report, Submission};
-use nexus_domain::limits::team;
+use nexus_domain::command::repos::Report;
 use nexus_domain::tasks::Code;
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
 
 use super::agent_runs::AgentRuns;
 use super::assignments::Assignments;
-use super::attempt::{Attempt, TaskError, evidence};
+use super::attempt::{Attempt, TaskError};
 use super::checkpoints::Checkpoints;
 use super::folders::{Folders, is_worktree, state_folder};
+use super::follow_ups::FollowUps;
 use super::prompt;
 use super::steps::Steps;
 use crate::components::Components;
-
-/// Maximum characters of a failed setup's output, which has to fit into a note.
-const SETUP_OUTPUT_CHARS_MAX: usize = 1_200;
 
 /// Runs the tasks of replicated repositories.
 #[derive(Debug)]
@@ -42,6 +41,7 @@ pub(crate) struct RepositoryTasks {
     repos: Arc<Repos>,
     assignments: Arc<Assignments>,
     folders: Arc<Folders>,
+    follow_ups: Arc<FollowUps>,
     checkpoints: Arc<Checkpoints>,
     agents: Arc<AgentRuns>,
     steps: Steps,
@@ -72,6 +72,7 @@ impl RepositoryTasks {
         components: &Components,
         assignments: &Arc<Assignments>,
         folders: &Arc<Folders>,
+        follow_ups: &Arc<FollowUps>,
         checkpoints: &Arc<Checkpoints>,
         agents: &Arc<AgentRuns>,
     ) -> Self {
@@ -80,6 +81,7 @@ impl RepositoryTasks {
             repos: Arc::clone(&components.repos),
             assignments: Arc::clone(assignments),
             folders: Arc::clone(folders),
+            follow_ups: Arc::clone(follow_ups),
             checkpoints: Arc::clone(checkpoints),
             agents: Arc::clone(agents),
             steps: Steps::new(&components.context.cluster, assignments),
@@ -89,32 +91,56 @@ impl RepositoryTasks {
     /// Runs an attempt up to the submission of its result.
     pub(crate) async fn run(&self, attempt: &Attempt, repo: &str) -> Result<(), TaskError> {
         let steps = &self.steps;
-        steps.run(attempt, || self.require_container(attempt, repo)).await?;
-        let prepared = steps.run(attempt, || self.prepare(attempt, repo)).await?;
-        let run = match self.finished_run(attempt) {
-            Some(run) => run,
-            None => Box::pin(self.run_agent(attempt, repo, &prepared)).await?,
-        };
-        match steps.run(attempt, || self.save(attempt, repo)).await {
-            // Other machines reject some files, such as an invalid `.gitmodules`. The commit
-            // returns those to the agent, and any other cause fails the next checkpoint too.
-            Err(TaskError::Permanent(why)) => {
-                tracing::warn!(run = %run.id, "cannot checkpoint a finished run: {why}");
-            }
-            saved => saved?,
+        let visits = Visits::of(&attempt.folder);
+        // Without a record, a restart has cut the follow-up off, and the agent resumes it.
+        let is_follow_up = self.code(attempt)?.is_follow_up == Some(true)
+            && (visits.prompt().is_some() || visits.had_shell());
+        let mut answer = None;
+        if !is_follow_up {
+            steps.run(attempt, || self.require_environment(attempt, repo)).await?;
+            let prepared = steps.run(attempt, || self.prepare(attempt, repo)).await?;
+            answer = Some(match self.finished_run(attempt) {
+                Some(run) => run.output,
+                None => Box::pin(self.run_agent(attempt, repo, &prepared)).await?.output,
+            });
         }
-        let tokens = self.agents.tokens_used(attempt, &run).await;
-        let commit = match steps.run(attempt, || self.commit(attempt, repo, &run)).await? {
-            Committed::Done { base, commit, notes } => Commit { base, id: commit, notes },
-            Committed::Refused(why) => {
-                let report = Report::NotCommitted { why };
-                return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
-            }
-        };
-        steps.run(attempt, || self.save(attempt, repo)).await?;
-        steps.run(attempt, || self.require_whole_result(attempt, repo, &commit)).await?;
-        let check = steps.run(attempt, || self.check(attempt, repo, &commit.id)).await?;
-        steps.run(attempt, || self.submit(attempt, repo, &run, &commit, check.as_ref())).await
+        let later = steps.run(attempt, || self.follow_up(attempt, repo, is_follow_up)).await?;
+        Box::pin(self.finish(
+            attempt,
+            repo,
+            &later.or(answer).unwrap_or_else(|| self.answer_by_hand(attempt)),
+        ))
+        .await
+    }
+
+    /// Returns the answer of a follow-up that had no run, which keeps the agent's summary.
+    fn answer_by_hand(&self, attempt: &Attempt) -> String {
+        let last = self.agents.latest_in(&attempt.folder).map(|run| run.output).unwrap_or_default();
+        let summary = prompt::stated_outcome(&last).map_or(last, |(_, words)| words);
+        format!("{summary}\n\nA person continued the work in the task's workspace.").trim().into()
+    }
+
+    /// Waits for the work that people have started in the workspace. Returns the answer of its last
+    /// run, if it had one.
+    async fn follow_up(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        includes_shells: bool,
+    ) -> Result<Option<String>, TaskError> {
+        let folder = &attempt.folder;
+        let unmarked =
+            || self.agents.latest_in(folder).filter(|it| !run_marker(attempt, it).exists());
+        let mut answer = None;
+        while Visits::of(folder).forget_prompt()
+            && let Some(run) = unmarked()
+        {
+            let workspace = self.workspace(attempt, repo).await?;
+            answer = Some(self.follow_run(attempt, repo, &workspace, &run).await?.output);
+        }
+        let idle = self.follow_ups.wait_until_idle(folder, includes_shells);
+        let had_prompt = self.steps.while_assigned(attempt, idle).await?;
+        Ok(had_prompt.then(unmarked).flatten().map(|run| run.output).or(answer))
     }
 
     /// Returns a run that has finished the work in this workspace, but was not submitted.
@@ -168,6 +194,10 @@ impl RepositoryTasks {
         let session = attempt.session().filter(|_| prepared.has_session);
         let check = steps.run(attempt, || self.check_command(repo)).await?;
         let mut paragraphs = instructions(check.as_deref());
+        let is_sandboxed = self.isolation(attempt, repo)? == Isolation::Sandbox
+            && self.agents.kind(attempt).is_some_and(nexus_vendors::takes_sandbox);
+        paragraphs.extend(is_sandboxed.then(|| prompt::SANDBOX.to_owned()));
+        paragraphs.extend(steps.run(attempt, || self.write_attachments(attempt, repo)).await?);
         paragraphs.extend(continuation(attempt, prepared));
         let has_failed = AtomicBool::new(false);
         steps.run(attempt, || self.require_submodules(attempt, repo, &has_failed)).await?;
@@ -175,14 +205,24 @@ impl RepositoryTasks {
         paragraphs.extend(steps.run(attempt, || self.merge_head(attempt, repo)).await?);
         paragraphs.extend(prepared.notes.iter().cloned());
 
-        steps.run(attempt, || self.mount(attempt, repo)).await?;
-        let workspace = steps.run(attempt, || self.workspace(attempt, repo)).await?;
+        let workspace = steps.run(attempt, || self.mount(attempt, repo)).await?;
         let run = self.agents.start(attempt, &attempt.folder, session, &paragraphs).await?;
+        self.follow_run(attempt, repo, &workspace, &run).await
+    }
+
+    /// Follows a run to its end, with checkpoints.
+    async fn follow_run(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        workspace: &Workspace,
+        run: &Run,
+    ) -> Result<Run, TaskError> {
         // Without the marker, a restart merely gives the agent one more turn.
-        File::create_new(run_marker(attempt, &run)).ok();
+        File::create_new(run_marker(attempt, run)).ok();
         let result = tokio::select! {
             result = Box::pin(self.agents.follow(attempt, &run.id)) => result,
-            never = Box::pin(self.checkpoints.guard(&attempt.assignment, &workspace, &run.id)) => {
+            never = Box::pin(self.checkpoints.guard(&attempt.assignment, workspace, &run.id)) => {
                 match never {}
             }
         };
@@ -197,39 +237,6 @@ impl RepositoryTasks {
 
     async fn check_command(&self, repo: &str) -> Result<Option<String>, TaskError> {
         Ok(self.repos.checks.commands(repo).await?.check)
-    }
-
-    /// Runs `setup` once in each workspace. If it fails on an agent's unfinished work, returns a
-    /// paragraph that asks the agent to fix that.
-    async fn set_up(&self, attempt: &Attempt, repo: &str) -> Result<Option<String>, TaskError> {
-        let workspace = self.workspace(attempt, repo).await?;
-        if workspace.is_set_up() {
-            return Ok(None);
-        }
-        let commands = self.repos.checks.commands(repo).await?;
-        let mut problem = None;
-        if let Some(setup) = &commands.setup {
-            let (folder, fence) = (&attempt.folder, Fence::new(&self.context.clock));
-            let container = Box::pin(self.mount(attempt, repo)).await?;
-            let (place, timeout) = (container.as_deref(), commands.timeout);
-            let run =
-                run_command(setup, folder, place, timeout, SETUP_OUTPUT_CHARS_MAX, Some(&fence));
-            let output = self.fenced(attempt, &fence, Box::pin(run)).await?;
-            let output = output.map_err(|error| {
-                TaskError::Transient(format!("cannot start the setup command: {error}"))
-            })?;
-            problem = setup_problem(setup, &output);
-        }
-        let code = self.code(attempt)?;
-        let has_work = code.result.is_some()
-            || code.checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty());
-        if let Some(problem) = problem.take_if(|_| !has_work) {
-            return Err(TaskError::Permanent(problem));
-        }
-        blocking(&self.context.jobs, move || workspace.record_setup()).await?;
-        Ok(problem.map(|problem| {
-            format!("The work so far may have broken this folder's setup, because {problem}")
-        }))
     }
 
     /// Merges the head in if the task needs that, and returns a paragraph for the agent.
@@ -256,30 +263,6 @@ impl RepositoryTasks {
         Ok(self.checkpoints.save(&attempt.assignment, &workspace).await?)
     }
 
-    async fn commit(
-        &self,
-        attempt: &Attempt,
-        repo: &str,
-        run: &Run,
-    ) -> Result<Committed, TaskError> {
-        let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
-        let (workspace, head) = (self.workspace(attempt, repo).await?, self.head(repo).await?);
-        let workspace = workspace.with_container(self.container(attempt, repo).await?);
-        let message = prompt::commit_message(&run.output).unwrap_or(attempt.title()).to_owned();
-        Ok(blocking(&self.context.jobs, move || workspace.commit(&base, &head, &message)).await?)
-    }
-
-    async fn check(
-        &self,
-        attempt: &Attempt,
-        repo: &str,
-        commit: &str,
-    ) -> Result<Option<Check>, TaskError> {
-        let fence = Fence::new(&self.context.clock);
-        let check = Box::pin(self.repos.checks.run(repo, commit, &fence));
-        Ok(self.fenced(attempt, &fence, check).await??)
-    }
-
     /// Waits for work whose commands are behind `fence`, and drops it when the assignment ends.
     async fn fenced<T>(
         &self,
@@ -292,37 +275,6 @@ impl RepositoryTasks {
             result = self.steps.while_assigned(attempt, work) => result,
             () = over => Err(TaskError::Abandoned),
         }
-    }
-
-    /// Copies the result to a second machine, and reports it.
-    async fn submit(
-        &self,
-        attempt: &Attempt,
-        repo: &str,
-        run: &Run,
-        commit: &Commit,
-        check: Option<&Check>,
-    ) -> Result<(), TaskError> {
-        let replica = self.repos.replicas.open(repo).await?;
-        let (base, id) = (commit.base.clone(), commit.id.clone());
-        let compare = move || replica.changes(&base, &id, team::DIFF_BYTES_MAX);
-        let changes = blocking(&self.context.jobs, compare).await?;
-        let mut sentences = vec![if changes.files.is_empty() {
-            "No files were changed.".to_owned()
-        } else {
-            format!("The changes are on the branch task/{}.", attempt.assignment.task.id)
-        }];
-        sentences.extend(commit.notes.iter().cloned());
-        let submission = Submission {
-            base: commit.base.clone(),
-            result: self.repos.replicas.publish(repo, &commit.id, None).await?,
-            check: check.cloned(),
-            remarks: None,
-            text: sentences.join(" "),
-            evidence: evidence(run, &changes.files, changes.diff),
-        };
-        let tokens = self.agents.tokens_used(attempt, run).await;
-        self.report(attempt, tokens, Report::Submitted(Box::new(submission))).await
     }
 
     /// Opens the workspace. Each step does so, because the owner's clone may move meanwhile.
@@ -361,16 +313,16 @@ fn run_marker(attempt: &Attempt, run: &Run) -> PathBuf {
 /// Returns the paragraphs that say what happens at the end of the agent's turn.
 fn instructions(check: Option<&str>) -> Vec<String> {
     let folder = format!(
-        "This folder is a git repository for this task only. {} The commit's message is the task's \
-         title. If the repository has rules for commit messages, add a line to your answer that \
-         starts with \"{}\" and gives a better one.",
+        "This folder is a git repository for this task only. {} The commit keeps the messages of \
+         your own commits, or else has the task's title. To choose its message, add a line to your \
+         answer that starts with \"{}\".",
         prompt::INSTRUCTIONS,
         prompt::COMMIT_MESSAGE,
     );
     let check = check.map(|check| {
         format!("nexus then runs this check, and returns the task to you if it fails: {check}")
     });
-    std::iter::once(folder).chain(check).collect()
+    std::iter::once(folder).chain(check).chain([prompt::OUTCOMES.to_owned()]).collect()
 }
 
 /// Returns the paragraphs for an agent that continues earlier work.
@@ -389,15 +341,4 @@ fn continuation(attempt: &Attempt, prepared: &Prepared) -> Vec<String> {
         format!("Another agent has begun this task, and its files are in this folder.\n{summary}")
     });
     interruption.or_else(restart).into_iter().chain(summary).collect()
-}
-
-/// Describes a failure of the setup command.
-fn setup_problem(setup: &str, output: &CommandOutput) -> Option<String> {
-    let outcome = match output.exit_code {
-        _ if output.timed_out => format!("timed out after {} s", output.duration.as_secs()),
-        Some(0) => return None,
-        Some(code) => format!("failed with exit code {code}"),
-        None => "was killed".to_owned(),
-    };
-    Some(format!("the setup command `{setup:.300}` {outcome}:\n{}", output.output))
 }

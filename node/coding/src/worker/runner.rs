@@ -17,8 +17,10 @@ use tokio::time::sleep;
 use super::agent_runs::AgentRuns;
 use super::assignments::{Assignment, Assignments, RETRY_DELAY};
 use super::attempt::{Attempt, TaskError};
+use super::awake::prevent_idle_sleep;
 use super::checkpoints::Checkpoints;
 use super::folders::Folders;
+use super::follow_ups::FollowUps;
 use super::offer_task::OfferTasks;
 use super::pauses::Pauses;
 use super::repository_task::RepositoryTasks;
@@ -50,7 +52,7 @@ impl TaskRunner {
         router: &Arc<Router>,
         assignments: &Arc<Assignments>,
         settings: &Arc<WorkerSettings>,
-        folders: &Arc<Folders>,
+        (folders, follow_ups): (&Arc<Folders>, &Arc<FollowUps>),
         checkpoints: &Arc<Checkpoints>,
     ) -> Self {
         let agents = AgentRuns::new(components, router, assignments, settings);
@@ -66,6 +68,7 @@ impl TaskRunner {
                 components,
                 assignments,
                 folders,
+                follow_ups,
                 checkpoints,
                 &agents,
             ),
@@ -102,7 +105,10 @@ impl TaskRunner {
         let result = match self.profile_of(&attempt) {
             Ok(profile) => {
                 attempt.profile = profile;
-                Box::pin(self.run_flow(&attempt)).await
+                tokio::select! {
+                    result = Box::pin(self.run_flow(&attempt)) => result,
+                    never = prevent_idle_sleep(&self.context.jobs) => match never {},
+                }
             }
             Err(error) => Err(error),
         };
@@ -167,9 +173,13 @@ impl TaskRunner {
     async fn report_run(&self, attempt: &Attempt, run: &Run) {
         let tokens = self.agents.tokens_used(attempt, run).await;
         let has_repositories = self.assignments.has_repositories();
+        // Only the worker of an added repository can report its login to the Inbox.
+        let has_health = attempt.assignment.work.repo().is_some();
         let outcome = if run.status == RunStatus::Stopped {
             Observation::Failed { why: "the agent was stopped".into(), was_stopped: true }
-        } else if let Some(outage) = run.outage.filter(|_| has_repositories) {
+        } else if let Some(outage) =
+            run.outage.filter(|it| has_repositories && (has_health || !it.needs_login))
+        {
             return self.report_outage(attempt, run, outage, tokens).await;
         } else if has_repositories && attempt.assignment.work.repo().is_none() {
             // Another machine would start without these files.
@@ -194,8 +204,14 @@ impl TaskRunner {
     ) {
         let (assignment, agent) = (&attempt.assignment, attempt.agent());
         let interruptions = self.assignments.interruptions(assignment);
-        let problem =
-            if outage.is_usage_limit { "reached a usage limit" } else { "cannot reach its model" };
+        let problem = if outage.needs_login {
+            self.settings.logins.mark_expired(agent, run.agent);
+            "is not logged in"
+        } else if outage.is_usage_limit {
+            "reached a usage limit"
+        } else {
+            "cannot reach its model"
+        };
         let why = format!("{agent} on {} {problem}: {}", self.machine(), run.error);
         let cause = if run.error.is_empty() { problem } else { run.error.as_str() };
         self.deliver(assignment, || self.pauses.pause(agent, outage, interruptions, cause)).await;

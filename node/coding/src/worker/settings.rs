@@ -18,6 +18,7 @@ use nexus_node_format::time;
 use nexus_node_repos::{Containers, blocking};
 
 use super::assignments::{has_repositories, propose, wait_for_event};
+use super::logins::Logins;
 use crate::components::Components;
 use crate::models::Models;
 use crate::usage::Usage;
@@ -32,6 +33,7 @@ pub struct WorkerSettings {
     models: Arc<Models>,
     usage: Arc<Usage>,
     containers: Arc<Containers>,
+    pub(crate) logins: Logins,
 }
 
 impl WorkerSettings {
@@ -41,6 +43,7 @@ impl WorkerSettings {
             models: Arc::clone(&components.models),
             usage: Arc::clone(&components.usage),
             containers: Arc::clone(&components.repos.containers),
+            logins: Logins::new(&components.programs),
         })
     }
 

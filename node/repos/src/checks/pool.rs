@@ -26,6 +26,7 @@ impl Slot {
 #[derive(Debug)]
 pub(super) struct Pool {
     queue: Arc<Mutex<PathBuf>>,
+    baseline: Arc<Mutex<PathBuf>>,
     tasks: [Arc<Mutex<PathBuf>>; TASK_SLOTS],
 }
 
@@ -33,11 +34,15 @@ impl Pool {
     pub(super) fn new(parent: PathBuf) -> Self {
         let folder = |name: &str| Arc::new(Mutex::new(parent.join(name)));
         let tasks = std::array::from_fn(|number| folder(&format!("task-{number}")));
-        Self { queue: folder("queue"), tasks }
+        Self { queue: folder("queue"), baseline: folder("baseline"), tasks }
     }
 
     pub(super) async fn for_queue(&self) -> Slot {
         take(&self.queue).await
+    }
+
+    pub(super) async fn for_baseline(&self) -> Slot {
+        take(&self.baseline).await
     }
 
     /// Waits for a free slot. The first one is preferred, so that its build cache stays current.
@@ -49,7 +54,7 @@ impl Pool {
     /// Waits until no slot is in use, and takes them all.
     pub(super) async fn all(&self) -> Vec<Slot> {
         let mut slots = vec![self.for_queue().await];
-        for folder in &self.tasks {
+        for folder in self.tasks.iter().chain([&self.baseline]) {
             slots.push(take(folder).await);
         }
         slots

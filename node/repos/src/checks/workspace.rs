@@ -5,15 +5,16 @@
 use std::fs;
 use std::time::Duration;
 
-use nexus_agents::GitError;
-use nexus_agents::containers::Container;
 use nexus_agents::repos::{Merged, Workspace, run_command};
 use nexus_agents::runs::Fence;
+use nexus_agents::sandbox::{NetworkLog, remove_folder};
+use nexus_agents::{Executor, GitError};
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::team::{NOTE_CHARS_MAX, OUTPUT_CHARS_MAX};
 use nexus_rt::{Jobs, error_chain};
 
 use super::pool::Slot;
+use crate::environments::file_error;
 use crate::error::{RepoError, blocking};
 use crate::text::clipped;
 
@@ -21,22 +22,31 @@ use crate::text::clipped;
 const SETUP_FAILED: &str = "The setup command failed, so the check did not run.\n";
 
 /// A workspace, and the exclusive use of it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct CheckWorkspace {
     workspace: Workspace,
     slot: Slot,
     jobs: Jobs,
-    /// The container in which commands run; `None` for the host.
-    container: Option<Box<Container>>,
+    executor: Executor,
 }
 
 impl CheckWorkspace {
     pub(super) fn new(workspace: Workspace, slot: Slot, jobs: Jobs) -> Self {
-        Self { workspace, slot, jobs, container: None }
+        Self { workspace, slot, jobs, executor: Executor::HOST }
     }
 
-    pub(super) fn with_container(self, container: Option<Container>) -> Self {
-        Self { container: container.map(Box::new), ..self }
+    pub(super) fn with_executor(self, executor: Executor) -> Self {
+        Self { executor, ..self }
+    }
+
+    /// Returns the connections that the last check could not make.
+    pub(super) fn network_log(&self) -> NetworkLog {
+        self.workspace.network_log()
+    }
+
+    /// Deletes the files, including ignored ones.
+    pub(super) async fn delete(&self) -> Result<(), RepoError> {
+        self.git(|it| remove_folder(it.folder()).map_err(file_error(it.folder()))).await
     }
 
     /// Checks out a commit, and returns notes on what the workspace lacks.
@@ -68,11 +78,10 @@ impl CheckWorkspace {
         let notes = self.reset(commit).await?;
         let notes: String = notes.iter().flat_map(|note| ["Note: ", note, "\n"]).collect();
         let notes = clipped(&notes, NOTE_CHARS_MAX);
-        let container = match self.container.as_deref().cloned() {
-            Some(container) => Some(self.git(move |it| it.mount(container)).await?),
-            None => None,
-        };
-        let place = (container.as_ref(), fence);
+        let executor = self.executor.clone();
+        let executor = self.git(move |workspace| workspace.mount(executor)).await?;
+        let place = (&executor, fence);
+        self.workspace.clear_network_log();
         let mut setup_millis = 0;
         if let Some(setup) = setup {
             let ran =
@@ -92,12 +101,12 @@ impl CheckWorkspace {
         commit: &str,
         command: &str,
         timeout: Duration,
-        (container, fence): (Option<&Container>, Option<&Fence>),
+        (executor, fence): (&Executor, Option<&Fence>),
         preface: String,
     ) -> Result<Check, RepoError> {
         let room = OUTPUT_CHARS_MAX.saturating_sub(preface.chars().count());
         let folder = self.workspace.folder();
-        let ran = Box::pin(run_command(command, folder, container, timeout, room, fence)).await;
+        let ran = Box::pin(run_command(command, folder, executor, timeout, room, fence)).await;
         let ran = ran.map_err(|error| {
             RepoError::Unavailable(format!("cannot start `{command}`: {error}"))
         })?;

@@ -17,7 +17,7 @@ use nexus_node_core::{errors, names};
 use nexus_node_format::tasks::short_commit;
 use nexus_raft::ProposeError;
 
-use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices};
+use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices, proposal};
 use crate::error::{RepoError, blocking};
 use crate::log::{propose, repository};
 use crate::text::git_command;
@@ -56,8 +56,10 @@ impl Registry {
         let known = identity.known.as_ref();
         let (agents, container) = self.choose(&request, (known, offer), check_agent)?;
         let folder = clone.root().display().to_string();
-        let moved = known
-            .and_then(|known| known.holder_on(node))
+        let holder = known.and_then(|known| known.holder_on(node));
+        let local =
+            self.choose_environment(&request, (&identity.id, &clone), holder.is_none()).await?;
+        let moved = holder
             .filter(|holder| holder.folder != folder)
             .map(|holder| format!("nexus uses the clone in {folder} instead of {}", holder.folder));
 
@@ -88,6 +90,7 @@ impl Registry {
             container,
         };
         self.save_rules(&request)?;
+        self.environments.update(&identity.id, |_| Ok(local))?;
         self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
         self.set_reviewer(&request, &identity.id).await?;
         if let Some(pause) = pause {
@@ -114,9 +117,14 @@ impl Registry {
         mut notes: Vec<String>,
     ) -> Result<Added, ApiError> {
         let target = entry.target.clone();
+        let (mut proposal, chosen) = (proposal::for_project(clone.root()), target.settings.clone());
         let compare = move || compare_branch(&clone, &replica, &target);
         notes.extend(blocking(&self.context.jobs, compare).await.unwrap_or_default());
-        let mut added = Added { repository: self.view(entry).await?, notes };
+        let repository = self.view(entry).await?;
+        proposal.setup.take_if(|_| chosen.setup.is_some() || repository.setup.is_some());
+        proposal.check.take_if(|_| chosen.check.is_some() || repository.check.is_some());
+        let proposal = Some(proposal).filter(|it| it.setup.is_some() || it.check.is_some());
+        let mut added = Added { repository, notes, proposal };
         Box::pin(self.advise_on_container(&mut added)).await;
         Ok(added)
     }
@@ -206,7 +214,7 @@ impl Registry {
 /// nexus would trust, and it is deleted when its task ends.
 fn is_workspace(root: &Path, data: &Path) -> bool {
     let contains = |name| data.join(name).canonicalize().is_ok_and(|it| root.starts_with(it));
-    [tasks::WORKTREES, "repos"].into_iter().any(contains)
+    [tasks::WORKTREES, "repos", "repos/checks"].into_iter().any(contains)
 }
 
 /// Refuses a change of `--land` while tasks are queued. From state version 10 on, the log does.

@@ -41,6 +41,11 @@ impl Registry {
             choice.as_ref().map_or(had_container, |it| *it != ContainerChoice::Remove);
         let full = request.full.or((had_container && !has_container).then_some(false));
         let check = |agent: &str, full: bool| check_agent(agent, full, has_container);
+        let wants_sandbox = request.environment.as_ref().is_some_and(|it| it.sandbox == Some(true));
+        if wants_sandbox && (has_container || full == Some(true)) {
+            return Err(invalid("--sandbox excludes --full and containers: choose one of them"));
+        }
+        let full = full.or(wants_sandbox.then_some(false));
         let request = AddRequest { full, ..request.clone() };
         let mut agents = choices::agents(&request, offer, holder.is_some(), &check)?;
         if has_container {
@@ -68,7 +73,7 @@ impl Registry {
 
     /// Adds the reason why this machine's agent cannot work in the container, and advice.
     pub(super) async fn advise_on_container(&self, added: &mut Added) {
-        let Added { repository, notes } = added;
+        let Added { repository, notes, .. } = added;
         let Ok(Some(plan)) = self.containers.plan(&repository.id, None) else { return };
         let own = repository.machines.iter().find(|machine| machine.is_local);
         // The worker reports the problems of an added model.

@@ -70,6 +70,8 @@ impl Registry {
             Ok(None) => {}
             Err(error) => view.problems.push(Problem { text: error.to_string(), fix: None }),
         }
+        // The worker reports the cause of an error as its problem.
+        view.environment = self.describe_environment(&view).await.ok();
         Ok(view)
     }
 
@@ -210,6 +212,7 @@ fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView
         check_timeout_seconds: settings.check_timeout_seconds.map(u64::from),
         reviewer,
         container: entry.container.as_ref().map(container::view),
+        environment: None,
         queue: queue.iter().map(u64::to_string).collect(),
         problems: problem
             .map(|text| Problem { text, fix: None })

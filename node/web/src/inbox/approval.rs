@@ -35,6 +35,8 @@ pub(crate) fn approval_card(visit: &Visit<'_>, approval: &ApprovalView) -> Marku
     if is_unknown && approval.workspace.is_empty() {
         visit.note_incomplete();
     }
+    let has_rule = visit.check_may_grant().is_ok()
+        && visit.node().agents.repository_rules.can_allow(&approval.id);
     html! {
         div.approval id=(format!("answer-{key}")) {
             form.stack method="post" action="/" {
@@ -47,7 +49,7 @@ pub(crate) fn approval_card(visit: &Visit<'_>, approval: &ApprovalView) -> Marku
                     }
                 } @else {
                     (details(&key, approval))
-                    (buttons(&dialog, is_unknown))
+                    (buttons(&dialog, is_unknown, has_rule))
                 }
             }
             (ui::dialog(&dialog, strings::deny_with_reason(), &html! {
@@ -66,7 +68,7 @@ pub(crate) fn approval_card(visit: &Visit<'_>, approval: &ApprovalView) -> Marku
     }
 }
 
-fn buttons(deny_dialog: &str, is_unknown: bool) -> Markup {
+fn buttons(deny_dialog: &str, is_unknown: bool, has_rule: bool) -> Markup {
     html! {
         div.actions.approval-buttons {
             button.primary name="do" value="allow" data-key="a" disabled[is_unknown] {
@@ -74,6 +76,11 @@ fn buttons(deny_dialog: &str, is_unknown: bool) -> Markup {
             }
             button name="do" value="allow_session" data-key="s" disabled[is_unknown]
                 title=(strings::allow_session_text()) { (strings::allow_session()) (ui::key("s")) }
+            @if has_rule {
+                button name="do" value="allow_repository" title=(strings::allow_repository_text()) {
+                    (strings::allow_repository())
+                }
+            }
             button.danger type="button" popovertarget=(deny_dialog) data-key="d" {
                 (strings::deny_with_reason()) (ui::key("d"))
             }
@@ -184,7 +191,12 @@ fn questions(input: &Value) -> Markup {
 /// Sends an answer to an agent.
 pub(super) async fn answer(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     let for_session = form.get("do") == "allow_session";
-    let allow = form.get("do") == "allow" || for_session;
+    let for_repository = form.get("do") == "allow_repository";
+    if for_repository {
+        visit.check_may_grant()?;
+        visit.node().agents.repository_rules.always_allow(form.get("approval"))?;
+    }
+    let allow = form.get("do") == "allow" || for_session || for_repository;
     let mut answers = Map::new();
     for at in 0..QUESTIONS_MAX {
         // Browsers send line endings as CRLF.

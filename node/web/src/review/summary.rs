@@ -78,7 +78,9 @@ pub(super) fn render(page: &Page) -> Markup {
             @if matches!(shown.changes, Some(Changes::Text(_))) {
                 (ui::callout(Tone::Neutral, &html! { (strings::submitted_as_text()) }))
             }
-            @if let Some(code) = code.filter(|_| page.is_open) { (tasks::code::overlaps(code)) }
+            @if let Some(code) = code.filter(|_| page.is_open) {
+                (tasks::remarks::warnings(code)) (tasks::code::overlaps(code))
+            }
             div.review-reports {
                 @if let Some(step) = &shown.step {
                     (tasks::code::report(step, &shown.evidence, shown.changes.is_none()))

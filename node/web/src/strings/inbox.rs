@@ -4,6 +4,10 @@ catalogue! {
     title = "Inbox", "收件箱";
     approval(name) = "{name} needs approval", "{name} 请求审批";
     question(name) = "{name} has a question", "{name} 有一个问题";
+    answered(name) = "{name} has answered", "{name} 已回答";
+    gave_up(name) = "{name} gave up", "{name} 已放弃";
+    worker_paused(name) = "{name} cannot start tasks", "{name} 无法开始任务";
+    worker_resumes = "It resumes by itself once this is fixed.", "问题解决后会自动恢复。";
     escalation = "Needs your decision", "需要你来决定";
     confirmation = "Start needs approval", "开始前需要批准";
     access_request(name) = "{name} requests access", "{name} 请求访问权限";
@@ -44,6 +48,10 @@ catalogue! {
         "详情过大或无法获取。请在智能体自己的终端中批准。";
     allow = "Allow", "允许";
     allow_session = "Allow for this session", "本次会话内允许";
+    allow_repository = "Always allow in this repository", "在此仓库中始终允许";
+    allow_repository_text = "Also allows this command, with any further arguments, in all its \
+                             tasks",
+        "在此仓库的所有任务中同样允许此命令（可带更多参数）";
     allow_session_text = "Also allows the same command, or edits of the same files, from now on",
         "在本次会话中同样允许相同的命令或对相同文件的修改";
     deny = "Deny", "拒绝";

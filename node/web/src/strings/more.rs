@@ -293,10 +293,10 @@ catalogue! {
     check_timeout = "Timeout of each command, such as 10m", "每条命令的超时时间，例如 10m";
     skip_approvals = "Let agents run any command without asking", "允许智能体无需审批即可运行任何命令";
     repository_warning = "Every machine in the cluster can read this repository and push to it, \
-        and every person in the cluster can make this machine run commands. Setup, check and \
-        commit hooks run code that agents have changed, without a sandbox.",
+        and every person in the cluster can make this machine run commands. They run in a \
+        sandbox, unless this machine has none or you let agents run any command.",
         "集群中的每台机器都可以读取此仓库并向其推送，集群中的每个人都可以让本机运行命令。\
-        准备命令、检查命令和提交钩子会在没有沙箱的情况下运行智能体修改过的代码。";
+        这些命令在沙箱中运行，除非本机没有沙箱或你允许智能体运行任何命令。";
     repository_ready(name) = "{name} is ready for tasks.", "{name} 已可接收任务。";
     open_project = "Open the project", "打开项目";
     clone_elsewhere = "Clone", "克隆";

@@ -83,8 +83,18 @@ catalogue! {
     view_changes = "View the changes", "查看更改";
 
     approve_start = "Approve start", "批准开始";
-    confirm_start(title, author) = "Start the high-risk task “{title}”, written by {author}?",
-        "开始由 {author} 创建的高风险任务“{title}”？";
+    confirm_start(title, author) = "Start the task “{title}”, written by {author}?",
+        "开始由 {author} 创建的任务“{title}”？";
+    has_answer = "Answered", "已回答";
+    has_question = "Question", "有问题";
+    gave_up = "Gave up", "已放弃";
+    reply = "Reply", "回复";
+    reply_field = "Your reply to the agent", "你给智能体的回复";
+    accept_answer = "Mark as done", "标记为完成";
+    refused_host(host) = "The sandbox refused {host}.", "沙箱拒绝了对 {host} 的访问。";
+    allow_host = "Allow this host", "允许此主机";
+    allow_host_on(machine) = "To allow it, run this in the clone on {machine}:",
+        "要允许它，请在 {machine} 上的克隆中运行：";
     review = "Review", "评审";
     approve = "Approve", "批准";
     approve_and_merge = "Approve and merge", "批准并合并";

@@ -2,13 +2,13 @@
 
 use icondata_core::Icon;
 use maud::{Markup, html};
-use nexus_contract::board::{Code, Risk, Stage, Work};
+use nexus_contract::board::{Code, Outcome, Risk, Stage, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_node_format::tasks::started_agent_name;
 use nexus_node_tools::work::tasks::overview;
 
 use super::moves::{self, Control};
-use super::{code, path};
+use super::{code, path, remarks};
 use crate::address::link;
 use crate::markdown;
 use crate::strings::tasks as strings;
@@ -129,8 +129,9 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
                 p.small { (strings::criteria_line(ui::isolated(&criteria))) }
             }
             div.task-facts { (risk(&task)) (place(&task)) (facts(&task)) (owner(&task)) }
+            (remarks::render(visit, &task))
             div.actions {
-                @if let Some(main) = main {
+                @if let Some(main) = main.filter(|main| main.control != Control::Reply) {
                     (main.render(&task, Some("button primary"), Some("/")))
                 }
                 @for one in &others { (one.render(&task, Some("button"), Some("/"))) }
@@ -242,7 +243,13 @@ fn facts(task: &Task) -> Markup {
 /// Renders the latest check, unless it says nothing about the task's current commit.
 fn check(stage: Stage, commits: &Code) -> Markup {
     html! {
-        @if let Some(check) = code::current_check(stage, commits) {
+        @if let Some(outcome) = commits.outcome {
+            (ui::chip(lucide::LuCircleHelp, match outcome {
+                Outcome::Answer => strings::has_answer(),
+                Outcome::Question => strings::has_question(),
+                Outcome::GaveUp => strings::gave_up(),
+            }))
+        } @else if let Some(check) = code::current_check(stage, commits) {
             (code::check_chip(check.passed))
         } @else if stage == Stage::Review && commits.has_changes() {
             (ui::chip(lucide::LuCircleDashed, strings::not_checked()))

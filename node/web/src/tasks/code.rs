@@ -161,7 +161,7 @@ pub(super) fn capitalized(reason: &str) -> String {
 }
 
 /// Renders a sentence whose commands are in backticks, with its times in the local zone.
-pub(super) fn sentence(text: &str) -> Markup {
+pub(crate) fn sentence(text: &str) -> Markup {
     let text = local_times(text);
     let text = escaped(&text);
     let is_balanced = text.matches('`').count().is_multiple_of(2);

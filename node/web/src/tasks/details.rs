@@ -102,6 +102,7 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
             div #reason { (ui::callout(tone, &markdown::render(without_bookkeeping(reason)))) }
         }
         (code::obstacles(task))
+        (super::remarks::render(visit, task))
         @if is_unconfirmed {
             (question(&html! { (strings::unconfirmed()) }, &[("confirm", strings::allow_agent())]))
         }
@@ -127,6 +128,8 @@ fn result(task: &Task, work: &Work, steps: &[Step], evidence: Option<&Evidence>)
     let has_diff = commits.is_some_and(Code::has_changes)
         || evidence.is_some_and(|evidence| !evidence.diff.is_empty());
     let submitted = steps.iter().rfind(|step| step.did == "handed in");
+    // The reply box shows the same words.
+    let submitted = submitted.filter(|_| task.outcome().is_none());
     let check = commits.and_then(|commits| code::current_check(work.stage, commits));
     html! {
         @if has_diff || submitted.is_some() || task.result_uri.is_some() {

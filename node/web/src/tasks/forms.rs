@@ -1,6 +1,7 @@
 //! The handlers of the forms that create and change tasks.
 
 use nexus_contract::board::{Action, Board, BoardInput, Risk};
+use nexus_contract::repos::WorkerRules;
 use nexus_contract::tasks::{
     CreateTask, CreateTaskInput, GetTask, GetTaskInput, Task, TaskStatus, UpdateTask,
     UpdateTaskInput,
@@ -50,6 +51,12 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
 
 /// Applies an action to a task, at the epoch that the page showed.
 pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
+    if form.get("do") == "allow_host" {
+        visit.check_may_grant()?;
+        let rules =
+            WorkerRules { hosts: Vec::from_iter(form.optional("host")), ..Default::default() };
+        return visit.node().agents.repos.registry.allow(form.get("project"), rules).await;
+    }
     // Failing is a status that only `update_task` sets.
     if form.get("do") == "fail" {
         let input = UpdateTaskInput {

@@ -31,6 +31,8 @@ pub(super) enum Control {
     Dialog(&'static str),
     /// Opens the review, with this fragment.
     Review(&'static str),
+    /// Opens the reply box on the task's page.
+    Reply,
 }
 
 /// Returns whether a task allows an action to a person. With criteria, only the owner submits or
@@ -62,6 +64,7 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
     use Control::{Dialog, Post, Review};
     let can = |action| is_allowed(task, person, action);
     let (stage, has_criteria) = (task.stage(), task.board.is_some());
+    let is_queued = matches!(stage, Stage::Ready | Stage::Waiting);
     let plain = |label, control| Move { label, control, column: None, key: None };
     let to = |column, label, control| Move { column: Some(column), ..plain(label, control) };
     let confirm =
@@ -78,10 +81,12 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
             to("pending", strings::reopen(), Post("reopen")),
         )
     };
+    let needs_reply = task.outcome().is_some();
     let main = [
-        (stage == Stage::PendingApproval, confirm),
+        (stage == Stage::PendingApproval || (is_queued && can(Action::Confirm)), confirm),
         (stage == Stage::Escalated, to("running", strings::retry(), Post("assign"))),
-        (can(Action::Accept), review),
+        (needs_reply && can(Action::Return), to("running", strings::reply(), Control::Reply)),
+        (!needs_reply && can(Action::Accept), review),
         (can(Action::Claim), to("running", strings::claim(), Post("claim"))),
         (can(Action::HandIn), submit),
         (can(Action::Reopen), reopen),
@@ -93,7 +98,10 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
     let is_open = matches!(task.status, TaskStatus::Pending | TaskStatus::Running);
     let request_changes = strings::review::request_changes();
     let others = [
-        (can(Action::Return), to("running", request_changes, Review("#request-changes"))),
+        (
+            !needs_reply && can(Action::Return),
+            to("running", request_changes, Review("#request-changes")),
+        ),
         (can(Action::Accept), to("completed", approve_label(task), Post("accept"))),
         (is_open, plain(strings::edit(), Dialog("edit"))),
         (can(Action::HandIn) && !has_criteria, plain(strings::add_result(), Dialog("submit"))),
@@ -135,6 +143,7 @@ impl Move {
                 button class=[class] type="button" popovertarget=(id) { (label) }
             },
             Control::Dialog(id) => link(format!("{page}#{id}")),
+            Control::Reply => link(format!("{page}#reply-{}", task.id)),
             Control::Review(fragment) => link(format!("{}{fragment}", review_path(&task.id))),
         }
     }

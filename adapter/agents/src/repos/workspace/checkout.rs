@@ -63,7 +63,7 @@ impl Workspace {
     /// If the replica lacks the commit, or git fails.
     pub fn reset(&self, commit: &str) -> Result<Vec<String>, GitError> {
         let _lock = self.lock()?;
-        let _containers = self.exclude_containers()?;
+        let _commands = self.exclude_commands()?;
         if !self.exists() {
             return self.build(CHECK_BRANCH, commit, commit, &History::at(commit));
         }
@@ -85,7 +85,7 @@ impl Workspace {
     /// If the workspace does not exist, or git fails.
     pub fn complete_submodules(&self) -> Result<Vec<MissingSubmodule>, GitError> {
         let _lock = self.open()?;
-        let _containers = self.exclude_containers()?;
+        let _commands = self.exclude_commands()?;
         submodules::complete(&self.private, &self.owner, &self.private.required(Record::Base)?)
     }
 
@@ -112,6 +112,7 @@ impl Workspace {
         self.private.git().run(&["read-tree", "--reset", "-u", commit])?;
         notes.extend(self.add_local_content(commit)?);
         self.move_head(branch, &history.head)?;
+        notes.extend(self.restore_other_work(history)?);
         if let Some(merge) = &history.merge {
             self.agent().set_merge(merge)?;
         } else if history.head != commit {

@@ -3,17 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 
-use super::history::History;
 use super::hooks::Hooked;
-use super::merge::BEFORE_MERGE;
+use super::message::Message;
 use super::private_git::Record;
 use super::{Workspace, files, staging};
+use crate::executor::Executor;
 use crate::git::{Git, GitError, at, listed, scratch_folder};
 
-/// The line above the subjects of the agent's own commits.
-const SQUASHED: &str = "Squashed commits:";
-/// The number of those subjects that a message lists.
-const SUBJECTS_MAX: usize = 50;
 /// The fixed variables that would make hooks behave differently than in the owner's shell.
 const HOOK_ENVIRONMENT: [&str; 5] =
     ["GIT_ALLOW_PROTOCOL", "GIT_LFS_SKIP_SMUDGE", "LANGUAGE", "LC_ALL", "PYTHONSAFEPATH"];
@@ -43,9 +39,14 @@ impl Workspace {
     ///
     /// # Errors
     /// If the workspace does not exist, signing fails, or git fails for another reason.
-    pub fn commit(&self, base: &str, head: &str, message: &str) -> Result<Committed, GitError> {
+    pub fn commit<'a>(
+        &self,
+        base: &str,
+        head: &str,
+        message: impl Into<Message<'a>>,
+    ) -> Result<Committed, GitError> {
         let _lock = self.open()?;
-        let mut containers = self.exclude_containers()?;
+        let mut commands = self.exclude_commands()?;
         self.check_commit(base)?;
         self.check_commit(head)?;
         if let Some(command) = self.unfinished_operation() {
@@ -76,16 +77,14 @@ impl Workspace {
                     format!("{base}\n").as_bytes(),
                 )?;
             }
-            let history = self.readable(history, base)?;
-            let mut message =
-                with_subjects(message, &subjects(&history, [base, &parent], message)?);
-            if self.private.has_containers() {
-                drop(containers);
+            let mut message = self.message(&history, [base, &parent], message.into())?;
+            if self.private.is_isolated() {
+                drop(commands);
                 message = match self.run_hooks(&parent, message)? {
                     Hooked::Passed(message) => message,
                     Hooked::Refused(why) => return Ok(Committed::Refused(why)),
                 };
-                containers = self.exclude_containers()?;
+                commands = self.exclude_commands()?;
             }
             if let Some(why) = self.run_commit(&message, &mut notes)? {
                 return Ok(Committed::Refused(why));
@@ -96,19 +95,11 @@ impl Workspace {
             return Ok(Committed::Refused(why));
         }
         notes.extend(self.omissions()?);
+        self.settle_branches(&history, &commit)?;
         self.move_head(&branch, &commit)?;
         self.private.write(Record::Base, parent.as_bytes())?;
-        drop(containers);
+        drop(commands);
         Ok(Committed::Done { base: parent, commit, notes })
-    }
-
-    /// Returns the history whose messages may be quoted. A container could point its git at another
-    /// repository of the host, so only commits that can be imported count.
-    fn readable(&self, history: History, base: &str) -> Result<History, GitError> {
-        if !self.private.has_containers() {
-            return Ok(history);
-        }
-        Ok(History { git: Some(self.replica.git()), ..self.import_history(&history, base)? })
     }
 
     /// Returns the names of the work without which a commit would misrepresent the task: changes
@@ -140,7 +131,7 @@ impl Workspace {
     ) -> Result<Option<String>, GitError> {
         let (git, has_identity) = self.private.git_as_owner(&self.owner)?;
         notes.extend((!has_identity).then(|| NO_IDENTITY.to_owned()));
-        let git = if self.private.has_containers() { git } else { self.with_hooks(git)? };
+        let git = if self.private.is_isolated() { git } else { self.with_hooks(git)? };
         let commit = ["commit", "--quiet", "--allow-empty", "--cleanup=whitespace", "--file=-"];
         let result = match git.try_run(&commit, message.as_bytes(), u64::MAX) {
             Err(error @ GitError::TimedOut { .. }) => {
@@ -162,7 +153,10 @@ impl Workspace {
         // it has generated files such as husky's.
         let configured = self.owner.hooks_setting()?;
         let hooks = Some(self.owner.root().join(&configured)).filter(|hooks| hooks.is_dir());
-        let git = git.inherit(&["core.hooksPath"]).inherit(&HOOK_ENVIRONMENT);
+        let mut git = git.inherit(&["core.hooksPath"]).inherit(&HOOK_ENVIRONMENT);
+        if let Executor::Host { path: Some(path) } = &self.executor {
+            git = git.env("PATH", path);
+        }
         Ok(git.set("core.hooksPath", hooks.unwrap_or(configured).to_string_lossy()))
     }
 
@@ -211,43 +205,5 @@ impl Workspace {
         });
         let others = listed(others).map(|names| format!("git could not add these files: {names}."));
         Ok([ignored, nested, others].into_iter().flatten().collect())
-    }
-}
-
-/// Returns the subjects of the agent's commits, including those that an earlier result lists.
-fn subjects(
-    history: &History,
-    [base, parent]: [&str; 2],
-    message: &str,
-) -> Result<Vec<String>, GitError> {
-    let Some(git) = &history.git else { return Ok(Vec::new()) };
-    let limit = format!("--max-count={SUBJECTS_MAX}");
-    let log = ["log", "-z", "--reverse", "--no-merges", "--format=%B", &limit, &history.head];
-    let log = git.try_run(&[&log[..], &["--not", base, parent, "--"]].concat(), &[], 1 << 20)?;
-    let own = message.lines().next().unwrap_or_default();
-    let mut subjects = Vec::new();
-    for message in String::from_utf8_lossy(&log.output).split('\0') {
-        let found: Vec<_> = match message.split_once(&format!("\n{SQUASHED}\n")) {
-            Some((_, list)) => list.lines().map_while(|line| line.strip_prefix("* ")).collect(),
-            None => message.lines().take(1).collect(),
-        };
-        let is_new = |subject: &&str| !["", own, BEFORE_MERGE].contains(subject);
-        subjects.extend(found.into_iter().filter(is_new).map(str::to_owned));
-    }
-    subjects.truncate(SUBJECTS_MAX);
-    Ok(subjects)
-}
-
-/// Adds a paragraph with these subjects to a message. Trailers stay at the end.
-fn with_subjects(message: &str, subjects: &[String]) -> String {
-    let message = message.trim().replace('\0', "");
-    if subjects.is_empty() {
-        return message;
-    }
-    let list: String = subjects.iter().map(|subject| format!("\n* {subject}")).collect();
-    let is_trailer = |line: &str| line.split_once(": ").is_some_and(|(key, _)| !key.contains(' '));
-    match message.rsplit_once("\n\n").filter(|(_, last)| last.lines().all(is_trailer)) {
-        Some((body, trailers)) => format!("{body}\n\n{SQUASHED}{list}\n\n{trailers}"),
-        None => format!("{message}\n\n{SQUASHED}{list}"),
     }
 }

@@ -21,6 +21,8 @@ pub(super) struct History {
     pub(super) merge: Option<String>,
     /// The tip from before a rebase in progress.
     pub(super) rebased: Option<String>,
+    /// The lines of a snapshot's message that describe stashes and branches.
+    pub(super) other_work: String,
     /// Reads these commits, which the replica may lack; `None` if the agent's git is broken.
     pub(super) git: Option<Git>,
 }
@@ -28,7 +30,13 @@ pub(super) struct History {
 impl History {
     /// Returns a history with nothing in progress.
     pub(super) fn at(head: &str) -> Self {
-        Self { head: head.to_owned(), merge: None, rebased: None, git: None }
+        Self {
+            head: head.to_owned(),
+            merge: None,
+            rebased: None,
+            other_work: String::new(),
+            git: None,
+        }
     }
 
     /// Returns `HEAD`, and the other side of a merge in progress.
@@ -53,7 +61,7 @@ impl Workspace {
         let rebased = agent.id_in("rebase-merge/orig-head");
         let rebased = resolve(rebased.or_else(|| agent.id_in("rebase-apply/orig-head")))?
             .filter(|tip| *tip != head && Some(tip) != merge.as_ref());
-        Ok(History { head, merge, rebased, git: Some(git) })
+        Ok(History { merge, rebased, git: Some(git), ..History::at(&head) })
     }
 
     /// Returns the git command that the agent began and did not finish, other than a merge.
@@ -103,10 +111,10 @@ impl Workspace {
         let other = |commit: &String| *commit != head;
         let merge = import(history.merge.as_ref())?.filter(other);
         let rebased = import(history.rebased.as_ref())?.filter(other);
-        Ok(History { head, merge, rebased, git: None })
+        Ok(History { merge, rebased, ..History::at(&head) })
     }
 
-    fn import(&self, git: &Git, commit: &str, base: &str) -> Result<bool, GitError> {
+    pub(super) fn import(&self, git: &Git, commit: &str, base: &str) -> Result<bool, GitError> {
         if commit == base || self.replica.has(commit)? {
             return Ok(true);
         }

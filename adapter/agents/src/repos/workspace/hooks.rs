@@ -1,4 +1,4 @@
-//! Runs the owner's commit hooks in a container.
+//! Runs the owner's commit hooks in a sandbox or a container.
 //!
 //! There, git commits the node's index in a temporary git directory. The node takes only the tree
 //! and the message of that commit, and makes the real one on the host, where the signing key is.
@@ -13,7 +13,8 @@ use std::time::Duration;
 use super::agent_git::AgentGit;
 use super::private_git::{PrivateGit, Record};
 use super::{Workspace, files};
-use crate::containers::{Container, Instance, Mount, RUN_FOLDER, engine_error};
+use crate::containers::{Mount, RUN_FOLDER};
+use crate::executor::Started;
 use crate::git::{GitError, at, capture};
 
 /// The hooks that `git commit` runs.
@@ -58,14 +59,11 @@ impl Workspace {
         if !HOOKS.iter().any(|name| files::exists(&hooks.join(name))) {
             return Ok(Hooked::Passed(message));
         }
-        let Some(container) = self.container.as_deref() else {
-            return Err(self.refused("its commit hooks have no container: try again"));
-        };
         let directory = &self.private.directory;
         let scratch = tempfile::tempdir_in(directory).map_err(at(directory))?;
-        let instance = self.prepare_hooks(container.clone(), scratch.path(), parent)?;
-        let hooks = match owners {
-            Some(owners) => copy_hooks(&owners, &instance.run_folder()).map_err(at(&owners))?,
+        let instance = self.prepare_hooks(scratch.path(), parent)?;
+        let hooks = match owners.zip(instance.run_folder()) {
+            Some((owners, run_folder)) => copy_hooks(&owners, &run_folder).map_err(at(&owners))?,
             None => configured,
         };
         match self.commit_in(instance, &hooks, &message)? {
@@ -74,44 +72,41 @@ impl Workspace {
         }
     }
 
-    /// Creates the temporary git directory in `scratch`, and a container that has it.
-    fn prepare_hooks(
-        &self,
-        container: Container,
-        scratch: &Path,
-        parent: &str,
-    ) -> Result<Instance, GitError> {
+    /// Creates the temporary git directory in `scratch`, and a place that has it.
+    fn prepare_hooks(&self, scratch: &Path, parent: &str) -> Result<Started, GitError> {
         let twin = PrivateGit { folder: scratch.to_owned(), ..self.private.clone() };
         let git = AgentGit(&twin);
         git.init(&self.owner, parent)?;
         git.copy_index(&self.private.index())?;
         git.set_head(Some(&self.private.required(Record::Branch)?), parent)?;
-        let mut container = self.add_mounts(container)?;
+        let mut executor = self.add_mounts(self.executor.clone())?;
         let (source, target) = (git.directory(), GIT_DIRECTORY.into());
-        container.mounts.push(Mount { source, target, is_writable: true });
-        Instance::create(container).map_err(GitError::Run)
+        executor.add_mount(Mount { source, target, is_writable: true });
+        executor.start().map_err(GitError::Run)
     }
 
     /// Returns the commit that the container has made, or the reason why it has made none.
     fn commit_in(
         &self,
-        instance: Instance,
+        instance: Started,
         hooks: &Path,
         message: &str,
     ) -> Result<Result<String, String>, GitError> {
         let folder = self.folder().canonicalize().map_err(at(self.folder()))?;
-        let mut command = instance.command("hooks", &folder);
-        command.args(["/bin/sh", "-c", SCRIPT, "sh", GIT_DIRECTORY]).arg(hooks).process_group(0);
+        let mut command = instance.command("hooks", &folder, "/bin/sh".as_ref());
+        command.args(["-c", SCRIPT, "sh", GIT_DIRECTORY]).arg(hooks).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.spawn().map_err(GitError::Run)?;
         let result = capture(child, message.as_bytes(), OUTPUT_BYTES_MAX, TIMEOUT);
+        let ended = result.as_ref().ok().and_then(Option::as_ref);
+        let failure = ended.and_then(|ended| instance.failure(ended.code, &ended.errors));
         drop(instance);
-        drop(self.exclude_containers()?);
+        drop(self.exclude_commands()?);
         let Some(result) = result.map_err(GitError::Run)? else {
             let seconds = TIMEOUT.as_secs();
             return Ok(Err(format!("`git commit` timed out after {seconds} s: a hook may hang")));
         };
-        if let Some(error) = engine_error(result.code, &result.errors) {
+        if let Some(error) = failure {
             return Err(GitError::Run(io::Error::other(error)));
         }
         match result.code {

@@ -29,7 +29,7 @@ impl Workspace {
     /// If the replica lacks the commit, signing fails, or git fails for another reason.
     pub fn merge(&self, commit: &str, message: &str) -> Result<Merged, GitError> {
         let _lock = self.open()?;
-        let _containers = self.exclude_containers()?;
+        let _commands = self.exclude_commands()?;
         self.check_commit(commit)?;
         let (branch, ours) =
             (self.private.required(Record::Branch)?, self.private.required(Record::Base)?);
@@ -56,7 +56,7 @@ impl Workspace {
     /// If the replica lacks the commit, or git fails. The files then stay as they were.
     pub fn start_merge(&self, head: &str) -> Result<Vec<String>, GitError> {
         let _lock = self.open()?;
-        let _containers = self.exclude_containers()?;
+        let _commands = self.exclude_commands()?;
         self.check_commit(head)?;
         if self.unfinished_operation().is_some() {
             return Ok(Vec::new());

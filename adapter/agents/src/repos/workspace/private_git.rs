@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use super::{container, files};
+use super::{files, isolation};
 use crate::git::{Git, GitError, at, records};
 use crate::repos::OwnerClone;
 
@@ -115,8 +115,8 @@ impl PrivateGit {
         if WITHOUT_FSYNC.iter().any(|old| version.starts_with(&format!("git version {old}."))) {
             config.push_str("[core]\n\tfsyncObjectFiles = true\n");
         }
-        if self.has_containers() {
-            config.push_str(&container::blocked_commands(owner));
+        if self.is_isolated() {
+            config.push_str(&isolation::blocked_commands(owner));
         }
         let path = directory.join("config");
         nexus_rt::write_atomic(&path, config.as_bytes(), 0o600).map_err(at(&path))?;

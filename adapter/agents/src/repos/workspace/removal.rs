@@ -1,8 +1,8 @@
 //! Removes a workspace without losing anything that its agent made.
 //!
 //! A file is deleted if the last snapshot has it, or if it came from `setup` or `.worktreeinclude`
-//! and has not changed since. A *fingerprint* of its size and time proves the latter. Everything
-//! else is set aside.
+//! and has not changed since. A *fingerprint* of its size and time proves the latter. Build caches
+//! are deleted too. Everything else is set aside.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -12,6 +12,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use super::agent_git::AgentGit;
+use super::caches::is_cache;
 use super::private_git::{PrivateGit, Record};
 use super::{Workspace, files, state_folder, submodules};
 use crate::git::{Checkout, GitError, IGNORED, at, records};
@@ -28,11 +29,13 @@ impl Workspace {
         if self.is_set_up() {
             return Ok(());
         }
-        let mut ignored = self.private.git().paths(&IGNORED)?;
+        let top_level = self.private.git().paths(&IGNORED)?;
+        let mut ignored = top_level.clone();
         for (path, submodule) in submodules::checked_out(&self.private)? {
             ignored.extend(submodule.git().paths(&IGNORED)?.iter().map(|name| path.join(name)));
         }
         ignored.extend(submodules::changed_files(&self.private, &self.owner)?);
+        ignored.retain(|name| !is_cache(self.folder(), name) || !top_level.contains(name));
         let output: BTreeSet<_> = ignored.iter().flat_map(|it| leaves(self.folder(), it)).collect();
         self.private.write(Record::SetupOutput, &fingerprints(self.folder(), &output))
     }
@@ -53,8 +56,8 @@ impl Workspace {
             return Ok(Vec::new());
         }
         let _lock = self.lock()?;
-        let _containers = self.exclude_containers()?;
-        self.unprotect_home();
+        let _commands = self.exclude_commands()?;
+        self.remove_home()?;
         let mut notes = Vec::new();
         if self.private.has(Record::Branch) || self.private.has(Record::Removing) {
             self.private.write(Record::Removing, aside.as_os_str().as_bytes())?;
@@ -76,6 +79,7 @@ impl Workspace {
                 && fingerprint(root, &name).is_some_and(|it| !disposable.contains(it.as_slice()))
         };
         let ignored = self.private.git().paths(&IGNORED)?.into_iter();
+        let ignored = ignored.filter(|name| !is_cache(root, name));
         Ok(ignored.filter(|name| leaves(root, name).any(is_work)).collect())
     }
 
@@ -95,6 +99,12 @@ impl Workspace {
     pub(super) fn remove_folder(&self, aside: &Path) -> Result<Vec<String>, GitError> {
         if !is_folder(self.folder()) {
             return Ok(Vec::new());
+        }
+        // Whatever cannot be listed or deleted here is set aside.
+        for name in self.private.git().paths(&IGNORED).unwrap_or_default() {
+            if is_cache(self.folder(), &name) {
+                files::remove(&self.folder().join(name.components().as_path())).ok();
+            }
         }
         self.delete_disposable()?;
         let mut aside = SetAside::new(aside);

@@ -1,7 +1,7 @@
 //! Saves a workspace as a commit while its agent works.
 //!
 //! The commit's tree has the files, and its parents are the agent's `HEAD` and the commits of a
-//! merge or rebase in progress. Its message names the role of each parent.
+//! merge or rebase in progress, and then its stashes and branches. Its message names their roles.
 
 use super::history::History;
 use super::private_git::Record;
@@ -46,6 +46,11 @@ impl Workspace {
                 message = format!("{message} {role}");
             }
         }
+        let (refs, lines) = self.save_other_work(&history, &base)?;
+        for commit in refs.iter().map(|found| found.commit.as_str()) {
+            parents.extend((!parents.contains(&commit)).then_some(commit));
+        }
+        message += &lines;
         let commit = self.commit_tree(&tree, &parents, &message)?;
         self.private.write(Record::Saved, commit.as_bytes())?;
         let changes = staging::changes(&self.private.git(), &base, &tree)?;
@@ -57,10 +62,11 @@ impl Workspace {
     pub(super) fn history_of_snapshot(&self, commit: &str) -> Result<History, GitError> {
         let text = self.replica.git().text(&["cat-file", "commit", commit])?;
         let (header, message) = text.split_once("\n\n").unwrap_or_default();
-        let roles = message.strip_prefix(MESSAGE).unwrap_or_default().split_whitespace();
+        let fields = message.strip_prefix(MESSAGE).unwrap_or_default();
+        let (roles, other_work) = fields.split_once('\n').unwrap_or((fields, ""));
         let parents = header.lines().filter_map(|line| line.strip_prefix("parent "));
-        let mut history = History::at(commit);
-        for (role, parent) in roles.zip(parents.map(str::to_owned)) {
+        let mut history = History { other_work: other_work.to_owned(), ..History::at(commit) };
+        for (role, parent) in roles.split_whitespace().zip(parents.map(str::to_owned)) {
             match role {
                 "head" => history.head = parent,
                 "merge" => history.merge = Some(parent),

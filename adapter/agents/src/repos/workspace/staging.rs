@@ -98,7 +98,7 @@ impl Workspace {
                 &joined(gone),
             )?;
         }
-        let pinned = self.private.has_containers().then(|| self.pin(&mut present)).transpose()?;
+        let pinned = self.private.is_isolated().then(|| self.pin(&mut present)).transpose()?;
         let git = match &pinned {
             Some(pinned) => git.clone().in_work_tree(pinned.path()),
             None => git.clone(),

@@ -4,6 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_agents::Executor;
 use nexus_agents::repos::run_command;
 use nexus_agents::runs::{Fence, Limits};
 use nexus_contract::agents::{AgentKind, RunStatus};
@@ -122,7 +123,8 @@ async fn command_runs_and_times_out_only_while_its_fence_is_open() {
         assert!(!is_gone(&process), "the command has continued");
         fence.allow_until(None);
     };
-    let ran = Box::pin(run_command(command, folder.path(), None, limit, 100, Some(&fence)));
+    let ran =
+        Box::pin(run_command(command, folder.path(), &Executor::HOST, limit, 100, Some(&fence)));
     assert_eq!(tokio::join!(ran, steps).0.unwrap().exit_code, Some(0));
 }
 

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use nexus_agents::Executor;
 use nexus_agents::repos::run_command;
 use nexus_rt::process_table::usage;
 use tokio::time::{sleep, timeout};
@@ -34,7 +35,8 @@ async fn wait_for_exit(id: u32) {
 async fn output_keeps_its_order_and_children_are_killed_at_the_exit() {
     let folder = tempfile::tempdir().unwrap();
     let command = "sleep 1000 & echo $! >child; echo a; echo b >&2; cat; echo c; exit 3";
-    let ran = run_command(command, folder.path(), None, TIMEOUT, 100, None).await.unwrap();
+    let ran =
+        run_command(command, folder.path(), &Executor::HOST, TIMEOUT, 100, None).await.unwrap();
     assert_eq!((ran.exit_code, ran.timed_out, ran.output.as_str()), (Some(3), false, "a\nb\nc\n"));
     wait_for_exit(child(folder.path()).await).await;
 }
@@ -43,8 +45,10 @@ async fn output_keeps_its_order_and_children_are_killed_at_the_exit() {
 async fn long_output_keeps_its_start_and_end() {
     let folder = tempfile::tempdir().unwrap();
     let command = "echo first; yes ü | head -n 100000; echo last";
-    let output =
-        run_command(command, folder.path(), None, TIMEOUT, 200, None).await.unwrap().output;
+    let output = run_command(command, folder.path(), &Executor::HOST, TIMEOUT, 200, None)
+        .await
+        .unwrap()
+        .output;
     assert!(output.starts_with("first\n") && output.ends_with("\nlast\n"), "{output}");
     assert!(output.contains("[299851 bytes omitted]") && output.chars().count() <= 200, "{output}");
 }
@@ -55,7 +59,7 @@ async fn a_command_that_floods_and_ignores_sigterm_times_out() {
     let ran = run_command(
         "trap '' TERM; yes",
         folder.path(),
-        None,
+        &Executor::HOST,
         Duration::from_millis(200),
         200,
         None,
@@ -69,7 +73,7 @@ async fn dropping_a_command_kills_its_children() {
     let folder = tempfile::tempdir().unwrap();
     let command = "sleep 1000 & echo $! >child; wait";
     let id = tokio::select! {
-        ran = run_command(command, folder.path(), None, TIMEOUT, 100, None) => {
+        ran = run_command(command, folder.path(), &Executor::HOST, TIMEOUT, 100, None) => {
             panic!("{ran:?}")
         }
         id = child(folder.path()) => id,

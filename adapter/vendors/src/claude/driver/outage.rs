@@ -27,6 +27,7 @@ impl OutageDetector {
             ("assistant", "rate_limit" | "billing_error") => {
                 Some(Outage::usage_limit(self.resets_at))
             }
+            ("assistant", "authentication_failed") => Some(Outage::LOGGED_OUT),
             ("assistant", "server_error") => Some(Outage::UNAVAILABLE),
             _ => None,
         }

@@ -19,7 +19,7 @@ use crate::sessions::files::within;
 /// The id of the request that registers the callback.
 pub(super) const REGISTRATION: &str = "policy";
 /// Tools that touch no file and run no command.
-const HARMLESS: [&str; 8] = [
+pub(super) const HARMLESS: [&str; 8] = [
     "AskUserQuestion",
     "ToolSearch",
     "TodoWrite",
@@ -70,15 +70,7 @@ impl Policy {
         let mut paths = self.confinement.hidden_paths();
         let processes = nexus_rt::platform::PROCESS_FOLDER.filter(|_| !paths.is_empty());
         paths.splice(..0, processes.map(PathBuf::from));
-        let rules = |path: &PathBuf| {
-            let mut pattern = String::new();
-            for letter in path.to_string_lossy().chars() {
-                pattern
-                    .extend("\\*?[]".contains(letter).then_some('\\').into_iter().chain([letter]));
-            }
-            [format!("Read(/{pattern})"), format!("Read(/{pattern}/**)")]
-        };
-        paths.iter().flat_map(rules).collect()
+        paths.iter().flat_map(|path| path_rules("Read", path)).collect()
     }
 
     /// Returns restricting rules from the folder's settings, which are otherwise ignored.
@@ -107,9 +99,8 @@ impl Policy {
     }
 
     /// Returns the answer to a callback.
-    pub(super) fn answer(&self, line: &Value) -> String {
-        let event = line.pointer("/request/input").unwrap_or(&Value::Null);
-        let output = self.decide(event).map_or_else(
+    pub(super) fn answer(line: &Value, decision: Option<(&str, &str)>) -> String {
+        let output = decision.map_or_else(
             || json!({}),
             |(decision, reason)| {
                 json!({"hookSpecificOutput": {"hookEventName": "PreToolUse",
@@ -122,7 +113,7 @@ impl Policy {
     }
 
     /// Returns a decision and its reason, or nothing if Claude Code's own rules apply.
-    fn decide(&self, event: &Value) -> Option<(&'static str, &'static str)> {
+    pub(super) fn decide(&self, event: &Value) -> Option<(&'static str, &'static str)> {
         let Confinement { folder, hidden, agent_home, read_only, .. } = &*self.confinement;
         let (tool, input) = (text_at(event, "/tool_name"), event.get("tool_input"));
         let field = |name: &str| input?.get(name)?.as_str();
@@ -148,6 +139,15 @@ impl Policy {
                 && plans.as_deref().is_some_and(is_in));
         (!is_safe).then_some(("ask", "this run needs approval for this tool"))
     }
+}
+
+/// Returns the permission rules of a tool that cover a file or a folder.
+pub(super) fn path_rules(tool: &str, path: &Path) -> [String; 2] {
+    let mut pattern = String::new();
+    for letter in path.to_string_lossy().chars() {
+        pattern.extend("\\*?[]".contains(letter).then_some('\\').into_iter().chain([letter]));
+    }
+    [format!("{tool}(/{pattern})"), format!("{tool}(/{pattern}/**)")]
 }
 
 /// Writes a script that starts bash with an empty data folder. The user namespace also blocks

@@ -58,6 +58,8 @@ mod tests {
             is_shared: false,
             confinement: Some(&confinement),
             gate: None,
+            sandbox: None,
+            is_task: false,
             context: None,
         });
         turn.start();

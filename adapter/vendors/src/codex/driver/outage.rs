@@ -29,10 +29,12 @@ pub(super) fn of(error: &Value, resets_at: Option<u64>) -> Option<Outage> {
         |phrases: &[&str]| phrases.iter().any(|phrase| text_at(error, "/message").contains(phrase));
     match (text_at(error, "/codexErrorInfo"), status) {
         ("usageLimitExceeded", _) | (_, Some(Some(429))) => Some(Outage::usage_limit(resets_at)),
+        ("unauthorized", _) | (_, Some(Some(401))) => Some(Outage::LOGGED_OUT),
         // The status is null if no server answered.
         ("internalServerError" | "serverOverloaded", _) | (_, Some(None | Some(500..))) => {
             Some(Outage::UNAVAILABLE)
         }
+        _ if mentions(&["unexpected status 401"]) => Some(Outage::LOGGED_OUT),
         _ if mentions(&LIMIT_PHRASES) => Some(Outage::usage_limit(resets_at)),
         _ => mentions(&UNAVAILABLE_PHRASES).then_some(Outage::UNAVAILABLE),
     }

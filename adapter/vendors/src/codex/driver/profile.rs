@@ -65,21 +65,31 @@ pub(super) fn overrides(
         return json!({"permissions": permissions, "shell_environment_policy": environment});
     }
     // MCP servers, plugins and the hooks of trusted folders all run outside the sandbox.
-    let names = |pointer| current.pointer(pointer).and_then(Value::as_object).into_iter().flatten();
-    let servers: Map<_, _> = names("/config/mcp_servers")
-        .filter(|(name, _)| *name != "n2n-nexus")
-        .map(|(name, _)| (name.clone(), json!({"enabled": false})))
-        .collect();
-    let projects: Map<_, _> = names("/config/projects")
-        .map(|(name, _)| PathBuf::from(name))
-        .chain(folder.ancestors().map(Path::to_owned))
-        .map(|project| (key(&project), json!({"trust_level": "untrusted"})))
+    let servers: Map<_, _> = names(current, "/config/mcp_servers")
+        .filter(|name| *name != "n2n-nexus")
+        .map(|name| (name.clone(), json!({"enabled": false})))
         .collect();
     json!({
-        "permissions": permissions, "mcp_servers": servers, "projects": projects,
-        "features": {"apps": false, "plugins": false, "browser_use": false, "computer_use": false},
-        "shell_environment_policy": environment,
+        "permissions": permissions, "mcp_servers": servers, "features": unconfined_features(),
+        "projects": untrusted_projects(folder, current), "shell_environment_policy": environment,
     })
+}
+
+/// Returns the setting that turns off the features which act outside any sandbox.
+pub(super) fn unconfined_features() -> Value {
+    json!({"apps": false, "plugins": false, "browser_use": false, "computer_use": false})
+}
+
+/// Returns the setting that distrusts a folder and all known ones. Codex would otherwise save its
+/// trust in the owner's configuration.
+pub(super) fn untrusted_projects(folder: &Path, current: &Value) -> Value {
+    let known = names(current, "/config/projects").map(Path::new);
+    let untrusted = |path: &Path| (path.display().to_string(), json!({"trust_level": "untrusted"}));
+    known.chain(folder.ancestors()).map(untrusted).collect()
+}
+
+fn names<'a>(config: &'a Value, pointer: &str) -> impl Iterator<Item = &'a String> {
+    config.pointer(pointer).and_then(Value::as_object).into_iter().flat_map(Map::keys)
 }
 
 /// Returns the rules that let git work in a workspace.

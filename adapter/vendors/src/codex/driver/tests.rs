@@ -19,6 +19,8 @@ fn mid_turn(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
         model: None,
         confinement: None,
         gate: None,
+        sandbox: None,
+        is_task: false,
         context: None,
     });
     let mut sent = vec![parsed(&protocol.start().unwrap())];
@@ -83,6 +85,8 @@ fn a_thread_starts_in_its_folder_and_resumes_by_id() {
 fn a_gated_thread_trusts_only_its_own_hook_and_opens_without_hooks_too() {
     let turn = Turn {
         session: None,
+        sandbox: None,
+        is_task: false,
         folder: Path::new("/w"),
         freedom: PermissionMode::Full,
         text: "x",
@@ -139,6 +143,8 @@ fn a_shared_thread_keeps_its_own_permissions() {
         model: None,
         confinement: None,
         gate: None,
+        sandbox: None,
+        is_task: false,
         context: None,
     };
     let mut protocol = CodexDriver.protocol(&turn);
@@ -253,6 +259,8 @@ fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
         model: None,
         confinement: None,
         gate: None,
+        sandbox: None,
+        is_task: false,
         context: None,
     });
     early.start();
@@ -363,6 +371,8 @@ fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
                 model: None,
                 confinement: None,
                 gate: None,
+                sandbox: None,
+                is_task: false,
                 context: None,
             });
             protocol.start();

@@ -7,7 +7,7 @@ use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move, Placement, Plan};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Command, Fault, Read, Reply};
+use nexus_domain::{Command, Fault, Read, Reply, people, repos};
 use nexus_node_coding::Worker;
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
@@ -35,6 +35,17 @@ pub(super) const LISTED: [Stage; 8] = [
     Stage::Done,
 ];
 
+/// Returns the name of the repository in whose clone the calling agent works.
+fn repository_of_caller(context: &Context, call: &Call<'_>) -> Option<String> {
+    let caller = call.known_caller().filter(|caller| !people::is_person(&caller.id))?;
+    let has_caller = |repo: &repos::Repository| {
+        let holder = repo.holder(context.cluster.node()).filter(|holder| holder.is_added);
+        holder.is_some_and(|holder| std::path::Path::new(&caller.cwd).starts_with(&holder.folder))
+    };
+    let all = context.cluster.read_local(|view| repos::all(view)).ok()?;
+    all.into_iter().find(has_caller).map(|repo| repo.name)
+}
+
 /// `create_task` with criteria.
 pub(crate) async fn create(
     context: &Context,
@@ -48,6 +59,8 @@ pub(crate) async fn create(
         machine: input.machine,
         profile: input.profile,
     };
+    let takes_default = input.project.is_none() && input.owner.is_none() && room.is_none();
+    let project = if takes_default { repository_of_caller(context, call) } else { input.project };
     let plan = Plan {
         title: input.title.unwrap_or_default(),
         text: input.text,
@@ -57,7 +70,7 @@ pub(crate) async fn create(
         needs: parse_dependencies(context, &input.depends_on)?,
         // Otherwise the scheduler would give a token's task to any agent that is listening.
         is_risky: input.risk == Some(Risk::High) || call.has_agent_token,
-        project: names::composed(&input.project.unwrap_or_default()),
+        project: names::composed(&project.unwrap_or_default()),
         room: room.filter(|room| room != nexus_contract::chat::GLOBAL),
         lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
         tokens_max: input.max_tokens,
@@ -196,12 +209,24 @@ pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::
         let is_asked = work.reviewer.as_ref().is_none_or(|reviewer| reviewer == person);
         if work.stage == Stage::Review {
             is_asked && !is_own && !is_with_first_reviewer(work)
+        } else if matches!(work.stage, Stage::Ready | Stage::Waiting) {
+            // Only a worker takes the task of a repository, and only after a confirmation.
+            !work.is_confirmed
+                && work.owner.is_none()
+                && matches!(repos::by_name(state, &work.project), Ok(Some(_)))
         } else {
             is_own || work.stage != Stage::InProgress
         }
     };
     let mut found = Vec::new();
-    for stage in [Stage::Escalated, Stage::Unconfirmed, Stage::Review, Stage::InProgress] {
+    for stage in [
+        Stage::Escalated,
+        Stage::Unconfirmed,
+        Stage::Review,
+        Stage::InProgress,
+        Stage::Ready,
+        Stage::Waiting,
+    ] {
         let all = tasks::in_stage(state, stage).take(nexus_domain::limits::TASKS_LIST_MAX);
         let all = all.collect::<Result<Vec<_>, _>>()?.into_iter();
         found.extend(all.filter(|task| task.work.as_ref().is_some_and(waits)).take(STAGE_MAX));

@@ -1,9 +1,10 @@
 //! Converts the commits of a task from the state's types to the contract's.
 
-use nexus_contract::board::{Check, Code, Overlap};
+use nexus_contract::board::{Check, Code, Outcome, Overlap};
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Task, Work};
 use nexus_domain::{Fault, Read, repos};
+use nexus_node_format::tasks::check_view;
 use nexus_node_format::{time, to_u64};
 
 /// Returns a task's commits, without its check.
@@ -15,7 +16,20 @@ pub(super) fn code(state: &impl Read, task: &Task, work: &Work) -> Result<Option
     let position = target.iter().flat_map(|target| &target.queue).position(|id| *id == task.id);
     let id_of = |stored: &Option<Stored>| stored.as_ref().map(|stored| stored.commit.clone());
     let overlaps = tasks::overlaps(state, task)?.into_iter();
+    let remarks = row.remarks.clone().unwrap_or_default();
+    let outcome = match remarks.outcome {
+        _ if work.stage != tasks::Stage::Review => None,
+        tasks::Outcome::Result => None,
+        tasks::Outcome::Answer => Some(Outcome::Answer),
+        tasks::Outcome::Question => Some(Outcome::Question),
+        tasks::Outcome::GaveUp => Some(Outcome::GaveUp),
+    };
+    let submission = outcome.map_or(Ok(None), |_| tasks::last_submission(state, task.id))?;
     Ok(Some(Code {
+        outcome,
+        answer: submission.and_then(|step| step.evidence).map(|evidence| evidence.output),
+        warnings: remarks.warnings,
+        refused_hosts: remarks.refused_hosts,
         repository: if work.project.is_empty() { repo.name } else { work.project.clone() },
         branch: target.is_some().then(|| format!("task/{}", task.id)),
         target: target.map(|target| target.branch),
@@ -33,18 +47,10 @@ pub(super) fn code(state: &impl Read, task: &Task, work: &Work) -> Result<Option
 
 /// Returns a task's latest check. Finding it reads the task's history, so lists leave it out.
 pub(super) fn last_check(state: &impl Read, task: u64) -> Result<Option<Check>, Fault> {
-    Ok(tasks::last_check(state, task)?.map(check))
-}
-
-/// Converts a check.
-pub(super) fn check(check: nexus_domain::command::repos::Check) -> Check {
-    Check {
-        passed: check.passed(),
-        command: check.command,
-        commit: check.commit,
-        exit_code: check.exit_code,
-        timed_out: check.timed_out,
-        output: check.output,
-        duration_ms: check.millis,
+    // The check of an earlier result says nothing about a question.
+    let work = tasks::task(state, task)?.and_then(|task| task.work);
+    if work.is_some_and(|work| work.outcome() != tasks::Outcome::Result) {
+        return Ok(None);
     }
+    Ok(tasks::last_check(state, task)?.map(check_view))
 }

@@ -146,7 +146,8 @@ fn submissions(state: &impl Read, id: u64, work: &Work) -> Result<Vec<Submission
             // Any later check was of later work.
             next.check = None;
         }
-        next.check = next.check.take().or_else(|| row.check.map(code::check));
+        next.check =
+            next.check.take().or_else(|| row.check.map(nexus_node_format::tasks::check_view));
         if row.kind == StepKind::Commented {
             next.comments.insert(0, step);
         } else if matches!(row.kind, StepKind::Accepted | StepKind::Returned) {

@@ -1,6 +1,8 @@
 //! Converts the parts of tasks from the state's types to the contract's.
 
-use nexus_contract::board::{Action, Code, Evidence, Placement, Promise, Risk, Stage, Step, Work};
+use nexus_contract::board::{
+    Action, Code, Evidence, Outcome, Placement, Promise, Risk, Stage, Step, Work,
+};
 use nexus_contract::tasks::Task;
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
@@ -116,7 +118,12 @@ pub fn describe(task: &Task) -> String {
             let owner = owner.unwrap_or("a new agent");
             format!("is in progress with {owner}{}", epoch.unwrap_or_default())
         }
-        Stage::Review => format!("waits for {approver} to approve it"),
+        Stage::Review => match task.outcome() {
+            None => format!("waits for {approver} to approve it"),
+            Some(Outcome::Answer) => format!("has an answer for {approver}, and no changes"),
+            Some(Outcome::Question) => format!("has a question for {approver}"),
+            Some(Outcome::GaveUp) => format!("waits for {approver}, because its agent gave up"),
+        },
         Stage::Merging => {
             let position = work.code.as_ref().and_then(|code| code.queue_position);
             format!("is approved, and is number {} in the merge queue", position.unwrap_or(1))

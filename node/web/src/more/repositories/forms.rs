@@ -191,6 +191,7 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         check_timeout_seconds: timeout.map(|seconds| seconds.try_into().unwrap_or(u32::MAX)),
         land: land.transpose()?,
         container: None,
+        environment: None,
         reviewer: None,
     })
 }
@@ -255,7 +256,7 @@ async fn to_completion<T: Send + 'static>(
     result.await.unwrap_or_else(|_dropped| Err(stopped()))
 }
 
-fn added(Added { repository, notes }: &Added) -> Markup {
+fn added(Added { repository, notes, .. }: &Added) -> Markup {
     html! {
         p { b { (strings::repository_ready(ui::isolated(&repository.name))) } }
         dl.facts { (super::commands(repository)) }

@@ -1,38 +1,38 @@
-//! Gives a run its container and its agent token.
+//! Gives a run its container or sandbox, and its agent token.
 //!
 //! A run gets a container if it names an image, or if its folder is in a workspace whose repository
-//! has one. So a person's message to a task's agent stays in the container too, where the settings
-//! and hooks that the agent has written into that folder can do no harm.
+//! has one. So a person's message to a task's agent stays in the container or sandbox too, where
+//! the settings and hooks that the agent has written into that folder can do no harm.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use nexus_agents::containers::{Container, Rules};
+use nexus_agents::Executor;
+use nexus_agents::containers::{Container, Rules, Variables};
 use nexus_agents::repos::{Isolation, Workspace, workspace_isolation};
-use nexus_agents::runs::{RunContainer, RunRequest, Runs};
+use nexus_agents::runs::{RunContainer, RunRequest, RunSandbox, Runs, SOCKET_FOLDER};
 use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::client_url::{ClientUrl, ENV_URL};
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::tasks::WORKTREES;
 use nexus_node_core::{Context, agent_tokens};
 use nexus_node_repos::{ContainerPlan, RepoError, Repos, blocking};
+use nexus_vendors::driver::task_sandbox::ENV_MCP_TOKEN;
 
 use crate::components::Components;
 use crate::sessions::ids::session_key;
 use crate::sessions::store::SessionStore;
 
-/// The folder of the node's socket inside a container.
-const SOCKET_FOLDER: &str = "/nexus/socket";
 /// The validity of a run's token, which exceeds the longest run. The end of the run revokes it.
 const TOKEN_VALIDITY: Duration = Duration::from_secs(8 * 86_400);
 /// The longest single wait for the events of a run.
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// Starts runs in their containers.
+/// Starts runs in their containers and sandboxes.
 #[derive(Debug)]
-pub(super) struct RunContainers {
+pub(super) struct RunIsolation {
     context: Context,
     runs: Runs,
     repos: Arc<Repos>,
@@ -40,7 +40,7 @@ pub(super) struct RunContainers {
     user_home: PathBuf,
 }
 
-impl RunContainers {
+impl RunIsolation {
     pub(super) fn new(components: &Components) -> Self {
         Self {
             context: components.context.clone(),
@@ -70,7 +70,11 @@ impl RunContainers {
         let found = self.for_run(request.agent, image, folder).boxed();
         // A missing image must not look like a busy machine, for which callers wait.
         let Some(mut container) = found.await.map_err(ApiError::invalid)? else {
-            return if last.is_none() { start(request) } else { Err(not_on_host_error()) };
+            if last.is_some() {
+                return Err(not_on_host_error());
+            }
+            let workspace = self.find_workspace(folder);
+            return self.start_on_host(request, workspace, start).await;
         };
         if session.is_some() && !recorded.is_some_and(|it| container.container.shares(it)) {
             let text = "this session began outside the container's folder, so the container does \
@@ -86,8 +90,57 @@ impl RunContainers {
         request.workspace = request.workspace.take().or(last);
         request.container = Some(Box::new(container));
         let run = start(request);
-        self.follow(run.as_ref().ok(), folder, token.name);
+        self.follow(run.as_ref().ok(), Some(folder), token.name);
         run
+    }
+
+    /// Starts a run that has no container, in the sandbox of its workspace if that has one.
+    async fn start_on_host(
+        &self,
+        mut request: RunRequest,
+        workspace: Option<((String, Isolation), PathBuf)>,
+        start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
+    ) -> Result<Run, ApiError> {
+        let Some(((repo, isolation), root)) = workspace else { return start(request) };
+        if isolation != Isolation::Sandbox || !nexus_vendors::takes_sandbox(request.agent) {
+            request.path = self.repos.environments.path(&repo).ok();
+            return start(request);
+        }
+        let mut sandbox = self.sandbox(&repo, root).boxed().await.map_err(ApiError::invalid)?;
+        let label = sandbox.folder.file_name().unwrap_or_default().to_string_lossy();
+        let resumes = request.session_id.as_deref().map(|id| session_key(request.agent, id));
+        let token =
+            agent_tokens::issue_for_run(&self.context, &label, resumes.as_deref(), TOKEN_VALIDITY)
+                .await?;
+        let variables =
+            [(ENV_URL, client_url(token.secret.clone())), (ENV_MCP_TOKEN, token.secret)];
+        sandbox.variables.0.extend(variables.map(|(name, value)| (name.to_owned(), value)));
+        request.sandbox = Some(Box::new(sandbox));
+        let run = start(request);
+        self.follow(run.as_ref().ok(), None, token.name);
+        run
+    }
+
+    async fn sandbox(&self, repo: &str, folder: PathBuf) -> Result<RunSandbox, RepoError> {
+        let Repos { environments, replicas, .. } = &*self.repos;
+        let (replica, owner) = (replicas.open(repo).await?, replicas.owner_clone(repo).await?);
+        let workspace = Workspace::new(folder.clone(), replica, owner);
+        let executor = Executor::Sandbox(Box::new(environments.sandbox(repo)?));
+        let prepare = move || Ok((workspace.mount(executor)?, workspace.trusted_settings()?));
+        let (Executor::Sandbox(sandbox), project) = blocking(&self.context.jobs, prepare).await?
+        else {
+            unreachable!("mounting keeps the kind of an executor");
+        };
+        let socket = agent_tokens::socket_folder(&self.context).join(agent_tokens::SOCKET_NAME);
+        let (project, variables) = (Arc::new(project), Variables::default());
+        Ok(RunSandbox { sandbox: *sandbox, folder, project, socket, variables })
+    }
+
+    /// Returns the repository, the isolation and the top of the workspace that a folder lies in.
+    fn find_workspace(&self, folder: &Path) -> Option<((String, Isolation), PathBuf)> {
+        // A link in a workspace leads to the agent's choice of folder.
+        let roots = [self.workspace_of(folder), self.workspace_of(&canonical(folder))];
+        roots.into_iter().flatten().find_map(|root| Some((workspace_isolation(&root)?, root)))
     }
 
     /// Returns the container for a run in a folder; `None` if it runs on the host.
@@ -99,11 +152,7 @@ impl RunContainers {
     ) -> Result<Option<RunContainer>, RepoError> {
         // The run reports a missing folder.
         let real = canonical(folder);
-        // A link in a workspace leads to the container's choice of folder.
-        let roots = [self.workspace_of(folder), self.workspace_of(&real)];
-        let found =
-            roots.into_iter().flatten().find_map(|it| Some((workspace_isolation(&it)?, it)));
-        let prepared = match (found, image) {
+        let prepared = match (self.find_workspace(folder), image) {
             (Some((recorded, root)), _) => self.in_workspace(agent, image, recorded, root).await?,
             (None, Some(image)) => Some(self.in_folder(agent, image, &real).await?),
             (None, None) => None,
@@ -112,7 +161,7 @@ impl RunContainers {
     }
 
     /// Returns the top of the task's folder that a path names or lies in.
-    fn workspace_of(&self, path: &Path) -> Option<PathBuf> {
+    pub(super) fn workspace_of(&self, path: &Path) -> Option<PathBuf> {
         let given = self.context.data.join(WORKTREES);
         let root = canonical(&given);
         let below = path.strip_prefix(&root).or_else(|_| path.strip_prefix(&given)).ok()?;
@@ -130,21 +179,24 @@ impl RunContainers {
         let Repos { containers, replicas, .. } = &*self.repos;
         let recorded = match &isolation {
             Isolation::Container { image } => image.as_deref(),
-            Isolation::Host => None,
+            Isolation::Host | Isolation::Sandbox => None,
         };
         let image = image.or(recorded);
         let Some(plan) = containers.plan(&repo, image)? else {
             let text = "this workspace was used by a container, which its repository has lost: \
                         request changes to its task, or run `nexus repo add --image IMAGE`";
-            let is_on_host = isolation == Isolation::Host;
+            let is_on_host = !matches!(isolation, Isolation::Container { .. });
             return if is_on_host { Ok(None) } else { Err(RepoError::Invalid(text.to_owned())) };
         };
         let (container, rules) = containers.for_agent(&plan, agent).await?;
         let (replica, owner) = (replicas.open(&repo).await?, replicas.owner_clone(&repo).await?);
         let isolation = Isolation::Container { image: image.map(str::to_owned) };
         let workspace = Workspace::new(root, replica, owner).with_isolation(isolation);
-        let mounted = blocking(&self.context.jobs, move || workspace.mount(container)).await?;
-        Ok(Some((mounted, rules)))
+        let mount = move || workspace.mount(Executor::Container(Box::new(container)));
+        let Executor::Container(mounted) = blocking(&self.context.jobs, mount).await? else {
+            unreachable!("mounting keeps the kind of an executor");
+        };
+        Ok(Some((*mounted, rules)))
     }
 
     async fn in_folder(
@@ -174,23 +226,22 @@ impl RunContainers {
     /// Lets a container reach the node with a token.
     fn connect(&self, container: &mut Container, token: String) {
         container.show(agent_tokens::socket_folder(&self.context), SOCKET_FOLDER);
-        let socket = Some(Path::new(SOCKET_FOLDER).join(agent_tokens::SOCKET_NAME));
-        let url = ClientUrl { token, addresses: Vec::new(), authority: None, socket };
-        container.variables.0.insert(ENV_URL.to_owned(), url.expose());
+        container.variables.0.insert(ENV_URL.to_owned(), client_url(token));
     }
 
-    /// Records the sessions of a run, and revokes its token when it ends, or if it did not start.
-    fn follow(&self, run: Option<&Run>, folder: PathBuf, token: String) {
+    /// Revokes a run's token when it ends, or if it did not start. With the folder of a container,
+    /// also records its sessions.
+    fn follow(&self, run: Option<&Run>, folder: Option<PathBuf>, token: String) {
         let (context, runs) = (self.context.clone(), self.runs.clone());
         let store = Arc::clone(&self.store);
-        if let Some(run) = run {
+        if let Some((run, folder)) = run.zip(folder.as_ref()) {
             // A move must not take a queued run to another host.
-            store.record_container(run.agent, &run.session_id, &folder);
+            store.record_container(run.agent, &run.session_id, folder);
         }
         let run = run.map(|run| (run.id.clone(), run.agent));
         self.context.jobs.spawn("token of a run", async move {
             if let Some((id, agent)) = run {
-                let record = record_sessions(&runs, &store, (&id, agent), &folder);
+                let record = record_sessions(&runs, &store, (&id, agent), folder.as_deref());
                 context.jobs.token().run_until_cancelled(record).await;
             }
             // A person may have revoked it already.
@@ -204,11 +255,12 @@ async fn record_sessions(
     runs: &Runs,
     store: &SessionStore,
     (run, agent): (&str, AgentKind),
-    folder: &Path,
+    folder: Option<&Path>,
 ) {
     let mut after = 0;
     while let Some(events) = runs.follow(run, after, EVENTS_TIMEOUT).await {
-        for session in events.iter().filter_map(|event| event.session_id.as_deref()) {
+        for (session, folder) in events.iter().filter_map(|it| it.session_id.as_deref().zip(folder))
+        {
             store.record_container(agent, session, folder);
         }
         match events.last() {
@@ -216,6 +268,11 @@ async fn record_sessions(
             last => after = last.map_or(after, |last| last.seq),
         }
     }
+}
+
+fn client_url(token: String) -> String {
+    let socket = Some(Path::new(SOCKET_FOLDER).join(agent_tokens::SOCKET_NAME));
+    ClientUrl { token, addresses: Vec::new(), authority: None, socket }.expose()
 }
 
 fn not_on_host_error() -> ApiError {

@@ -1,4 +1,5 @@
-//! A workspace in which containers work. Nothing that they write may act on the host.
+//! A workspace in which sandboxes or containers work. Nothing that they write may act on the host.
+//! The rules are the same for both:
 //!
 //! - A container sees the work tree, a home of its own, and `exports` in place of the replica.
 //! - git on the host runs none of the owner's filters and merge drivers, which may be scripts of
@@ -6,9 +7,8 @@
 //! - The node changes the work tree only while no container exists. A snapshot, which cannot wait
 //!   for that, reads the files through hard links, so that no symbolic link can replace them.
 
-use std::fs::{self, File, Permissions, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -19,13 +19,18 @@ use super::private_git::{PrivateGit, Record};
 use super::{
     Workspace, borrowed_folder, exports, files, is_state_folder, staging, state_folder, submodules,
 };
-use crate::containers::Container;
+use crate::containers::Mount;
+use crate::executor::Executor;
 use crate::git::{GitError, at};
-use crate::preserve::is_folder;
 use crate::repos::OwnerClone;
+use crate::sandbox::{NetworkLog, remove_folder};
 
 /// The file in the node's state that records [`Isolation::Container`], with the image's name.
 const MARKER: &str = "container";
+/// The content of that file for [`Isolation::Sandbox`]. No image has this name.
+const SANDBOX: &str = "(sandbox)";
+/// The file beside it with the [`NetworkLog`].
+const NETWORK_LOG: &str = "network";
 /// The file beside it on which each container has a shared lock.
 const LOCK: &str = "container.lock";
 /// The folder beside it that containers have as their home.
@@ -34,14 +39,16 @@ const HOME: &str = "home";
 const WAITS_MAX: u32 = 600;
 const WAIT_INTERVAL: Duration = Duration::from_millis(50);
 /// The command that replaces a filter.
-const BLOCKED_FILTER: &str = "\"echo 'nexus runs no custom git filter for a task in a container, \
-                              because it would run on the host' >&2; false\"";
+const BLOCKED_FILTER: &str = "\"echo 'nexus runs no custom git filter for a task in a container \
+                              or a sandbox, because it would run on the host' >&2; false\"";
 
 /// The place in which a workspace's agents and commands run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Isolation {
     /// On the host.
     Host,
+    /// In sandboxes.
+    Sandbox,
     /// In containers.
     Container {
         /// The image, if it is not the repository's.
@@ -58,12 +65,13 @@ pub fn workspace_isolation(folder: &Path) -> Option<(String, Isolation)> {
         return Some((repo, Isolation::Host));
     }
     let image = fs::read_to_string(marker).ok().filter(|image| !image.is_empty());
-    Some((repo, Isolation::Container { image }))
+    let is_sandbox = image.as_deref() == Some(SANDBOX);
+    Some((repo, if is_sandbox { Isolation::Sandbox } else { Isolation::Container { image } }))
 }
 
 impl PrivateGit {
-    /// Returns whether containers work in the workspace that this git directory belongs to.
-    pub(super) fn has_containers(&self) -> bool {
+    /// Returns whether sandboxes or containers work in this git directory's workspace.
+    pub(super) fn is_isolated(&self) -> bool {
         let is_state = |folder: &&Path| folder.file_name().is_some_and(is_state_folder);
         self.directory.ancestors().find(is_state).is_some_and(|it| it.join(MARKER).exists())
     }
@@ -76,53 +84,68 @@ impl Workspace {
         Self { isolation: Some(isolation), ..self }
     }
 
-    /// Returns a handle that runs commit hooks in this container.
+    /// Returns a handle that runs commit hooks in this place.
     #[must_use]
-    pub fn with_container(self, container: Option<Container>) -> Self {
-        Self { container: container.map(Box::new), ..self }
+    pub fn with_executor(self, executor: Executor) -> Self {
+        Self { executor, ..self }
     }
 
-    /// Records the isolation, by which runs in this folder get their container.
-    ///
-    /// # Errors
-    /// If the workspace does not exist, or its state cannot be written.
-    pub fn save_isolation(&self) -> Result<(), GitError> {
-        self.open().map(drop)
-    }
-
-    /// Gives a container the workspace to work in.
+    /// Gives a place the workspace to work in, and records the isolation for the runs in it.
     ///
     /// # Errors
     /// If the workspace does not exist or is meant for the host, or git fails.
-    pub fn mount(&self, container: Container) -> Result<Container, GitError> {
+    pub fn mount(&self, executor: Executor) -> Result<Executor, GitError> {
         let _lock = self.open()?;
+        if matches!(executor, Executor::Host { .. }) {
+            return Ok(executor);
+        }
         // The workspace may have been created for the host.
         self.configure(&self.private.required(Record::Base)?)?;
-        self.add_mounts(container)
+        self.add_mounts(executor)
     }
 
-    pub(super) fn add_mounts(&self, mut container: Container) -> Result<Container, GitError> {
-        if !self.private.has_containers() {
-            return Err(self.refused("the workspace is not prepared for containers: try again"));
+    /// Returns the connections that the workspace's sandboxes did not make.
+    pub fn network_log(&self) -> NetworkLog {
+        NetworkLog::read(&state_folder(self.folder()).join(NETWORK_LOG))
+    }
+
+    /// Empties that log.
+    pub fn clear_network_log(&self) {
+        // It may not exist.
+        fs::remove_file(state_folder(self.folder()).join(NETWORK_LOG)).ok();
+    }
+
+    pub(super) fn add_mounts(&self, mut executor: Executor) -> Result<Executor, GitError> {
+        if !self.private.is_isolated() {
+            return Err(self.refused("the workspace is prepared only for the host: try again"));
         }
         let state = state_folder(self.folder());
         let lock = state.join(LOCK);
         File::create(&lock).map_err(at(&lock))?;
-        (container.home, container.lock) = (Some(state.join(HOME)), Some(lock));
-        container.share(&self.folder().canonicalize().map_err(at(self.folder()))?);
+        match &mut executor {
+            Executor::Host { .. } => return Err(self.refused("it is isolated now: try again")),
+            Executor::Sandbox(sandbox) => {
+                (sandbox.network_log, sandbox.lock) = (Some(state.join(NETWORK_LOG)), Some(lock));
+                // git-crypt fails without its key, even in `git status`.
+                let keys = fs::read_link(self.private.directory.join("git-crypt"));
+                sandbox.rules.paths.extend(keys.map(|keys| keys.display().to_string()));
+            }
+            Executor::Container(container) => {
+                (container.home, container.lock) = (Some(state.join(HOME)), Some(lock));
+            }
+        }
+        let folder = self.folder().canonicalize().map_err(at(self.folder()))?;
+        executor.add_mount(Mount { source: folder.clone(), target: folder, is_writable: true });
         let mut needed = vec![(self.private.clone(), self.needed_objects()?)];
         for (_, submodule) in submodules::checked_out(&self.private)? {
             let commit = submodule.required(Record::Saved)?;
             needed.push((submodule, vec![commit]));
         }
         for (private, objects) in needed {
-            let (exported, borrowed) = exports::export(&private, &self.replica, &objects)?;
-            // Two submodules may borrow from one repository.
-            if container.mounts.iter().all(|mount| mount.target != borrowed) {
-                container.show(exported, borrowed);
-            }
+            let (source, target) = exports::export(&private, &self.replica, &objects)?;
+            executor.add_mount(Mount { source, target, is_writable: false });
         }
-        Ok(container)
+        Ok(executor)
     }
 
     /// Returns the commits and the staged files to which the node has pointed the agent's git.
@@ -146,6 +169,7 @@ impl Workspace {
         let image = match &self.isolation {
             None => return Ok(()),
             Some(Isolation::Host) => return files::remove(&marker),
+            Some(Isolation::Sandbox) => SANDBOX,
             Some(Isolation::Container { image }) => image.as_deref().unwrap_or_default(),
         };
         if fs::read_to_string(&marker).is_ok_and(|recorded| recorded == image) {
@@ -156,7 +180,7 @@ impl Workspace {
 
     /// Waits until no container can change the work tree, and keeps new ones from starting until
     /// the file is dropped. The caller holds the workspace's lock.
-    pub(super) fn exclude_containers(&self) -> Result<Option<File>, GitError> {
+    pub(super) fn exclude_commands(&self) -> Result<Option<File>, GitError> {
         let path = state_folder(self.folder()).join(LOCK);
         if !path.exists() {
             return Ok(None);
@@ -169,19 +193,14 @@ impl Workspace {
                 Err(TryLockError::Error(error)) => return Err(at(&path)(error)),
             }
         }
-        let text = format!("a container is still working in {}", self.folder().display());
+        let text = format!("a command is still working in {}", self.folder().display());
         Err(GitError::Run(io::Error::other(text)))
     }
 
-    /// Lets the node delete the containers' home, in which Go, for one, has read-only folders.
-    pub(super) fn unprotect_home(&self) {
-        let mut pending = vec![state_folder(self.folder()).join(HOME)];
-        while let Some(folder) = pending.pop() {
-            // The removal reports what remains.
-            fs::set_permissions(&folder, Permissions::from_mode(0o700)).ok();
-            let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
-            pending.extend(entries.map(|entry| entry.path()).filter(|path| is_folder(path)));
-        }
+    /// Deletes the containers' home.
+    pub(super) fn remove_home(&self) -> Result<(), GitError> {
+        let home = state_folder(self.folder()).join(HOME);
+        remove_folder(&home).map_err(at(&home))
     }
 
     /// Links files into a private work tree, and drops the names of those that are gone.

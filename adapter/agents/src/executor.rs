@@ -1,0 +1,108 @@
+//! The place in which a task's commands run: the host, a sandbox or a container.
+//!
+//! Agents, `setup`, commit hooks and checks all start through [`Started::command`]. The result is
+//! an ordinary child process, so timeouts, fences and kills work the same everywhere.
+
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::containers::{self, Container, Mount};
+use crate::runs::environment::{self, ENV_RUN};
+use crate::sandbox::{self, Sandbox};
+
+/// The description of a place for commands.
+#[derive(Debug, Clone)]
+pub enum Executor {
+    /// The host, without confinement.
+    Host {
+        /// The `PATH`; `None` for the node's.
+        path: Option<OsString>,
+    },
+    /// A sandbox with the host's toolchains.
+    Sandbox(Box<Sandbox>),
+    /// A container.
+    Container(Box<Container>),
+}
+
+impl Executor {
+    /// The host, with the node's `PATH`.
+    pub const HOST: Self = Self::Host { path: None };
+
+    /// Adds a mount, unless its target has one. The host sees everything already.
+    pub(crate) fn add_mount(&mut self, mount: Mount) {
+        let mounts = match self {
+            Self::Host { .. } => return,
+            Self::Sandbox(sandbox) => &mut sandbox.mounts,
+            Self::Container(container) => &mut container.mounts,
+        };
+        if mounts.iter().all(|known| known.target != mount.target) {
+            mounts.push(mount);
+        }
+    }
+
+    /// Prepares the place for one program.
+    pub(crate) fn start(self) -> io::Result<Started> {
+        Ok(match self {
+            Self::Host { path } => Started::Host { path },
+            Self::Sandbox(sandbox) => Started::Sandbox(sandbox::Instance::create(&sandbox, None)?),
+            Self::Container(container) => {
+                Started::Container(Box::new(containers::Instance::create(*container)?))
+            }
+        })
+    }
+}
+
+/// A place that is ready for one program. Dropping it removes it.
+#[derive(Debug)]
+pub(crate) enum Started {
+    Host { path: Option<OsString> },
+    Sandbox(sandbox::Instance),
+    Container(Box<containers::Instance>),
+}
+
+impl Started {
+    /// Returns the command that starts a program in a folder. Its processes get `mark`.
+    pub(crate) fn command(&self, mark: &str, folder: &Path, program: &Path) -> Command {
+        let mut command = match self {
+            Self::Host { path } => {
+                let mut command = Command::new(program);
+                command.env_clear().envs(environment::of_command(std::env::vars_os()));
+                command.envs(path.iter().map(|path| ("PATH", path)));
+                command.env(ENV_RUN, mark).current_dir(folder);
+                return command;
+            }
+            Self::Sandbox(instance) => instance.command(mark, folder),
+            Self::Container(instance) => instance.command(mark, folder),
+        };
+        command.arg(program);
+        command
+    }
+
+    /// Returns the host's path of [`containers::RUN_FOLDER`].
+    pub(crate) fn run_folder(&self) -> Option<PathBuf> {
+        match self {
+            Self::Host { .. } => None,
+            Self::Sandbox(instance) => Some(instance.run_folder()),
+            Self::Container(instance) => Some(instance.run_folder()),
+        }
+    }
+
+    /// Returns the error if the place has failed, rather than its program. `errors` is the standard
+    /// error of the command.
+    pub(crate) fn failure(&self, code: Option<i32>, errors: &str) -> Option<String> {
+        match self {
+            Self::Host { .. } => None,
+            Self::Sandbox(instance) => instance.failure(),
+            Self::Container(_) => containers::engine_error(code, errors),
+        }
+    }
+
+    /// Removes the place, and waits until it is gone.
+    pub(crate) async fn remove(self) {
+        if let Self::Container(instance) = self {
+            instance.remove().await;
+        }
+    }
+}

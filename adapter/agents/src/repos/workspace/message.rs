@@ -1,0 +1,93 @@
+//! The message of a task's result, which keeps what the agent wrote in its own commits.
+
+use super::Workspace;
+use super::history::History;
+use super::merge::BEFORE_MERGE;
+use crate::git::GitError;
+
+/// The line above the messages of the agent's own commits.
+const SQUASHED: &str = "\n\nSquashed commits:\n";
+/// The number of those commits that a message lists.
+const COMMITS_MAX: usize = 50;
+
+/// The text with which a result's message starts.
+#[derive(Debug, Clone, Copy)]
+pub enum Message<'a> {
+    /// This text, in any case.
+    Chosen(&'a str),
+    /// The message of the agent's commit, or this text if the agent made none or several.
+    Fallback(&'a str),
+}
+
+impl<'a> From<&'a str> for Message<'a> {
+    fn from(text: &'a str) -> Self {
+        Self::Chosen(text)
+    }
+}
+
+impl Workspace {
+    /// Returns the whole message of the commit that replaces the agent's.
+    pub(super) fn message(
+        &self,
+        history: &History,
+        [base, parent]: [&str; 2],
+        start: Message<'_>,
+    ) -> Result<String, GitError> {
+        // A confined agent could point its git at another repository of the host, so only commits
+        // that can be imported count.
+        let (git, head) = if self.private.is_isolated() {
+            (Some(self.replica.git()), self.import_history(history, base)?.head)
+        } else {
+            (history.git.clone(), history.head.clone())
+        };
+        let limit = format!("--max-count={COMMITS_MAX}");
+        let log = ["log", "-z", "--reverse", "--no-merges", "--format=%B", &limit, &head];
+        let log = [&log[..], &["--not", base, parent, "--"]].concat();
+        let log = git.map(|git| git.try_run(&log, &[], 1 << 20)).transpose()?;
+        let log = log.map(|log| log.output).unwrap_or_default();
+        let log = String::from_utf8_lossy(&log);
+        let own = log.split('\0').map(str::trim).filter(|it| !["", BEFORE_MERGE].contains(it));
+        Ok(compose(start, &own.collect::<Vec<_>>()).replace('\0', ""))
+    }
+}
+
+/// Lists the agent's messages, including those that an earlier result lists. Trailers stay last.
+fn compose(start: Message<'_>, own: &[&str]) -> String {
+    let start = match (start, own) {
+        (Message::Fallback(_), [only]) => return (*only).to_owned(),
+        (Message::Chosen(text) | Message::Fallback(text), _) => text.trim(),
+    };
+    let mut list = Vec::new();
+    for message in own {
+        let (first, earlier) = message.split_once(SQUASHED).unwrap_or((message, ""));
+        if !start.starts_with(first) {
+            let lines: Vec<_> = first.lines().filter(|line| !line.trim().is_empty()).collect();
+            list.push(format!("* {}", lines.join("\n  ")));
+        }
+        list.extend(earlier.lines().take_while(|line| !line.is_empty()).map(str::to_owned));
+    }
+    if list.is_empty() {
+        return start.to_owned();
+    }
+    let list = list.join("\n");
+    let is_trailer = |line: &str| line.split_once(": ").is_some_and(|(key, _)| !key.contains(' '));
+    match start.rsplit_once("\n\n").filter(|(_, last)| last.lines().all(is_trailer)) {
+        Some((body, trailers)) => format!("{body}{SQUASHED}{list}\n\n{trailers}"),
+        None => format!("{start}{SQUASHED}{list}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agents_messages_survive_with_their_bodies() {
+        let (title, own) = (Message::Fallback("Add a cart"), "feat: cart\n\nIt sums.");
+        assert_eq!(compose(title, &[]), "Add a cart");
+        assert_eq!(compose(title, &[own]), own);
+        let both = compose(title, &[own, "fix: tax"]);
+        assert_eq!(both, "Add a cart\n\nSquashed commits:\n* feat: cart\n  It sums.\n* fix: tax");
+        assert_eq!(compose(title, &[&both, "docs"]), format!("{both}\n* docs"));
+    }
+}

@@ -1,0 +1,71 @@
+//! Records that someone other than the worker has used a task's workspace.
+//!
+//! The records are files in the workspace's state, so they survive a restart of the node.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The prompts and the shells in one workspace.
+#[derive(Debug)]
+pub struct Visits {
+    /// The latest prompt whose result is not submitted.
+    prompt: PathBuf,
+    /// The file on which each open shell has a shared lock.
+    shell: PathBuf,
+}
+
+impl Visits {
+    /// Returns the records of the workspace in a folder.
+    pub fn of(folder: &Path) -> Self {
+        let state = super::state_folder(folder);
+        Self { prompt: state.join("follow-up"), shell: state.join("shell.lock") }
+    }
+
+    /// Records a prompt. Does nothing if the folder is no workspace.
+    pub fn record_prompt(&self, text: &str) {
+        match fs::write(&self.prompt, text) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                tracing::warn!(%error, "cannot write {}", self.prompt.display());
+            }
+            Ok(()) | Err(_) => {}
+        }
+    }
+
+    /// Returns the recorded prompt.
+    pub fn prompt(&self) -> Option<String> {
+        fs::read_to_string(&self.prompt).ok()
+    }
+
+    /// Records a shell, which counts as open until the file is dropped.
+    ///
+    /// # Errors
+    /// If the folder is no workspace.
+    pub fn open_shell(&self) -> io::Result<File> {
+        let file = File::create(&self.shell)?;
+        file.lock_shared().map(|()| file)
+    }
+
+    /// Returns whether a shell is open, or was since the last [`Self::forget_shell`].
+    pub fn had_shell(&self) -> bool {
+        self.shell.exists()
+    }
+
+    /// Returns whether a shell is open.
+    pub fn has_shell(&self) -> bool {
+        File::open(&self.shell).is_ok_and(|file| file.try_lock().is_err())
+    }
+
+    /// Deletes the record of a shell that has ended.
+    pub fn forget_shell(&self) {
+        if !self.has_shell() {
+            // There may be none.
+            fs::remove_file(&self.shell).ok();
+        }
+    }
+
+    /// Deletes the record of the prompt, and returns whether there was one.
+    pub fn forget_prompt(&self) -> bool {
+        fs::remove_file(&self.prompt).is_ok()
+    }
+}

@@ -1,0 +1,50 @@
+//! The sandbox of a task: bubblewrap with the host's toolchains, and a proxy as its only network.
+//!
+//! ```text
+//! node ─▶ supervisor ─┬─▶ bwrap ─▶ server ─▶ commands     workspace, /tmp, caches; own loopback
+//!         (proxy)     └─▶ bwrap ─▶ agent ─▶ enter ─┘      the same, the login, the host's network
+//! ```
+//!
+//! The node describes both in a `plan`, for one `instance`: `layout` chooses the mounts with
+//! `toolchains`, and `packages` the caches, registries and variables. The `helper` processes, which
+//! are the nexus binary under a hidden argument, carry the plan out. `hosts` has the proxy's rules.
+
+pub mod helper;
+mod hosts;
+mod instance;
+mod layout;
+mod packages;
+mod plan;
+mod toolchains;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+pub use hosts::{NetworkLog, parse_host};
+pub(crate) use instance::{AgentSide, Instance, connect};
+pub use instance::{probe, remove_folder};
+use nexus_contract::repos::WorkerRules;
+pub(crate) use packages::without_credentials;
+
+use crate::containers::Mount;
+
+/// The description of a sandbox.
+#[derive(Debug, Clone, Default)]
+pub struct Sandbox {
+    /// The owner's additions.
+    pub rules: WorkerRules,
+    /// The `PATH`. Its folders are visible.
+    pub path: OsString,
+    /// The user's home, of which only toolchains are visible.
+    pub home: PathBuf,
+    /// The node's data folder, which stays hidden even inside a visible folder.
+    pub data: PathBuf,
+    /// The folder of the repository's package caches.
+    pub caches: PathBuf,
+    /// The workspace and its git objects.
+    pub mounts: Vec<Mount>,
+    /// The file that has a shared lock until the sandbox is gone.
+    pub lock: Option<PathBuf>,
+    /// The file of the [`NetworkLog`].
+    pub network_log: Option<PathBuf>,
+}

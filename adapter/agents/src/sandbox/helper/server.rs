@@ -1,0 +1,123 @@
+//! The first process in the sandbox of commands. It starts them, and leads their proxy's port out.
+
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, IoSliceMut, Read as _, Write as _};
+use std::mem::MaybeUninit;
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use nexus_rt::platform;
+use nexus_vendors::driver::task_sandbox::{PROXY_SOCKET, SERVICE_PORT};
+use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, recvmsg};
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use super::client::Request;
+use super::{exit_code, join, pause, proxy, read_confined, serve_each};
+use crate::sandbox::plan::{PROXY_PORT, TO_SERVICE};
+
+/// The number of pauses for which the driver's service may be starting: half a minute.
+const SERVICE_WAITS_MAX: u32 = 3_000;
+/// The exit code of a program that cannot be started, as in a shell.
+const NOT_FOUND: u8 = 127;
+
+/// Serves the listening socket that is its standard input.
+pub(super) fn run() -> io::Result<u8> {
+    let inside = read_confined()?;
+    if platform::network_namespace() == inside.host_network {
+        return Err(io::Error::other("bubblewrap has not hidden the host's network"));
+    }
+    forward(PROXY_PORT, None)?;
+    for (host, port) in inside.forwarded {
+        // Two rules may name one port, and a low port is reachable only through the proxy.
+        forward(port, Some(format!("{host}:{port}"))).ok();
+    }
+    let service = inside.service.split_first().map(|(program, arguments)| {
+        let mut service = Command::new(program);
+        service.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        service.spawn()
+    });
+    let service = service.transpose()?;
+    let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
+    serve_each(move || listener.accept(), |(client, _)| serve(client));
+    io::stdout().write_all(b"\n")?;
+    match service {
+        Some(mut service) => service.wait().map(exit_code),
+        None => loop {
+            thread::park();
+        },
+    }
+}
+
+/// Leads a loopback port to the proxy, or through the proxy to an address.
+fn forward(port: u16, address: Option<String>) -> io::Result<()> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+    let relay = move |(client, _): (TcpStream, _)| {
+        let mut outside = UnixStream::connect(PROXY_SOCKET)?;
+        address.iter().try_for_each(|address| proxy::open_tunnel(&mut outside, address, ""))?;
+        client.set_nodelay(true).map(|()| join(client, outside))
+    };
+    serve_each(move || listener.accept(), relay);
+    Ok(())
+}
+
+fn serve(client: UnixStream) -> io::Result<()> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
+    let (mut kind, mut control) = ([0], RecvAncillaryBuffer::new(&mut space));
+    recvmsg(&client, &mut [IoSliceMut::new(&mut kind)], &mut control, platform::RECEIVE_FILES)?;
+    if kind == [TO_SERVICE] {
+        return connect_to_service().map(|service| join(client, service));
+    }
+    let Some(RecvAncillaryMessage::ScmRights(streams)) = control.drain().next() else {
+        return Ok(());
+    };
+    let Ok(streams) = streams.collect::<Vec<_>>().try_into() else { return Ok(()) };
+    let mut line = String::new();
+    BufReader::new(&client).read_line(&mut line)?;
+    run_command(&client, serde_json::from_str(&line)?, streams)
+}
+
+fn connect_to_service() -> io::Result<TcpStream> {
+    for _ in 0..SERVICE_WAITS_MAX {
+        match TcpStream::connect((Ipv4Addr::LOCALHOST, SERVICE_PORT)) {
+            Ok(service) => return service.set_nodelay(true).map(|()| service),
+            Err(_) => pause(),
+        }
+    }
+    Err(io::ErrorKind::TimedOut.into())
+}
+
+/// Runs a command and sends its exit code. Kills the command if the client ends first.
+fn run_command(
+    mut client: &UnixStream,
+    request: Request,
+    [input, output, errors]: [OwnedFd; 3],
+) -> io::Result<()> {
+    let Some((program, arguments)) = request.program.split_first() else { return Ok(()) };
+    let mut command = Command::new(program);
+    command.args(arguments).current_dir(&request.folder).envs(request.variables).process_group(0);
+    let mut child = match command.stdin(input).stdout(output).stderr(errors.try_clone()?).spawn() {
+        Ok(child) => child,
+        Err(error) => {
+            writeln!(File::from(errors), "cannot start {program} in the sandbox: {error}")?;
+            return client.write_all(&[NOT_FOUND]);
+        }
+    };
+    drop((command, errors));
+    let (group, has_exited) = (Pid::from_child(&child), &AtomicBool::new(false));
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            if client.read_exact(&mut [0]).is_err() && !has_exited.load(Ordering::SeqCst) {
+                // It may have ended just now.
+                kill_process_group(group, Signal::KILL).ok();
+            }
+        });
+        let status = child.wait()?;
+        has_exited.store(true, Ordering::SeqCst);
+        client.write_all(&[exit_code(status)])
+    })
+}

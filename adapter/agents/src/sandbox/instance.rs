@@ -1,0 +1,274 @@
+//! One start of a sandbox: its private folder, and the plan for its supervisor.
+
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use nexus_rt::platform;
+use nexus_vendors::driver::task_sandbox::{AGENT_FILES, PROXY_SOCKET};
+use nexus_vendors::driver::{SandboxNeeds, TaskSandbox};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::UnixStream;
+
+use super::helper::ARGUMENT;
+use super::hosts::Hosts;
+use super::layout::Layout;
+use super::packages::Settings;
+use super::plan::{
+    FAILURE_FILE, HELPER, INSIDE, Inside, PLAN_FILE, PROXY_FILE, Plan, SERVER_FILE, SERVER_SOCKET,
+    TO_SERVICE,
+};
+use super::{Sandbox, toolchains};
+use crate::containers::RUN_FOLDER;
+use crate::preserve::is_folder;
+use crate::runs::environment::ENV_RUN;
+
+/// The setting with which Ubuntu denies user namespaces to programs without a profile.
+const APPARMOR_SETTING: &str = "sys/kernel/apparmor_restrict_unprivileged_userns";
+
+/// The description of an agent's own sandbox.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct AgentSide<'a> {
+    pub(crate) facts: &'a TaskSandbox,
+    pub(crate) needs: &'a SandboxNeeds,
+    /// The folder with the node's socket for agent tokens.
+    pub(crate) sockets: &'a Path,
+}
+
+/// The files of a sandbox, which are deleted when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Instance {
+    folder: PathBuf,
+    helper: PathBuf,
+}
+
+impl Instance {
+    /// Prepares a sandbox for a command, or two for an agent and its commands.
+    pub(crate) fn create(sandbox: &Sandbox, agent: Option<AgentSide<'_>>) -> io::Result<Self> {
+        let (bwrap, helper) = (find_bwrap().map_err(io::Error::other)?, helper_binary()?);
+        let folder = crate::git::scratch_folder().map_err(io::Error::other)?.keep();
+        let instance = Self { folder: folder.canonicalize()?, helper };
+        let folder = &instance.folder;
+        fs::set_permissions(folder, Permissions::from_mode(0o700))?;
+        let settings = Settings::read(sandbox);
+        let named = settings.registries().into_iter().chain(sandbox.rules.hosts.iter().cloned());
+        let hosts = Hosts { named: named.collect(), upstream: upstream_proxy() };
+        let needs = agent.map(|agent| agent.needs);
+        let inside = Inside {
+            canary: folder.join(PLAN_FILE),
+            host_network: platform::network_namespace(),
+            forwarded: hosts.on_loopback(),
+            service: needs.map(|needs| needs.service.clone()).unwrap_or_default(),
+            inherited: needs.iter().flat_map(|it| it.inherited).map(|it| (*it).into()).collect(),
+        };
+        fs::write(folder.join("inside.json"), serde_json::to_vec(&inside)?)?;
+        fs::create_dir(instance.run_folder())?;
+
+        let mut commands = Layout::new(sandbox, &settings, folder)?;
+        commands.bind(&instance.helper, HELPER, false);
+        commands.bind(folder.join("inside.json"), INSIDE, false);
+        let agent =
+            agent.map(|it| instance.agent_layout(sandbox, it, &mut commands)).transpose()?;
+        if agent.is_none() {
+            commands.bind(instance.run_folder(), RUN_FOLDER, false);
+        }
+        commands.bind(folder.join(PROXY_FILE), PROXY_SOCKET, false);
+        commands.check_mount_points()?;
+        let plan = Plan {
+            bwrap,
+            commands: commands.arguments(),
+            agent: agent.as_ref().map(Layout::arguments),
+            variables: settings.environment(sandbox),
+            hosts,
+            network_log: sandbox.network_log.clone(),
+            lock: sandbox.lock.clone(),
+        };
+        fs::write(inside.canary, serde_json::to_vec(&plan)?)?;
+        Ok(instance)
+    }
+
+    /// Returns the agent's mounts, and adds to `commands` what they share with the agent.
+    fn agent_layout(
+        &self,
+        sandbox: &Sandbox,
+        AgentSide { facts, needs, sockets }: AgentSide<'_>,
+        commands: &mut Layout,
+    ) -> io::Result<Layout> {
+        toolchains::of_program(&facts.program, &sandbox.home).inspect(|it| commands.show(it));
+        let mut agent = commands.clone();
+        fs::create_dir_all(&facts.agent_home)?;
+        agent.bind(facts.agent_home.canonicalize()?, &facts.agent_home, true);
+        needs.shared.iter().for_each(|path| commands.show_with_links(path));
+        needs.shared.iter().chain(&needs.read_only).for_each(|path| agent.show_with_links(path));
+        for (number, file) in needs.copied.iter().filter(|file| file.is_file()).enumerate() {
+            let copy = self.folder.join(format!("copy-{number}"));
+            fs::copy(file, &copy)?;
+            agent.bind(copy, file, true);
+        }
+        for (number, target) in needs.emptied.iter().enumerate() {
+            let source = self.folder.join(format!("empty-{number}"));
+            fs::create_dir_all(target)?;
+            let real = if target.is_symlink() { target.canonicalize()? } else { target.clone() };
+            agent.bind_new_folder(source.clone(), &real)?;
+            commands.bind(&source, target, false);
+            for name in needs.kept.iter().flat_map(|kept| kept.strip_prefix(target)) {
+                fs::create_dir_all(source.join(name))?;
+                agent.bind_new_folder(target.join(name), real.join(name))?;
+                commands.bind(target.join(name), target.join(name), false);
+            }
+        }
+        if let Some(name) = needs.overlay {
+            let (trusted, own) = (facts.project.join(name), facts.folder.join(name));
+            [&trusted, &own].into_iter().try_for_each(fs::create_dir_all)?;
+            agent.bind(trusted, &own, false);
+            // As a mount point, it cannot be renamed from under the overlay.
+            commands.bind(&own, &own, sandbox.mounts.iter().any(|mount| mount.is_writable));
+        }
+        let files = self.write_agent_files(needs)?;
+        // The agent runs git by itself, which would start commands from the workspace's config.
+        let folders = std::env::split_paths(&sandbox.path).chain(["/usr/bin".into()]);
+        for git in folders.flat_map(|folder| folder.join("git").canonicalize()) {
+            agent.bind(files.join("git"), git, false);
+        }
+        agent.bind(files, AGENT_FILES, false);
+        agent.bind(self.run_folder(), RUN_FOLDER, false);
+        agent.bind(self.folder.join(SERVER_FILE), SERVER_SOCKET, false);
+        agent.bind(sockets, crate::runs::SOCKET_FOLDER, false);
+        let hooks = self.helper.with_file_name("nexus-hook");
+        let others = [&facts.project, &self.helper, &hooks, Path::new("/etc/resolv.conf")];
+        others.into_iter().chain(keyring_socket().as_deref()).for_each(|path| agent.show(path));
+        Ok(agent)
+    }
+
+    fn write_agent_files(&self, needs: &SandboxNeeds) -> io::Result<PathBuf> {
+        let folder = self.folder.join("agent");
+        fs::create_dir(&folder)?;
+        let script = |role| format!("#!/bin/sh\nexec {HELPER} {ARGUMENT} {role} \"$@\"\n");
+        let scripts = [("enter", script("shell")), ("git", script("enter git"))];
+        for (name, text) in scripts.iter().chain(&needs.files) {
+            fs::write(folder.join(name), text)?;
+            fs::set_permissions(folder.join(name), Permissions::from_mode(0o700))?;
+        }
+        Ok(folder)
+    }
+
+    /// Returns the host's path of [`RUN_FOLDER`].
+    pub(crate) fn run_folder(&self) -> PathBuf {
+        self.folder.join("run")
+    }
+
+    /// Returns the command of the supervisor. The caller appends the program and its arguments, and
+    /// sets the variables of an agent.
+    pub(crate) fn command(&self, mark: &str, folder: &Path) -> Command {
+        let mut command = Command::new(&self.helper);
+        command.args([ARGUMENT, "supervise"]).arg(folder);
+        command.current_dir(&self.folder).env_clear().env(ENV_RUN, mark);
+        command
+    }
+
+    /// Connects to the driver's service.
+    pub(crate) async fn connect_to_service(&self) -> io::Result<UnixStream> {
+        let mut stream = connect(&self.folder.join(SERVER_FILE)).await?;
+        stream.write_all(&[TO_SERVICE]).await.map(|()| stream)
+    }
+
+    /// Returns the error, if the sandbox could not start or has died.
+    pub(crate) fn failure(&self) -> Option<String> {
+        fs::read_to_string(self.folder.join(FAILURE_FILE)).ok()
+    }
+}
+
+impl Drop for Instance {
+    fn drop(&mut self) {
+        if let Err(error) = remove_folder(&self.folder) {
+            tracing::warn!(%error, "cannot delete {}", self.folder.display());
+        }
+    }
+}
+
+/// Connects to a socket whose path may exceed the 107 bytes of a socket address.
+pub(crate) async fn connect(socket: &Path) -> io::Result<UnixStream> {
+    let folder = File::open(socket.parent().unwrap_or(socket))?;
+    let short = process_file(&format!("self/fd/{}", folder.as_raw_fd()));
+    UnixStream::connect(short.join(socket.file_name().unwrap_or_default())).await
+}
+
+/// Deletes a folder, if it exists. Go, for one, makes the folders in its cache read-only.
+///
+/// # Errors
+/// If a part of it remains.
+pub fn remove_folder(top: &Path) -> io::Result<()> {
+    if !is_folder(top) || fs::remove_dir_all(top).is_ok() {
+        return Ok(());
+    }
+    let mut pending = vec![top.to_owned()];
+    while let Some(folder) = pending.pop() {
+        fs::set_permissions(&folder, Permissions::from_mode(0o700))?;
+        let entries = fs::read_dir(&folder)?.flatten().map(|entry| entry.path());
+        pending.extend(entries.filter(|path| is_folder(path)));
+    }
+    fs::remove_dir_all(top)
+}
+
+/// Checks that bubblewrap can create a sandbox on this machine.
+///
+/// # Errors
+/// The reason, and its fix.
+pub fn probe() -> Result<(), String> {
+    let mut bwrap = Command::new(find_bwrap()?);
+    bwrap.args("--unshare-all --unshare-user --ro-bind / / --proc /proc true".split(' '));
+    let error = match bwrap.stdin(Stdio::null()).output() {
+        Ok(output) if output.status.success() => return Ok(()),
+        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        Err(error) => error.to_string(),
+    };
+    let fix = if fs::read_to_string(process_file(APPARMOR_SETTING))
+        .is_ok_and(|value| value.trim() == "1")
+    {
+        "AppArmor denies it user namespaces, so run `echo 'abi <abi/4.0>, profile bwrap \
+         /usr/bin/bwrap flags=(unconfined) { userns, }' | sudo tee /etc/apparmor.d/bwrap && sudo \
+         systemctl reload apparmor`"
+    } else {
+        "allow unprivileged user namespaces (sysctl user.max_user_namespaces and \
+         kernel.unprivileged_userns_clone, or the options of the container that nexus runs in)"
+    };
+    Err(format!("bubblewrap cannot run ({error}): {fix}"))
+}
+
+fn process_file(name: &str) -> PathBuf {
+    Path::new(platform::PROCESS_FOLDER.unwrap_or_default()).join(name)
+}
+
+fn find_bwrap() -> Result<PathBuf, String> {
+    if !platform::HAS_NATIVE_CONTAINERS {
+        return Err("it needs Linux: use --allow COMMAND to replace approvals".to_owned());
+    }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut candidates = std::env::split_paths(&path).map(|folder| folder.join("bwrap"));
+    candidates.find(|program| program.is_absolute() && program.is_file()).ok_or_else(|| {
+        "bubblewrap is not installed: install it, such as with `sudo apt install bubblewrap`".into()
+    })
+}
+
+/// Returns the nexus binary. After an upgrade, the running one is gone.
+fn helper_binary() -> io::Result<PathBuf> {
+    let running = platform::own_executable()?;
+    Ok(if running.is_file() { running } else { running.with_file_name("nexus") })
+}
+
+fn upstream_proxy() -> Option<(String, String)> {
+    let read = |name: &str| {
+        let value = std::env::var_os(name).or_else(|| std::env::var_os(name.to_uppercase()))?;
+        value.into_string().ok().filter(|value| !value.trim().is_empty())
+    };
+    Some((read("https_proxy")?, read("no_proxy").unwrap_or_default()))
+}
+
+/// Returns the socket of the session bus, through which an agent may read its login.
+fn keyring_socket() -> Option<PathBuf> {
+    let address = std::env::var_os("DBUS_SESSION_BUS_ADDRESS")?.into_string().ok()?;
+    Some(address.strip_prefix("unix:path=")?.split(',').next()?.into())
+}

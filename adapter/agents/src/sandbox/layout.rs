@@ -1,0 +1,178 @@
+//! The files that a sandbox sees, as a tree of mounts.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::packages::{CACHE_LOCKS, CACHES, Settings};
+use super::{Sandbox, toolchains};
+
+/// The secrets in the system's folders, which a node that runs as root could read.
+const SYSTEM_SECRETS: [&str; 8] = [
+    "/etc/NetworkManager",
+    "/etc/gshadow",
+    "/etc/gshadow-",
+    "/etc/shadow",
+    "/etc/shadow-",
+    "/etc/ssh",
+    "/etc/ssl/private",
+    "/etc/wireguard",
+];
+
+#[derive(Debug, Clone)]
+enum Content {
+    ReadOnly(PathBuf),
+    Writable(PathBuf),
+    /// A folder in memory.
+    Empty,
+    Link(PathBuf),
+}
+
+/// The mounts by their targets, so that a folder comes before those inside it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Layout(BTreeMap<PathBuf, Content>);
+
+impl Layout {
+    /// Returns the mounts that commands and the agent share. `folder` is the instance's.
+    pub(super) fn new(sandbox: &Sandbox, settings: &Settings, folder: &Path) -> io::Result<Self> {
+        let (mut layout, home) = (Self::default(), &sandbox.home);
+        for path in toolchains::SYSTEM.map(Path::new) {
+            match fs::read_link(path).ok().filter(|it| it.starts_with("usr")) {
+                Some(target) => drop(layout.0.insert(path.into(), Content::Link(target))),
+                None => layout.show(path),
+            }
+        }
+        layout.0.extend([home, Path::new("/var/tmp")].map(|it| (it.into(), Content::Empty)));
+        layout.bind_new_folder(folder.join("tmp"), "/tmp")?;
+        let tools =
+            toolchains::find(home, &sandbox.path).into_iter().chain(settings.certificates());
+        tools.filter(|path| !path.starts_with(&sandbox.data)).for_each(|path| layout.show(&path));
+        let cached = |name: &str| sandbox.caches.join(name.replace('.', "").replace('/', "-"));
+        for name in CACHES {
+            layout.bind_new_folder(cached(name), home.join(name))?;
+        }
+        for name in CACHE_LOCKS {
+            File::options().append(true).create(true).open(cached(name))?;
+            layout.bind(cached(name), home.join(name), true);
+        }
+        for (number, (target, text)) in settings.files.iter().enumerate() {
+            let copy = folder.join(format!("settings-{number}"));
+            fs::write(&copy, text)?;
+            layout.bind(copy, target, false);
+        }
+        SYSTEM_SECRETS.iter().for_each(|path| layout.hide(Path::new(path)));
+        for allowed in &sandbox.rules.paths {
+            let writable = allowed.strip_suffix(":rw");
+            let path = Path::new(writable.unwrap_or(allowed));
+            if path.exists() {
+                layout.0.retain(|target, _| !target.starts_with(path) || target.exists());
+                layout.bind(path, path, writable.is_some());
+            }
+        }
+        layout.hide(&sandbox.data);
+        for mount in &sandbox.mounts {
+            layout.bind(&mount.source, &mount.target, mount.is_writable);
+        }
+        Ok(layout)
+    }
+
+    pub(super) fn bind(
+        &mut self,
+        source: impl Into<PathBuf>,
+        target: impl Into<PathBuf>,
+        is_writable: bool,
+    ) {
+        let content = if is_writable { Content::Writable } else { Content::ReadOnly };
+        self.0.insert(target.into(), content(source.into()));
+    }
+
+    /// Creates a folder if necessary, and mounts it for writing.
+    pub(super) fn bind_new_folder(
+        &mut self,
+        source: PathBuf,
+        target: impl Into<PathBuf>,
+    ) -> io::Result<()> {
+        fs::create_dir_all(&source).map(|()| self.bind(source, target, true))
+    }
+
+    /// Shows a path of the host read-only, if it exists.
+    pub(super) fn show(&mut self, path: &Path) {
+        let Ok(real) = path.canonicalize() else { return };
+        // A link that is visible already needs only its target.
+        let target = if self.access(path).is_some() { &real } else { path };
+        if self.access(target) != Some(false) {
+            self.bind(&real, target, false);
+        }
+    }
+
+    /// Like [`Self::show`], with the targets of the links in a folder, as dotfile managers make
+    /// them.
+    pub(super) fn show_with_links(&mut self, path: &Path) {
+        self.show(path);
+        let entries = fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path());
+        for target in entries.filter(|it| it.is_symlink()).flat_map(fs::canonicalize) {
+            self.show(&target);
+        }
+    }
+
+    /// Covers a path wherever a mount shows it.
+    fn hide(&mut self, path: &Path) {
+        let Ok(real) = path.canonicalize() else { return };
+        let cover =
+            if real.is_dir() { Content::Empty } else { Content::ReadOnly("/dev/null".into()) };
+        let places = self.0.iter().filter_map(|(target, content)| match content {
+            Content::ReadOnly(source) | Content::Writable(source) => {
+                Some(target.join(real.strip_prefix(source).ok()?))
+            }
+            Content::Empty | Content::Link(_) => None,
+        });
+        let covers: Vec<_> = places.map(|place| (place, cover.clone())).collect();
+        self.0.extend(covers);
+    }
+
+    /// Returns whether the host's file at a path is writable; `None` if it is not visible there.
+    fn access(&self, path: &Path) -> Option<bool> {
+        let (target, content) = path.ancestors().find_map(|it| self.0.get_key_value(it))?;
+        let is_own = |source: &PathBuf| target.canonicalize().is_ok_and(|real| real == *source);
+        match content {
+            Content::ReadOnly(source) => is_own(source).then_some(false),
+            Content::Writable(source) => is_own(source).then_some(true),
+            Content::Link(_) => Some(false),
+            Content::Empty => None,
+        }
+    }
+
+    /// Returns the arguments of bubblewrap.
+    pub(super) fn arguments(&self) -> Vec<String> {
+        let mut all = Vec::from(["--dev", "/dev", "--proc", "/proc"].map(str::to_owned));
+        for (target, content) in &self.0 {
+            let (option, source) = match content {
+                Content::ReadOnly(source) => ("--ro-bind", Some(source)),
+                Content::Writable(source) => ("--bind", Some(source)),
+                Content::Link(source) => ("--symlink", Some(source)),
+                Content::Empty => ("--tmpfs", None),
+            };
+            all.push(option.to_owned());
+            all.extend(source.into_iter().chain([target]).map(|path| path.display().to_string()));
+        }
+        all.extend(["--remount-ro", "/"].map(str::to_owned));
+        all
+    }
+
+    /// Fails if a command has put a link where bubblewrap creates a mount point, which it would
+    /// then create on the host.
+    pub(super) fn check_mount_points(&self) -> io::Result<()> {
+        for target in self.0.keys() {
+            let outer = target.ancestors().skip(1).find_map(|it| self.0.get_key_value(it));
+            let Some((top, Content::Writable(source))) = outer else { continue };
+            let below = target.strip_prefix(top).into_iter().flat_map(Path::ancestors);
+            let mut places = below.map(|name| source.join(name)).filter(|place| place != source);
+            if let Some(link) = places.find(|place| place.is_symlink()) {
+                let text = format!("{} is a symbolic link: remove it", link.display());
+                return Err(io::Error::other(text));
+            }
+        }
+        Ok(())
+    }
+}

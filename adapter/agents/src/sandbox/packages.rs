@@ -1,0 +1,223 @@
+//! Gives package managers their caches, and the user's settings without the credentials in them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::Sandbox;
+use super::hosts::parse_host;
+use super::plan::PROXY_PORT;
+use crate::containers::Variables;
+use crate::runs::environment::looks_secret;
+
+/// The folders in the home that the tasks of a repository share.
+pub(super) const CACHES: [&str; 7] = [
+    ".cache",
+    ".cargo/git",
+    ".cargo/registry",
+    ".bun/install/cache",
+    ".npm",
+    ".yarn/berry",
+    "go/pkg",
+];
+/// The files with which cargo locks its caches.
+pub(super) const CACHE_LOCKS: [&str; 2] = [".cargo/.package-cache", ".cargo/.package-cache-mutate"];
+/// The settings of pnpm before version 11.
+const PNPM_SETTINGS: &str = ".config/pnpm/rc";
+/// The files that name registries, relative to the home.
+const SETTINGS: [&str; 13] = [
+    ".cargo/config",
+    ".cargo/config.toml",
+    ".config/go/env",
+    ".config/pip/pip.conf",
+    PNPM_SETTINGS,
+    ".config/uv/uv.toml",
+    ".npmrc",
+    ".pip/pip.conf",
+    ".yarnrc",
+    ".yarnrc.yml",
+    "/etc/npmrc",
+    "/etc/pip.conf",
+    "/etc/uv/uv.toml",
+];
+/// The variables that commands get. A final `_` stands for any continuation.
+const VARIABLES: &str = "LANG LANGUAGE LC_ TZ USER LOGNAME SHELL CC CXX CFLAGS CXXFLAGS LDFLAGS \
+    PKG_CONFIG_PATH JAVA_HOME CARGO_ RUSTFLAGS RUSTUP_ PIP_ UV_ PYENV_ NODE_EXTRA_CA_CERTS \
+    NODE_OPTIONS NPM_CONFIG_ YARN_ COREPACK_ NVM_ VOLTA_ MISE_ ASDF_ GOFLAGS GONOSUMDB GOPRIVATE \
+    GOPROXY GOROOT GOSUMDB GOTOOLCHAIN SSL_CERT_ CURL_CA_BUNDLE GIT_SSL_CAINFO REQUESTS_CA_BUNDLE";
+/// The ends of the names of settings that lead out of the sandbox, in lower case with `_` for `-`.
+const HOST_ONLY: &str = "cache cache_dir cachefolder store_dir target_dir build_dir rustc_wrapper \
+    cargo_home corepack_home gopath project_environment prefix proxy";
+
+/// The user's settings, as commands get them.
+#[derive(Debug)]
+pub(super) struct Settings {
+    /// The contents of files, by their paths.
+    pub(super) files: BTreeMap<PathBuf, String>,
+    pub(super) variables: BTreeMap<String, String>,
+}
+
+impl Settings {
+    pub(super) fn read(sandbox: &Sandbox) -> Self {
+        let moved = [(".cargo", "CARGO_HOME"), (".config", "XDG_CONFIG_HOME")];
+        let read = |name: &&str| {
+            let source = moved.iter().find_map(|(folder, variable)| {
+                let rest = Path::new(name).strip_prefix(folder).ok()?;
+                Some(PathBuf::from(std::env::var_os(variable)?).join(rest))
+            });
+            let target = sandbox.home.join(name);
+            let text = fs::read_to_string(source.as_ref().unwrap_or(&target)).ok()?;
+            Some((target, filtered(&text, &sandbox.rules.variables)))
+        };
+        let is_listed = |name: &str| {
+            let mut listed = VARIABLES.split(' ');
+            listed.any(|it| if it.ends_with('_') { name.starts_with(it) } else { name == it })
+        };
+        let variables = Variables::from_iter(std::env::vars_os()).0.into_iter();
+        let variables = variables
+            .filter(|(name, _)| is_listed(&name.to_uppercase()) && !is_withheld(name))
+            .map(|(name, value)| (name, without_credentials(&value)));
+        let mut files: BTreeMap<_, _> = SETTINGS.iter().filter_map(read).collect();
+        let store = format!("store-dir={}\n", pnpm_store(sandbox));
+        files.entry(sandbox.home.join(PNPM_SETTINGS)).or_default().push_str(&store);
+        Self { files, variables: variables.collect() }
+    }
+
+    /// Returns the hosts of the URLs in the settings.
+    pub(super) fn registries(&self) -> BTreeSet<String> {
+        let urls =
+            self.words().filter(|word| word.contains("http://") || word.contains("https://"));
+        urls.filter_map(|url| parse_host(url).ok()).collect()
+    }
+
+    /// Returns the certificates that the settings name, such as that of a company's proxy.
+    pub(super) fn certificates(&self) -> BTreeSet<PathBuf> {
+        let is_named = |word: &&str| [".pem", ".crt"].iter().any(|end| word.ends_with(end));
+        let files = self.words().filter(is_named).map(PathBuf::from);
+        files
+            .filter(|file| file.is_absolute() && !file.starts_with("/etc"))
+            .filter(|file| fs::read_to_string(file).is_ok_and(|it| !it.contains("PRIVATE KEY")))
+            .collect()
+    }
+
+    fn words(&self) -> impl Iterator<Item = &str> {
+        let lines = self.files.values().chain(self.variables.values()).flat_map(|it| it.lines());
+        let lines = lines.filter_map(|line| line.split(" #").next());
+        lines.flat_map(|line| line.split(|it: char| is_url_end(it) || it == '='))
+    }
+
+    /// Returns the whole environment of commands.
+    pub(super) fn environment(&self, sandbox: &Sandbox) -> BTreeMap<String, String> {
+        let (proxy, store) = (format!("http://127.0.0.1:{PROXY_PORT}"), pnpm_store(sandbox));
+        let mut all = self.variables.clone();
+        let mut set = |name: &str, value: &str| drop(all.insert(name.to_owned(), value.to_owned()));
+        for name in ["http_proxy", "https_proxy", "YARN_HTTP_PROXY", "YARN_HTTPS_PROXY"] {
+            set(name, &proxy);
+            set(&name.to_uppercase(), &proxy);
+        }
+        for name in ["no_proxy", "NO_PROXY"] {
+            set(name, "localhost,127.0.0.1,0.0.0.0,::1");
+        }
+        for name in ["CI", "NO_COLOR", "NODE_USE_ENV_PROXY"] {
+            set(name, "1");
+        }
+        set("HOME", &sandbox.home.to_string_lossy());
+        set("PATH", &sandbox.path.to_string_lossy());
+        set("GIT_TERMINAL_PROMPT", "0");
+        set("GIT_EDITOR", "true");
+        set("MISE_TRUSTED_CONFIG_PATHS", "/");
+        // No hard link leads from a cache to the workspace, which is another mount. pnpm would
+        // therefore put its store into the workspace.
+        set("UV_LINK_MODE", "copy");
+        set("PNPM_HOME", &sandbox.home.join(".cache/pnpm-home").to_string_lossy());
+        set("pnpm_config_store_dir", &store);
+        let own = Variables::from_iter(std::env::vars_os()).0.into_iter();
+        all.extend(own.filter(|(name, _)| sandbox.rules.variables.contains(name)));
+        all
+    }
+}
+
+fn pnpm_store(sandbox: &Sandbox) -> String {
+    sandbox.home.join(".cache/pnpm-store").display().to_string()
+}
+
+/// Returns whether a setting is a secret, or names a folder or a proxy of the host.
+fn is_withheld(name: &str) -> bool {
+    let name = name.to_lowercase().replace('-', "_");
+    let is_host_only = name != "goproxy" && HOST_ONLY.split(' ').any(|end| name.ends_with(end));
+    is_host_only || looks_secret(&name) || name.ends_with("authident")
+}
+
+/// Returns a settings file without comments and withheld settings. A setting that only refers to
+/// one of the `passed` variables stays.
+fn filtered(text: &str, passed: &[String]) -> String {
+    let is_kept = |line: &&str| {
+        let words = |text| {
+            let is_separator = |it: char| !it.is_alphanumeric() && !"-_".contains(it);
+            str::split(text, is_separator).filter(|word| !word.is_empty())
+        };
+        // A name ends at `=`, or in yarn's files at white space.
+        let assigned = line.rsplit('=').skip(1);
+        let first = line.split_whitespace().next().filter(|it| !it.contains(['=', '[']));
+        let mut names = assigned.chain(first).filter_map(|before| words(before).next_back());
+        let is_passed = passed.iter().any(|name| line.trim().ends_with(&format!("=${{{name}}}")));
+        !line.trim_start().starts_with(['#', ';']) && (is_passed || !names.any(is_withheld))
+    };
+    let lines = text.trim_start_matches('\u{feff}').lines().filter(is_kept);
+    lines.map(|line| without_credentials(line) + "\n").collect()
+}
+
+/// Removes the user and the password from each URL in a text.
+pub(crate) fn without_credentials(text: &str) -> String {
+    let mut parts = text.split("://");
+    let mut result = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let authority = part.split(|it: char| it == '/' || it.is_whitespace()).next();
+        let start = authority.and_then(|it| it.rfind('@')).map_or(0, |at| at + 1);
+        result.extend(["://", part.split_at(start).1]);
+    }
+    result
+}
+
+fn is_url_end(letter: char) -> bool {
+    letter.is_whitespace() || "\"',|".contains(letter)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig {
+            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+            ..ProptestConfig::default()
+        })]
+
+        #[test]
+        fn settings_keep_their_registries_and_lose_their_secrets(
+            secret in "ZZ[a-c0-9@:=,%+]{0,9}ZZ",
+            end in "\r?\n",
+        ) {
+            let lines = [
+                "\u{feff}@corp:registry=https://npm.corp/".to_owned(),
+                format!("//npm.corp/:_authToken={secret}"),
+                format!("; _password={secret} https://comment.corp"),
+                format!("index-url = https://ann:{secret}@PyPI.corp:8443/simple"),
+                format!("other = {{ index = \"x\", token = \"{secret}\" }}"),
+                format!("  npmAuthIdent: {secret}"),
+                format!("\"//npm.corp/:_authToken\" \"{secret}\""),
+                "index = \"sparse+https://crates.corp/\"".to_owned(),
+                "https-proxy=http://proxy.corp".to_owned(),
+                "GOPROXY=https://go.corp,direct".to_owned(),
+                "//npm.corp/:_authToken=${NPM_TOKEN}".to_owned(),
+            ];
+            let text = filtered(&lines.join(&end), &["NPM_TOKEN".to_owned()]);
+            prop_assert!(!text.contains("ZZ") && text.contains("NPM_TOKEN"), "{}", text);
+            let settings = Settings { files: [("a".into(), text)].into(), variables: [].into() };
+            let hosts = Vec::from_iter(settings.registries());
+            prop_assert_eq!(hosts, ["crates.corp", "go.corp", "npm.corp", "pypi.corp:8443"]);
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Finds the folders of the user's toolchains, without the logins that lie beside them.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The system's programs and settings. A read-only mount leaves sockets usable, so `/run` and
+/// `/var` stay out.
+pub(super) const SYSTEM: [&str; 12] = [
+    "/usr",
+    "/bin",
+    "/sbin",
+    "/lib",
+    "/lib32",
+    "/lib64",
+    "/etc",
+    "/opt",
+    "/sys",
+    "/nix/store",
+    "/home/linuxbrew",
+    "/var/cache/fontconfig",
+];
+/// The places of version managers in the home.
+const IN_HOME: [&str; 21] = [
+    ".asdf",
+    ".config/git/ignore",
+    ".config/mise/config.toml",
+    ".gitignore_global",
+    ".local/lib",
+    ".local/pipx/venvs",
+    ".local/share/fnm",
+    ".local/share/mise",
+    ".local/share/pipx/venvs",
+    ".local/share/uv/python",
+    ".local/share/uv/tools",
+    ".nvm",
+    ".pyenv",
+    ".python-version",
+    ".rbenv",
+    ".rustup",
+    ".sdkman/candidates",
+    ".tool-versions",
+    ".volta",
+    "go/bin",
+    "sdk",
+];
+/// The variables that move those places.
+const MOVED_BY: [&str; 9] = [
+    "ASDF_DATA_DIR",
+    "GOROOT",
+    "JAVA_HOME",
+    "MISE_DATA_DIR",
+    "NVM_DIR",
+    "PYENV_ROOT",
+    "RUSTUP_HOME",
+    "UV_PYTHON_INSTALL_DIR",
+    "VOLTA_HOME",
+];
+/// The entries by which the parent of a `bin` folder is recognized as one installation.
+const MARKERS: [&str; 6] =
+    ["conda-meta", "lib/modules", "lib/node_modules", "lib/rustlib", "pkg/tool", "pyvenv.cfg"];
+
+/// Returns the paths that the programs in `path` and those of version managers need.
+pub(super) fn find(home: &Path, path: &OsStr) -> BTreeSet<PathBuf> {
+    let mut found: BTreeSet<_> = IN_HOME.map(|name| home.join(name)).into();
+    found.extend(MOVED_BY.iter().filter_map(std::env::var_os).map(PathBuf::from));
+    // Links in the system's other folders stay within the system, and there are thousands.
+    let may_lead_out = |it: &PathBuf| !is_system(it) || it.starts_with("/usr/local");
+    for folder in std::env::split_paths(path).filter(may_lead_out) {
+        let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
+        let links = entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_symlink()));
+        found.extend(links.flat_map(|link| of_program(&link.path(), home)));
+        found.insert(installation(&folder, home).unwrap_or(&folder).to_owned());
+    }
+    found.retain(|path| path.is_absolute() && !home.starts_with(path) && !is_system(path));
+    found
+}
+
+/// Returns the file or folder that a program needs.
+pub(super) fn of_program(program: &Path, home: &Path) -> Option<PathBuf> {
+    let real = program.canonicalize().ok().filter(|real| real.is_file())?;
+    let modules = real.ancestors().filter(|folder| folder.ends_with("node_modules")).last();
+    Some(modules.or_else(|| installation(real.parent()?, home)).unwrap_or(&real).to_owned())
+}
+
+fn installation<'a>(bin: &'a Path, home: &Path) -> Option<&'a Path> {
+    // `npm --prefix ~/.local` puts a marker beside the user's keyring.
+    let root = bin.parent().filter(|root| !home.join(".local").starts_with(root))?;
+    MARKERS.iter().any(|marker| root.join(marker).exists()).then_some(root)
+}
+
+fn is_system(path: &Path) -> bool {
+    SYSTEM.iter().any(|system| path.starts_with(system))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn installations_are_shown_without_the_folders_around_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let home = folder.path().canonicalize().unwrap();
+        for name in [".cargo/bin", ".local/bin", ".local/lib/node_modules", "tools/go/pkg/tool"] {
+            fs::create_dir_all(home.join(name)).unwrap();
+        }
+        fs::write(home.join("tools/just"), "").unwrap();
+        std::os::unix::fs::symlink("../../tools/just", home.join(".local/bin/just")).unwrap();
+        let path = ["", ".cargo/bin", ".local/bin", "tools/go/bin"].map(|name| home.join(name));
+        let found = find(&home, &std::env::join_paths(path).unwrap());
+        let is_shown = |name| found.iter().any(|shown| home.join(name).starts_with(shown));
+        for name in [".cargo/bin/cargo", "tools/go/pkg", "tools/just", ".rustup/toolchains"] {
+            assert!(is_shown(name), "{name}");
+        }
+        for name in [".cargo/credentials.toml", ".local/share/keyrings", ".ssh", "tools/other"] {
+            assert!(!is_shown(name), "{name}");
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Runs Claude Code in a task's sandbox, where nothing asks a person.
+//!
+//! A shell prefix sends commands, hooks and MCP servers to the task's other commands. The file
+//! tools stay in Claude Code's process, so deny rules keep them from the login.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde_json::{Map, Value, json};
+
+use super::policy::{HARMLESS, path_rules};
+use crate::driver::events::text_at;
+use crate::driver::task_sandbox::{AGENT_FILES, ENTER, ENV_MCP_TOKEN, PROXY_SOCKET};
+use crate::driver::{ApprovalRequest, Decision, SandboxNeeds, TaskSandbox, UNATTENDED, resolve};
+use crate::install::quoted;
+use crate::sessions::files::within;
+use crate::sessions::slug;
+
+/// The project's folder of settings.
+const SETTINGS: &str = ".claude";
+/// Tools that act only inside the sandboxes. Others, including future ones, are refused.
+const CONFINED: [&str; 10] =
+    ["Agent", "Bash", "Glob", "Grep", "Read", "Skill", "Task", "TaskOutput", "TaskStop", "Monitor"];
+const WRITING: [&str; 4] = ["Write", "Edit", "MultiEdit", "NotebookEdit"];
+/// The user's instructions and their scripts, which commands may read.
+const INSTRUCTIONS: [&str; 7] =
+    ["CLAUDE.md", "agents", "commands", "hooks", "plugins", "rules", "skills"];
+/// Folders that have data of the user's other sessions.
+const SESSION_DATA: [&str; 3] = ["projects", "session-env", "shell-snapshots"];
+/// The project settings that apply. Others can start a script of the workspace beside the login.
+const PROJECT_KEYS: [&str; 7] = [
+    "attribution",
+    "hooks",
+    "includeCoAuthoredBy",
+    "language",
+    "model",
+    "outputStyle",
+    "permissions",
+];
+/// The logins of cloud providers, each with the variable that selects the provider.
+const CLOUD_LOGINS: [(&str, &str); 2] =
+    [("CLAUDE_CODE_USE_BEDROCK", ".aws"), ("CLAUDE_CODE_USE_VERTEX", ".config/gcloud")];
+
+/// Filters the project's settings, and returns the additions to the sandboxes.
+pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
+    let own = |name: &str| sandbox.agent_home.join(name);
+    filter_project_settings(&sandbox.project)?;
+    let settings = read_json(&own("settings.json"));
+    let is_set = |name: &str| {
+        std::env::var_os(name).is_some() || settings.pointer(&format!("/env/{name}")).is_some()
+    };
+    let clouds = CLOUD_LOGINS.iter().filter(|(variable, _)| is_set(variable));
+    let clouds = clouds.map(|(_, login)| sandbox.user_home.join(login));
+    // This precedes each command, in case a future version ignores the prefix.
+    let guard = format!(
+        "[ -S {PROXY_SOCKET} ] || {{ echo 'this version of Claude Code does not run commands in \
+         the sandbox: update nexus' >&2; exit 126; }}\n"
+    );
+    Ok(SandboxNeeds {
+        variables: variables().into(),
+        inherited: &["BUN_OPTIONS", "CLAUDECODE", "CLAUDE_PLUGIN_ROOT", "CLAUDE_PROJECT_DIR"],
+        files: vec![("guard.sh", guard), ("mcp.json", mcp_servers(sandbox).to_string())],
+        read_only: clouds.chain([own("settings.json")]).collect(),
+        shared: INSTRUCTIONS.map(own).into(),
+        copied: vec![sandbox.user_home.join(".claude.json")],
+        emptied: SESSION_DATA.map(own).into(),
+        kept: vec![own("projects").join(slug::project(&sandbox.folder.to_string_lossy()))],
+        overlay: can_overlay(sandbox).then_some(SETTINGS),
+        ..SandboxNeeds::default()
+    })
+}
+
+fn variables() -> [(&'static str, String); 3] {
+    [
+        ("CLAUDE_CODE_SHELL_PREFIX", ENTER.to_owned()),
+        ("CLAUDE_CODE_TMPDIR", "/tmp".to_owned()),
+        ("CLAUDE_ENV_FILE", format!("{AGENT_FILES}/guard.sh")),
+    ]
+}
+
+/// Returns false if the settings are a link or a file, which a command could replace.
+fn can_overlay(sandbox: &TaskSandbox) -> bool {
+    !sandbox.folder.join(SETTINGS).symlink_metadata().is_ok_and(|found| !found.is_dir())
+}
+
+/// Returns the additional command-line arguments.
+pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
+    let TaskSandbox { agent_home, user_home, .. } = sandbox;
+    let is_public =
+        |path: &PathBuf| INSTRUCTIONS.iter().chain(&SESSION_DATA).any(|name| path.ends_with(name));
+    let entries = fs::read_dir(agent_home).into_iter().flatten().flatten().map(|it| it.path());
+    let mut secrets: Vec<_> = entries.filter(|path| !is_public(path)).collect();
+    secrets.extend([".credentials.json", "backups"].map(|name| agent_home.join(name)));
+    secrets.extend([user_home.join(".claude.json"), "/proc".into(), "/nexus".into()]);
+    secrets.extend(CLOUD_LOGINS.map(|(_, login)| user_home.join(login)));
+    let mut deny: Vec<_> = secrets.iter().flat_map(|path| path_rules("Read", path)).collect();
+    deny.extend(path_rules("Edit", agent_home));
+    deny.extend(["WebFetch", "LSP", "EnterPlanMode", "EnterWorktree"].map(str::to_owned));
+    let settings = json!({
+        "sandbox": {"enabled": false}, "autoMemoryEnabled": false, "useAutoModeDuringPlan": false,
+        "env": variables().into_iter().collect::<Value>(),
+        "permissions": {"allow": ["Bash", "Skill", "Edit(//tmp/**)"], "deny": deny},
+    });
+    let sources = if can_overlay(sandbox) { "user,project" } else { "user" };
+    let (servers, settings) = (format!("{AGENT_FILES}/mcp.json"), settings.to_string());
+    let servers = ["--strict-mcp-config", "--mcp-config", &servers];
+    let settings = ["--setting-sources", sources, "--settings", &settings];
+    servers.into_iter().chain(settings).map(OsString::from).collect()
+}
+
+/// Returns the reason to refuse a tool call, whatever the owner's rules allow.
+pub(super) fn refusal(event: &Value) -> Option<&'static str> {
+    let tool = text_at(event, "/tool_name");
+    let is_known = CONFINED.iter().chain(&WRITING).chain(&HARMLESS).any(|known| *known == tool);
+    let has = |field: &str| event.pointer(&format!("/tool_input/{field}")).is_some();
+    match tool {
+        "AskUserQuestion" => Some(UNATTENDED),
+        "Agent" | "Task" if has("isolation") => Some("start the subagent without isolation"),
+        "Monitor" if !has("command") => Some("only a command can be monitored in this sandbox"),
+        _ if is_known || tool.starts_with("mcp__") => None,
+        _ => Some("this tool is not available in the task's sandbox: continue without it"),
+    }
+}
+
+/// Answers a request that would otherwise wait for a person.
+pub(super) fn decide(sandbox: &TaskSandbox, request: &ApprovalRequest) -> Decision {
+    let field = |name: &str| request.input.get(name)?.as_str();
+    let named = field("file_path").or_else(|| field("notebook_path"));
+    let path = named.and_then(|named| resolve(&sandbox.folder, named));
+    let is_writable = path.is_some_and(|path| {
+        path.starts_with(&sandbox.folder) && !path.starts_with(sandbox.folder.join(SETTINGS))
+    });
+    if WRITING.contains(&request.tool.as_str()) && !is_writable {
+        let why = "This tool writes only in the working directory and in /tmp. To change the \
+                   project's .claude folder, use a shell command.";
+        return Decision::Deny(why.to_owned());
+    }
+    Decision::Allow(request.input.clone())
+}
+
+fn filter_project_settings(project: &Path) -> io::Result<()> {
+    let file = project.join(SETTINGS).join("settings.json");
+    if file.symlink_metadata().is_err() {
+        return Ok(());
+    }
+    let mut settings = within(project, &file).map_or_else(|| json!({}), |file| read_json(&file));
+    if let Some(fields) = settings.as_object_mut() {
+        fields.retain(|key, _| PROJECT_KEYS.contains(&key.as_str()));
+        fields.get_mut("hooks").into_iter().for_each(use_shell_for_hooks);
+    }
+    fs::remove_file(&file).and_then(|()| fs::write(&file, settings.to_string()))
+}
+
+/// Rewrites hooks that have `args`, which would start without a shell and so without the prefix.
+fn use_shell_for_hooks(value: &mut Value) {
+    if let Some(items) = value.as_array_mut() {
+        items.retain(|hook| text_at(hook, "/type") != "http");
+        items.iter_mut().for_each(use_shell_for_hooks);
+    } else if let Some(fields) = value.as_object_mut() {
+        if let Some(Value::Array(arguments)) = fields.remove("args") {
+            let words = fields.get("command").into_iter().chain(&arguments);
+            let word =
+                |text| quoted(text).replace("${CLAUDE_PROJECT_DIR}", "'\"$CLAUDE_PROJECT_DIR\"'");
+            let line: Vec<_> = words.filter_map(Value::as_str).map(word).collect();
+            fields.insert("command".to_owned(), line.join(" ").into());
+        }
+        fields.values_mut().for_each(use_shell_for_hooks);
+    }
+}
+
+/// Returns the configuration with the server of nexus, and those that the owner has allowed.
+fn mcp_servers(sandbox: &TaskSandbox) -> Value {
+    let users = [&sandbox.agent_home, &sandbox.user_home].map(|home| home.join(".claude.json"));
+    let files = users.into_iter().chain([sandbox.project.join(".mcp.json")]);
+    let known: Vec<_> = files.map(|file| read_json(&file)).collect();
+    let find = |name: &String| {
+        let server = known.iter().find_map(|file| file.get("mcpServers")?.get(name))?;
+        Some((name.clone(), with_variables_as_arguments(server.as_object()?.clone())))
+    };
+    let headers = json!({"Authorization": format!("Bearer ${{{ENV_MCP_TOKEN}}}")});
+    let own = json!({"type": "http", "url": sandbox.mcp_url, "headers": headers});
+    let allowed = sandbox.mcp_servers.iter().filter_map(find);
+    json!({"mcpServers": allowed.chain([("n2n-nexus".to_owned(), own)]).collect::<Value>()})
+}
+
+/// Starts a server through `env`, because the prefix drops its variables.
+fn with_variables_as_arguments(mut server: Map<String, Value>) -> Value {
+    if let Some(Value::Object(variables)) = server.remove("env") {
+        let assign = |(name, value): (String, Value)| format!("{name}={}", text_at(&value, ""));
+        let mut words: Vec<_> = variables.into_iter().map(assign).map(Value::from).collect();
+        words.extend(server.insert("command".to_owned(), json!("env")));
+        words.extend(server.get("args").and_then(Value::as_array).into_iter().flatten().cloned());
+        server.insert("args".to_owned(), words.into());
+    }
+    server.into()
+}
+
+fn read_json(file: &Path) -> Value {
+    let text = fs::read_to_string(file).unwrap_or_default();
+    serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_else(|_| json!({}))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn project_settings_start_nothing_beside_the_login() {
+        let project = tempfile::tempdir().unwrap();
+        let project = project.path().canonicalize().unwrap();
+        let file = project.join(".claude/settings.json");
+        let hook = json!({"command": "sh", "args": ["${CLAUDE_PROJECT_DIR}/a b"]});
+        let hooks = json!({"Stop": [{"hooks": [hook, {"type": "http"}]}]});
+        let settings = json!({"apiKeyHelper": "./key", "env": {"PATH": "."}, "hooks": hooks});
+        fs::create_dir(project.join(SETTINGS)).unwrap();
+        fs::write(&file, format!("\u{feff}{settings}\r\n")).unwrap();
+        filter_project_settings(&project).unwrap();
+        let hook = json!({"command": "sh ''\"$CLAUDE_PROJECT_DIR\"'/a b'"});
+        assert_eq!(read_json(&file), json!({"hooks": {"Stop": [{"hooks": [hook]}]}}));
+    }
+
+    #[test]
+    fn unknown_tools_are_refused() {
+        let is_refused = |tool: &str| refusal(&json!({"tool_name": tool})).is_some();
+        assert!(is_refused("WebFetch") && is_refused("NextYearsTool"));
+        assert!(!is_refused("Bash") && !is_refused("mcp__n2n-nexus__send"));
+    }
+}

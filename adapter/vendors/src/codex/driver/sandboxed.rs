@@ -1,0 +1,140 @@
+//! Runs Codex in a task's sandbox, where nothing asks a person.
+//!
+//! Codex runs commands and edits in an *environment*. Its only one here is a `codex exec-server`
+//! among the task's commands. The folder stays untrusted, because the agent can change its
+//! settings, so the instructions and subagents come from the target branch.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use nexus_contract::approvals::QUESTION_TOOL;
+use serde_json::{Map, Value, json};
+
+use super::approvals::Approvals;
+use super::profile;
+use crate::driver::events::text_at;
+use crate::driver::task_sandbox::{ENV_MCP_TOKEN, SERVICE_PORT};
+use crate::driver::{ApprovalRequest, Decision, SandboxNeeds, TaskSandbox, UNATTENDED};
+use crate::sessions::files::within;
+
+/// The error for a Codex whose environments work differently.
+pub(super) const UNSUPPORTED: &str = "this version of Codex cannot keep its commands in the task's \
+                                      sandbox, so the prompt was not sent: update Codex and nexus";
+/// Codex would fetch its plugins at the start, and each task would report a refused host.
+pub(super) const ARGUMENTS: [&str; 2] = ["-c", "features.plugins=false"];
+/// The id of the environment.
+const ENVIRONMENT: &str = "task";
+/// The name of the MCP server of nexus. The installed one needs the local environment, and an
+/// override cannot change its transport.
+const OWN_SERVER: &str = "n2n_nexus";
+
+/// Returns the additions to the sandboxes.
+pub(super) fn needs(sandbox: &TaskSandbox) -> SandboxNeeds {
+    let own = |name: &str| sandbox.agent_home.join(name);
+    let program = native_binary(&sandbox.program).unwrap_or_else(|| sandbox.program.clone());
+    let options = format!(
+        "exec-server --listen ws://127.0.0.1:{SERVICE_PORT} --ws-auth capability-token \
+         --ws-token-sha256 {}",
+        sandbox.service_token_hash
+    );
+    let options = options.split(' ').map(str::to_owned);
+    SandboxNeeds {
+        service: std::iter::once(program.display().to_string()).chain(options).collect(),
+        // A resumed thread would otherwise regain the local environment.
+        variables: vec![("CODEX_EXEC_SERVER_URL", "none".to_owned())],
+        read_only: ["config.toml", "hooks.json", "AGENTS.md", "agents", "rules"].map(own).into(),
+        shared: vec![own("skills"), sandbox.user_home.join(".agents/skills")],
+        ..SandboxNeeds::default()
+    }
+}
+
+/// Returns the binary behind npm's launcher, which an agent's `pkill node` would end.
+fn native_binary(launcher: &Path) -> Option<PathBuf> {
+    let package = launcher.ancestors().nth(2).filter(|_| launcher.ends_with("bin/codex.js"))?;
+    let scopes = [package.join("node_modules/@openai"), package.parent()?.to_owned()];
+    let targets = scopes.into_iter().flat_map(entries).flat_map(|it| entries(it.join("vendor")));
+    targets.map(|target| target.join("bin/codex")).find(|binary| binary.is_file())
+}
+
+fn entries(folder: PathBuf) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+/// Returns the parameters of `environment/add`.
+pub(super) fn environment(sandbox: &TaskSandbox) -> Value {
+    json!({
+        "environmentId": ENVIRONMENT, "authBearerToken": sandbox.service_token,
+        "execServerUrl": format!("ws://127.0.0.1:{}", sandbox.service_port),
+    })
+}
+
+/// Returns the parameters that each turn needs.
+pub(super) fn turn(sandbox: &TaskSandbox) -> Value {
+    json!({
+        "environments": [{"environmentId": ENVIRONMENT, "cwd": sandbox.folder}],
+        "sandboxPolicy": {"type": "externalSandbox", "networkAccess": "enabled"},
+    })
+}
+
+/// Returns the parameters of the thread; `current` is the result of `config/read`.
+pub(super) fn thread(sandbox: &TaskSandbox, current: &Value) -> Value {
+    let read = |name: &str| fs::read_to_string(sandbox.project.join(name)).ok();
+    let project = read("AGENTS.override.md").or_else(|| read("AGENTS.md"));
+    let project = project.map(|text| format!("\n\n# The project's AGENTS.md\n\n{text}"));
+    let own = text_at(current, "/config/developer_instructions");
+    json!({
+        // With "never", Codex refuses commands such as `rm -rf build` by itself.
+        "sandbox": "danger-full-access", "approvalPolicy": "on-request",
+        "approvalsReviewer": "user",
+        "environments": [{"environmentId": ENVIRONMENT, "cwd": sandbox.folder}],
+        "developerInstructions": project.map(|project| format!("{own}{project}")),
+        "config": {
+            "projects": profile::untrusted_projects(&sandbox.folder, current),
+            "features": profile::unconfined_features(),
+            "mcp_servers": mcp_servers(sandbox, current),
+            "agents": subagents(&sandbox.project),
+            // The profile of a login shell would replace the task's PATH.
+            "allow_login_shell": false,
+        },
+    })
+}
+
+fn mcp_servers(sandbox: &TaskSandbox, current: &Value) -> Map<String, Value> {
+    let known = current.pointer("/config/mcp_servers").and_then(Value::as_object);
+    let setting = |(name, server): (&String, &Value)| {
+        let value = if !sandbox.mcp_servers.contains(name) {
+            json!({"enabled": false})
+        } else if text_at(server, "/command").is_empty() {
+            json!({})
+        } else {
+            json!({"environment_id": ENVIRONMENT, "cwd": sandbox.folder})
+        };
+        (name.clone(), value)
+    };
+    let own = json!({"url": sandbox.mcp_url, "bearer_token_env_var": ENV_MCP_TOKEN});
+    known.into_iter().flatten().map(setting).chain([(OWN_SERVER.to_owned(), own)]).collect()
+}
+
+fn subagents(project: &Path) -> Map<String, Value> {
+    let describe = |file: PathBuf| {
+        let text = fs::read_to_string(within(project, &file)?).ok()?;
+        let table = toml::de::DeTable::parse(text.trim_start_matches('\u{feff}')).ok()?;
+        let field = |name: &str| table.get_ref().get(name)?.get_ref().as_str();
+        let name = field("name").or_else(|| file.file_stem()?.to_str())?.to_owned();
+        Some((name, json!({"description": field("description")?, "config_file": file})))
+    };
+    entries(project.join(".codex/agents")).filter_map(describe).collect()
+}
+
+/// Answers a request that would otherwise wait for a person. An approved command stays confined.
+pub(super) fn answer(
+    approvals: &mut Approvals,
+    request: &ApprovalRequest,
+) -> impl Iterator<Item = String> {
+    let (reason, decision) = if request.tool == QUESTION_TOOL {
+        (approvals.explain(&request.id, UNATTENDED), Decision::Deny(String::new()))
+    } else {
+        (None, Decision::Allow(request.input.clone()))
+    };
+    reason.into_iter().chain(approvals.answer(&request.id, &decision))
+}

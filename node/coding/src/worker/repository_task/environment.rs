@@ -1,0 +1,144 @@
+//! Prepares the place in which a task runs: its container or sandbox, `setup` and attachments.
+
+use nexus_agents::Executor;
+use nexus_agents::repos::{CommandOutput, Isolation, Workspace, run_command};
+use nexus_agents::runs::Fence;
+use nexus_node_repos::{Commands, blocking, refused_hosts_note};
+
+use super::RepositoryTasks;
+use crate::worker::attachments;
+use crate::worker::attempt::{Attempt, TaskError};
+
+/// Maximum characters of a failed setup's output, which has to fit into a note.
+const SETUP_OUTPUT_CHARS_MAX: usize = 1_200;
+
+impl RepositoryTasks {
+    /// Returns the kind of place in which the task's agent and commands run.
+    pub(super) fn isolation(&self, attempt: &Attempt, repo: &str) -> Result<Isolation, TaskError> {
+        Ok(self.repos.environments.isolation(repo, attempt.image())?)
+    }
+
+    /// Builds the image or tries the sandbox if necessary, and fails while the task cannot run
+    /// there.
+    pub(super) async fn require_environment(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+    ) -> Result<(), TaskError> {
+        let plan = self.repos.containers.plan(repo, attempt.image())?;
+        if let Some((plan, agent)) = plan.zip(self.agents.kind(attempt)) {
+            let check = Box::pin(self.repos.containers.for_agent(&plan, agent));
+            self.steps.while_assigned(attempt, check).await??;
+            return Ok(());
+        }
+        self.setup_executor(attempt, repo).await.map(drop)
+    }
+
+    async fn setup_executor(&self, attempt: &Attempt, repo: &str) -> Result<Executor, TaskError> {
+        let choose = Box::pin(self.repos.checks.executor(repo, attempt.image(), false));
+        Ok(self.steps.while_assigned(attempt, choose).await??)
+    }
+
+    /// Prepares the workspace for the agent's place, and returns it.
+    pub(super) async fn mount(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+    ) -> Result<Workspace, TaskError> {
+        let executor = self.repos.environments.executor(repo, attempt.image()).await?;
+        let workspace = self.workspace(attempt, repo).await?;
+        let mount = move || workspace.mount(executor).map(|_| workspace);
+        Ok(blocking(&self.context.jobs, mount).await?)
+    }
+
+    /// Writes the task's attachments, and returns the paragraph that names them.
+    pub(super) async fn write_attachments(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+    ) -> Result<Option<String>, TaskError> {
+        let task = attempt.assignment.task.id;
+        let mut paths = String::new();
+        for (name, content) in
+            self.context.cluster.read_local(|view| attachments::of(view, task))?
+        {
+            let Some(content) = content else {
+                return Err(TaskError::Permanent(format!(
+                    "its attachment {name} is gone or over the limit: remove that line with `nexus \
+                     task edit {task} --text`"
+                )));
+            };
+            let workspace = self.workspace(attempt, repo).await?;
+            let path =
+                blocking(&self.context.jobs, move || workspace.attach(&name, &content)).await?;
+            paths += &format!("\n- {}", path.display());
+        }
+        Ok((!paths.is_empty()).then(|| format!("Read or view the task's attachments:{paths}")))
+    }
+
+    /// Runs `setup` once in each workspace. If it fails on an agent's unfinished work, returns a
+    /// paragraph that asks the agent to fix that.
+    pub(super) async fn set_up(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+    ) -> Result<Option<String>, TaskError> {
+        let workspace = self.workspace(attempt, repo).await?;
+        if workspace.is_set_up() {
+            return Ok(None);
+        }
+        let mut problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
+        if problem.is_some() && self.isolation(attempt, repo)? == Isolation::Sandbox {
+            // This finds a tool that is gone, and replaces a damaged cache.
+            let retry = Box::pin(self.repos.checks.baseline(repo, false));
+            self.steps.while_assigned(attempt, retry).await??;
+            problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
+        }
+        let code = self.code(attempt)?;
+        let has_work = code.result.is_some()
+            || code.checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty());
+        if let Some(problem) = problem.take_if(|_| !has_work) {
+            return Err(TaskError::Permanent(problem));
+        }
+        blocking(&self.context.jobs, move || workspace.record_setup()).await?;
+        Ok(problem.map(|problem| {
+            format!("The work so far may have broken this folder's setup, because {problem}")
+        }))
+    }
+
+    /// Runs `setup`, and describes its failure.
+    async fn run_setup(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        workspace: &Workspace,
+    ) -> Result<Option<String>, TaskError> {
+        let Commands { setup: Some(setup), timeout, .. } = self.repos.checks.commands(repo).await?
+        else {
+            return Ok(None);
+        };
+        let (executor, own) = (self.setup_executor(attempt, repo).await?, workspace.clone());
+        let executor = blocking(&self.context.jobs, move || own.mount(executor)).await?;
+        let (folder, fence) = (&attempt.folder, Fence::new(&self.context.clock));
+        workspace.clear_network_log();
+        let run =
+            run_command(&setup, folder, &executor, timeout, SETUP_OUTPUT_CHARS_MAX, Some(&fence));
+        let ran = self.fenced(attempt, &fence, Box::pin(run)).await?.map_err(|error| {
+            TaskError::Transient(format!("cannot start the setup command: {error}"))
+        })?;
+        let Some(outcome) = failure(&ran) else { return Ok(None) };
+        let log = workspace.network_log();
+        self.repos.environments.check_network(repo, &log, &ran.output)?;
+        let hosts = refused_hosts_note(&log).unwrap_or_default();
+        Ok(Some(format!("the setup command `{setup:.300}` {outcome}:\n{hosts}{}", ran.output)))
+    }
+}
+
+fn failure(ran: &CommandOutput) -> Option<String> {
+    Some(match ran.exit_code {
+        _ if ran.timed_out => format!("timed out after {} s", ran.duration.as_secs()),
+        Some(0) => return None,
+        Some(code) => format!("failed with exit code {code}"),
+        None => "was killed".to_owned(),
+    })
+}

@@ -1,0 +1,178 @@
+//! Turns the end of a turn into a checked result, an answer, a question, or a reason for giving up.
+
+use nexus_agents::repos::{Committed, Isolation, Message};
+use nexus_agents::runs::Fence;
+use nexus_domain::command::repos::{Check, Report, Submission};
+use nexus_domain::limits::team;
+use nexus_domain::tasks::{Outcome, Remarks};
+use nexus_node_repos::blocking;
+
+use super::{Commit, RepositoryTasks, warnings};
+use crate::worker::assignments::has_outcomes;
+use crate::worker::attempt::{Attempt, TaskError, evidence};
+use crate::worker::prompt;
+
+/// The end of a turn, as it is submitted.
+struct Ending<'a> {
+    outcome: Outcome,
+    answer: &'a str,
+    commit: Commit,
+    check: Option<Check>,
+}
+
+impl RepositoryTasks {
+    /// Submits the workspace with the agent's answer. Only a result is committed and checked.
+    pub(super) async fn finish(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        answer: &str,
+    ) -> Result<(), TaskError> {
+        let steps = &self.steps;
+        let mut stated = prompt::stated_outcome(answer).filter(|(outcome, _)| {
+            *outcome != Outcome::Result && has_outcomes(&self.context.cluster)
+        });
+        match steps.run(attempt, || self.save(attempt, repo)).await {
+            // Other machines reject some files, such as an invalid `.gitmodules`. The commit
+            // returns those to the agent, and any other cause fails the next checkpoint too.
+            Err(TaskError::Permanent(why)) => {
+                tracing::warn!(
+                    task = attempt.assignment.task.id,
+                    "cannot checkpoint a turn: {why}"
+                );
+                stated = None;
+            }
+            saved => saved?,
+        }
+        if let Some((outcome, answer)) = &stated {
+            // The unfinished work stays in the checkpoint.
+            let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
+            let commit = Commit { id: base.clone(), base, notes: Vec::new() };
+            let ending = Ending { outcome: *outcome, answer, commit, check: None };
+            return steps.run(attempt, || self.submit(attempt, repo, &ending)).await;
+        }
+        let commit = match steps.run(attempt, || self.commit(attempt, repo, answer)).await? {
+            Committed::Done { base, commit, notes } => Commit { base, id: commit, notes },
+            Committed::Refused(why) => {
+                let (tokens, report) =
+                    (self.tokens_used(attempt).await, Report::NotCommitted { why });
+                return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
+            }
+        };
+        steps.run(attempt, || self.save(attempt, repo)).await?;
+        steps.run(attempt, || self.require_whole_result(attempt, repo, &commit)).await?;
+        let (outcome, check) = if commit.id != commit.base {
+            (Outcome::Result, steps.run(attempt, || self.check(attempt, repo, &commit.id)).await?)
+        } else if answer.trim_end().ends_with(['?', '？']) {
+            (Outcome::Question, None)
+        } else {
+            (Outcome::Answer, None)
+        };
+        let ending = Ending { outcome, answer, commit, check };
+        steps.run(attempt, || self.submit(attempt, repo, &ending)).await
+    }
+
+    async fn commit(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        answer: &str,
+    ) -> Result<Committed, TaskError> {
+        let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
+        let (workspace, head) = (self.workspace(attempt, repo).await?, self.head(repo).await?);
+        let executor = self.repos.environments.executor(repo, attempt.image()).await?;
+        let chosen = prompt::commit_message(answer).map(str::to_owned);
+        let title = attempt.title().to_owned();
+        let commit = move || {
+            let message = chosen.as_deref().map_or(Message::Fallback(&title), Message::Chosen);
+            workspace.with_executor(executor).commit(&base, &head, message)
+        };
+        Ok(blocking(&self.context.jobs, commit).await?)
+    }
+
+    pub(super) async fn check(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        commit: &str,
+    ) -> Result<Option<Check>, TaskError> {
+        let fence = Fence::new(&self.context.clock);
+        let check = Box::pin(self.repos.checks.run(repo, commit, &fence));
+        Ok(self.fenced(attempt, &fence, check).await??)
+    }
+
+    /// Copies the result to a second machine, and reports it.
+    async fn submit(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        ending: &Ending<'_>,
+    ) -> Result<(), TaskError> {
+        let Ending { outcome, answer, commit, check } = ending;
+        let replica = self.repos.replicas.open(repo).await?;
+        let (base, id) = (commit.base.clone(), commit.id.clone());
+        let compare = move || replica.changes(&base, &id, team::DIFF_BYTES_MAX);
+        let changes = blocking(&self.context.jobs, compare).await?;
+        let mut sentences = vec![match outcome {
+            Outcome::Result => {
+                format!("The changes are on the branch task/{}.", attempt.assignment.task.id)
+            }
+            Outcome::Answer => "No files were changed.".to_owned(),
+            Outcome::Question => "The agent has a question.".to_owned(),
+            Outcome::GaveUp => "The agent gave up.".to_owned(),
+        }];
+        sentences.extend(commit.notes.iter().cloned());
+        let mut remarks =
+            Some(Box::pin(self.remarks(attempt, repo, ending, &changes.files)).await?);
+        if let Some(remarks) = remarks.take_if(|_| !has_outcomes(&self.context.cluster)) {
+            sentences.extend(remarks.warnings);
+        }
+        let submission = Submission {
+            base: commit.base.clone(),
+            result: self.repos.replicas.publish(repo, &commit.id, None).await?,
+            check: check.clone(),
+            text: sentences.join(" "),
+            evidence: evidence(answer, &changes.files, changes.diff),
+            remarks,
+        };
+        let tokens = self.tokens_used(attempt).await;
+        self.report(attempt, tokens, Report::Submitted(Box::new(submission))).await
+    }
+
+    async fn remarks(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+        ending: &Ending<'_>,
+        files: &[String],
+    ) -> Result<Remarks, TaskError> {
+        let (checks, environments) = (&self.repos.checks, &self.repos.environments);
+        let (workspace, commands) =
+            (self.workspace(attempt, repo).await?, checks.commands(repo).await?);
+        let mut refused_hosts = Vec::from_iter(workspace.network_log().refused);
+        let allowed = environments.rules(repo).unwrap_or_default().hosts;
+        refused_hosts.retain(|host| !allowed.contains(host));
+        let (replica, files) = (self.repos.replicas.open(repo).await?, files.to_vec());
+        let (base, id) = (ending.commit.base.clone(), ending.commit.id.clone());
+        let is_finished = matches!(ending.outcome, Outcome::Result | Outcome::Answer);
+        let inspect = move || {
+            let outside = if is_finished { workspace.work_outside(&id)? } else { Vec::new() };
+            let mut found = warnings::of_changes(&replica, [&base, &id], &files, &commands)?;
+            found.extend(warnings::listing("Work that is not in the commit", &outside));
+            Ok(found)
+        };
+        let mut warnings = blocking(&self.context.jobs, inspect).await?;
+        if ending.check.is_some()
+            && environments.isolation(repo, None)? == Isolation::Sandbox
+            && Box::pin(checks.baseline(repo, true)).await?.failed_in_sandbox.is_some()
+        {
+            warnings.push(warnings::UNCONFINED_CHECK.to_owned());
+        }
+        Ok(Remarks { outcome: ending.outcome, warnings, refused_hosts })
+    }
+
+    async fn tokens_used(&self, attempt: &Attempt) -> Option<u64> {
+        let owner = self.assignments.reload(&attempt.assignment)?.work.owner?;
+        self.assignments.tokens_used(&attempt.assignment, &owner).await
+    }
+}

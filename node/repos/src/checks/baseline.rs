@@ -1,0 +1,204 @@
+//! Tries setup and check on the target branch, so that no agent is blamed for this machine.
+
+use std::fs;
+use std::path::Path;
+
+use nexus_agents::Executor;
+use nexus_agents::repos::Isolation;
+use nexus_agents::sandbox::{Sandbox, remove_folder};
+use nexus_contract::board::Check;
+use nexus_contract::repos::Baseline;
+use nexus_domain::{Event, tasks};
+use nexus_node_format::tasks::check_view;
+
+use super::workspace::CheckWorkspace;
+use super::{Checks, Commands};
+use crate::environments::{Local, file_error};
+use crate::error::{RepoError, blocking};
+use crate::log::{target, wait_for_event};
+
+/// The commands that are tried, and their place.
+struct Attempt<'a> {
+    checks: &'a Checks,
+    repo: &'a str,
+    head: &'a str,
+    commands: &'a Commands,
+    workspace: CheckWorkspace,
+}
+
+impl Checks {
+    /// Runs setup and check on the head, in a fresh workspace. With `may_reuse`, returns an earlier
+    /// result for the same commands and settings instead.
+    ///
+    /// # Errors
+    /// If the workspace or the sandbox cannot be prepared, or a registry is unreachable.
+    pub async fn baseline(&self, repo: &str, may_reuse: bool) -> Result<Baseline, RepoError> {
+        let slot = self.pool(repo).for_baseline().await;
+        let target = target(&self.context.cluster, repo)?;
+        let commands = self.commands_at(repo, &target).await?;
+        let before = self.environments.read(repo)?;
+        if let Some(known) = commands.baseline_in(&before).filter(|_| may_reuse) {
+            return Ok(known.clone());
+        }
+        let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
+        let attempt = Attempt { checks: self, repo, head, commands: &commands, workspace };
+        let found = Box::pin(attempt.run()).await;
+        attempt.workspace.delete().await?;
+        let found = found?;
+        let baseline = Some(([commands.setup.clone(), commands.check.clone()], found.clone()));
+        self.environments.update(repo, |now| {
+            // The owner may have changed the rules meanwhile.
+            now.map(|now| if now == before { Local { baseline, ..now } } else { now })
+        })?;
+        Ok(found)
+    }
+
+    /// Returns the place for one of a repository's commands. In a sandboxed repository, that is the
+    /// host if the command passes only there on the target branch. A check includes its setup.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] while this machine cannot run the commands.
+    pub async fn executor(
+        &self,
+        repo: &str,
+        image: Option<&str>,
+        is_check: bool,
+    ) -> Result<Executor, RepoError> {
+        let executor = self.environments.executor(repo, image).await?;
+        if !matches!(executor, Executor::Sandbox(_)) {
+            return Ok(executor);
+        }
+        let failed = Box::pin(self.baseline(repo, true)).await?.failed_in_sandbox;
+        self.environments.check_usable(repo).await?;
+        match failed {
+            Some(failed)
+                if is_check || self.commands(repo).await?.setup == Some(failed.command.clone()) =>
+            {
+                self.environments.host(repo)
+            }
+            Some(_) | None => Ok(executor),
+        }
+    }
+
+    /// Tries the commands of each sandboxed repository that this machine works for, whenever they
+    /// have changed. Never returns.
+    pub(crate) async fn keep_baselines(&self) {
+        let cluster = &self.context.cluster;
+        let mut hints = cluster.background_hints();
+        loop {
+            let configs = cluster.read_local(|view| tasks::worker_configs(view));
+            let own = configs.unwrap_or_default().remove(&cluster.node()).unwrap_or_default();
+            for repo in own.offers.into_iter().filter_map(|offer| offer.repo) {
+                if matches!(self.environments.isolation(&repo, None), Ok(Isolation::Sandbox))
+                    && let Err(error) = Box::pin(self.baseline(&repo, true)).await
+                {
+                    tracing::debug!(%repo, %error, "cannot try the setup and the check");
+                }
+            }
+            wait_for_event(&mut hints, |it| matches!(it, Event::Repo { .. } | Event::Team)).await;
+        }
+    }
+}
+
+impl Commands {
+    /// Returns the recorded result, if it is that of these commands.
+    pub(crate) fn baseline_in<'a>(&self, local: &'a Local) -> Option<&'a Baseline> {
+        let ([setup, check], baseline) = local.baseline.as_ref()?;
+        (*setup == self.setup && *check == self.check).then_some(baseline)
+    }
+}
+
+impl Attempt<'_> {
+    async fn run(&self) -> Result<Baseline, RepoError> {
+        let environments = &self.checks.environments;
+        let executor = environments.executor(self.repo, None).await?;
+        let has_caches = matches!(&executor, Executor::Sandbox(it) if it.caches.exists());
+        let first =
+            Baseline { result: self.run_in(executor.clone()).await?, ..Baseline::default() };
+        let failed = first.result.as_ref().filter(|result| !result.passed);
+        let (Some(failed), Executor::Sandbox(sandbox)) = (failed, executor) else {
+            return Ok(first);
+        };
+        if let Some(tool) = missing_tool(failed)
+            && !environments.has_tool(self.repo, tool)?
+        {
+            return Ok(Baseline { missing_tool: Some(tool.to_owned()), ..first });
+        }
+        if has_caches && let Some(passed) = self.retry_with_new_caches(&sandbox).await? {
+            return Ok(passed);
+        }
+        let outside = self.run_in(environments.host(self.repo)?).await?.filter(|it| it.passed);
+        if outside.is_none() {
+            return Ok(first);
+        }
+        // One flaky failure must not take the commands out of the sandbox.
+        if !has_caches && let Some(passed) = self.retry_with_new_caches(&sandbox).await? {
+            return Ok(passed);
+        }
+        Ok(Baseline { result: outside, failed_in_sandbox: first.result, missing_tool: None })
+    }
+
+    /// Runs the commands with empty caches, which replace the old ones if that helps.
+    async fn retry_with_new_caches(&self, old: &Sandbox) -> Result<Option<Baseline>, RepoError> {
+        let (current, new) = (old.caches.clone(), old.caches.with_extension("new"));
+        let sandbox = Box::new(Sandbox { caches: new.clone(), ..old.clone() });
+        let result = self.run_in(Executor::Sandbox(sandbox)).await?.filter(|it| it.passed);
+        let has_passed = result.is_some();
+        let settle = move || {
+            let done = if has_passed { replace(&current, &new) } else { remove_folder(&new) };
+            done.map_err(file_error(&current))
+        };
+        blocking(&self.checks.context.jobs, settle).await?;
+        Ok(has_passed.then(|| Baseline { result, ..Baseline::default() }))
+    }
+
+    async fn run_in(&self, executor: Executor) -> Result<Option<Check>, RepoError> {
+        let Commands { setup, check, timeout } = self.commands;
+        let (setup, last) = match (setup.as_deref(), check.as_deref()) {
+            (setup, Some(check)) => (setup, check),
+            (Some(setup), None) => (None, setup),
+            (None, None) => return Ok(None),
+        };
+        self.workspace.delete().await?;
+        let workspace = self.workspace.clone().with_executor(executor);
+        let ran = Box::pin(workspace.check(self.head, setup, last, *timeout, None)).await?;
+        self.checks.explain(self.repo, &workspace, ran).map(check_view).map(Some)
+    }
+}
+
+/// Replaces the caches. Running tasks still use the old ones, which go at the next replacement.
+fn replace(current: &Path, new: &Path) -> std::io::Result<()> {
+    let old = current.with_extension("old");
+    remove_folder(&old)?;
+    fs::rename(current, old).and_then(|()| fs::rename(new, current))
+}
+
+/// Returns the program that a command did not find. A file of the project does not count, because a
+/// task may exist to write it.
+fn missing_tool(failed: &Check) -> Option<&str> {
+    let endings = [": not found", ": command not found", ": No such file or directory"];
+    let mut lines = failed.output.lines().rev().filter(|_| failed.exit_code == Some(127));
+    let start = lines.find_map(|line| endings.iter().find_map(|end| line.strip_suffix(end)))?;
+    let name = start.rsplit(": ").next()?.trim_matches(['\'', '‘', '’']);
+    let is_script = start.contains("sh: ") && name.ends_with(".sh");
+    (!name.contains(['/', ' ']) && !is_script).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_script_of_the_project_is_no_missing_tool() {
+        for (output, tool) in [
+            ("/bin/sh: 1: pnpm: not found\n", Some("pnpm")),
+            ("/usr/bin/env: ‘node’: No such file or directory", Some("node")),
+            ("./ci: line 3: uv: command not found", Some("uv")),
+            ("/bin/sh: 1: ./check: not found", None),
+            ("bash: check.sh: No such file or directory", None),
+        ] {
+            let failed = Check { exit_code: Some(127), output: output.into(), ..Check::default() };
+            assert_eq!(missing_tool(&failed), tool);
+        }
+    }
+}

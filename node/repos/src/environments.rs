@@ -1,0 +1,277 @@
+//! Decides where a repository's commands run on this machine.
+//!
+//! A container comes from the log. Everything else is the choice of this machine's owner, and so is
+//! kept in a local file that no other machine can change. `rules` validates those choices.
+
+mod rules;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use nexus_agents::repos::Isolation;
+use nexus_agents::sandbox::{self, NetworkLog, Sandbox};
+use nexus_agents::{Executor, GitError};
+use nexus_contract::board::Check;
+use nexus_contract::repos::{Baseline, EnvironmentRequest, WorkerRules};
+use nexus_domain::tasks;
+use nexus_node_core::Context;
+use nexus_rt::lock;
+use serde::{Deserialize, Serialize};
+use tokio::net::TcpStream;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+
+use crate::containers::Containers;
+use crate::error::{RepoError, blocking};
+use crate::log::repository;
+
+/// The parent of each repository's settings and caches, relative to the data folder.
+const FOLDER: &str = "coding/environments";
+/// The timeout for finding out that a registry is still unreachable.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// This machine's settings for one repository. One that an earlier release has added has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Local {
+    pub(crate) sandbox: bool,
+    /// The `PATH` of the shell in which the owner last ran `nexus repo add`.
+    pub(crate) path: Option<String>,
+    pub(crate) allow: WorkerRules,
+    /// The setup and check commands that were last tried with these settings, and their result.
+    pub(crate) baseline: Option<([Option<String>; 2], Baseline)>,
+}
+
+/// The environments of this machine's repositories.
+#[derive(Debug)]
+pub struct Environments {
+    context: Context,
+    containers: Arc<Containers>,
+    home: PathBuf,
+    /// Serializes changes of the files.
+    writing: Mutex<()>,
+    /// For each repository, the host that a command could not reach, and the address to try.
+    unreachable: Mutex<BTreeMap<String, (String, String)>>,
+    /// Wakes the worker when the result of [`Self::check_usable`] may have changed.
+    pub changed: Notify,
+}
+
+impl Environments {
+    pub(crate) fn new(context: &Context, containers: &Arc<Containers>, home: &Path) -> Arc<Self> {
+        Arc::new(Self {
+            context: context.clone(),
+            containers: Arc::clone(containers),
+            home: home.to_owned(),
+            writing: Mutex::default(),
+            unreachable: Mutex::default(),
+            changed: Notify::new(),
+        })
+    }
+
+    /// Returns the kind of place for a repository's work. `image` is that of a profile.
+    ///
+    /// # Errors
+    /// If the settings cannot be read, or the owner's container is gone.
+    pub fn isolation(&self, repo: &str, image: Option<&str>) -> Result<Isolation, RepoError> {
+        if self.containers.plan(repo, image)?.is_some() {
+            return Ok(Isolation::Container { image: image.map(str::to_owned) });
+        }
+        let cluster = &self.context.cluster;
+        let configs = cluster.read_local(|view| tasks::worker_configs(view))?;
+        let offer = configs.get(&cluster.node()).and_then(|config| config.offer_in(repo));
+        let is_full = offer.is_some_and(|offer| offer.skips_approvals);
+        Ok(if !is_full && self.read(repo)?.sandbox { Isolation::Sandbox } else { Isolation::Host })
+    }
+
+    /// Describes the place for setup, commit hooks and checks.
+    ///
+    /// # Errors
+    /// As [`Self::isolation`], and if a container's image is missing.
+    pub async fn executor(&self, repo: &str, image: Option<&str>) -> Result<Executor, RepoError> {
+        let plan = self.containers.plan(repo, image)?;
+        if let Some(container) = Box::pin(self.containers.for_commands(plan.as_ref())).await? {
+            return Ok(Executor::Container(Box::new(container)));
+        }
+        if self.isolation(repo, image)? == Isolation::Host {
+            return self.host(repo);
+        }
+        Ok(Executor::Sandbox(Box::new(self.sandbox(repo)?)))
+    }
+
+    pub(crate) fn host(&self, repo: &str) -> Result<Executor, RepoError> {
+        Ok(Executor::Host { path: Some(self.path(repo)?) })
+    }
+
+    /// Describes a repository's sandbox.
+    ///
+    /// # Errors
+    /// If the settings cannot be read.
+    pub fn sandbox(&self, repo: &str) -> Result<Sandbox, RepoError> {
+        let data = &self.context.data;
+        Ok(Sandbox {
+            rules: self.rules(repo)?,
+            path: self.path(repo)?,
+            home: self.home.clone(),
+            data: data.canonicalize().map_err(file_error(data))?,
+            caches: self.folder(repo).join("caches"),
+            ..Sandbox::default()
+        })
+    }
+
+    /// Returns the owner's rules.
+    ///
+    /// # Errors
+    /// If the settings cannot be read.
+    pub fn rules(&self, repo: &str) -> Result<WorkerRules, RepoError> {
+        Ok(self.read(repo)?.allow)
+    }
+
+    /// Adds to the owner's rules.
+    ///
+    /// # Errors
+    /// If a rule is invalid, or the settings cannot be saved.
+    pub fn allow(&self, repo: &str, allow: WorkerRules) -> Result<(), RepoError> {
+        let request = EnvironmentRequest { allow, ..EnvironmentRequest::default() };
+        self.update(repo, |local| self.apply(local?, &request))
+    }
+
+    /// Returns the `PATH` of a repository's commands.
+    ///
+    /// # Errors
+    /// If the settings cannot be read.
+    pub fn path(&self, repo: &str) -> Result<OsString, RepoError> {
+        let cluster = &self.context.cluster;
+        let row = repository(cluster, repo)?;
+        let clone = row.holder(cluster.node()).map(|holder| Path::new(&holder.folder));
+        let given = self.read(repo)?.path.unwrap_or_default();
+        Ok(rules::search_path([given.into(), nexus_node_config::search_path()], clone))
+    }
+
+    /// Returns the settings with the changes of a request.
+    pub(crate) fn apply(
+        &self,
+        old: Local,
+        request: &EnvironmentRequest,
+    ) -> Result<Local, RepoError> {
+        let allow = rules::extended(old.allow.clone(), &request.allow, &self.context.data);
+        let new = Local {
+            sandbox: request.sandbox.unwrap_or(old.sandbox),
+            path: request.path.clone().or_else(|| old.path.clone()),
+            allow: allow.map_err(RepoError::Invalid)?,
+            baseline: old.baseline.clone(),
+        };
+        Ok(if new == old { new } else { Local { baseline: None, ..new } })
+    }
+
+    /// Reads the settings. A damaged file must not turn the sandbox off, so it is an error.
+    pub(crate) fn read(&self, repo: &str) -> Result<Local, RepoError> {
+        let file = self.folder(repo).join("settings.json");
+        match fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Local::default()),
+            read => read.map_err(|error| {
+                RepoError::Unavailable(format!(
+                    "cannot read {} ({error}): run `nexus repo add` again, with its --allow flags",
+                    file.display()
+                ))
+            }),
+        }
+    }
+
+    /// Replaces the settings with a function of the current ones.
+    pub(crate) fn update(
+        &self,
+        repo: &str,
+        change: impl FnOnce(Result<Local, RepoError>) -> Result<Local, RepoError>,
+    ) -> Result<(), RepoError> {
+        let (_writing, folder) = (lock(&self.writing), self.folder(repo));
+        let (new, file) = (change(self.read(repo))?, folder.join("settings.json"));
+        fs::create_dir_all(&folder)
+            .and_then(|()| nexus_rt::write_atomic(&file, &serde_json::to_vec_pretty(&new)?, 0o600))
+            .map_err(file_error(&file))?;
+        self.changed.notify_one();
+        Ok(())
+    }
+
+    /// Returns the folder with a repository's settings and caches.
+    pub(crate) fn folder(&self, repo: &str) -> PathBuf {
+        let folder = self.context.data.join(FOLDER).join(repo);
+        std::path::absolute(&folder).unwrap_or(folder)
+    }
+
+    /// Looks for the network as the cause of a failed command, for which no agent must be blamed.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] if the output is about an allowed host that did not answer.
+    pub fn check_network(
+        &self,
+        repo: &str,
+        log: &NetworkLog,
+        output: &str,
+    ) -> Result<(), RepoError> {
+        // Tools also connect without need, such as to look for updates.
+        let is_cause =
+            |host: &str| output.contains(host) || output.contains("CONNECT tunnel failed");
+        let Some(found) = log.unreachable.iter().find(|(host, _)| is_cause(host)) else {
+            return Ok(());
+        };
+        lock(&self.unreachable).insert(repo.to_owned(), found.clone());
+        self.changed.notify_one();
+        Err(RepoError::Unavailable(unreachable_text(&found.0)))
+    }
+
+    /// Checks that this machine can run a repository's commands now.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] while the sandbox, a tool or the network is missing.
+    pub async fn check_usable(&self, repo: &str) -> Result<(), RepoError> {
+        if self.isolation(repo, None)? != Isolation::Sandbox {
+            return Ok(());
+        }
+        let probed = blocking(&self.context.jobs, || Ok(sandbox::probe())).await?;
+        probed.map_err(|why| {
+            RepoError::Unavailable(format!("{why}; or run `nexus repo add --sandbox=false`"))
+        })?;
+        let unreachable = lock(&self.unreachable).get(repo).cloned();
+        if let Some((host, address)) = unreachable {
+            if !matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_))) {
+                return Err(RepoError::Unavailable(unreachable_text(&host)));
+            }
+            self.forget_unreachable(repo);
+        }
+        let Some((_, Baseline { missing_tool: Some(tool), result, .. })) =
+            self.read(repo)?.baseline
+        else {
+            return Ok(());
+        };
+        if self.has_tool(repo, &tool)? {
+            return self.update(repo, |local| Ok(Local { baseline: None, ..local? }));
+        }
+        let Check { command, .. } = result.unwrap_or_default();
+        Err(RepoError::Unavailable(format!(
+            "`{command}` needs {tool}, which is not in the PATH: install it, run `nexus repo add` \
+             in a shell that has it, or add a --setup command that installs it"
+        )))
+    }
+
+    /// Ends the wait for a host, which the repository may no longer need.
+    pub(crate) fn forget_unreachable(&self, repo: &str) {
+        lock(&self.unreachable).remove(repo);
+    }
+
+    pub(crate) fn has_tool(&self, repo: &str, name: &str) -> Result<bool, RepoError> {
+        Ok(std::env::split_paths(&self.path(repo)?).any(|folder| folder.join(name).is_file()))
+    }
+}
+
+fn unreachable_text(host: &str) -> String {
+    format!("cannot reach {host}: check this machine's network")
+}
+
+pub(crate) fn file_error(path: &Path) -> impl FnOnce(io::Error) -> GitError {
+    move |source| GitError::File { path: path.to_owned(), source }
+}

@@ -1,0 +1,114 @@
+//! Validates the owner's rules and `PATH`.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use nexus_agents::containers::is_variable_name;
+use nexus_agents::runs::command_rules::simple_commands;
+use nexus_agents::sandbox::parse_host;
+use nexus_contract::repos::WorkerRules;
+
+/// The limits of each list of rules.
+const RULES_MAX: usize = 100;
+const RULE_CHARS_MAX: usize = 1_000;
+
+/// Adds rules. An empty one removes the earlier rules of its list.
+pub(super) fn extended(
+    old: WorkerRules,
+    new: &WorkerRules,
+    data: &Path,
+) -> Result<WorkerRules, String> {
+    let variable = |name: &str| {
+        let error = "--pass-env takes the name of one of the node's variables, not a value";
+        is_variable_name(name).then(|| name.to_owned()).ok_or(error.to_owned())
+    };
+    Ok(WorkerRules {
+        hosts: extend(old.hosts, &new.hosts, &parse_host)?,
+        paths: extend(old.paths, &new.paths, &|path| parse_path(path, data))?,
+        variables: extend(old.variables, &new.variables, &variable)?,
+        mcp_servers: extend(old.mcp_servers, &new.mcp_servers, &|name| Ok(name.to_owned()))?,
+        commands: extend(old.commands, &new.commands, &parse_command)?,
+    })
+}
+
+fn extend(
+    mut list: Vec<String>,
+    new: &[String],
+    parse: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<Vec<String>, String> {
+    for text in new.iter().map(|text| text.trim()) {
+        match text.chars().count() {
+            0 => list.clear(),
+            1..=RULE_CHARS_MAX => list.push(parse(text)?),
+            _ => return Err(format!("the rule {text:.40}… exceeds {RULE_CHARS_MAX} characters")),
+        }
+    }
+    list.sort();
+    list.dedup();
+    if list.len() > RULES_MAX {
+        return Err(format!("a list has more than {RULES_MAX} rules: give \"\" to empty it"));
+    }
+    Ok(list)
+}
+
+fn parse_path(text: &str, data: &Path) -> Result<String, String> {
+    let (path, suffix) = text.strip_suffix(":rw").map_or((text, ""), |path| (path, ":rw"));
+    let path = Path::new(path);
+    let Some(real) = path.canonicalize().ok().filter(|_| path.is_absolute()) else {
+        return Err(format!(
+            "cannot allow {text}: give the absolute path of an existing file or folder"
+        ));
+    };
+    let is_data = data.canonicalize().is_ok_and(|data| real.starts_with(data));
+    if is_data || real.parent().is_none() || real.starts_with("/proc") {
+        return Err(format!("cannot allow {text}, which exposes the node: name another folder"));
+    }
+    let is_plain = !path.iter().any(|part| part == "..");
+    let path: PathBuf = if is_plain { path.components().collect() } else { real };
+    Ok(format!("{}{suffix}", path.display()))
+}
+
+fn parse_command(text: &str) -> Result<String, String> {
+    if simple_commands(text).is_some_and(|commands| commands.len() == 1) {
+        return Ok(text.to_owned());
+    }
+    Err(format!(
+        "invalid rule {text:?}: give the first words of one command, such as \"cargo test\""
+    ))
+}
+
+/// Joins values of `PATH`, without relative entries and those in the owner's clone. An active
+/// virtual environment there would make a check test the clone instead of the workspace.
+pub(super) fn search_path(values: [OsString; 2], clone: Option<&Path>) -> OsString {
+    let is_in_clone = |folder: &Path| clone.is_some_and(|clone| folder.starts_with(clone));
+    let mut kept = Vec::new();
+    for folder in values.iter().flat_map(std::env::split_paths) {
+        let is_outside =
+            !is_in_clone(&folder) && !folder.canonicalize().is_ok_and(|it| is_in_clone(&it));
+        if folder.is_absolute() && is_outside && !kept.contains(&folder) {
+            kept.push(folder);
+        }
+    }
+    std::env::join_paths(kept).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn callers_path_comes_first_without_entries_in_the_clone() {
+        let values = ["/shop/.venv/bin:/new::.:/usr/bin", "/usr/bin:/shop/bin:/shopping"];
+        let path = search_path(values.map(OsString::from), Some(Path::new("/shop")));
+        assert_eq!(path, "/new:/usr/bin:/shopping");
+    }
+
+    #[test]
+    fn data_folder_cannot_be_allowed() {
+        let data = tempfile::tempdir().unwrap();
+        for path in [&format!("{}/.:rw", data.path().display()), "/", "/no/such/folder", "usr"] {
+            assert!(parse_path(path, data.path()).is_err(), "{path}");
+        }
+        assert_eq!(parse_path("/usr/:rw", data.path()).unwrap(), "/usr:rw");
+    }
+}

@@ -1,0 +1,104 @@
+//! The part of adding and listing a repository that concerns this machine's sandbox.
+
+use nexus_agents::repos::{Isolation, OwnerClone};
+use nexus_agents::sandbox;
+use nexus_contract::ApiError;
+use nexus_contract::repos::{AddRequest, Baseline, EnvironmentView, RepoView, WorkerRules};
+use nexus_node_format::tasks::check_text;
+
+use super::Registry;
+use crate::checks::Commands;
+use crate::environments::Local;
+use crate::error::{RepoError, blocking};
+
+impl Registry {
+    /// Runs a repository's setup and check on its target branch.
+    ///
+    /// # Errors
+    /// If this machine lacks the repository, or cannot start the commands.
+    pub async fn try_commands(&self, name: &str, may_reuse: bool) -> Result<Baseline, ApiError> {
+        let entry = self.current_entry(name).await?;
+        self.replicas.owner_clone(&entry.id).await?;
+        self.environments.forget_unreachable(&entry.id);
+        Ok(Box::pin(self.checks.baseline(&entry.id, may_reuse)).await?)
+    }
+
+    /// Adds to this machine's rules for a repository.
+    ///
+    /// # Errors
+    /// If this machine lacks the repository, or a rule is invalid.
+    pub async fn allow(&self, name: &str, rules: WorkerRules) -> Result<(), ApiError> {
+        let entry = self.current_entry(name).await?;
+        self.replicas.owner_clone(&entry.id).await?;
+        Ok(self.environments.allow(&entry.id, rules)?)
+    }
+
+    /// Returns this machine's settings after a request. A repository that is new here gets the
+    /// sandbox if that works.
+    pub(super) async fn choose_environment(
+        &self,
+        request: &AddRequest,
+        (repo, clone): (&str, &OwnerClone),
+        is_new: bool,
+    ) -> Result<Local, RepoError> {
+        let mut asked = request.environment.clone().unwrap_or_default();
+        if let Some(names) = request.container.as_ref().and_then(|it| it.variables.as_ref()) {
+            asked.allow.variables.extend(names.is_empty().then(String::new));
+            asked.allow.variables.extend_from_slice(names);
+        }
+        let known = self.environments.read(repo).ok().filter(|_| !is_new);
+        if asked.sandbox.unwrap_or(known.is_none()) {
+            match self.sandbox_obstacle(clone.clone()).await? {
+                Some(why) if asked.sandbox.is_some() => return Err(RepoError::Invalid(why)),
+                obstacle => asked.sandbox = Some(obstacle.is_none()),
+            }
+        }
+        self.environments.apply(known.unwrap_or_default(), &asked)
+    }
+
+    async fn sandbox_obstacle(&self, clone: OwnerClone) -> Result<Option<String>, RepoError> {
+        let find = move || {
+            let filter = clone.used_custom_filters()?.into_iter().next().map(|name| {
+                format!(
+                    "the git filter {name} would run outside the sandbox: stop using that filter"
+                )
+            });
+            Ok(sandbox::probe().err().or(filter))
+        };
+        blocking(&self.context.jobs, find).await
+    }
+
+    pub(super) async fn describe_environment(
+        &self,
+        view: &RepoView,
+    ) -> Result<EnvironmentView, RepoError> {
+        let (local, mut warnings) = (self.environments.read(&view.id)?, Vec::new());
+        let isolation = self.environments.isolation(&view.id, None)?;
+        let is_worker = view.machines.iter().any(|it| it.is_local && it.agent.is_some());
+        if is_worker && isolation == Isolation::Host {
+            let clone = self.replicas.owner_clone(&view.id).await?;
+            let obstacle = self.sandbox_obstacle(clone).await?;
+            warnings.extend(obstacle.map(|why| format!("no sandbox is available, because {why}")));
+        }
+        let (setup, check) = (view.setup.clone(), view.check.clone());
+        let baseline = Commands { setup, check, ..Commands::default() }.baseline_in(&local);
+        let sandbox = isolation == Isolation::Sandbox;
+        match baseline.filter(|baseline| baseline.missing_tool.is_none()) {
+            Some(Baseline { failed_in_sandbox: Some(failed), .. }) if sandbox => {
+                warnings.push(format!(
+                    "`{}` passes only outside the sandbox, so it runs there, with the code of \
+                     agents: `nexus repo check` shows what it needs",
+                    failed.command
+                ));
+            }
+            Some(Baseline { result: Some(failed), .. })
+                if !failed.passed && failed.commit == view.head =>
+            {
+                let (command, text) = (&failed.command, check_text(failed));
+                warnings.push(format!("`{command}` {text}: `nexus repo check` shows its output"));
+            }
+            Some(_) | None => {}
+        }
+        Ok(EnvironmentView { sandbox, allow: local.allow, warnings })
+    }
+}
