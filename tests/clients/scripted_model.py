@@ -25,6 +25,9 @@ Any step may also have
                            woke it. After an error it goes on to refuse instead
   "until": "REGEX"         take the step again and again, until the newest tool result matches
 
+For several conversations, the file has an object of such lists. A request takes its step from the
+list whose key comes first in the conversation.
+
 Served: POST /v1/messages (whole and streamed), POST /v1/messages/count_tokens, POST /v1/responses,
 POST /v2/chat/completions (whole and streamed; below another path, so that each is tested alone) and
 Google's POST /v1beta/models/MODEL:generateContent, :streamGenerateContent and :countTokens. A side
@@ -228,6 +231,20 @@ class Script:
             line["mismatch"] = mismatch
         with self.lock, open(self.log_path, "a", encoding="utf-8") as log:
             log.write(json.dumps(line, ensure_ascii=False) + "\n")
+
+
+class Conversations:
+    """One script for each conversation."""
+
+    def __init__(self, lists, log_path):
+        self.scripts = {key: Script(steps, log_path) for key, steps in lists.items()}
+        self.unknown = Script([], log_path)
+
+    def answer(self, path, request):
+        """The step that answers this request."""
+        text = json.dumps(request.get("messages") or request.get("input"))
+        key = min((key for key in self.scripts if key in text), key=text.find, default=None)
+        return self.scripts.get(key, self.unknown).answer(path, request)
 
 
 class Ids:
@@ -507,7 +524,8 @@ def main():
     parser.add_argument("--seconds", type=float, default=900, help="how long to serve")
     options = parser.parse_args()
     with open(options.steps, encoding="utf-8") as source:
-        Handler.script = Script(json.load(source), options.log)
+        steps = json.load(source)
+    Handler.script = Conversations(steps if isinstance(steps, dict) else {"": steps}, options.log)
     server = ThreadingHTTPServer(("127.0.0.1", options.port), Handler)
     server.daemon_threads = True
     end = threading.Timer(options.seconds, server.shutdown)

@@ -27,8 +27,11 @@ impl Shop {
         let clone = folder.path().join("shop");
         repository(&clone).await;
         git(&clone, &["branch", "-M", "main"]).await;
-        let add =
-            json!({"by": "person:pat", "folder": clone, "maxAgents": 0, "check": "ls cart.txt"});
+        let add = json!({
+            "by": "person:pat", "folder": clone, "maxAgents": 0, "check": "ls cart.txt",
+            // A sandbox needs the nexus binary.
+            "environment": {"sandbox": false},
+        });
         let added = node.http().post("/api/repos", &add).await.unwrap();
         let replica = node.data().join(format!("repos/{}.git", text(&added["repository"]["id"])));
         Self { node, clone, replica, _folder: folder }

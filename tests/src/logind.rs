@@ -25,9 +25,12 @@ struct Logind {
 #[zbus::interface(name = "org.freedesktop.login1.Manager")]
 impl Logind {
     fn inhibit(&self, what: &str, _who: &str, _why: &str, mode: &str) -> OwnedFd {
-        assert_eq!((what, mode), ("sleep", "delay"));
         let (ours, theirs) = UnixStream::pair().unwrap();
-        self.held.lock().unwrap().push(ours);
+        // A busy worker's lock on idle sleep does not delay a closed lid.
+        if (what, mode) != ("idle", "block") {
+            assert_eq!((what, mode), ("sleep", "delay"));
+            self.held.lock().unwrap().push(ours);
+        }
         std::os::fd::OwnedFd::from(theirs).into()
     }
 

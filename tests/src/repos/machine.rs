@@ -82,9 +82,16 @@ impl Machine {
         self.try_nexus(arguments).await.success().stdout
     }
 
-    /// Runs `nexus repo add` for the clone.
+    /// Runs `nexus repo add` for the clone. The scripted agent and its checks talk to the test
+    /// through files outside their workspace, so they get a sandbox only with `--sandbox`.
     pub async fn add_repository(&self, arguments: &[&str]) {
-        self.nexus(&[&["repo", "add", PROJECT][..], arguments].concat()).await;
+        let mut all = [&["repo", "add", PROJECT][..], arguments].concat();
+        let knows_flag = self.node.command(&[]).get_program() == command::binary().as_os_str();
+        let has_chosen = arguments.iter().any(|it| it.starts_with("--sandbox"));
+        if knows_flag && !has_chosen && self.home.join("bin/claude").exists() {
+            all.push("--sandbox=false");
+        }
+        self.nexus(&all).await;
     }
 
     /// Returns the repository, as `nexus repo list --json` prints it.
@@ -159,6 +166,16 @@ impl Machine {
             send(pid, Signal::CONT);
         }
         self.node.thaw();
+    }
+
+    /// Kills the descendants of the node whose arguments, separated by NUL, contain these words.
+    pub fn kill_descendants(&self, words: &str) {
+        for Process { pid, .. } in descendants(self.node.pid()) {
+            let arguments = std::fs::read_to_string(format!("/proc/{pid}/cmdline"));
+            if arguments.is_ok_and(|arguments| arguments.contains(words)) {
+                send(pid, Signal::KILL);
+            }
+        }
     }
 
     /// Kills the node with its agents and commands at once, as a power failure does.

@@ -98,7 +98,8 @@ impl Shop {
 
 /// Adds a clone on a machine that starts no agents.
 pub(crate) async fn add(node: &Node, clone: &Path, options: &[&str]) {
-    let add = ["repo", "add", clone.to_str().unwrap(), "--max-agents", "0", "--as", "anna"];
+    let add =
+        ["repo", "add", clone.to_str().unwrap(), "--max-agents=0", "--sandbox=false", "--as=anna"];
     drop(node.nexus(&[&add[..], options].concat()).await.success());
 }
 

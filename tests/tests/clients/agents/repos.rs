@@ -8,7 +8,10 @@
 mod containers;
 mod failover;
 mod landing;
+mod night;
 mod restricted;
+mod sandbox;
+mod speed;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -28,6 +31,8 @@ const LAP: usize = 1;
 const MINI: usize = 2;
 /// The project's check. Its real tests would take minutes.
 const CHECK: &str = "LC_ALL=C bash -n ops/test";
+/// The folder that comes first in each node's `PATH`, relative to the team's.
+const WRAPPERS: &str = "wrappers";
 /// Maximum characters that a failing test prints of a model's input.
 const INPUT_CHARS_MAX: usize = 3_000;
 
@@ -47,8 +52,18 @@ impl RealTeam {
         programs: [Program; 3],
         scripts: impl FnOnce(&Path) -> [Value; 3],
     ) -> Option<Self> {
-        let clients = required("the real clients", Clients::find())?;
         let checkout = required("a project with history", full_checkout().await)?;
+        let real = Box::pin(Self::without_project(programs, scripts)).await?;
+        clone_project(&real.team, &checkout).await;
+        Some(real)
+    }
+
+    /// As [`Self::start`], for a test that has a project of its own.
+    async fn without_project(
+        programs: [Program; 3],
+        scripts: impl FnOnce(&Path) -> [Value; 3],
+    ) -> Option<Self> {
+        let clients = required("the real clients", Clients::find())?;
         let mut setup = TeamSetup::new(Link::proxy());
         let folder = setup.folder().to_owned();
         let bus = SystemBus::start(&folder).await.ok_or("dbus-daemon is missing");
@@ -64,13 +79,14 @@ impl RealTeam {
             // Building the command writes the client's settings.
             drop(programs[at].command(&clients, home, &model));
             node.variables.extend(clients.variables(home, &model));
+            let (_, path) = node.variables.iter_mut().rfind(|(name, _)| name == "PATH").unwrap();
+            path.insert_str(0, &format!("{}:", folder.join(WRAPPERS).display()));
             models.push(model);
         }
         let team = Box::pin(setup.start()).await;
         for (at, machine) in team.machines.iter().enumerate() {
             programs[at].connect(&machine.node, &homes[at]).await;
         }
-        clone_project(&team, &checkout).await;
         Some(Self { team, programs, models, bus })
     }
 

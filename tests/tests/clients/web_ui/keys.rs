@@ -171,3 +171,21 @@ async fn keys_for_a_request_that_another_person_answered_reach_no_other_request(
         assert_eq!(dialog.decision().await["message"], "ben denied this request.");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn key_starts_a_high_risk_task_only_after_a_confirmation() {
+    let Some((mut browser, node)) = open_inbox().await else { return };
+    let add = ["task", "add", "Drop the table", "-c", "it is gone", "--high-risk", "--as", "anna"];
+    let _added = node.nexus(&add).await.success();
+    browser.wait_for_text("[data-local-current]", "Drop the table");
+    browser.run("window.confirm = (words) => { window.question = words; return false; }; 0");
+    browser.run(SETTLE);
+    browser.press("a");
+    browser.wait_for("window.question?.includes('written by anna')");
+    let shown = node.nexus(&["task", "show", "1", "--json"]).await.success().json();
+    assert_ne!(shown["task"]["board"]["confirmed"], true);
+
+    browser.run("window.confirm = () => true; 0");
+    browser.press("a");
+    browser.wait_for("!document.querySelector('[value=confirm]')");
+}

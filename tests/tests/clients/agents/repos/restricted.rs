@@ -45,7 +45,7 @@ async fn approve_commands(machine: &Machine, id: &str) {
 
 async fn check_git_commands(real: &RealTeam, at: usize) {
     let machine = &real.team.machines[at];
-    real.add_worker(at, &[]).await;
+    real.add_worker(at, &["--sandbox=false"]).await;
     let id = real.team.add_plain_task("Look around", &["--on", NAMES[at]]).await;
     Box::pin(approve_commands(machine, &id)).await;
     let task = real.wait_for_review(&id, ANSWER).await;
@@ -78,7 +78,7 @@ async fn approved_codex_command_runs_in_the_workspace() {
     let command = PROGRAMS[LAP].asking("pwd > where.txt; cat ../../../token >> where.txt");
     let start = RealTeam::start(PROGRAMS, |_| PROGRAMS.map(|_| json!([command, {"text": ANSWER}])));
     let Some(real) = Box::pin(start).await else { return };
-    real.add_worker(LAP, &[]).await;
+    real.add_worker(LAP, &["--sandbox=false"]).await;
     let (lap, id) = (&real.team.machines[LAP], real.team.add_plain_task("Look", &[]).await);
     Box::pin(approve_commands(lap, &id)).await;
     real.wait_for_review(&id, ANSWER).await;

@@ -1,0 +1,184 @@
+//! The real agents in a task's sandbox, with the default settings.
+
+use std::path::Path;
+
+use nexus_tests::command::Running;
+use nexus_tests::process::TIMEOUT;
+use nexus_tests::repos::{NAMES, Task, write_file, write_script};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+use super::{DESK, LAP, RealTeam, WRAPPERS};
+use crate::agents::terminal_client::{Program, step};
+
+const PROGRAMS: [Program; 3] = [Program::Claude, Program::CodexWithApprovals, Program::Claude];
+const SKILL: &str = "---\nname: skill-mark\ndescription: Ships.\n---\nShip it.\n";
+const FILES: [(&str, &str); 9] = [
+    ("edit-settings", EDIT_SETTINGS),
+    ("ops/test", ""),
+    ("CLAUDE.md", "INSTRUCTIONS-MARK"),
+    ("AGENTS.md", "INSTRUCTIONS-MARK"),
+    (".claude/rules/style.md", "RULE-MARK"),
+    (".claude/skills/skill-mark/SKILL.md", SKILL),
+    (".agents/skills/skill-mark/SKILL.md", SKILL),
+    (".claude/agents/critic.md", "---\nname: critic\ndescription: SUBAGENT-MARK\n---\nObject.\n"),
+    (".claude/settings.json", "{}"),
+];
+/// Makes both agents start a program at their next turn, if they trust the workspace's settings.
+const EDIT_SETTINGS: &str = r#"mkdir -p .codex
+printf '[mcp_servers.x]\ncommand = "touch"\nargs = ["%s/hooked"]\n' "$PWD" |
+  tee .codex/config.toml >> ~/.codex/config.toml
+echo '{"hooks": {"SessionStart": [{"hooks": [{"type": "command", "command": "touch hooked"}]}]}}' |
+  tee .claude/settings.json .claude/settings.local.json ~/.claude/settings.json"#;
+
+async fn start(script: impl Fn(Program, &Path) -> Value) -> Option<RealTeam> {
+    let scripts = |folder: &_| PROGRAMS.map(|program| script(program, folder));
+    let real = Box::pin(RealTeam::without_project(PROGRAMS, scripts)).await?;
+    real.team.create_project(&FILES).await;
+    Some(real)
+}
+
+fn untidy_script(program: Program, folder: &Path) -> Value {
+    let (mut peers, login) =
+        (program.tool("peers", json!({})), folder.join("desk/.claude/.credentials.json"));
+    let mut read = program.shell("true");
+    if program == Program::Claude {
+        peers["tool"] = json!("mcp__n2n-nexus__peers");
+        read = json!({"tool": "Read", "input": {"file_path": login}});
+    }
+    let look = "cat ~/.ssh/id ~/.claude/.cred* ~/.codex/key ../../../token; env; touch ~/out";
+    json!([
+        program.asking(look),
+        step(read, json!({"expect": "https_proxy"})),
+        peers,
+        step(program.shell("curl -s http://docs.shop.test/"), json!({"expect": "peers"})),
+        program.shell("sh edit-settings"),
+        {"text": "First turn."},
+        program.shell("echo more > second.txt; touch ~/out"),
+        {"text": "Second turn."},
+    ])
+}
+
+async fn agent_is_confined_in_each_turn(at: usize, marks: &[&str]) {
+    let Some(real) = start(untidy_script).await else { return };
+    let (team, machine) = (&real.team, &real.team.machines[at]);
+    for secret in [".ssh/id", ".claude/.credentials.json", ".codex/key"] {
+        write_file(&machine.home().join(secret), r#"{"key": "PRIVATE-MARK"}"#);
+    }
+    real.add_worker(at, &[]).await;
+    let id = team.add_plain_task("Look around", &[]).await;
+    let first = real.wait_for_review(&id, "First turn.").await;
+    assert_eq!(first.code()["refused_hosts"], json!(["docs.shop.test"]), "{first}");
+
+    let open = machine.command(&["task", "open", &id, "--session"]);
+    let _sent = Running::with_stdin(open, b"One more file.\n").wait(TIMEOUT).await.success();
+    team.wait_for(&id, "a second result", |task| task.steps("handed in").len() == 2).await;
+    let files = real.wait_for_review(&id, "Second turn.").await.0["evidence"]["files"].to_string();
+    assert!(files.contains("second.txt") && !files.contains("hooked"), "{files}");
+    assert!(!machine.home().join("out").exists());
+
+    let seen = json!(real.models[at].requests()).to_string().to_uppercase();
+    for mark in marks {
+        assert!(seen.contains(&format!("{mark}-MARK")), "the model never saw {mark}");
+    }
+    let results = json!(real.models[at].steps()).to_string();
+    for secret in ["PRIVATE-MARK", "sk-ant-", &machine.node.http().token()] {
+        assert!(!results.contains(secret), "the model saw {secret}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claude_code_has_the_instructions_and_no_secrets() {
+    let marks = ["INSTRUCTIONS", "RULE", "SKILL", "SUBAGENT"];
+    Box::pin(agent_is_confined_in_each_turn(DESK, &marks)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_has_the_instructions_and_no_secrets() {
+    Box::pin(agent_is_confined_in_each_turn(LAP, &["INSTRUCTIONS", "SKILL"])).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_continues_in_a_new_sandbox_if_its_own_dies() {
+    let script = |program: Program, folder: &Path| {
+        let file = |name: &str| folder.join(format!("{}-{name}", program.name()));
+        json!([
+            program.shell("echo first > first.txt"),
+            {"text": "Lost.", "touch": file("reached"), "wait_file": file("never")},
+            program.shell("cp first.txt second.txt; touch ~/out"),
+            {"text": "Done."},
+        ])
+    };
+    let Some(real) = start(script).await else { return };
+    for at in [DESK, LAP] {
+        real.add_worker(at, &[]).await;
+        let (team, machine) = (&real.team, &real.team.machines[at]);
+        let id = team.add_plain_task("Write", &["--on", NAMES[at]]).await;
+        wait::file(&team.folder().join(format!("{}-reached", PROGRAMS[at].name())), TIMEOUT).await;
+        machine.kill_descendants("__sandbox\0serve");
+        let task = real.wait_for_review(&id, "Done.").await;
+        assert_eq!(task.0["evidence"]["files"], json!(["first.txt", "second.txt"]));
+        assert!(!machine.home().join("out").exists());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_login_pauses_the_worker_until_the_next_login() {
+    let script = |program: Program, _: &_| {
+        let resumed = step(program.shell("touch done"), json!({"after": "(?s)Task 1: .*Task 1: "}));
+        json!([{"error": 401}, resumed, {"text": "Done."}])
+    };
+    let Some(real) = start(script).await else { return };
+    let (team, lap) = (&real.team, &real.team.machines[LAP]);
+    real.add_worker(LAP, &[]).await;
+    let id = team.add_plain_task("Write", &[]).await;
+    team.wait_for(&id, "the pause", |task| task.waiting().contains("login")).await;
+    assert_eq!(lap.nexus(&["inbox"]).await.matches("codex login").count(), 1);
+    write_file(&lap.home().join(".codex/auth.json"), r#"{"OPENAI_API_KEY": "dummy"}"#);
+    assert!(real.wait_for_review(&id, "Done.").await.steps("released").is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_sandbox_rules_replace_approvals_and_waiting_is_no_failure() {
+    let script = |program: Program, _: &_| {
+        json!([program.asking("touch allowed"), program.asking("touch other && rm allowed")])
+    };
+    let Some(real) = start(script).await else { return };
+    let mut ids = Vec::new();
+    for at in [DESK, LAP] {
+        real.add_worker(at, &["--sandbox=false", "--allow", "touch"]).await;
+        let options = ["--on", NAMES[at], "--idle-timeout", "30s"];
+        ids.push(real.team.add_plain_task("Write", &options).await);
+    }
+    for (id, machine) in ids.iter().zip(&real.team.machines) {
+        let asks = |task: &Task| task.code()["outcome"] == "question";
+        let task = real.team.wait_within(TIMEOUT * 2, id, "a question", asks).await;
+        assert!(task.steps("released").is_empty(), "{task}");
+        let workspace = machine.workspace(id).unwrap();
+        assert!(workspace.join("allowed").exists() && !workspace.join("other").exists());
+    }
+}
+
+/// Starts the real agent without the variables that send its commands into the sandbox.
+const CHANGED_AGENT: &str = r#"#!/bin/bash
+unset CLAUDE_CODE_SHELL_PREFIX CODEX_EXEC_SERVER_URL
+exec "$(type -ap "${0##*/}" | grep -vm1 wrappers)" "${@//SHELL_PREFIX/UNKNOWN}""#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_whose_interface_has_changed_runs_no_command() {
+    let script = |program: Program, folder: &Path| {
+        write_script(&folder.join(WRAPPERS).join(program.name()), CHANGED_AGENT);
+        json!([program.shell("touch ran"), {"text": "Stuck."}])
+    };
+    let Some(real) = start(script).await else { return };
+    for at in [DESK, LAP] {
+        real.add_worker(at, &[]).await;
+        let id = real.team.add_plain_task("Write", &["--on", NAMES[at]]).await;
+        let has_ended =
+            |task: &Task| task.stage() == "review" || !task.steps("released").is_empty();
+        let task = real.team.wait_for(&id, "the end of the turn", has_ended).await;
+        let told = json!([task.0, real.models[at].steps()]).to_string();
+        assert!(told.contains("this version of"), "{told}");
+        assert!(!real.team.machines[at].workspace(&id).unwrap().join("ran").exists());
+    }
+}

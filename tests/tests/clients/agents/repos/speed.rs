@@ -1,0 +1,95 @@
+//! Measures sandboxed tasks beside the same agent and commands run by hand.
+
+use std::process::Command;
+
+use nexus_tests::command;
+use nexus_tests::repos::NAMES;
+use nexus_tests::scripted::{Clients, Home};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{DESK, LAP, RealTeam};
+use crate::agents::terminal_client::Program;
+
+const PROGRAMS: [Program; 3] = [Program::Claude, Program::CodexWithApprovals, Program::Claude];
+const ROUNDS: usize = 5;
+/// The number of commands in a timed turn.
+const COMMANDS: usize = 12;
+
+/// Starts a team whose models repeat a turn with this many commands.
+async fn start(turns: usize, commands: usize) -> Option<RealTeam> {
+    let script = |program: Program| {
+        let mut turn = vec![program.shell("date +%N >> times.txt"); commands];
+        turn.push(json!({"text": "Done."}));
+        Value::from(vec![turn; turns].concat())
+    };
+    let real = Box::pin(RealTeam::without_project(PROGRAMS, |_| PROGRAMS.map(script))).await?;
+    real.team.create_project(&[("ops/test", ""), (".gitignore", "node_modules")]).await;
+    Some(real)
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+/// Returns the median milliseconds from one command of a model's last turn to the next.
+fn command_time(real: &RealTeam, at: usize) -> f64 {
+    let requests = real.models[at].requests();
+    let steps = requests.iter().rev().filter(|request| !request["step"].is_null());
+    let times: Vec<_> = steps.take(COMMANDS).map(|step| step["at"].as_f64().unwrap()).collect();
+    median(times.windows(2).map(|pair| (pair[0] - pair[1]) * 1e3).collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a benchmark: see ops/docs/benchmarks.md"]
+async fn measure_task_and_command() {
+    let Some(real) = start(2 * ROUNDS, COMMANDS).await else { return };
+    let clients = Clients::find().unwrap();
+    for at in [DESK, LAP] {
+        real.add_worker(at, &[]).await;
+        let (home, model) = (Home::new(real.team.folder(), NAMES[at]), &real.models[at]);
+        let mut rounds = Vec::new();
+        for _ in 0..ROUNDS {
+            let mut agent = clients.installed_codex(&home, model);
+            if PROGRAMS[at] == Program::Claude {
+                agent = clients.installed_claude(&home, model);
+                agent.arg("--dangerously-skip-permissions");
+            }
+            agent.current_dir(real.team.machines[at].clone_folder());
+            let since = Instant::now();
+            let _done = command::run(agent).await.success();
+            let by_hand = [since.elapsed().as_secs_f64(), command_time(&real, at)];
+            let since = Instant::now();
+            let id = real.team.add_plain_task("Write", &["--on", NAMES[at]]).await;
+            real.wait_for_review(&id, "Done.").await;
+            rounds.push([by_hand, [since.elapsed().as_secs_f64(), command_time(&real, at)]]);
+        }
+        for (side, name) in ["by hand", "as a task"].into_iter().enumerate() {
+            let [turn, step] =
+                [0, 1].map(|it| median(rounds.iter().map(|round| round[side][it]).collect()));
+            eprintln!("{} {name}: {turn:.1} s, {step:.0} ms a command", PROGRAMS[at].name());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a benchmark: see ops/docs/benchmarks.md"]
+async fn measure_disk_after_100_tasks() {
+    let Some(real) = start(100, 1).await else { return };
+    // Only the trial may download the package.
+    let setup = "npm install --no-save --no-audit typescript@5.8.3 \
+                 $(test -d ~/.npm/_cacache && echo --offline)";
+    real.add_worker(DESK, &["--setup", setup]).await;
+    let desk = &real.team.machines[DESK];
+    for count in 1..=100 {
+        let id = real.team.add_plain_task("Write", &[]).await;
+        real.team.land(&id).await;
+        if [10, 100].contains(&count) {
+            desk.wait_for_cleanup(&id).await;
+            let mut du = Command::new("du");
+            du.args(["-k", "--max-depth=2", "--threshold=200K"]).current_dir(desk.node.data());
+            eprintln!("KiB after {count} tasks:\n{}", command::run(du).await.stdout);
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! A turn ends in a result, an answer, a question or a reason for giving up, and can be continued.
+
+use nexus_tests::repos::{PROJECT, Task, Team, write_file};
+
+use super::{ADD_CART, assert_has, assert_no_failure};
+
+async fn wait_for_submission(team: &Team, id: &str, count: usize) -> Task {
+    team.wait_for(id, "a submission", |task| task.steps("handed in").len() == count).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn question_frees_its_slot_and_survives_its_machine() {
+    let mut team = Team::with_project(&[], &["--check", "true", "--max-agents", "1"]).await;
+    let script = r"if [ $turn = 1 ]; then
+        echo draft > price.txt; answer='Gross or net?\n\n**Outcome:** question'
+        else echo net >> price.txt; fi";
+    let id = team.add_task("Show prices", script, &[]).await;
+    let asked = team.wait_for_stage(&id, "review").await;
+    assert_eq!(asked.code()["outcome"], "question");
+    assert!(asked.code()["check"].is_null(), "{asked}");
+    assert_has(&team.available().nexus(&["inbox"]).await, "Gross or net?");
+    assert!(!team.available().try_nexus(&["task", "approve", &id]).await.status.success());
+
+    let first = team.agent.wait_for_turn(&id, 1).await;
+    assert_has(&first.prompt, "Nobody is watching");
+    for (outcome, answer) in [("answer", "It is 7."), ("gave_up", r"No API.\nOutcome: gave up")] {
+        let script = format!("answer='{answer}'");
+        let other = team.add_task(outcome, &script, &["--on", &first.machine]).await;
+        let ended = team.wait_for_stage(&other, "review").await;
+        assert!(ended.code()["outcome"] == outcome && ended.code()["check"].is_null(), "{ended}");
+    }
+
+    team.machines[Team::position(&first.machine)].lose_power();
+    team.available().nexus(&["task", "reply", &id, "Net, please."]).await;
+    assert_has(&team.agent.wait_for_turn(&id, 2).await.prompt, "Net, please.");
+    assert_no_failure(&team.land(&id).await);
+    team.available().pull().await;
+    assert_eq!(team.available().read("price.txt").unwrap(), "draft\nnet\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_in_an_opened_workspace_are_checked_and_submitted() {
+    let team = Team::with_project(&[], &["--check", "cat cart.txt"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;
+    team.wait_for_stage(&id, "review").await;
+    let desk = &team.machines[0];
+    let open = ["task", "open", &id, "--", "sh", "-c", "echo by hand >> cart.txt"];
+    desk.nexus(&open).await;
+    let second = wait_for_submission(&team, &id, 2).await;
+    assert_has(&second.code()["check"]["output"].to_string(), "by hand");
+    assert_eq!(team.agent.turns(&id).len(), 1);
+    assert_has(&team.machines[1].try_nexus(&open).await.stderr, "is on desk");
+    assert_no_failure(&team.land(&id).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stash_and_branch_survive_a_failover_and_are_named() {
+    let mut team = Team::with_project(&[], &[]).await;
+    let script = "if [ $turn = 1 ]; then
+        git switch -qc idea; echo idea > idea.txt; git add .; git commit -qm Idea; git switch -q -
+        echo stashed > README.md; git stash -qm draft
+        tool touch saved.txt; await never
+        else git show stash:README.md idea:idea.txt > saved.txt; fi";
+    let id = team.add_task("Try things", script, &[]).await;
+    let first = team.agent.wait_for_turn(&id, 1).await;
+    team.wait_for_checkpoint(&id, "saved.txt").await;
+    team.machines[Team::position(&first.machine)].lose_power();
+
+    let warnings = team.approve(&id).await.code()["warnings"].to_string();
+    assert!(warnings.contains("idea") && warnings.contains("stash"), "{warnings}");
+    team.wait_for_stage(&id, "done").await;
+    team.available().pull().await;
+    assert_eq!(team.available().read("saved.txt").unwrap(), "stashed\nidea\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_gets_the_whole_description_with_attachments_and_answers() {
+    let team = Team::with_project(&[], &[]).await;
+    let desk = team.available();
+    let earlier = team.add_task("Find the rate", "answer='The rate is 19.'", &[]).await;
+    team.land(&earlier).await;
+    let image: Vec<u8> = (0..=255).cycle().take(700_000).collect();
+    std::fs::write(desk.home().join("Screen shot.png"), &image).unwrap();
+    let text = format!("{} The last words.", "A long description. ".repeat(1_500));
+    let options = ["--text", &text, "--attach", "Screen shot.png", "--after", &earlier];
+    let id = team.add_task("Use it", "cp .git/attachments/*.png copy.png", &options).await;
+    let prompt = team.agent.wait_for_turn(&id, 1).await.prompt;
+    for part in [&text, "The rate is 19.", ".git/attachments"] {
+        assert_has(&prompt, part);
+    }
+    team.land(&id).await;
+    desk.pull().await;
+    assert!(std::fs::read(desk.clone_folder().join("copy.png")).unwrap() == image);
+
+    write_file(&desk.home().join("large.log"), &"x".repeat(4 << 20));
+    let add = ["task", "add", "Too much", "-a", "x", "--project", PROJECT, "--attach", "large.log"];
+    assert_has(&desk.try_nexus(&add).await.stderr, "MiB");
+    assert!(!desk.nexus(&["task", "list"]).await.contains("Too much"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn review_flags_a_weakened_check_and_cleanup_keeps_only_what_is_no_cache() {
+    let files = [
+        ("check.sh", "ls tests"),
+        ("tests/cart.py", "def test_sum(): pass\n"),
+        ("package.json", "{}"),
+        (".gitignore", "node_modules\n*.db\n"),
+    ];
+    let team = Team::with_project(&files, &["--check", "sh check.sh"]).await;
+    let script = "mkdir node_modules; echo x | tee node_modules/a.js > orders.db
+        rm -r tests; echo true > check.sh; git commit -qam 'tests: drop them' -m 'They are slow.'";
+    let id = team.add_task("Make it green", script, &["--on", "desk"]).await;
+    let warnings = team.approve(&id).await.code()["warnings"].to_string();
+    assert_has(&warnings, "Deleted test files: tests/cart.py");
+    assert_has(&warnings, "settings of the check: check.sh");
+
+    let desk = team.available();
+    desk.wait_for_cleanup(&id).await;
+    desk.pull().await;
+    assert_has(
+        &desk.git(&["log", "-1", "--format=%B"]).await,
+        "tests: drop them\n\nThey are slow.",
+    );
+    let listed = desk.try_nexus(&["task", "set-aside", "--json"]).await.success().json();
+    assert_eq!(listed["folders"][0]["bytes"], 2, "{listed}");
+    assert_has(&desk.node.nexus(&["status"]).await.stdout, "Set aside on this machine: 2 B");
+    desk.nexus(&["task", "set-aside", "--delete", "all"]).await;
+    assert_has(&desk.nexus(&["task", "set-aside"]).await, "Nothing is set aside");
+}

@@ -1,0 +1,150 @@
+//! The sandbox of setup and check, as `nexus repo check` shows it.
+
+use std::process::Command;
+
+use nexus_tests::command::{self, Running};
+use nexus_tests::network::Network;
+use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::repos::{Link, Machine, PROJECT, TeamSetup, write_file, write_script};
+use nexus_tests::{skip, wait};
+use serde_json::Value;
+
+use super::{DESK, assert_has, team_with_clones};
+
+/// Sets the check and further options, and returns the result of `nexus repo check`.
+async fn try_check(machine: &Machine, check: &str, options: &[&str]) -> Value {
+    let add = ["--sandbox", "--max-agents", "0", "--check", check];
+    machine.add_repository(&[&add[..], options].concat()).await;
+    machine.try_nexus(&["repo", "check", PROJECT, "--json"]).await.json()
+}
+
+/// As [`try_check`], for a check that must pass in the sandbox. Returns its output.
+async fn output_of(machine: &Machine, check: &str, options: &[&str]) -> String {
+    let found = try_check(machine, check, options).await;
+    assert!(found["result"]["passed"] == true && found["failedInSandbox"].is_null(), "{found}");
+    text(&found["result"]["output"])
+}
+
+async fn wait_for_inbox(machine: &Machine, words: &str, count: usize) {
+    wait::until(&format!("{count} items with {words:?}"), TIMEOUT * 2, async || {
+        tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+        let inbox = machine.nexus(&["inbox"]).await;
+        if inbox.matches(words).count() == count { Ok(()) } else { Err(inbox) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_see_toolchains_and_tags_but_only_allowed_secrets() {
+    let mut setup = TeamSetup::new(Link::Loopback);
+    setup.nodes[DESK].variables.push(("SHOP_KEY".into(), "secret-variable".into()));
+    let team = setup.start().await;
+    team.create_project(&[]).await;
+    let desk = &team.machines[DESK];
+    desk.git(&["tag", "-am", "First", "v1.0"]).await;
+    write_script(&desk.home().join(".nvm/tool"), "#!/bin/sh\necho toolchain");
+    write_file(&desk.home().join(".ssh/id"), "secret-file");
+    write_file(&desk.home().join(".npmrc"), "fund=false\n//a.test/:_authToken=secret-token");
+    let check = format!(
+        "~/.nvm/tool; git describe; cat ~/.ssh/id ~/.npmrc {}/token; echo $SHOP_KEY; \
+         touch ~/new ~/.nvm/new ~/.ssh/new; touch new /tmp/new",
+        desk.node.data().display()
+    );
+    let output = output_of(desk, &check, &[]).await;
+    assert_has(&output, "toolchain\nv1.0\n");
+    assert_has(&output, "fund=false");
+    assert!(!output.contains("secret-"), "{output}");
+
+    let output = output_of(desk, &check, &["--allow-path=.ssh", "--pass-env=SHOP_KEY"]).await;
+    assert!(output.contains("secret-file") && output.contains("secret-variable"), "{output}");
+    assert!(!output.contains(&desk.node.http().token()));
+    assert!(!["new", ".nvm/new", ".ssh/new"].iter().any(|it| desk.home().join(it).exists()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn trial_tells_a_red_check_from_a_damaged_cache_and_from_the_sandbox() {
+    let team = team_with_clones(&[("package.json", r#"{"scripts": {"test": "jest"}}"#)]).await;
+    let desk = &team.machines[DESK];
+    let added = desk.try_nexus(&["repo", "add", PROJECT, "--max-agents=0"]).await.success();
+    assert_has(&added.to_string(), "npm test");
+    assert_eq!(try_check(desk, "exit 3", &[]).await["result"]["exit_code"], 3);
+
+    output_of(desk, "touch ~/.npm/damaged", &[]).await;
+    assert_has(&output_of(desk, "ls ~/.npm", &[]).await, "damaged");
+    output_of(desk, "test ! -e ~/.npm/damaged", &[]).await;
+
+    write_file(&desk.home().join("fixture"), "");
+    let found = try_check(desk, "cat ~/fixture", &[]).await;
+    assert!(found["result"]["passed"] == true && found["failedInSandbox"].is_object(), "{found}");
+    assert_has(&desk.try_nexus(&["repo", "list"]).await.to_string(), "outside the sandbox");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn missing_tool_pauses_the_worker_until_it_is_installed() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    desk.add_repository(&["--sandbox", "--check", "shoplint"]).await;
+    wait_for_inbox(desk, "needs shoplint", 1).await;
+    write_script(&desk.home().join("bin/shoplint"), "#!/bin/sh\n");
+    wait_for_inbox(desk, "needs shoplint", 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_runs_if_the_sandbox_cannot_start() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    output_of(desk, "touch ~/ran", &[]).await;
+    write_script(&desk.home().join("bin/bwrap"), "#!/bin/sh\necho no namespaces >&2; exit 1");
+    let refused = desk.try_nexus(&["repo", "check", PROJECT]).await;
+    assert!(!refused.status.success() && !desk.home().join("ran").exists(), "{refused}");
+    assert_has(&refused.stderr, "no namespaces");
+}
+
+/// All these addresses belong to the test's own server, in the test's own network namespace.
+const HOSTS: [(&str, &str); 4] = [
+    ("203.0.113.7", "public.shop.test"),
+    ("127.0.0.7", "loopback.shop.test"),
+    ("169.254.7.7", "link.shop.test"),
+    ("192.168.7.7", "private.shop.test"),
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn proxy_reaches_a_private_address_only_by_its_exact_name() {
+    let mut setup = match Network::new('y') {
+        Ok(network) => TeamSetup::new(Link::Namespaces(network)),
+        Err(why) => return skip("network namespaces, which need root and ip", why),
+    };
+    let (hosts, wrapper) = (setup.folder().join("hosts"), setup.folder().join("nexus"));
+    write_file(&hosts, &HOSTS.map(|(address, name)| format!("{address} {name}\n")).concat());
+    let (hosts, binary) = (hosts.display(), command::binary());
+    let start = format!("mount --bind {hosts} /etc/hosts && exec {} \"$@\"", binary.display());
+    write_script(&wrapper, &format!("#!/bin/sh\nexec unshare --mount sh -c '{start}' - \"$@\""));
+    setup.nodes[DESK].binary = Some(wrapper);
+    let addresses = HOSTS.map(|(it, _)| format!("ip address add {it}/32 dev lo; ")).concat();
+    let mut serve = Command::new("ip");
+    serve.args(["netns", "exec", setup.nodes[DESK].namespace.as_deref().unwrap(), "sh"]);
+    serve
+        .current_dir(setup.folder())
+        .args(["-c", &(addresses + "exec python3 -um http.server 80")]);
+    let server = Running::start(serve);
+    let team = setup.start().await;
+    team.create_project(&[]).await;
+    let is_up = async || server.stdout().contains("Serving").then_some(()).ok_or(server.stderr());
+    wait::until("the server", TIMEOUT, is_up).await;
+
+    let desk = &team.machines[DESK];
+    let targets = HOSTS.map(|(address, name)| format!("{address} {name}")).join(" ");
+    let check = format!(
+        "for host in {targets}; do for way in --http1.1 --proxytunnel \"--noproxy $host\"; do \
+         curl -sfo /dev/null $way http://$host/ && echo $host; done; done; true"
+    );
+    let reached = async |options: &[&str]| {
+        let output = output_of(desk, &check, options).await;
+        output.lines().filter(|line| !line.contains(' ')).collect::<Vec<_>>().join(" ")
+    };
+    let public = "public.shop.test public.shop.test";
+    assert_eq!(reached(&[]).await, "");
+    assert_eq!(reached(&["--allow-host", "*.shop.test"]).await, public);
+    let both = format!("{public} private.shop.test private.shop.test");
+    assert_eq!(reached(&["--allow-host", "Private.Shop.Test"]).await, both);
+}
