@@ -131,6 +131,10 @@ impl Environments {
         Ok(self.read(repo)?.allow)
     }
 
+    pub(crate) fn warnings(&self, allow: &WorkerRules) -> Vec<String> {
+        rules::warnings(allow, &self.home)
+    }
+
     /// Adds to the owner's rules.
     ///
     /// # Errors
@@ -182,8 +186,17 @@ impl Environments {
         }
     }
 
-    /// Replaces the settings with a function of the current ones.
+    /// As [`Self::save`], and has the worker inspect the result.
     pub(crate) fn update(
+        &self,
+        repo: &str,
+        change: impl FnOnce(Result<Local, RepoError>) -> Result<Local, RepoError>,
+    ) -> Result<(), RepoError> {
+        self.save(repo, change).map(|()| self.changed.notify_one())
+    }
+
+    /// Replaces the settings with a function of the current ones.
+    pub(crate) fn save(
         &self,
         repo: &str,
         change: impl FnOnce(Result<Local, RepoError>) -> Result<Local, RepoError>,
@@ -193,7 +206,6 @@ impl Environments {
         fs::create_dir_all(&folder)
             .and_then(|()| nexus_rt::write_atomic(&file, &serde_json::to_vec_pretty(&new)?, 0o600))
             .map_err(file_error(&file))?;
-        self.changed.notify_one();
         Ok(())
     }
 

@@ -56,7 +56,11 @@ pub(super) fn describe_rules(
         ("paths", &allow.paths, *sandbox),
         ("variables", &allow.variables, *sandbox),
         ("MCP servers", &allow.mcp_servers, *sandbox),
-        ("commands", &allow.commands, !sandbox),
+        (
+            if *sandbox { "commands (unused in the sandbox)" } else { "commands" },
+            &allow.commands,
+            true,
+        ),
     ];
     let used = kinds.into_iter().filter(|(_, rules, applies)| *applies && !rules.is_empty());
     used.map(|(kind, rules, _)| format!("Allowed {kind}: {}", revealed(&rules.join(", "))))

@@ -70,14 +70,29 @@ impl Checks {
         }
         let failed = Box::pin(self.baseline(repo, true)).await?.failed_in_sandbox;
         self.environments.check_usable(repo).await?;
-        match failed {
-            Some(failed)
-                if is_check || self.commands(repo).await?.setup == Some(failed.command.clone()) =>
-            {
-                self.environments.host(repo)
-            }
-            Some(_) | None => Ok(executor),
+        let Some(failed) = failed else { return Ok(executor) };
+        let is_affected = is_check || self.commands(repo).await?.setup == Some(failed.command);
+        if is_affected && Box::pin(self.still_fails_in(repo, executor.clone())).await? {
+            return self.environments.host(repo);
         }
+        Ok(executor)
+    }
+
+    /// Tries the target branch in the sandbox again, so that a temporary fault does not last.
+    async fn still_fails_in(&self, repo: &str, sandbox: Executor) -> Result<bool, RepoError> {
+        let slot = self.pool(repo).for_baseline().await;
+        let target = target(&self.context.cluster, repo)?;
+        let commands = self.commands_at(repo, &target).await?;
+        let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
+        let attempt = Attempt { checks: self, repo, head, commands: &commands, workspace };
+        let result = Box::pin(attempt.run_in(sandbox)).await;
+        attempt.workspace.delete().await?;
+        let found = Baseline { result: result?, ..Baseline::default() };
+        if !found.passed() {
+            return Ok(true);
+        }
+        let baseline = Some(([commands.setup.clone(), commands.check.clone()], found));
+        self.environments.update(repo, |now| Ok(Local { baseline, ..now? })).map(|()| false)
     }
 
     /// Tries the commands of each sandboxed repository that this machine works for, whenever they
@@ -162,6 +177,12 @@ impl Attempt<'_> {
         self.workspace.delete().await?;
         let workspace = self.workspace.clone().with_executor(executor);
         let ran = Box::pin(workspace.check(self.head, setup, last, *timeout, None)).await?;
+        // The host has other caches and temporary files, so the commands might pass there.
+        if !ran.passed() && ran.output.to_lowercase().contains("no space left on device") {
+            let text =
+                format!("`{}` failed because the disk is full: free some space", ran.command);
+            return Err(RepoError::Unavailable(text));
+        }
         self.checks.explain(self.repo, &workspace, ran).map(check_view).map(Some)
     }
 }

@@ -91,6 +91,6 @@ mod tests {
         drop(slot);
         assert!(pool.for_queue().now_or_never().is_none());
         drop(in_thread);
-        assert_eq!(pool.all().await.len(), TASK_SLOTS + 1);
+        assert_eq!(pool.all().await.len(), TASK_SLOTS + 2);
     }
 }

@@ -11,6 +11,8 @@ use nexus_contract::repos::WorkerRules;
 /// The limits of each list of rules.
 const RULES_MAX: usize = 100;
 const RULE_CHARS_MAX: usize = 1_000;
+/// The usual places of keys and logins in a home.
+const LOGINS: [&str; 7] = [".aws", ".claude", ".codex", ".config/gh", ".docker", ".gnupg", ".ssh"];
 
 /// Adds rules. An empty one removes the earlier rules of its list.
 pub(super) fn extended(
@@ -52,6 +54,7 @@ fn extend(
 }
 
 fn parse_path(text: &str, data: &Path) -> Result<String, String> {
+    let text = text.strip_suffix(":ro").unwrap_or(text);
     let (path, suffix) = text.strip_suffix(":rw").map_or((text, ""), |path| (path, ":rw"));
     let path = Path::new(path);
     let Some(real) = path.canonicalize().ok().filter(|_| path.is_absolute()) else {
@@ -66,6 +69,21 @@ fn parse_path(text: &str, data: &Path) -> Result<String, String> {
     let is_plain = !path.iter().any(|part| part == "..");
     let path: PathBuf = if is_plain { path.components().collect() } else { real };
     Ok(format!("{}{suffix}", path.display()))
+}
+
+/// Returns a warning for each rule that exposes logins, or has no effect.
+pub(super) fn warnings(rules: &WorkerRules, home: &Path) -> Vec<String> {
+    let exposes_logins = |rule: &&String| {
+        let path = Path::new(rule.strip_suffix(":rw").unwrap_or(rule));
+        LOGINS.iter().any(|name| home.join(name).starts_with(path))
+    };
+    let paths = rules.paths.iter().filter(exposes_logins).map(|path| {
+        format!("--allow-path {path} gives every task your keys or logins: allow a smaller folder")
+    });
+    let unset = rules.variables.iter().filter(|name| std::env::var_os(name).is_none());
+    let unset =
+        unset.map(|name| format!("the node has no {name} to pass: restart it with that set"));
+    paths.chain(unset).collect()
 }
 
 fn parse_command(text: &str) -> Result<String, String> {

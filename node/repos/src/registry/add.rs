@@ -90,8 +90,10 @@ impl Registry {
             container,
         };
         self.save_rules(&request)?;
-        self.environments.update(&identity.id, |_| Ok(local))?;
+        self.environments.save(&identity.id, |_| Ok(local))?;
         self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
+        // Any earlier, the worker would report the problems of the previous clone.
+        self.environments.changed.notify_one();
         self.set_reviewer(&request, &identity.id).await?;
         if let Some(pause) = pause {
             // The owner may have raised the limit. If this fails, the pause still ends on time.

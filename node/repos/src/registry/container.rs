@@ -43,7 +43,9 @@ impl Registry {
         let check = |agent: &str, full: bool| check_agent(agent, full, has_container);
         let wants_sandbox = request.environment.as_ref().is_some_and(|it| it.sandbox == Some(true));
         if wants_sandbox && (has_container || full == Some(true)) {
-            return Err(invalid("--sandbox excludes --full and containers: choose one of them"));
+            return Err(ApiError::invalid(
+                "--sandbox excludes --full and containers: choose one of them",
+            ));
         }
         let full = full.or(wants_sandbox.then_some(false));
         let request = AddRequest { full, ..request.clone() };

@@ -83,6 +83,9 @@ impl Registry {
         let (setup, check) = (view.setup.clone(), view.check.clone());
         let baseline = Commands { setup, check, ..Commands::default() }.baseline_in(&local);
         let sandbox = isolation == Isolation::Sandbox;
+        if sandbox {
+            warnings.extend(self.environments.warnings(&local.allow));
+        }
         match baseline.filter(|baseline| baseline.missing_tool.is_none()) {
             Some(Baseline { failed_in_sandbox: Some(failed), .. }) if sandbox => {
                 warnings.push(format!(

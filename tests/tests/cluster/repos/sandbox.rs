@@ -57,6 +57,7 @@ async fn commands_see_toolchains_and_tags_but_only_allowed_secrets() {
 
     let output = output_of(desk, &check, &["--allow-path=.ssh", "--pass-env=SHOP_KEY"]).await;
     assert!(output.contains("secret-file") && output.contains("secret-variable"), "{output}");
+    assert_has(&desk.try_nexus(&["repo", "list"]).await.stderr, "your keys or logins");
     assert!(!output.contains(&desk.node.http().token()));
     assert!(!["new", ".nvm/new", ".ssh/new"].iter().any(|it| desk.home().join(it).exists()));
 }
@@ -77,6 +78,26 @@ async fn trial_tells_a_red_check_from_a_damaged_cache_and_from_the_sandbox() {
     let found = try_check(desk, "cat ~/fixture", &[]).await;
     assert!(found["result"]["passed"] == true && found["failedInSandbox"].is_object(), "{found}");
     assert_has(&desk.try_nexus(&["repo", "list"]).await.to_string(), "outside the sandbox");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn temporary_fault_does_not_keep_checks_on_the_host() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    let full = try_check(desk, "touch ~/ran; cat README.md > /dev/full", &[]).await;
+    assert_has(&full.to_string(), "the disk is full");
+    assert!(!desk.home().join("ran").exists());
+
+    let found = try_check(desk, "touch ~/ran; ls ~/bin/fixed || ls ~/shop", &[]).await;
+    assert!(found["failedInSandbox"].is_object(), "{found}");
+    std::fs::rename(desk.home().join("ran"), desk.home().join("bin/fixed")).unwrap();
+    let id = team.add_plain_task("By hand", &[]).await;
+    desk.nexus(&["task", "claim", &id]).await;
+    desk.commit("Add a cart", &[("cart.txt", "")]).await;
+    desk.git(&["push", "nexus", &format!("HEAD:refs/heads/task/{id}")]).await;
+    desk.nexus(&["task", "submit", &id, "--output", "It has a cart."]).await;
+    team.wait_for(&id, "its check", |task| task.code()["check"]["passed"] == true).await;
+    assert!(!desk.home().join("ran").exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]

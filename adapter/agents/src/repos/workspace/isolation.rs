@@ -123,7 +123,9 @@ impl Workspace {
         let lock = state.join(LOCK);
         File::create(&lock).map_err(at(&lock))?;
         match &mut executor {
-            Executor::Host { .. } => return Err(self.refused("it is isolated now: try again")),
+            Executor::Host { .. } => {
+                return Err(self.refused("its hooks have no container or sandbox: try again"));
+            }
             Executor::Sandbox(sandbox) => {
                 (sandbox.network_log, sandbox.lock) = (Some(state.join(NETWORK_LOG)), Some(lock));
                 // git-crypt fails without its key, even in `git status`.
