@@ -2,7 +2,7 @@
 //! notifications.
 
 use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
-use nexus_contract::board::{Outcome, Risk, Stage};
+use nexus_contract::board::{Outcome, Participant, Risk, Stage, Work};
 use nexus_contract::decisions::{Decision, State};
 use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending};
 use nexus_contract::meetings::Meeting;
@@ -13,6 +13,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::approval;
 use crate::names::shown_name;
+use crate::tasks::started_agent_name;
 
 /// The maximum length of an item's title.
 const TITLE_CHARS_MAX: usize = 160;
@@ -177,12 +178,17 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
     Some(Item {
         is_risky: work.is_some_and(|work| work.risk == Risk::High),
         from_id: owner.map(|owner| owner.id.clone()).unwrap_or_default(),
-        from: owner.map(|owner| one_line(shown_name(&owner.id, &owner.name))).unwrap_or_default(),
+        from: owner.map(|owner| one_line(owner_name(work, owner))).unwrap_or_default(),
         at: task.updated_at.clone(),
         link: link(page),
         outcome: task.outcome(),
         ..item(kind, key, &task.display_title())
     })
+}
+
+fn owner_name<'a>(work: Option<&Work>, owner: &'a Participant) -> &'a str {
+    let is_started = work.is_some_and(|work| work.started_on.is_some());
+    if is_started { started_agent_name(owner) } else { shown_name(&owner.id, &owner.name) }
 }
 
 fn worker_item(PausedWorker { machine, why }: &PausedWorker) -> Item {

@@ -11,6 +11,10 @@ use crate::time::local_text;
 
 /// The length of an abbreviated commit id.
 pub const SHORT_COMMIT_CHARS: usize = 7;
+/// The sentence in a task's message that only suits a reader who is shown the diff.
+pub const INCOMPLETE_DIFF_NOTE: &str = " The diff here is incomplete.";
+/// The maximum number of files that an overlap names.
+const OVERLAP_FILES_MAX: usize = 5;
 
 /// Converts a check from the state's type to the contract's.
 pub fn check_view(check: repos::Check) -> Check {
@@ -24,10 +28,6 @@ pub fn check_view(check: repos::Check) -> Check {
         duration_ms: check.millis,
     }
 }
-/// The sentence in a task's message that only suits a reader who is shown the diff.
-pub const INCOMPLETE_DIFF_NOTE: &str = " The diff here is incomplete.";
-/// The maximum number of files that an overlap names.
-const OVERLAP_FILES_MAX: usize = 5;
 
 /// Abbreviates a commit id.
 pub fn short_commit(commit: &str) -> &str {

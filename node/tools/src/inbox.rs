@@ -1,6 +1,6 @@
 //! The items that wait for a person. The web UI, `nexus inbox` and notifications share this list.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use nexus_contract::ApiError;
 use nexus_contract::chat::GLOBAL;
@@ -88,18 +88,22 @@ impl Inbox {
 
 /// Returns each problem of a worker once, however many repositories it affects.
 fn paused_workers(state: &impl Read) -> Result<Vec<PausedWorker>, Fault> {
-    let mut found = BTreeSet::new();
+    let mut found = BTreeMap::<_, Vec<_>>::new();
     for repo in repos::all(state)? {
         for holder in repo.holders {
             let Some(problem) = holder.problem else { continue };
             let configs = nexus_domain::tasks::worker_configs(state)?;
             if configs.get(&holder.node).is_some_and(|config| config.offer_in(&repo.id).is_some()) {
                 let machine = Machines::load(state)?.name(holder.node);
-                found.insert(PausedWorker { machine, why: problem.why });
+                found.entry((machine, problem.why)).or_default().push(repo.name.clone());
             }
         }
     }
-    Ok(found.into_iter().collect())
+    let describe = |((machine, why), names): ((_, String), Vec<String>)| PausedWorker {
+        machine,
+        why: format!("in {}, {why}", names.join(" and ")),
+    };
+    Ok(found.into_iter().map(describe).collect())
 }
 
 /// Returns the start of each vote's phase, and the time of each draft's message.

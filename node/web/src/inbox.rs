@@ -97,7 +97,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     match form.get("do") {
         "allow" | "allow_session" | "allow_repository" | "deny" => {
-            approval::answer(visit, form).await?
+            approval::answer(visit, form).await?;
         }
         "read" => read_upto(visit, form).await?,
         action => return Err(pages::unknown_action(action)),

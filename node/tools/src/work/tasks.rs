@@ -310,7 +310,7 @@ pub fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
         text: None,
         status: from_status(row.status),
         stage: Some(view::stage(row.stage())),
-        actions: row.actions().map(view::action).collect(),
+        actions: row.actions().filter(|it| code::permits(row, *it)).map(view::action).collect(),
         progress: Progress::from_millionths(row.progress),
         source_meeting_id: row.source_meeting.clone(),
         metadata,

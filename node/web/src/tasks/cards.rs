@@ -2,7 +2,7 @@
 
 use icondata_core::Icon;
 use maud::{Markup, html};
-use nexus_contract::board::{Code, Outcome, Risk, Stage, Work};
+use nexus_contract::board::{Check, Code, Outcome, Risk, Stage, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_node_format::tasks::started_agent_name;
 use nexus_node_tools::work::tasks::overview;
@@ -242,6 +242,8 @@ fn facts(task: &Task) -> Markup {
 
 /// Renders the latest check, unless it says nothing about the task's current commit.
 fn check(stage: Stage, commits: &Code) -> Markup {
+    // An agent that works again is changing the commit that passed.
+    let is_current = |check: &&Check| stage != Stage::InProgress || !check.passed;
     html! {
         @if let Some(outcome) = commits.outcome {
             (ui::chip(lucide::LuCircleHelp, match outcome {
@@ -249,7 +251,7 @@ fn check(stage: Stage, commits: &Code) -> Markup {
                 Outcome::Question => strings::has_question(),
                 Outcome::GaveUp => strings::gave_up(),
             }))
-        } @else if let Some(check) = code::current_check(stage, commits) {
+        } @else if let Some(check) = code::current_check(stage, commits).filter(is_current) {
             (code::check_chip(check.passed))
         } @else if stage == Stage::Review && commits.has_changes() {
             (ui::chip(lucide::LuCircleDashed, strings::not_checked()))

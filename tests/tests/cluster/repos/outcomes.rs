@@ -19,6 +19,7 @@ async fn question_frees_its_slot_and_survives_its_machine() {
     assert_eq!(asked.code()["outcome"], "question");
     assert!(asked.code()["check"].is_null(), "{asked}");
     assert_has(&team.available().nexus(&["inbox"]).await, "Gross or net?");
+    assert!(!asked.0["task"]["actions"].to_string().contains("accept"));
     assert!(!team.available().try_nexus(&["task", "approve", &id]).await.status.success());
 
     let first = team.agent.wait_for_turn(&id, 1).await;
@@ -48,6 +49,7 @@ async fn changes_in_an_opened_workspace_are_checked_and_submitted() {
     desk.nexus(&open).await;
     let second = wait_for_submission(&team, &id, 2).await;
     assert_has(&second.code()["check"]["output"].to_string(), "by hand");
+    assert_has(&second.0["evidence"]["output"].to_string(), "All tests pass.");
     assert_eq!(team.agent.turns(&id).len(), 1);
     assert_has(&team.machines[1].try_nexus(&open).await.stderr, "is on desk");
     assert_no_failure(&team.land(&id).await);

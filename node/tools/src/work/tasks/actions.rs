@@ -71,16 +71,21 @@ pub(super) fn explain_error(request: &Request, failed: WriteError) -> ApiError {
     ApiError::new(ErrorCode::Conflict, text)
 }
 
-/// Adds the way to retry to the refusal of a change request for an escalated task.
+/// Adds the next step to the refusal of a change request for an escalated or running task.
 pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiError) -> ApiError {
     if request.what != Move::Return || error.code != ErrorCode::Conflict {
         return error;
     }
     let known = context.cluster.read_local(|view| tasks::task(view, request.task));
-    if known.ok().flatten().is_none_or(|task| task.stage() != Stage::Escalated) {
-        return error;
+    let Ok(Some(task)) = known else { return error };
+    let (id, has_workspace) = (task.id, task.work.as_ref().is_some_and(|it| it.repo().is_some()));
+    if task.stage() == Stage::Escalated {
+        error.with_hint(Hint::text(format!("to retry, {}", waiting::retry(&id.to_string()))))
+    } else if task.stage() == Stage::InProgress && has_workspace {
+        error.with_hint(Hint::text(format!("to prompt its agent: nexus task open {id} --session")))
+    } else {
+        error
     }
-    error.with_hint(Hint::text(format!("to retry, {}", waiting::retry(&request.task.to_string()))))
 }
 
 /// Returns whether a request has a comment that its task cannot store.

@@ -7,6 +7,16 @@ use nexus_domain::{Fault, Read, repos};
 use nexus_node_format::tasks::check_view;
 use nexus_node_format::{time, to_u64};
 
+/// Returns false for the approval of a task whose agent has stopped with unfinished changes.
+pub(super) fn permits(task: &Task, action: tasks::Action) -> bool {
+    let is_unfinished = |work: &Work| {
+        let checkpoint = work.code.as_ref().and_then(|code| code.checkpoint.as_ref());
+        matches!(work.outcome(), tasks::Outcome::Question | tasks::Outcome::GaveUp)
+            && checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty())
+    };
+    action != tasks::Action::Accept || !task.work.as_ref().is_some_and(is_unfinished)
+}
+
 /// Returns a task's commits, without its check.
 pub(super) fn code(state: &impl Read, task: &Task, work: &Work) -> Result<Option<Code>, Fault> {
     let Some(row) = &work.code else { return Ok(None) };
