@@ -379,6 +379,11 @@ impl Node {
         self.command_of(&binary, arguments)
     }
 
+    /// Returns whether the node has the binary under test.
+    pub(crate) fn is_current_release(&self) -> bool {
+        self.setup.binary.as_ref().is_none_or(|binary| *binary == command::binary())
+    }
+
     /// Returns a command of another binary, with this node's environment and namespace.
     pub fn command_of(&self, binary: &Path, arguments: &[&str]) -> Command {
         let mut command = network::command_in(self.setup.namespace.as_deref(), binary);

@@ -28,7 +28,7 @@ const VARIABLES: [(&str, &str); 14] = [
 ];
 
 /// The variables that only nexus itself or its tests set.
-const INTERNAL_VARIABLES: [&str; 10] = [
+const INTERNAL_VARIABLES: [&str; 11] = [
     "NEXUS_CONVERSATION_FILE",
     "NEXUS_GATE",
     "NEXUS_NOTIFY_FROM",
@@ -39,6 +39,7 @@ const INTERNAL_VARIABLES: [&str; 10] = [
     "NEXUS_AGENTS_HOME",
     "NEXUS_RELAY_TOKEN",
     "NEXUS_RUN",
+    "NEXUS_RUN_TOKEN",
 ];
 
 struct Setting {

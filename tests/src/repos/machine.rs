@@ -86,9 +86,8 @@ impl Machine {
     /// through files outside their workspace, so they get a sandbox only with `--sandbox`.
     pub async fn add_repository(&self, arguments: &[&str]) {
         let mut all = [&["repo", "add", PROJECT][..], arguments].concat();
-        let knows_flag = self.node.command(&[]).get_program() == command::binary().as_os_str();
         let has_chosen = arguments.iter().any(|it| it.starts_with("--sandbox"));
-        if knows_flag && !has_chosen && self.home.join("bin/claude").exists() {
+        if self.node.is_current_release() && !has_chosen && self.home.join("bin/claude").exists() {
             all.push("--sandbox=false");
         }
         self.nexus(&all).await;

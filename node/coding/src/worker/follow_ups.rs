@@ -97,7 +97,7 @@ impl FollowUps {
                     sleep(INTERVAL).await;
                     self.inspect_all(&waiting).await;
                 }
-                std::future::pending().await
+                std::future::pending::<()>().await;
             };
             self.inspect_all(&waiting).await;
             tokio::select! {

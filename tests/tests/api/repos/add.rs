@@ -38,6 +38,7 @@ async fn add_says_what_it_permits_and_changes_only_the_given_settings() {
     let mut expected = first;
     (expected["setup"], expected["land"]) = (json!("make deps"), json!("branch"));
     expected["machines"][0].as_object_mut().unwrap().remove("full");
+    expected["environment"]["sandbox"] = json!(true);
     assert_eq!(desk.listed().await, expected);
     let table = desk.repo(&["list"]).await.success().stdout;
     let row: Vec<&str> = table.lines().nth(1).unwrap().split_whitespace().collect();

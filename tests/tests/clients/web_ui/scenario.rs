@@ -54,7 +54,10 @@ async fn start_team(clients: &Clients) -> (Team, Model) {
     install.env("HOME", home.path()).env_remove("CLAUDE_CONFIG_DIR");
     let _installed = command::run(install).await.success();
     team.create_project(&FILES).await;
-    worker.add_repository(&["--check", TEST, "--agent", "claude", "--max-agents", "1"]).await;
+    // The scenario includes an approval, which a sandbox would not need.
+    worker
+        .add_repository(&["--check", TEST, "--agent=claude", "--max-agents=1", "--sandbox=false"])
+        .await;
     team.machines[VIEWER].add_repository(&["--max-agents", "0"]).await;
     let _granted = worker.node.nexus(&["agents", "allow", NAMES[VIEWER], "steer"]).await.success();
     (team, model)

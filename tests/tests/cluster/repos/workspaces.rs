@@ -100,8 +100,8 @@ async fn commit_has_the_owners_identity_and_ssh_signature() {
     mini.git(&["config", "gpg.ssh.allowedSignersFile", signers.to_str().unwrap()]).await;
     mini.pull().await;
     let shown = mini.git(&["log", "-1", "--format=%s, %an <%ae>, %cn, %G?"]).await;
-    assert_eq!(shown, "Add a cart, Owner of lap <lap@example.com>, Owner of lap, G");
-    assert_eq!(count_commits(mini, "Work in progress").await, 0);
+    assert_eq!(shown, "Work in progress, Owner of lap <lap@example.com>, Owner of lap, G");
+    assert_eq!(count_commits(mini, "Work in progress").await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -58,7 +58,8 @@ mod tests {
     #[test]
     fn server_errors_are_outages_and_bad_requests_are_not() {
         assert_eq!(outage_after("allowed", "server_error"), Some(Outage::UNAVAILABLE));
-        for error in ["unknown", "invalid_request", "authentication_failed", ""] {
+        assert!(outage_after("rejected", "authentication_failed").unwrap().needs_login);
+        for error in ["unknown", "invalid_request", ""] {
             assert_eq!(outage_after("rejected", error), None, "{error}");
         }
     }

@@ -50,6 +50,7 @@ mod tests {
     fn limits_and_server_errors_are_outages_and_bad_requests_are_not() {
         let http = |status: Value| json!({"httpConnectionFailed": {"httpStatusCode": status}});
         let (limit, unavailable) = (Some(Outage::usage_limit(Some(7))), Some(Outage::UNAVAILABLE));
+        let logged_out = Some(Outage { needs_login: true, ..Outage::UNAVAILABLE });
         for (info, message, expected) in [
             (json!("usageLimitExceeded"), "", limit),
             (json!({"responseTooManyFailedAttempts": {"httpStatusCode": 429}}), "", limit),
@@ -58,7 +59,7 @@ mod tests {
             (http(json!(503)), "", unavailable),
             (http(Value::Null), "", unavailable),
             (json!("other"), "stream disconnected before completion: error sending", unavailable),
-            (http(json!(401)), "unexpected status 401 Unauthorized", None),
+            (http(json!(401)), "unexpected status 401 Unauthorized", logged_out),
             (json!("contextWindowExceeded"), "", None),
         ] {
             let error = json!({"codexErrorInfo": info, "message": message});

@@ -75,7 +75,9 @@ fn in_background(program: Program, command: &str) -> Value {
     let mut step = program.shell(command);
     match program {
         Program::Claude => step["input"]["run_in_background"] = json!(true),
-        _ => step["input"]["yield_time_ms"] = json!(250),
+        Program::Codex | Program::CodexWithServer | Program::CodexWithApprovals => {
+            step["input"]["yield_time_ms"] = json!(250)
+        }
     }
     step
 }
@@ -85,7 +87,7 @@ fn subagent(program: Program, prompt: &str) -> Value {
         Program::Claude => {
             json!({"tool": "Agent", "input": {"description": "Help", "prompt": prompt}})
         }
-        _ => {
+        Program::Codex | Program::CodexWithServer | Program::CodexWithApprovals => {
             let input = json!({"message": prompt});
             json!({"tool": "spawn_agent", "namespace": "multi_agent_v1", "input": input})
         }
@@ -241,7 +243,7 @@ async fn three_tasks_on_a_small_project() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes, and needs NEXUS_TEST_PROJECT"]
 async fn ten_tasks_on_a_real_project() {
-    let project = std::env::var("NEXUS_TEST_PROJECT").map(PathBuf::from);
+    let project = std::env::var_os("NEXUS_TEST_PROJECT").map(PathBuf::from).ok_or("it is unset");
     let Some(project) = super::required("a clone in NEXUS_TEST_PROJECT", project) else { return };
     let language = LANGUAGES.iter().find(|it| project.join(it.manifest).exists()).unwrap();
     let Some(real) = start(10, language).await else { return };
