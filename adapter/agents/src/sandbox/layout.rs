@@ -48,6 +48,9 @@ impl Layout {
         let tools =
             toolchains::find(home, &sandbox.path).into_iter().chain(settings.certificates());
         tools.filter(|path| !path.starts_with(&sandbox.data)).for_each(|path| layout.show(&path));
+        for (link, program) in toolchains::link_chains(&sandbox.path) {
+            layout.0.entry(link).or_insert(Content::Link(program));
+        }
         let cached = |name: &str| sandbox.caches.join(name.replace('.', "").replace('/', "-"));
         for name in CACHES {
             layout.bind_new_folder(cached(name), home.join(name))?;
@@ -143,10 +146,18 @@ impl Layout {
         }
     }
 
+    /// Returns the entries without the links inside a folder of the host, which has its own.
+    fn entries(&self) -> impl Iterator<Item = (&PathBuf, &Content)> {
+        self.0.iter().filter(|(target, content)| {
+            let outer = target.ancestors().skip(1).find_map(|it| self.0.get(it));
+            !matches!(content, Content::Link(_)) || matches!(outer, None | Some(Content::Empty))
+        })
+    }
+
     /// Returns the arguments of bubblewrap.
     pub(super) fn arguments(&self) -> Vec<String> {
         let mut all = Vec::from(["--dev", "/dev", "--proc", "/proc"].map(str::to_owned));
-        for (target, content) in &self.0 {
+        for (target, content) in self.entries() {
             let (option, source) = match content {
                 Content::ReadOnly(source) => ("--ro-bind", Some(source)),
                 Content::Writable(source) => ("--bind", Some(source)),
@@ -163,7 +174,7 @@ impl Layout {
     /// Fails if a command has put a link where bubblewrap creates a mount point, which it would
     /// then create on the host.
     pub(super) fn check_mount_points(&self) -> io::Result<()> {
-        for target in self.0.keys() {
+        for (target, _) in self.entries() {
             let outer = target.ancestors().skip(1).find_map(|it| self.0.get_key_value(it));
             let Some((top, Content::Writable(source))) = outer else { continue };
             let below = target.strip_prefix(top).into_iter().flat_map(Path::ancestors);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
+use std::iter::successors;
 use std::path::{Path, PathBuf};
 
 /// The system's programs and settings. A read-only mount leaves sockets usable, so `/run` and
@@ -60,21 +61,43 @@ const MOVED_BY: [&str; 9] = [
 /// The entries by which the parent of a `bin` folder is recognized as one installation.
 const MARKERS: [&str; 6] =
     ["conda-meta", "lib/modules", "lib/node_modules", "lib/rustlib", "pkg/tool", "pyvenv.cfg"];
+/// The number of links in a row that Linux follows.
+const CHAIN_MAX: usize = 40;
 
 /// Returns the paths that the programs in `path` and those of version managers need.
 pub(super) fn find(home: &Path, path: &OsStr) -> BTreeSet<PathBuf> {
     let mut found: BTreeSet<_> = IN_HOME.map(|name| home.join(name)).into();
     found.extend(MOVED_BY.iter().filter_map(std::env::var_os).map(PathBuf::from));
-    // Links in the system's other folders stay within the system, and there are thousands.
-    let may_lead_out = |it: &PathBuf| !is_system(it) || it.starts_with("/usr/local");
-    for folder in std::env::split_paths(path).filter(may_lead_out) {
-        let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
-        let links = entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_symlink()));
-        found.extend(links.flat_map(|link| of_program(&link.path(), home)));
+    found.extend(links(path).filter_map(|link| of_program(&link, home)));
+    for folder in std::env::split_paths(path) {
         found.insert(installation(&folder, home).unwrap_or(&folder).to_owned());
     }
     found.retain(|path| path.is_absolute() && !home.starts_with(path) && !is_system(path));
     found
+}
+
+/// Returns the paths through which the links in `path` lead, each with the program at its end.
+pub(super) fn link_chains(path: &OsStr) -> Vec<(PathBuf, PathBuf)> {
+    let next = |link: &PathBuf| {
+        let mut target = link.parent()?.to_owned();
+        for name in &fs::read_link(link).ok()? {
+            if name != ".." || !target.pop() {
+                target.push(name);
+            }
+        }
+        Some(target)
+    };
+    let chains = links(path).flat_map(|link| successors(next(&link), next).take(CHAIN_MAX));
+    let ends = chains.filter_map(|step| step.canonicalize().ok().map(|real| (step, real)));
+    ends.filter(|(step, real)| step != real && real.is_file()).collect()
+}
+
+fn links(path: &OsStr) -> impl Iterator<Item = PathBuf> {
+    // Links in the system's other folders stay within the system, and there are thousands.
+    let may_lead_out = |it: &PathBuf| !is_system(it) || it.starts_with("/usr/local");
+    let folders = std::env::split_paths(path).filter(may_lead_out);
+    let entries = folders.flat_map(fs::read_dir).flatten().flatten();
+    entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_symlink())).map(|it| it.path())
 }
 
 /// Returns the file or folder that a program needs.

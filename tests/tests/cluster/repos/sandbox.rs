@@ -1,5 +1,6 @@
 //! The sandbox of setup and check, as `nexus repo check` shows it.
 
+use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use nexus_tests::command::{self, Running};
@@ -43,15 +44,19 @@ async fn commands_see_toolchains_and_tags_but_only_allowed_secrets() {
     let desk = &team.machines[DESK];
     desk.git(&["tag", "-am", "First", "v1.0"]).await;
     write_script(&desk.home().join(".nvm/tool"), "#!/bin/sh\necho toolchain");
+    // A program in the PATH may lie behind several links.
+    write_script(&desk.home().join("tools/v2/linked"), "#!/bin/sh\necho linked");
+    symlink("v2", desk.home().join("tools/current")).unwrap();
+    symlink("../tools/current/linked", desk.home().join("bin/linked")).unwrap();
     write_file(&desk.home().join(".ssh/id"), "secret-file");
     write_file(&desk.home().join(".npmrc"), "fund=false\n//a.test/:_authToken=secret-token");
     let check = format!(
-        "~/.nvm/tool; git describe; cat ~/.ssh/id ~/.npmrc {}/token; echo $SHOP_KEY; \
+        "linked; ~/.nvm/tool; git describe; cat ~/.ssh/id ~/.npmrc {}/token; echo $SHOP_KEY; \
          touch ~/new ~/.nvm/new ~/.ssh/new; touch new /tmp/new",
         desk.node.data().display()
     );
     let output = output_of(desk, &check, &[]).await;
-    assert_has(&output, "toolchain\nv1.0\n");
+    assert_has(&output, "linked\ntoolchain\nv1.0\n");
     assert_has(&output, "fund=false");
     assert!(!output.contains("secret-"), "{output}");
 
