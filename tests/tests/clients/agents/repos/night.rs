@@ -76,7 +76,7 @@ fn in_background(program: Program, command: &str) -> Value {
     match program {
         Program::Claude => step["input"]["run_in_background"] = json!(true),
         Program::Codex | Program::CodexWithServer | Program::CodexWithApprovals => {
-            step["input"]["yield_time_ms"] = json!(250)
+            step["input"]["yield_time_ms"] = json!(250);
         }
     }
     step
