@@ -163,7 +163,7 @@ pub fn main() -> ExitCode {
     let mut words = std::env::args_os().skip(1);
     let verb = words.next().unwrap_or_default();
     if verb == nexus_node_cli::sandbox_helper::ARGUMENT {
-        return nexus_node_cli::sandbox_helper::main();
+        return nexus_node_cli::sandbox_helper::main(nexus_adapter::hook::main);
     }
     if verb == "hook"
         && let Some(start) = HookInvocation::parse(words)

@@ -73,14 +73,14 @@ impl Invocation {
     }
 }
 
-/// The entry point of the `nexus-hook` binary.
+/// The entry point of the `nexus-hook` binary, with the arguments after its name.
 #[must_use]
-pub fn main() -> ExitCode {
-    let args = || std::env::args_os().skip(1);
-    if let Some(start) = Invocation::parse(args()) {
+pub fn main(arguments: Vec<OsString>) -> ExitCode {
+    let wants_help = arguments.iter().any(|word| word == "-h" || word == "--help");
+    if let Some(start) = Invocation::parse(arguments.into_iter()) {
         return start.run();
     }
-    if args().any(|word| word == "-h" || word == "--help") {
+    if wants_help {
         writeln!(std::io::stdout().lock(), "{}", usage()).ok();
         return ExitCode::SUCCESS;
     }

@@ -8,6 +8,7 @@ mod proxy;
 mod server;
 mod supervisor;
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::OwnedFd;
@@ -17,19 +18,22 @@ use std::process::{Command, ExitCode, ExitStatus};
 use std::sync::Arc;
 use std::thread;
 
+use nexus_vendors::driver::task_sandbox::ENTER;
 use rustix::net::{Shutdown, shutdown};
 
 use super::plan::{INSIDE, Inside};
 
-/// The first argument with which the nexus binary runs [`main`].
+/// The first argument with which `nexus` and `nexus-hook` run [`main`].
 pub const ARGUMENT: &str = "__sandbox";
 /// The exit code of a helper that has failed.
 const FAILED: u8 = 125;
 /// The maximum number of connections that one listener serves at a time. Further ones are closed.
 const CONNECTIONS_MAX: usize = 480;
+/// The version that the helpers must have.
+pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Runs the helper that the process's second argument names.
-pub fn main() -> ExitCode {
+/// Runs the helper that the process's second argument names. `run_hook` is `nexus hook`.
+pub fn main(run_hook: fn(Vec<OsString>) -> ExitCode) -> ExitCode {
     let words = std::env::args_os().skip(2).map(|word| word.to_string_lossy().into_owned());
     let words: Vec<String> = words.collect();
     let result = match words.split_first().map(|(role, rest)| (role.as_str(), rest)) {
@@ -39,7 +43,12 @@ pub fn main() -> ExitCode {
             read_confined().and_then(|_| Err(Command::new(program).args(arguments).exec()))
         }
         Some(("enter", program)) => client::enter(program),
-        Some(("shell", [line])) => client::shell(line),
+        // The hooks of nexus need the node, and so stay with the agent.
+        Some((ENTER, [line])) => match client::hook_arguments(line) {
+            Some(arguments) => return run_hook(arguments.into_iter().map(Into::into).collect()),
+            None => client::enter(&["bash", "-c", line].map(str::to_owned)),
+        },
+        Some(("has-version", [version])) => Ok(u8::from(version != VERSION)),
         _ => Err(io::Error::other("only a node starts this command")),
     };
     ExitCode::from(result.unwrap_or_else(|error| {

@@ -13,7 +13,7 @@ use nexus_vendors::driver::{SandboxNeeds, TaskSandbox};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::UnixStream;
 
-use super::helper::ARGUMENT;
+use super::helper::{ARGUMENT, VERSION};
 use super::hosts::Hosts;
 use super::layout::Layout;
 use super::packages::Settings;
@@ -26,6 +26,7 @@ use crate::containers::RUN_FOLDER;
 use crate::preserve::is_folder;
 use crate::runs::environment::ENV_RUN;
 
+const HOOK_BINARY: &str = "nexus-hook";
 /// The setting with which Ubuntu denies user namespaces to programs without a profile.
 const APPARMOR_SETTING: &str = "sys/kernel/apparmor_restrict_unprivileged_userns";
 
@@ -68,7 +69,7 @@ impl Instance {
         fs::create_dir(instance.run_folder())?;
 
         let mut commands = Layout::new(sandbox, &settings, folder)?;
-        commands.bind(&instance.helper, HELPER, false);
+        commands.bind(fastest_helper(&instance.helper), HELPER, false);
         commands.bind(folder.join("inside.json"), INSIDE, false);
         let agent =
             agent.map(|it| instance.agent_layout(sandbox, it, &mut commands)).transpose()?;
@@ -137,7 +138,7 @@ impl Instance {
         agent.bind(self.run_folder(), RUN_FOLDER, false);
         agent.bind(self.folder.join(SERVER_FILE), SERVER_SOCKET, false);
         agent.bind(sockets, crate::runs::SOCKET_FOLDER, false);
-        let hooks = self.helper.with_file_name("nexus-hook");
+        let hooks = self.helper.with_file_name(HOOK_BINARY);
         let others = [&facts.project, &self.helper, &hooks, Path::new("/etc/resolv.conf")];
         others.into_iter().chain(keyring_socket().as_deref()).for_each(|path| agent.show(path));
         Ok(agent)
@@ -146,8 +147,11 @@ impl Instance {
     fn write_agent_files(&self, needs: &SandboxNeeds) -> io::Result<PathBuf> {
         let folder = self.folder.join("agent");
         fs::create_dir(&folder)?;
-        let script = |role| format!("#!/bin/sh\nexec {HELPER} {ARGUMENT} {role} \"$@\"\n");
-        let scripts = [("enter", script("shell")), ("git", script("enter git"))];
+        let scripts = [
+            // The kernel appends the script's path, which selects the helper.
+            ("enter", format!("#!{HELPER} {ARGUMENT}\n")),
+            ("git", format!("#!/bin/sh\nexec {HELPER} {ARGUMENT} enter git \"$@\"\n")),
+        ];
         for (name, text) in scripts.iter().chain(&needs.files) {
             fs::write(folder.join(name), text)?;
             fs::set_permissions(folder.join(name), Permissions::from_mode(0o700))?;
@@ -257,6 +261,14 @@ fn find_bwrap() -> Result<PathBuf, String> {
 fn helper_binary() -> io::Result<PathBuf> {
     let running = platform::own_executable()?;
     Ok(if running.is_file() { running } else { running.with_file_name("nexus") })
+}
+
+/// Returns `nexus-hook` if it has this version. A helper starts for each command and each hook, and
+/// the node's binary takes several times as long to load.
+fn fastest_helper(nexus: &Path) -> PathBuf {
+    let small = nexus.with_file_name(HOOK_BINARY);
+    let asked = Command::new(&small).args([ARGUMENT, "has-version", VERSION]).output();
+    if asked.is_ok_and(|output| output.status.success()) { small } else { nexus.to_owned() }
 }
 
 fn upstream_proxy() -> Option<(String, String)> {

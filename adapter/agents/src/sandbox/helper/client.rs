@@ -4,15 +4,13 @@ use std::io::{self, IoSlice, Read as _, Write as _};
 use std::mem::MaybeUninit;
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::Command;
 
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use serde::{Deserialize, Serialize};
 
 use super::read_confined;
-use crate::sandbox::plan::{HELPER, SERVER_SOCKET};
+use crate::sandbox::plan::SERVER_SOCKET;
 
 /// A command for the server.
 #[derive(Debug, Serialize, Deserialize)]
@@ -48,17 +46,9 @@ pub(super) fn enter(program: &[String]) -> io::Result<u8> {
     request.run(SERVER_SOCKET).map_err(|why| io::Error::other(format!("no sandbox answers: {why}")))
 }
 
-/// Runs a shell command for the agent. The hooks of nexus need the node, and so stay outside.
-pub(super) fn shell(line: &str) -> io::Result<u8> {
-    match hook_arguments(line) {
-        Some(arguments) => Err(Command::new(HELPER).arg("hook").args(arguments).exec()),
-        None => enter(&["bash", "-c", line].map(str::to_owned)),
-    }
-}
-
 /// Returns the arguments if a line has the form of a hook of nexus. Nothing else of it is used, so
 /// a line that only imitates one gains nothing.
-fn hook_arguments(line: &str) -> Option<Vec<String>> {
+pub(super) fn hook_arguments(line: &str) -> Option<Vec<String>> {
     let mut words = shlex::split(line)?.into_iter().skip_while(|word| word.contains('='));
     let is_hook = match words.next()?.rsplit('/').next()? {
         "nexus" => words.next()? == "hook",
