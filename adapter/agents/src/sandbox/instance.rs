@@ -109,6 +109,11 @@ impl Instance {
             fs::copy(file, &copy)?;
             agent.bind(copy, file, true);
         }
+        for (number, (file, text)) in needs.rewritten.iter().enumerate() {
+            let copy = self.folder.join(format!("rewritten-{number}"));
+            fs::write(&copy, text)?;
+            agent.replace(file, copy)?;
+        }
         for (number, target) in needs.emptied.iter().enumerate() {
             let source = self.folder.join(format!("empty-{number}"));
             fs::create_dir_all(target)?;

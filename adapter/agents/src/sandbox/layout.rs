@@ -124,6 +124,15 @@ impl Layout {
         let Ok(real) = path.canonicalize() else { return };
         let cover =
             if real.is_dir() { Content::Empty } else { Content::ReadOnly("/dev/null".into()) };
+        self.cover(&real, &cover);
+    }
+
+    /// Shows another file wherever a mount shows this one.
+    pub(super) fn replace(&mut self, file: &Path, other: PathBuf) -> io::Result<()> {
+        file.canonicalize().map(|real| self.cover(&real, &Content::ReadOnly(other)))
+    }
+
+    fn cover(&mut self, real: &Path, cover: &Content) {
         let places = self.0.iter().filter_map(|(target, content)| match content {
             Content::ReadOnly(source) | Content::Writable(source) => {
                 Some(target.join(real.strip_prefix(source).ok()?))

@@ -3,6 +3,7 @@
 mod outage;
 mod policy;
 mod sandboxed;
+mod shell_hooks;
 mod usage;
 
 use std::ffi::OsString;
@@ -193,6 +194,7 @@ impl Protocol for StreamJson {
         let mut events: Vec<_> = usage::of(line).map(Event::Usage).into_iter().collect();
         events.extend(self.outages.on_line(line).map(Event::Outage));
         events.extend(read(line));
+        events.extend(self.sandbox.iter().flat_map(|it| sandboxed::missing_servers(it, line)));
         if self.acknowledged > 0 && self.acknowledged < self.sent && !self.is_interrupted {
             events.retain(|events| !matches!(events, Event::Finished(_)));
         }

@@ -389,6 +389,9 @@ impl AppServerTurn {
             self.resets_at = outage::reset_time(params);
             return Vec::new();
         }
+        if let (Some(sandbox), "mcpServer/startupStatus/updated") = (&self.sandbox, method) {
+            return sandboxed::failed_servers(sandbox, params);
+        }
         self.track_background_work(method, params);
         let is_other = text_at(params, "/threadId") != self.thread;
         if is_other {

@@ -5,6 +5,8 @@
 
 use std::path::PathBuf;
 
+use super::Event;
+
 /// The program that runs its one argument as a shell command among the task's commands.
 pub const ENTER: &str = "/nexus/agent/enter";
 /// The read-only folder with [`SandboxNeeds::files`]. Only the agent sees it.
@@ -41,6 +43,19 @@ pub struct TaskSandbox {
     pub service_token_hash: String,
 }
 
+impl TaskSandbox {
+    /// Returns a warning for each allowed MCP server that does not work.
+    pub(crate) fn missing_servers(&self, works: impl Fn(&str) -> bool) -> Vec<Event> {
+        let warning = |name| {
+            Event::Warning(format!(
+                "the allowed MCP server {name} did not start: check its name in the agent's \
+                 settings, and allow its hosts and paths with `nexus repo add`"
+            ))
+        };
+        self.mcp_servers.iter().filter(|name| !works(name)).map(warning).collect()
+    }
+}
+
 /// A driver's additions to the two sandboxes. The agent always gets its configuration folder.
 #[derive(Debug, Default)]
 pub struct SandboxNeeds {
@@ -58,6 +73,8 @@ pub struct SandboxNeeds {
     pub shared: Vec<PathBuf>,
     /// Files of which the agent gets a copy.
     pub copied: Vec<PathBuf>,
+    /// Files that have another content for the agent.
+    pub rewritten: Vec<(PathBuf, String)>,
     /// Folders that start empty. The agent writes them, and commands read them.
     pub emptied: Vec<PathBuf>,
     /// Folders inside those that stay the host's.

@@ -10,10 +10,12 @@ use std::{fs, io};
 use serde_json::{Map, Value, json};
 
 use super::policy::{HARMLESS, path_rules};
+use super::shell_hooks;
 use crate::driver::events::text_at;
 use crate::driver::task_sandbox::{AGENT_FILES, ENTER, ENV_MCP_TOKEN, PROXY_SOCKET};
-use crate::driver::{ApprovalRequest, Decision, SandboxNeeds, TaskSandbox, UNATTENDED, resolve};
-use crate::install::quoted;
+use crate::driver::{
+    ApprovalRequest, Decision, Event, SandboxNeeds, TaskSandbox, UNATTENDED, resolve,
+};
 use crate::sessions::files::within;
 use crate::sessions::slug;
 
@@ -59,11 +61,18 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
     );
     Ok(SandboxNeeds {
         variables: variables().into(),
-        inherited: &["BUN_OPTIONS", "CLAUDECODE", "CLAUDE_PLUGIN_ROOT", "CLAUDE_PROJECT_DIR"],
+        inherited: &[
+            "BUN_OPTIONS",
+            "CLAUDECODE",
+            "CLAUDE_PLUGIN_DATA",
+            "CLAUDE_PLUGIN_ROOT",
+            "CLAUDE_PROJECT_DIR",
+        ],
         files: vec![("guard.sh", guard), ("mcp.json", mcp_servers(sandbox).to_string())],
         read_only: clouds.chain([own("settings.json")]).collect(),
         shared: INSTRUCTIONS.map(own).into(),
         copied: vec![sandbox.user_home.join(".claude.json")],
+        rewritten: shell_hooks::rewritten_user_files(&sandbox.agent_home),
         emptied: SESSION_DATA.map(own).into(),
         kept: vec![own("projects").join(slug::project(&sandbox.folder.to_string_lossy()))],
         overlay: can_overlay(sandbox).then_some(SETTINGS),
@@ -139,6 +148,15 @@ pub(super) fn decide(sandbox: &TaskSandbox, request: &ApprovalRequest) -> Decisi
     Decision::Allow(request.input.clone())
 }
 
+/// Returns warnings about the allowed MCP servers, if a line lists those of the session.
+pub(super) fn missing_servers(sandbox: &TaskSandbox, line: &Value) -> Vec<Event> {
+    let Some(Value::Array(servers)) = line.get("mcp_servers") else { return Vec::new() };
+    sandbox.missing_servers(|name| {
+        let server = servers.iter().find(|server| text_at(server, "/name") == name);
+        server.is_some_and(|server| matches!(text_at(server, "/status"), "connected" | "pending"))
+    })
+}
+
 fn filter_project_settings(project: &Path) -> io::Result<()> {
     let file = project.join(SETTINGS).join("settings.json");
     if file.symlink_metadata().is_err() {
@@ -147,26 +165,9 @@ fn filter_project_settings(project: &Path) -> io::Result<()> {
     let mut settings = within(project, &file).map_or_else(|| json!({}), |file| read_json(&file));
     if let Some(fields) = settings.as_object_mut() {
         fields.retain(|key, _| PROJECT_KEYS.contains(&key.as_str()));
-        fields.get_mut("hooks").into_iter().for_each(use_shell_for_hooks);
+        fields.get_mut("hooks").into_iter().for_each(shell_hooks::confine_project_hooks);
     }
     fs::remove_file(&file).and_then(|()| fs::write(&file, settings.to_string()))
-}
-
-/// Rewrites hooks that have `args`, which would start without a shell and so without the prefix.
-fn use_shell_for_hooks(value: &mut Value) {
-    if let Some(items) = value.as_array_mut() {
-        items.retain(|hook| text_at(hook, "/type") != "http");
-        items.iter_mut().for_each(use_shell_for_hooks);
-    } else if let Some(fields) = value.as_object_mut() {
-        if let Some(Value::Array(arguments)) = fields.remove("args") {
-            let words = fields.get("command").into_iter().chain(&arguments);
-            let word =
-                |text| quoted(text).replace("${CLAUDE_PROJECT_DIR}", "'\"$CLAUDE_PROJECT_DIR\"'");
-            let line: Vec<_> = words.filter_map(Value::as_str).map(word).collect();
-            fields.insert("command".to_owned(), line.join(" ").into());
-        }
-        fields.values_mut().for_each(use_shell_for_hooks);
-    }
 }
 
 /// Returns the configuration with the server of nexus, and those that the owner has allowed.
@@ -196,7 +197,7 @@ fn with_variables_as_arguments(mut server: Map<String, Value>) -> Value {
     server.into()
 }
 
-fn read_json(file: &Path) -> Value {
+pub(super) fn read_json(file: &Path) -> Value {
     let text = fs::read_to_string(file).unwrap_or_default();
     serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_else(|_| json!({}))
 }

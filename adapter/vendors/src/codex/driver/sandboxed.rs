@@ -14,7 +14,7 @@ use super::approvals::Approvals;
 use super::profile;
 use crate::driver::events::text_at;
 use crate::driver::task_sandbox::{ENV_MCP_TOKEN, SERVICE_PORT};
-use crate::driver::{ApprovalRequest, Decision, SandboxNeeds, TaskSandbox, UNATTENDED};
+use crate::driver::{ApprovalRequest, Decision, Event, SandboxNeeds, TaskSandbox, UNATTENDED};
 use crate::sessions::files::within;
 
 /// The error for a Codex whose environments work differently.
@@ -113,6 +113,19 @@ fn mcp_servers(sandbox: &TaskSandbox, current: &Value) -> Map<String, Value> {
     };
     let own = json!({"url": sandbox.mcp_url, "bearer_token_env_var": ENV_MCP_TOKEN});
     known.into_iter().flatten().map(setting).chain([(OWN_SERVER.to_owned(), own)]).collect()
+}
+
+/// Returns warnings about the allowed MCP servers that the result of `config/read` lacks.
+pub(super) fn unknown_servers(sandbox: &TaskSandbox, current: &Value) -> Vec<Event> {
+    let known = current.pointer("/config/mcp_servers");
+    sandbox.missing_servers(|name| known.is_some_and(|known| known.get(name).is_some()))
+}
+
+/// Returns a warning if a server's new status is the failure of an allowed one.
+pub(super) fn failed_servers(sandbox: &TaskSandbox, status: &Value) -> Vec<Event> {
+    sandbox.missing_servers(|name| {
+        [text_at(status, "/name"), text_at(status, "/status")] != [name, "failed"]
+    })
 }
 
 fn subagents(project: &Path) -> Map<String, Value> {
