@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use nexus_rt::Jobs;
 use nexus_vendors::VendorRef;
-use nexus_vendors::driver::{Confinement, Driver};
+use nexus_vendors::driver::{BuiltInSandbox, Confinement, Driver};
 use tokio::process::Command;
 
 use crate::repos::{OwnerClone, borrowed_folder, is_state_folder};
@@ -27,6 +27,8 @@ pub struct Protected {
     /// True if the sender may steer the machine. The agent then keeps the owner's allow rules and
     /// the folder's settings, unless the run is read-only.
     pub is_sender_trusted: bool,
+    /// The rules with which the agent's own sandbox replaces approvals, in a strict run.
+    pub built_in: Option<BuiltInSandbox>,
 }
 
 impl Protected {
@@ -98,6 +100,7 @@ async fn describe(
         has_sandbox: false,
         is_strict,
         is_in_container: false,
+        built_in: protected.filter(|_| is_strict).and_then(|protected| protected.built_in.clone()),
     })
 }
 
@@ -169,7 +172,13 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let data = root.path().join("data");
         let worktrees = data.join("tasks");
-        let protected = Protected { data, worktrees, clones: Vec::new(), is_sender_trusted: false };
+        let protected = Protected {
+            data,
+            worktrees,
+            clones: Vec::new(),
+            is_sender_trusted: false,
+            built_in: None,
+        };
         let cases = [
             ("data/tasks/1/.shop.nexus/git", false),
             ("data/tasks/1/shop/src", true),

@@ -8,7 +8,9 @@
 //! The node describes both in a `plan`, for one `instance`: `layout` chooses the mounts with
 //! `toolchains`, and `packages` the caches, registries and variables. The `helper` processes, which
 //! are the nexus binary under a hidden argument, carry the plan out. `hosts` has the proxy's rules.
+//! macOS has no bubblewrap, and uses the agents' `built_in` sandboxes.
 
+pub mod built_in;
 pub mod helper;
 mod hosts;
 mod instance;

@@ -24,7 +24,7 @@ use serde_json::Value;
 
 pub(crate) use background_work::BackgroundWork;
 pub(crate) use confinement::resolve;
-pub use confinement::{Confinement, PROJECT_SETTINGS, Sandbox};
+pub use confinement::{BuiltInSandbox, Confinement, PROJECT_SETTINGS, Sandbox};
 pub use context::{ENV_CONVERSATION_FILE, McpServer, Preparation, RunContext};
 pub use events::{ApprovalRequest, Decision, Event};
 pub use task_sandbox::{SandboxNeeds, TaskSandbox};

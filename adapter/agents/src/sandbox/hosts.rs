@@ -9,7 +9,7 @@ use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
 /// The public registries of Rust, Node.js, Python and Go.
-const REGISTRIES: [&str; 10] = [
+pub(super) const REGISTRIES: [&str; 10] = [
     "crates.io",
     "index.crates.io",
     "static.crates.io",
@@ -82,7 +82,7 @@ fn is_localhost(name: &str) -> bool {
     ["localhost", "127.0.0.1"].contains(&name)
 }
 
-fn split_port(rule: &str) -> (&str, Option<u16>) {
+pub(super) fn split_port(rule: &str) -> (&str, Option<u16>) {
     let split = rule.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse().ok()?)));
     split.map_or((rule, None), |(name, port)| (name, Some(port)))
 }

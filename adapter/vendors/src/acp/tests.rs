@@ -57,6 +57,7 @@ impl Fixture {
             shell: None,
             has_sandbox: false,
             is_in_container: false,
+            built_in: None,
             is_strict: true,
         };
         Self { folder: folder.to_owned(), confinement: Some(Arc::new(confinement)), ..self }

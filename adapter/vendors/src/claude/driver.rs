@@ -1,5 +1,6 @@
 //! Runs Claude Code: `claude -p` with streamed JSON, and permission requests on its pipes.
 
+mod built_in_sandbox;
 mod outage;
 mod policy;
 mod sandboxed;
@@ -83,6 +84,10 @@ impl Driver for ClaudeDriver {
     }
 
     fn sandbox(&self, confinement: &Confinement, hidden: &Path) -> io::Result<Sandbox> {
+        if confinement.built_in.is_some() {
+            built_in_sandbox::write_probe(confinement)?;
+            return Ok(Sandbox { is_built_in: true, ..Sandbox::default() });
+        }
         let shell = policy::write_shell(confinement, hidden)?;
         let probes = vec![(shell.clone(), ["-c", "true"].as_slice())];
         Ok(Sandbox { is_built_in: false, probes, shell: Some(shell) })

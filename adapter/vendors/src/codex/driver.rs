@@ -4,6 +4,7 @@
 //! turn, and can be interrupted without losing history.
 
 mod approvals;
+mod built_in_sandbox;
 mod container;
 pub(crate) mod exec;
 mod gate;
@@ -146,6 +147,8 @@ enum Request {
     LocalEnvironment,
     /// The environment inside it.
     Environment,
+    /// The features, which must include the proxy of Codex's own sandbox.
+    Features,
     /// The configuration that a confined thread has to override.
     Config,
     Thread,
@@ -223,7 +226,10 @@ impl AppServerTurn {
         if let Some(params) = self.sandbox.as_deref().map(sandboxed::environment) {
             return self.request(Request::Environment, "environment/add", &params);
         }
-        match self.confinement {
+        match &self.confinement {
+            Some(confinement) if confinement.built_in.is_some() => {
+                self.request(Request::Features, "experimentalFeature/list", &json!({"limit": 999}))
+            }
             Some(_) => self.request(Request::Config, "config/read", &json!({})),
             None => self.open_thread(&Value::Null),
         }
@@ -327,7 +333,18 @@ impl AppServerTurn {
             (Request::Environment | Request::LocalEnvironment, _) => {
                 vec![Event::Finished(Err(sandboxed::UNSUPPORTED.to_owned()))]
             }
-            (Request::Config, Ok(config)) => vec![Event::Send(self.open_thread(config))],
+            (Request::Features, Ok(features)) if built_in_sandbox::is_supported(features) => {
+                vec![Event::Send(self.request(Request::Config, "config/read", &json!({})))]
+            }
+            (Request::Features, _) => {
+                vec![Event::Finished(Err(built_in_sandbox::UNSUPPORTED.to_owned()))]
+            }
+            (Request::Config, Ok(config)) => {
+                let open = Event::Send(self.open_thread(config));
+                let unknown =
+                    self.sandbox.iter().flat_map(|it| sandboxed::unknown_servers(it, config));
+                unknown.chain([open]).collect()
+            }
             (Request::Thread, Ok(answer)) => self.on_thread(answer),
             (Request::Turn, Ok(answer)) => {
                 text_at(answer, "/turn/id").clone_into(&mut self.turn);

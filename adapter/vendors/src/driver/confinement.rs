@@ -50,6 +50,19 @@ pub struct Confinement {
     /// True if the agent runs in a container. Its own sandbox cannot start there, and it must get
     /// nothing from the host's files.
     pub is_in_container: bool,
+    /// Present if the agent's own sandbox takes the place of approvals for commands.
+    pub built_in: Option<BuiltInSandbox>,
+}
+
+/// The rules for an agent's own sandbox, on a system that has no task sandbox.
+#[derive(Debug, Clone, Default)]
+pub struct BuiltInSandbox {
+    /// The hosts that commands may reach.
+    pub hosts: Vec<String>,
+    /// The paths that they may write, besides the working directory.
+    pub writable: Vec<PathBuf>,
+    /// The paths that they may not read.
+    pub secrets: Vec<PathBuf>,
 }
 
 impl Confinement {

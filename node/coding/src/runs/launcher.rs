@@ -234,7 +234,8 @@ impl RunLauncher {
         if is_owner {
             return Ok(None);
         }
-        Ok(Some(Protected { data, worktrees, clones: self.added_clones()?, is_sender_trusted }))
+        let clones = self.added_clones()?;
+        Ok(Some(Protected { data, worktrees, clones, is_sender_trusted, built_in: None }))
     }
 
     /// Returns this machine's clones of added repositories.

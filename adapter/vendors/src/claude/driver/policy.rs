@@ -12,6 +12,7 @@ use std::sync::Arc;
 use nexus_contract::agents::PermissionMode;
 use serde_json::{Value, json};
 
+use super::built_in_sandbox;
 use crate::driver::events::text_at;
 use crate::driver::{Confinement, resolve};
 use crate::sessions::files::within;
@@ -32,8 +33,9 @@ pub(super) const HARMLESS: [&str; 8] = [
 /// Prefixes of the tools of nexus, which checks permissions itself.
 const NEXUS_TOOLS: [&str; 2] = ["mcp__plugin_nexus_n2n-nexus__", "mcp__n2n-nexus__"];
 /// Claude Code does not load this file without the folder's settings.
-const INSTRUCTIONS: &str = "If the working directory has a CLAUDE.md, read it first. Prefer the \
-                            Read, Grep and Glob tools: shell commands wait for approval.";
+const INSTRUCTIONS: &str = "If the working directory has a CLAUDE.md, read it first.";
+const AVOID_COMMANDS: &str =
+    " Prefer the Read, Grep and Glob tools: shell commands wait for approval.";
 
 /// The rules of one run.
 #[derive(Debug)]
@@ -49,6 +51,13 @@ impl Policy {
         if let Some(shell) = &self.confinement.shell {
             env.insert("CLAUDE_CODE_SHELL".into(), shell.to_string_lossy().into());
         }
+        let (mut settings, mut instructions) = (serde_json::Map::new(), INSTRUCTIONS.to_owned());
+        if let Some(rules) = &self.confinement.built_in {
+            env.insert("CLAUDE_ENV_FILE".into(), json!(built_in_sandbox::probe(&self.confinement)));
+            settings.insert("sandbox".into(), built_in_sandbox::settings(&self.confinement, rules));
+        } else {
+            instructions.push_str(AVOID_COMMANDS);
+        }
         let (mut deny, mut ask, mut all) = (self.data_rules(), Vec::new(), Vec::new());
         if self.confinement.is_strict {
             // A background task could outlive the turn, and with it the callback.
@@ -56,12 +65,12 @@ impl Policy {
             deny.extend(self.folder_rules("deny"));
             ask.extend(self.folder_rules("ask"));
             all.extend(["--setting-sources", "user", "--disable-slash-commands"]);
-            all.extend(["--allowedTools", "Grep,Glob", "--append-system-prompt", INSTRUCTIONS]);
+            all.extend(["--allowedTools", "Grep,Glob", "--append-system-prompt", &instructions]);
         }
-        let permissions = json!({"deny": deny, "ask": ask});
-        let settings =
-            json!({"permissions": permissions, "env": env, "useAutoModeDuringPlan": false});
-        let settings = settings.to_string();
+        settings.insert("permissions".into(), json!({"deny": deny, "ask": ask}));
+        settings.insert("env".into(), env.into());
+        settings.insert("useAutoModeDuringPlan".into(), false.into());
+        let settings = Value::from(settings).to_string();
         all.into_iter().chain(["--settings", &settings]).map(OsString::from).collect()
     }
 
@@ -70,6 +79,7 @@ impl Policy {
         let mut paths = self.confinement.hidden_paths();
         let processes = nexus_rt::platform::PROCESS_FOLDER.filter(|_| !paths.is_empty());
         paths.splice(..0, processes.map(PathBuf::from));
+        paths.extend(self.confinement.built_in.iter().flat_map(|rules| rules.secrets.clone()));
         paths.iter().flat_map(|path| path_rules("Read", path)).collect()
     }
 
@@ -125,6 +135,9 @@ impl Policy {
         let is_in_worktree = self.confinement.enclosing_data().is_some() && is_in(folder);
         if (reads || writes) && hidden.as_deref().is_some_and(is_in) && !is_in_worktree {
             return Some(("deny", "this run has no access to the data folder of nexus"));
+        }
+        if tool == "Bash" && self.confinement.built_in.is_some() {
+            return Some(("allow", "commands run in the sandbox"));
         }
         let plans = resolve(agent_home, "plans");
         let is_writable = is_in(folder) && !read_only.iter().any(|path| is_in(path));
@@ -192,6 +205,7 @@ mod tests {
             has_sandbox: true,
             is_strict: true,
             is_in_container: false,
+            built_in: None,
         };
         Policy { confinement: Arc::new(confinement), freedom: PermissionMode::Edit }
     }

@@ -47,6 +47,7 @@ mod tests {
             has_sandbox: false,
             is_strict: freedom != PermissionMode::Full,
             is_in_container: true,
+            built_in: None,
         });
         let mut turn = AppServerTurn::new(&Turn {
             session: None,

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use nexus_contract::agents::PermissionMode;
 use serde_json::{Map, Value, json};
 
+use super::built_in_sandbox;
 use crate::driver::Confinement;
 
 /// The id of the profile.
@@ -69,10 +70,14 @@ pub(super) fn overrides(
         .filter(|name| *name != "n2n-nexus")
         .map(|name| (name.clone(), json!({"enabled": false})))
         .collect();
-    json!({
+    let mut config = json!({
         "permissions": permissions, "mcp_servers": servers, "features": unconfined_features(),
         "projects": untrusted_projects(folder, current), "shell_environment_policy": environment,
-    })
+    });
+    if let Some(rules) = &confinement.built_in {
+        built_in_sandbox::widen(&mut config, folder, rules);
+    }
+    config
 }
 
 /// Returns the setting that turns off the features which act outside any sandbox.
@@ -137,6 +142,7 @@ mod tests {
             has_sandbox: true,
             is_strict: true,
             is_in_container: false,
+            built_in: None,
         };
         let mut all = overrides(&confinement, PermissionMode::Edit, &Value::Null);
         all["permissions"][PROFILE]["filesystem"].take()

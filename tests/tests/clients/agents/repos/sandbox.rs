@@ -13,7 +13,8 @@ use crate::agents::terminal_client::{Program, step};
 
 const PROGRAMS: [Program; 3] = [Program::Claude, Program::CodexWithApprovals, Program::Claude];
 const SKILL: &str = "---\nname: skill-mark\ndescription: Ships.\n---\nShip it.\n";
-const FILES: [(&str, &str); 9] = [
+const FILES: [(&str, &str); 10] = [
+    (".mcp.json", r#"{"mcpServers": {"broken": {"command": "false"}}}"#),
     ("edit-settings", EDIT_SETTINGS),
     ("ops/test", ""),
     ("CLAUDE.md", "INSTRUCTIONS-MARK"),
@@ -181,4 +182,52 @@ async fn agent_whose_interface_has_changed_runs_no_command() {
         assert!(told.contains("this version of"), "{told}");
         assert!(!real.team.machines[at].workspace(&id).unwrap().join("ran").exists());
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hooks_of_the_user_and_of_plugins_run_among_the_commands() {
+    let script = |program: Program, _: &_| json!([program.shell("true"), {"text": "Done."}]);
+    let Some(real) = start(script).await else { return };
+    let desk = &real.team.machines[DESK];
+    let own = desk.home().join(".claude");
+    write_file(&own.join("private"), "PRIVATE-MARK");
+    write_file(&own.join("skills/tidy/.claude-plugin/plugin.json"), r#"{"name": "tidy"}"#);
+    for (file, name) in [("settings.json", "user"), ("skills/tidy/hooks/hooks.json", "plugin")] {
+        let target = format!("${{CLAUDE_PROJECT_DIR}}/{name}");
+        let arguments = ["-c", "cat ~/.claude/private > \"$0\"; true", &target];
+        let hook = json!({"type": "command", "command": "sh", "args": arguments});
+        let settings = json!({"hooks": {"PostToolUse": [{"hooks": [hook]}]}});
+        write_file(&own.join(file), &settings.to_string());
+    }
+    real.add_worker(DESK, &[]).await;
+    let id = real.team.add_plain_task("Write", &[]).await;
+    let evidence = &real.wait_for_review(&id, "Done.").await.0["evidence"];
+    assert_eq!(evidence["files"], json!(["plugin", "user"]));
+    assert!(!evidence.to_string().contains("PRIVATE-MARK"), "{evidence}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn run_names_the_allowed_mcp_servers_that_do_not_start() {
+    let script = |program: Program, _: &_| json!([program.shell("touch a"), {"text": "Done."}]);
+    let Some(real) = start(script).await else { return };
+    let config = real.team.machines[LAP].home().join(".codex/config.toml");
+    let text = std::fs::read_to_string(&config).unwrap();
+    write_file(&config, &format!("{text}\n[mcp_servers.broken]\ncommand = \"false\"\n"));
+    for at in [DESK, LAP] {
+        real.add_worker(at, &["--allow-mcp=broken", "--allow-mcp=unknown"]).await;
+        let id = real.team.add_plain_task("Write", &["--on", NAMES[at]]).await;
+        real.wait_for_review(&id, "Done.").await;
+        let runs = real.team.machines[at].nexus(&["runs", "--json"]).await;
+        assert!(runs.contains("broken did not") && runs.contains("unknown did not"), "{runs}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn codex_with_full_access_writes_outside_its_workspace() {
+    let script = |it: Program, _: &_| json!([it.shell("touch a ~/out"), {"text": "Done."}]);
+    let Some(real) = start(script).await else { return };
+    real.add_worker(LAP, &["--full"]).await;
+    let id = real.team.add_plain_task("Write", &[]).await;
+    real.wait_for_review(&id, "Done.").await;
+    assert!(real.team.machines[LAP].home().join("out").exists());
 }
