@@ -205,6 +205,9 @@ pub struct Added {
     pub repository: RepoView,
     /// Remarks for the user, such as that the clone has commits which the cluster lacks.
     pub notes: Vec<String>,
+    /// True if this machine already had the repository.
+    #[serde(default)]
+    pub updated: bool,
     /// Suggestions for the commands that nobody has chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposal: Option<Proposal>,

@@ -101,6 +101,12 @@ fn land_parser() -> impl TypedValueParser<Value = LandMode> {
 }
 
 pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
+    if let Some(word @ ("true" | "false")) = args.folder.to_str().filter(|_| !args.folder.exists())
+    {
+        let text =
+            format!("there is no folder {word:?}: write a switch with =, as in --sandbox={word}");
+        return Err(Failure::Usage(text));
+    }
     let request = AddRequest {
         by: caller.person.id(),
         folder: absolute(&args.folder)?,
@@ -134,7 +140,8 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         return Ok(());
     }
     let RepoView { name, branch, head, .. } = &added.repository;
-    out.line(&format!("Added {name}. Its branch {branch} is at {}.", short_commit(head)));
+    let done = if added.updated { "Updated" } else { "Added" };
+    out.line(&format!("{done} {name}. Its branch {branch} is at {}.", short_commit(head)));
     show(&added, out);
     if let Some(proposal) = &added.proposal {
         out.hint(&format!("the project's files suggest `nexus repo add{}`", flags(proposal)));

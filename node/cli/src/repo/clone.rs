@@ -39,7 +39,7 @@ pub(super) async fn run(
         .and_then(|remote| remote.clone_to(Path::new(&folder), &repository.branch, is_idle))
         .map_err(anyhow::Error::new)?;
     let added = if has_clone {
-        Added { repository, notes: Vec::new(), proposal: None }
+        Added { repository, ..Added::default() }
     } else {
         let is_holder = repository.machines.iter().any(|machine| machine.is_local);
         let request = AddRequest {

@@ -108,7 +108,8 @@ impl Registry {
         })?;
         let published = (land == Some(LandMode::Push)).then(|| publication_note(&entry.target));
         let notes = moved.into_iter().chain(published).collect();
-        Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes)).await
+        let added = Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes));
+        Ok(Added { updated: holder.is_some(), ..added.await? })
     }
 
     /// Returns the answer, with advice after these notes. Advice that cannot be given is left out.
@@ -126,7 +127,7 @@ impl Registry {
         proposal.setup.take_if(|_| chosen.setup.is_some() || repository.setup.is_some());
         proposal.check.take_if(|_| chosen.check.is_some() || repository.check.is_some());
         let proposal = Some(proposal).filter(|it| it.setup.is_some() || it.check.is_some());
-        let mut added = Added { repository, notes, proposal };
+        let mut added = Added { repository, notes, updated: false, proposal };
         Box::pin(self.advise_on_container(&mut added)).await;
         Ok(added)
     }
