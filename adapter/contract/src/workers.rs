@@ -67,6 +67,9 @@ pub struct WorkerView {
     /// The agents that the machine does not start for now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pauses: Vec<Pause>,
+    /// The reasons why it starts no tasks of a repository, each after that repository's name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<String>,
 }
 
 /// A period in which a machine does not start an agent, after a usage limit or a model's outage.

@@ -70,6 +70,9 @@ pub(super) async fn change(
             let until = time::local_text(&until);
             out.line(&format!("{machine} has paused {agent} until {until}: {why}"));
         }
+        for problem in worker.problems {
+            out.line(&format!("{machine} has paused {problem}"));
+        }
         if let Some(most) = worker.tokens_a_day {
             let today = if worker.is_over_budget { " Today's budget is used up." } else { "" };
             out.line(&format!("{machine} has a budget of {most} tokens a day.{today}"));

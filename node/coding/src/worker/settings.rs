@@ -52,9 +52,11 @@ impl WorkerSettings {
     /// # Errors
     /// If the local state cannot be read.
     pub async fn list(&self) -> Result<WorkerList, ApiError> {
-        let (all, machines) = self
+        let (all, machines, repos) = self
             .context
-            .read(|view| Ok((tasks::worker_configs(view)?, Machines::load(view)?)))
+            .read(|view| {
+                Ok((tasks::worker_configs(view)?, Machines::load(view)?, repos::all(view)?))
+            })
             .await?
             .value;
         let offer = |it: command::Offer| Offer {
@@ -63,11 +65,15 @@ impl WorkerSettings {
             most: it.max_agents,
             free: it.skips_approvals,
         };
+        let problem = |repo: &repos::Repository, node| {
+            Some(format!("{}: {}", repo.name, repo.holder(node)?.problem.as_ref()?.why))
+        };
         let shown = all.into_iter().map(|(node, row)| WorkerView {
             machine: machines.name(node),
             offers: row.offers.into_iter().map(offer).collect(),
             tokens_a_day: row.tokens_a_day,
             is_over_budget: row.is_over_budget,
+            problems: repos.iter().filter_map(|repo| problem(repo, node)).collect(),
             pauses: (row.pauses.into_iter().flatten())
                 .map(|it| Pause { agent: it.agent, until: time::text(it.until), why: it.why })
                 .collect(),

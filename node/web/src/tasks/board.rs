@@ -188,6 +188,7 @@ fn worker(worker: &WorkerView) -> Markup {
             }
             @if let Some(tokens) = worker.tokens_a_day { span { (strings::tokens_a_day(tokens)) } }
             @if worker.is_over_budget { (ui::badge(Tone::Danger, strings::limit_reached())) }
+            @for problem in &worker.problems { span { (ui::text(problem)) } }
             @for pause in &worker.pauses {
                 (ui::badge(Tone::Attention, &strings::paused(ui::isolated(&pause.agent))))
                 span {
