@@ -24,6 +24,7 @@ use nexus_domain::limits::repos::NOTES_MAX;
 use nexus_domain::repos::{self, Target};
 use nexus_domain::{Event, Fault, NodeId, Read};
 use nexus_node_core::Context;
+use nexus_node_format::tasks::check_view;
 use nexus_rt::lock;
 use pool::Pool;
 pub(crate) use pool::Slot;
@@ -202,6 +203,7 @@ impl Checks {
         let workspace = self.workspace(repo, slot.await).await?.with_executor(executor);
         let setup = commands.setup.as_deref();
         let ran = Box::pin(workspace.check(commit, setup, check, commands.timeout, fence)).await?;
+        Box::pin(self.check_tools(repo, &check_view(ran.clone()))).await?;
         self.explain(repo, &workspace, ran).map(Some)
     }
 

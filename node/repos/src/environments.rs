@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_agents::repos::Isolation;
+use nexus_agents::sandbox::built_in::{self, BuiltInSandbox};
 use nexus_agents::sandbox::{self, NetworkLog, Sandbox};
 use nexus_agents::{Executor, GitError};
 use nexus_contract::board::Check;
@@ -40,11 +41,23 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Local {
     pub(crate) sandbox: bool,
+    /// Present if the repository would have the sandbox, but this machine cannot provide it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) fallback: Option<Fallback>,
     /// The `PATH` of the shell in which the owner last ran `nexus repo add`.
     pub(crate) path: Option<String>,
     pub(crate) allow: WorkerRules,
     /// The setup and check commands that were last tried with these settings, and their result.
     pub(crate) baseline: Option<([Option<String>; 2], Baseline)>,
+}
+
+/// The replacement for the sandbox of agents. Setup and check then run on the host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Fallback {
+    /// The sandboxes that Claude Code and Codex have themselves.
+    BuiltIn,
+    Approvals,
 }
 
 /// The environments of this machine's repositories.
@@ -81,11 +94,43 @@ impl Environments {
         if self.containers.plan(repo, image)?.is_some() {
             return Ok(Isolation::Container { image: image.map(str::to_owned) });
         }
+        let is_sandboxed = !self.is_full(repo)? && self.read(repo)?.sandbox;
+        Ok(if is_sandboxed { Isolation::Sandbox } else { Isolation::Host })
+    }
+
+    fn is_full(&self, repo: &str) -> Result<bool, RepoError> {
         let cluster = &self.context.cluster;
         let configs = cluster.read_local(|view| tasks::worker_configs(view))?;
         let offer = configs.get(&cluster.node()).and_then(|config| config.offer_in(repo));
-        let is_full = offer.is_some_and(|offer| offer.skips_approvals);
-        Ok(if !is_full && self.read(repo)?.sandbox { Isolation::Sandbox } else { Isolation::Host })
+        Ok(offer.is_some_and(|offer| offer.skips_approvals))
+    }
+
+    /// Returns the replacement for the sandbox, if one is in use.
+    pub(crate) fn fallback(&self, repo: &str) -> Result<Option<Fallback>, RepoError> {
+        let applies = self.isolation(repo, None)? == Isolation::Host && !self.is_full(repo)?;
+        Ok(if applies { self.read(repo)?.fallback } else { None })
+    }
+
+    /// Returns whether this machine tries setup and check before the first task. It does unless its
+    /// owner has chosen a container or the host.
+    ///
+    /// # Errors
+    /// As [`Self::isolation`].
+    pub fn has_trial(&self, repo: &str) -> Result<bool, RepoError> {
+        Ok(self.isolation(repo, None)? == Isolation::Sandbox || self.fallback(repo)?.is_some())
+    }
+
+    /// Returns the rules for the agents' own sandboxes, if the repository uses those.
+    ///
+    /// # Errors
+    /// If the settings cannot be read, or such a sandbox would not confine commands.
+    pub async fn built_in_sandbox(&self, repo: &str) -> Result<Option<BuiltInSandbox>, RepoError> {
+        if self.fallback(repo)? != Some(Fallback::BuiltIn) {
+            return Ok(None);
+        }
+        let sandbox = self.sandbox(repo)?;
+        let prepare = move || Ok(built_in::probe().map(|()| built_in::rules(&sandbox)));
+        blocking(&self.context.jobs, prepare).await?.map(Some).map_err(|why| no_sandbox(&why))
     }
 
     /// Describes the place for setup, commit hooks and checks.
@@ -165,6 +210,7 @@ impl Environments {
         let allow = rules::extended(old.allow.clone(), &request.allow, &self.context.data);
         let new = Local {
             sandbox: request.sandbox.unwrap_or(old.sandbox),
+            fallback: old.fallback,
             path: request.path.clone().or_else(|| old.path.clone()),
             allow: allow.map_err(RepoError::Invalid)?,
             baseline: old.baseline.clone(),
@@ -241,13 +287,14 @@ impl Environments {
     /// # Errors
     /// [`RepoError::Unavailable`] while the sandbox, a tool or the network is missing.
     pub async fn check_usable(&self, repo: &str) -> Result<(), RepoError> {
-        if self.isolation(repo, None)? != Isolation::Sandbox {
+        if !self.has_trial(repo)? {
             return Ok(());
         }
-        let probed = blocking(&self.context.jobs, || Ok(sandbox::probe())).await?;
-        probed.map_err(|why| {
-            RepoError::Unavailable(format!("{why}; or run `nexus repo add --sandbox=false`"))
-        })?;
+        if self.isolation(repo, None)? == Isolation::Sandbox {
+            let probed = blocking(&self.context.jobs, || Ok(sandbox::probe())).await?;
+            probed.map_err(|why| no_sandbox(&why))?;
+        }
+        self.built_in_sandbox(repo).await?;
         let unreachable = lock(&self.unreachable).get(repo).cloned();
         if let Some((host, address)) = unreachable {
             if !matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_))) {
@@ -278,6 +325,10 @@ impl Environments {
     pub(crate) fn has_tool(&self, repo: &str, name: &str) -> Result<bool, RepoError> {
         Ok(std::env::split_paths(&self.path(repo)?).any(|folder| folder.join(name).is_file()))
     }
+}
+
+fn no_sandbox(why: &str) -> RepoError {
+    RepoError::Unavailable(format!("{why}; or run `nexus repo add --sandbox=false`"))
 }
 
 fn unreachable_text(host: &str) -> String {

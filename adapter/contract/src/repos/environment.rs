@@ -46,6 +46,8 @@ pub struct EnvironmentRequest {
 pub struct EnvironmentView {
     /// True if commands run in the sandbox.
     pub sandbox: bool,
+    /// True if instead the agent's own sandbox confines its commands, but not setup and check.
+    pub agent_sandbox: bool,
     /// The owner's rules.
     pub allow: WorkerRules,
     /// Warnings that stop no task, such as a check that fails on the target branch.

@@ -244,8 +244,15 @@ pub(super) fn show(added: &Added, out: &mut Out) {
     let own = repository.machines.iter().find(|machine| machine.is_local);
     let is_worker = own.is_some_and(|own| own.agent.is_some());
     let is_sandboxed = repository.environment.as_ref().is_some_and(|it| it.sandbox);
+    let has_agent_sandbox = repository.environment.as_ref().is_some_and(|it| it.agent_sandbox);
     if let Some(RepoMachine { agent: Some(agent), max_agents, full, .. }) = own {
-        let asks = if *full || is_sandboxed { ", without asking for approval" } else { "" };
+        let asks = if *full || is_sandboxed {
+            ", without asking for approval"
+        } else if has_agent_sandbox {
+            ", in the agent's own sandbox"
+        } else {
+            ""
+        };
         out.line(&format!(
             "This machine starts {agent} for its tasks, up to {max_agents} at a time{asks}."
         ));
@@ -279,7 +286,11 @@ pub(super) fn show(added: &Added, out: &mut Out) {
         out.hint("to run tasks here, run `nexus repo add --max-agents 1` in the clone");
     }
     show_problems(repository, out);
-    if is_worker && sandbox == HOST_WARNING && own.is_some_and(|own| !own.full) {
+    if is_worker
+        && sandbox == HOST_WARNING
+        && !has_agent_sandbox
+        && own.is_some_and(|own| !own.full)
+    {
         out.hint(
             "agents wait for approvals here: add --sandbox, or rules such as \
              --allow \"cargo test\"",

@@ -12,7 +12,7 @@ use crate::Failure;
 #[command(next_help_heading = "Sandbox (on this machine; repeat a flag to add more, or give \"\")")]
 pub(super) struct SandboxArgs {
     /// Run commands in a sandbox, without approvals; --sandbox=false undoes this [default: on for a
-    /// new repository, if bubblewrap works]
+    /// new repository, if this system has one]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]
     sandbox: Option<bool>,
@@ -49,11 +49,11 @@ impl SandboxArgs {
 
 /// Returns a line for each kind of rule that is in force.
 pub(super) fn describe_rules(
-    EnvironmentView { sandbox, allow, .. }: &EnvironmentView,
+    EnvironmentView { sandbox, agent_sandbox, allow, .. }: &EnvironmentView,
 ) -> Vec<String> {
     let kinds = [
-        ("hosts", &allow.hosts, *sandbox),
-        ("paths", &allow.paths, *sandbox),
+        ("hosts", &allow.hosts, *sandbox || *agent_sandbox),
+        ("paths", &allow.paths, *sandbox || *agent_sandbox),
         ("variables", &allow.variables, *sandbox),
         ("MCP servers", &allow.mcp_servers, *sandbox),
         (

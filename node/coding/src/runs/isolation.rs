@@ -13,7 +13,7 @@ use nexus_agents::Executor;
 use nexus_agents::containers::{Container, Rules, Variables};
 use nexus_agents::repos::{Isolation, Workspace, workspace_isolation};
 use nexus_agents::runs::{RunContainer, RunRequest, RunSandbox, Runs, SOCKET_FOLDER};
-use nexus_contract::agents::{AgentKind, Run};
+use nexus_contract::agents::{AgentKind, PermissionMode, Run};
 use nexus_contract::client_url::{ClientUrl, ENV_URL};
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::tasks::WORKTREES;
@@ -103,7 +103,14 @@ impl RunIsolation {
     ) -> Result<Run, ApiError> {
         let Some(((repo, isolation), root)) = workspace else { return start(request) };
         if isolation != Isolation::Sandbox || !nexus_vendors::takes_sandbox(request.agent) {
-            request.path = self.repos.environments.path(&repo).ok();
+            let environments = &self.repos.environments;
+            request.path = environments.path(&repo).ok();
+            if let (Some(protected), PermissionMode::Edit) =
+                (&mut request.protected, request.freedom)
+            {
+                let rules = environments.built_in_sandbox(&repo).boxed();
+                protected.built_in = rules.await.map_err(ApiError::invalid)?;
+            }
             return start(request);
         }
         let mut sandbox = self.sandbox(&repo, root).boxed().await.map_err(ApiError::invalid)?;

@@ -4,7 +4,6 @@ use std::fs;
 use std::path::Path;
 
 use nexus_agents::Executor;
-use nexus_agents::repos::Isolation;
 use nexus_agents::sandbox::{Sandbox, remove_folder};
 use nexus_contract::board::Check;
 use nexus_contract::repos::Baseline;
@@ -65,7 +64,7 @@ impl Checks {
         is_check: bool,
     ) -> Result<Executor, RepoError> {
         let executor = self.environments.executor(repo, image).await?;
-        if !matches!(executor, Executor::Sandbox(_)) {
+        if matches!(executor, Executor::Container(_)) || !self.environments.has_trial(repo)? {
             return Ok(executor);
         }
         let failed = Box::pin(self.baseline(repo, true)).await?.failed_in_sandbox;
@@ -76,6 +75,15 @@ impl Checks {
             return self.environments.host(repo);
         }
         Ok(executor)
+    }
+
+    /// Looks for a tool that has gone from this machine as the cause of a task's failed check.
+    pub(super) async fn check_tools(&self, repo: &str, ran: &Check) -> Result<(), RepoError> {
+        if missing_tool(ran).is_none() || !self.environments.has_trial(repo)? {
+            return Ok(());
+        }
+        Box::pin(self.baseline(repo, false)).await?;
+        self.environments.check_usable(repo).await
     }
 
     /// Tries the target branch in the sandbox again, so that a temporary fault does not last.
@@ -95,8 +103,7 @@ impl Checks {
         self.environments.update(repo, |now| Ok(Local { baseline, ..now? })).map(|()| false)
     }
 
-    /// Tries the commands of each sandboxed repository that this machine works for, whenever they
-    /// have changed. Never returns.
+    /// Tries the commands of this worker's repositories whenever they have changed. Never returns.
     pub(crate) async fn keep_baselines(&self) {
         let cluster = &self.context.cluster;
         let mut hints = cluster.background_hints();
@@ -104,7 +111,7 @@ impl Checks {
             let configs = cluster.read_local(|view| tasks::worker_configs(view));
             let own = configs.unwrap_or_default().remove(&cluster.node()).unwrap_or_default();
             for repo in own.offers.into_iter().filter_map(|offer| offer.repo) {
-                if matches!(self.environments.isolation(&repo, None), Ok(Isolation::Sandbox))
+                if matches!(self.environments.has_trial(&repo), Ok(true))
                     && let Err(error) = Box::pin(self.baseline(&repo, true)).await
                 {
                     tracing::debug!(%repo, %error, "cannot try the setup and the check");
@@ -130,15 +137,16 @@ impl Attempt<'_> {
         let has_caches = matches!(&executor, Executor::Sandbox(it) if it.caches.exists());
         let first =
             Baseline { result: self.run_in(executor.clone()).await?, ..Baseline::default() };
-        let failed = first.result.as_ref().filter(|result| !result.passed);
-        let (Some(failed), Executor::Sandbox(sandbox)) = (failed, executor) else {
+        let Some(failed) = first.result.as_ref().filter(|result| !result.passed) else {
             return Ok(first);
         };
         if let Some(tool) = missing_tool(failed)
+            && environments.has_trial(self.repo)?
             && !environments.has_tool(self.repo, tool)?
         {
             return Ok(Baseline { missing_tool: Some(tool.to_owned()), ..first });
         }
+        let Executor::Sandbox(sandbox) = executor else { return Ok(first) };
         if has_caches && let Some(passed) = self.retry_with_new_caches(&sandbox).await? {
             return Ok(passed);
         }

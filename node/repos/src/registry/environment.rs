@@ -5,10 +5,11 @@ use nexus_agents::sandbox;
 use nexus_contract::ApiError;
 use nexus_contract::repos::{AddRequest, Baseline, EnvironmentView, RepoView, WorkerRules};
 use nexus_node_format::tasks::check_text;
+use nexus_rt::platform::HAS_BUILT_IN_SANDBOX;
 
 use super::Registry;
 use crate::checks::Commands;
-use crate::environments::Local;
+use crate::environments::{Fallback, Local};
 use crate::error::{RepoError, blocking};
 
 impl Registry {
@@ -47,17 +48,24 @@ impl Registry {
             asked.allow.variables.extend_from_slice(names);
         }
         let known = self.environments.read(repo).ok().filter(|_| !is_new);
+        let mut fallback =
+            known.as_ref().and_then(|it| it.fallback).filter(|_| asked.sandbox.is_none());
         if asked.sandbox.unwrap_or(known.is_none()) {
-            match self.sandbox_obstacle(clone.clone()).await? {
+            fallback = match self.sandbox_obstacle(clone.clone()).await? {
                 Some(why) if asked.sandbox.is_some() => return Err(RepoError::Invalid(why)),
-                obstacle => asked.sandbox = Some(obstacle.is_none()),
-            }
+                Some(_) => Some(Fallback::Approvals),
+                None => HAS_BUILT_IN_SANDBOX.then_some(Fallback::BuiltIn),
+            };
+            asked.sandbox = Some(fallback.is_none());
         }
-        self.environments.apply(known.unwrap_or_default(), &asked)
+        self.environments.apply(Local { fallback, ..known.unwrap_or_default() }, &asked)
     }
 
     async fn sandbox_obstacle(&self, clone: OwnerClone) -> Result<Option<String>, RepoError> {
         let find = move || {
+            if HAS_BUILT_IN_SANDBOX {
+                return Ok(sandbox::built_in::probe().err());
+            }
             let filter = clone.used_custom_filters()?.into_iter().next().map(|name| {
                 format!(
                     "the git filter {name} would run outside the sandbox: stop using that filter"
@@ -83,7 +91,8 @@ impl Registry {
         let (setup, check) = (view.setup.clone(), view.check.clone());
         let baseline = Commands { setup, check, ..Commands::default() }.baseline_in(&local);
         let sandbox = isolation == Isolation::Sandbox;
-        if sandbox {
+        let agent_sandbox = self.environments.fallback(&view.id)? == Some(Fallback::BuiltIn);
+        if sandbox || agent_sandbox {
             warnings.extend(self.environments.warnings(&local.allow));
         }
         match baseline.filter(|baseline| baseline.missing_tool.is_none()) {
@@ -102,6 +111,6 @@ impl Registry {
             }
             Some(_) | None => {}
         }
-        Ok(EnvironmentView { sandbox, allow: local.allow, warnings })
+        Ok(EnvironmentView { sandbox, agent_sandbox, allow: local.allow, warnings })
     }
 }

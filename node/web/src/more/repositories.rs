@@ -76,7 +76,7 @@ pub(super) fn card(repository: &RepoView, actions: &Markup) -> Markup {
             dl.facts {
                 dt { (layout::machines()) }
                 dd.repository-machines {
-                    @for machine in &repository.machines { (machine_line(machine)) }
+                    @for machine in &repository.machines { (machine_line(machine, repository)) }
                 }
                 (commands(repository))
                 dt { (strings::approved_tasks()) }
@@ -102,10 +102,14 @@ fn problems(repository: &RepoView) -> Markup {
                 @if let Some(fix) = fix { p { (ui::text(fix)) } }
             }))
         }
+        @for text in repository.environment.iter().flat_map(|it| &it.warnings) {
+            (ui::callout(Tone::Attention, &html! { p { (ui::text(text)) } }))
+        }
     }
 }
 
-fn machine_line(machine: &RepoMachine) -> Markup {
+fn machine_line(machine: &RepoMachine, repository: &RepoView) -> Markup {
+    let environment = repository.environment.as_ref().filter(|_| machine.is_local);
     let role = match &machine.agent {
         Some(agent) => {
             let kind = AgentKind::ALL.into_iter().find(|kind| kind.id() == agent.as_str());
@@ -119,6 +123,9 @@ fn machine_line(machine: &RepoMachine) -> Markup {
             span.name { (ui::text(&machine.name)) }
             span.muted { (role) }
             @if machine.full { (ui::badge(Tone::Danger, strings::without_approvals())) }
+            @if environment.is_some_and(|it| it.sandbox || it.agent_sandbox) {
+                (ui::chip(lucide::LuShield, strings::sandbox()))
+            }
         }
     }
 }

@@ -260,6 +260,7 @@ catalogue! {
     runs_agents(agent, count) = "runs {agent}, up to {count} at a time",
         "运行 {agent}，最多同时 {count} 个";
     keeps_copy = "keeps a copy", "保存副本";
+    sandbox = "Sandbox", "沙箱";
     without_approvals = "Skips approvals", "免审批";
     no_check = "None: tasks are not checked", "无：任务不会被检查";
     approved_tasks = "After approval", "通过评审后";

@@ -5,6 +5,7 @@
 #![cfg(target_os = "linux")]
 #![expect(clippy::print_stderr, reason = "all of this module is a test")]
 
+mod built_in_sandbox;
 mod containers;
 mod failover;
 mod landing;
