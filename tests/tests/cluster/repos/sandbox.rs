@@ -10,7 +10,7 @@ use nexus_tests::repos::{Link, Machine, PROJECT, TeamSetup, write_file, write_sc
 use nexus_tests::{skip, wait};
 use serde_json::Value;
 
-use super::{DESK, assert_has, team_with_clones};
+use super::{ADD_CART, DESK, assert_has, assert_no_failure, team_with_clones};
 
 /// Sets the check and further options, and returns the result of `nexus repo check`.
 async fn try_check(machine: &Machine, check: &str, options: &[&str]) -> Value {
@@ -111,8 +111,51 @@ async fn missing_tool_pauses_the_worker_until_it_is_installed() {
     let desk = &team.machines[DESK];
     desk.add_repository(&["--sandbox", "--check", "shoplint"]).await;
     wait_for_inbox(desk, "needs shoplint", 1).await;
+    assert_has(&desk.nexus(&["task", "machines"]).await, "desk has paused shop: `shoplint` needs");
     write_script(&desk.home().join("bin/shoplint"), "#!/bin/sh\n");
     wait_for_inbox(desk, "needs shoplint", 0).await;
+}
+
+/// Adds the repository with the default mode, on a machine whose bubblewrap does not work.
+async fn add_without_bubblewrap(machine: &Machine, options: &[&str]) {
+    write_script(&machine.home().join("bin/bwrap"), "#!/bin/sh\necho no namespaces >&2; exit 1");
+    let added = machine.try_nexus(&[&["repo", "add", PROJECT], options].concat()).await.success();
+    assert_has(&added.stderr, "no namespaces");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tool_that_goes_missing_during_a_task_is_not_blamed_on_its_agent() {
+    let team = team_with_clones(&[]).await;
+    let (desk, script) = (&team.machines[DESK], format!("{ADD_CART}; rm ~/bin/shoplint"));
+    write_script(&desk.home().join("bin/shoplint"), "#!/bin/sh\n");
+    add_without_bubblewrap(desk, &["--check", "shoplint"]).await;
+    let id = team.add_task("Add a cart", &script, &[]).await;
+    team.wait_for(&id, "the reason", |task| task.waiting().contains("needs shoplint")).await;
+    write_script(&desk.home().join("bin/shoplint"), "#!/bin/sh\n");
+    assert_no_failure(&team.wait_for_stage(&id, "review").await);
+    assert_eq!(team.agent.turns(&id).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_can_fix_a_setup_that_fails_on_the_target_branch() {
+    let team = team_with_clones(&[]).await;
+    add_without_bubblewrap(&team.machines[DESK], &["--setup=cat cart.txt", "--check=true"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    assert_has(&team.agent.wait_for_turn(&id, 1).await.prompt, "`cat cart.txt` failed");
+    assert_no_failure(&team.land(&id).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unreachable_registry_pauses_the_worker_until_it_answers() {
+    let team = team_with_clones(&[]).await;
+    let (desk, registry) = (&team.machines[DESK], tokio::net::TcpSocket::new_v4().unwrap());
+    registry.bind(([127, 0, 0, 7], 0).into()).unwrap();
+    let host = registry.local_addr().unwrap().to_string();
+    let setup = format!("curl -sSm 5 --proxytunnel http://{host}/");
+    desk.add_repository(&["--sandbox", "--allow-host", &host, "--setup", &setup]).await;
+    wait_for_inbox(desk, "cannot reach 127.0.0.7", 1).await;
+    let _listener = registry.listen(64).unwrap();
+    wait_for_inbox(desk, "cannot reach", 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -88,22 +88,32 @@ impl RepositoryTasks {
             return Ok(None);
         }
         let mut problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
-        if problem.is_some() && self.isolation(attempt, repo)? == Isolation::Sandbox {
+        let mut is_target_red = false;
+        if problem.is_some()
+            && attempt.image().is_none()
+            && self.repos.environments.has_trial(repo)?
+        {
             // This finds a tool that is gone, and replaces a damaged cache.
             let retry = Box::pin(self.repos.checks.baseline(repo, false));
-            self.steps.while_assigned(attempt, retry).await??;
+            is_target_red = !self.steps.while_assigned(attempt, retry).await??.passed();
             problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
         }
         let code = self.code(attempt)?;
         let has_work = code.result.is_some()
             || code.checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty());
-        if let Some(problem) = problem.take_if(|_| !has_work) {
+        // The task may exist to fix the setup, but only a person can allow a host.
+        let may_fix = has_work || (is_target_red && workspace.network_log().refused.is_empty());
+        if let Some(problem) = problem.take_if(|_| !may_fix) {
             return Err(TaskError::Permanent(problem));
         }
         blocking(&self.context.jobs, move || workspace.record_setup()).await?;
-        Ok(problem.map(|problem| {
-            format!("The work so far may have broken this folder's setup, because {problem}")
-        }))
+        let opening = if has_work {
+            "The work so far may have broken this folder's setup"
+        } else {
+            "Fix the project's setup, or give up if the cause lies outside this folder. No check \
+             can pass yet"
+        };
+        Ok(problem.map(|problem| format!("{opening}, because {problem}")))
     }
 
     /// Runs `setup`, and describes its failure.
