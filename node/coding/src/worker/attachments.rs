@@ -1,23 +1,61 @@
-//! Reads the files that are attached to a task.
+//! Gives an agent the files that are attached to its task.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use nexus_domain::{Fault, Read, bodies, projects, tasks};
 use nexus_node_format::{attachments, to_u64};
+use nexus_raft::Cluster;
+use tempfile::TempDir;
 
-/// A file's name, and its content unless it was deleted or exceeds the limits.
-pub(super) type Attachment = (String, Option<Vec<u8>>);
+use super::attempt::TaskError;
+
+/// A file's name and content.
+pub(super) type Attachment = (String, Vec<u8>);
 
 /// Returns the attachments of a task.
-pub(super) fn of(state: &impl Read, task: u64) -> Result<Vec<Attachment>, Fault> {
-    let description = tasks::text(state, task)?.unwrap_or_default();
-    let load = |(at, name): (usize, &str)| {
-        Ok((name.to_owned(), if at < attachments::COUNT_MAX { read(state, name)? } else { None }))
+pub(super) fn of(cluster: &Cluster, task: u64) -> Result<Vec<Attachment>, TaskError> {
+    let description = cluster.read_local(|view| tasks::text(view, task))?.unwrap_or_default();
+    let load = |(at, name): (usize, &str)| match cluster.read_local(|view| read(view, name))? {
+        Some(file) if at < attachments::COUNT_MAX => Ok(file),
+        Some(_) | None => Err(TaskError::Permanent(format!(
+            "its attachment {name} is gone or over the limit: remove that line with `nexus task \
+             edit {task} --text`"
+        ))),
     };
     attachments::names(&description).enumerate().map(load).collect()
 }
 
-fn read(state: &impl Read, name: &str) -> Result<Option<Vec<u8>>, Fault> {
-    let body = projects::asset(state, attachments::PROJECT, name)?.map(|asset| asset.body);
-    let Some(body) = body.filter(|body| body.size <= attachments::BYTES_MAX) else {
+/// Saves each file, and returns the paragraph that names their paths.
+pub(super) fn write<E>(
+    files: &[Attachment],
+    save: impl Fn(&str, &[u8]) -> Result<PathBuf, E>,
+) -> Result<String, E> {
+    let mut paragraph = "Read or view the task's attachments:".to_owned();
+    for (name, content) in files {
+        paragraph += &format!("\n- {}", save(name, content)?.display());
+    }
+    Ok(paragraph)
+}
+
+/// As [`write()`], into a temporary folder of a worktree that git ignores.
+pub(super) fn write_ignored(files: &[Attachment], tree: &Path) -> io::Result<(TempDir, String)> {
+    let folder = TempDir::with_prefix_in(".attachments-", tree)?;
+    let save = |name: &str, content: &[u8]| {
+        let path = folder.path().join(name);
+        fs::write(&path, content).map(|()| path)
+    };
+    save(".gitignore", b"*\n")?;
+    let paragraph = write(files, save)?;
+    Ok((folder, paragraph))
+}
+
+/// Reads a file. It gets its stored name, because the name in a description may be a path.
+fn read(state: &impl Read, name: &str) -> Result<Option<Attachment>, Fault> {
+    let asset = projects::asset(state, attachments::PROJECT, name)?;
+    let Some(projects::Asset { name, body, .. }) =
+        asset.filter(|it| it.body.size <= attachments::BYTES_MAX)
+    else {
         return Ok(None);
     };
     let mut content = Vec::new();
@@ -27,5 +65,5 @@ fn read(state: &impl Read, name: &str) -> Result<Option<Vec<u8>>, Fault> {
         };
         content.extend(part);
     }
-    Ok(Some(content))
+    Ok(Some((name, content)))
 }

@@ -12,6 +12,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use nexus_agents::GitError;
 use nexus_agents::repos::OwnerClone;
 use nexus_agents::worktrees::{DependencyResult, WorktreeChanges};
 use nexus_contract::agents::Run;
@@ -28,8 +29,8 @@ use super::attempt::{Attempt, TaskError, evidence};
 use super::dependencies::{self, Dependency};
 use super::folders::{Folders, offer_branch};
 use super::offers::{attach, export};
-use super::prompt;
 use super::steps::Steps;
+use super::{attachments, prompt};
 use crate::components::Components;
 use crate::peers::Peers;
 use crate::sessions::owners::SessionOwners;
@@ -279,6 +280,14 @@ impl OfferTasks {
         paragraphs.extend(prepared.notes.iter().cloned());
         paragraphs.extend(session.map(|_| prompt::RESUME.to_owned()));
         paragraphs.extend(gaps);
+        let files = attachments::of(&self.context.cluster, attempt.assignment.task.id)?;
+        let path = prepared.folder.clone();
+        let write = move || {
+            let written = (!files.is_empty()).then(|| attachments::write_ignored(&files, &path));
+            written.transpose().map_err(|source| GitError::File { path, source })
+        };
+        let (_attachments, paragraph) = blocking(&self.context.jobs, write).await?.unzip();
+        paragraphs.extend(paragraph);
         let run = self.agents.start(attempt, &prepared.folder, session, &paragraphs).await?;
         self.agents.follow(attempt, &run.id).await
     }

@@ -71,3 +71,17 @@ async fn result_that_cannot_leave_a_shallow_clone_is_reported_on_both_tasks() {
         "Lock versions",
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn attachment_reaches_the_task_of_an_offer_and_is_not_committed() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    desk.nexus(&["task", "offer", PROJECT]).await;
+    write_file(&desk.home().join("notes.txt"), "Round down.");
+    let script = "cp .attachments-*/*notes.txt copy.txt; git add -A";
+    let id = team.add_task("Use it", script, &["--attach", "notes.txt"]).await;
+    assert_has(&team.agent.wait_for_turn(&id, 1).await.prompt, "/.attachments-");
+    let evidence = &team.wait_for_stage(&id, "review").await.0["evidence"];
+    assert_eq!(evidence["files"], serde_json::json!(["copy.txt"]));
+    assert_has(&evidence["diff"].to_string(), "Round down.");
+}

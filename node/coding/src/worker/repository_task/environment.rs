@@ -57,27 +57,18 @@ impl RepositoryTasks {
         attempt: &Attempt,
         repo: &str,
     ) -> Result<Option<String>, TaskError> {
-        let task = attempt.assignment.task.id;
-        let mut paths = String::new();
-        for (name, content) in
-            self.context.cluster.read_local(|view| attachments::of(view, task))?
-        {
-            let Some(content) = content else {
-                return Err(TaskError::Permanent(format!(
-                    "its attachment {name} is gone or over the limit: remove that line with `nexus \
-                     task edit {task} --text`"
-                )));
-            };
-            let workspace = self.workspace(attempt, repo).await?;
-            let path =
-                blocking(&self.context.jobs, move || workspace.attach(&name, &content)).await?;
-            paths += &format!("\n- {}", path.display());
+        let files = attachments::of(&self.context.cluster, attempt.assignment.task.id)?;
+        if files.is_empty() {
+            return Ok(None);
         }
-        Ok((!paths.is_empty()).then(|| format!("Read or view the task's attachments:{paths}")))
+        let workspace = self.workspace(attempt, repo).await?;
+        let write =
+            move || attachments::write(&files, |name, content| workspace.attach(name, content));
+        Ok(Some(blocking(&self.context.jobs, write).await?))
     }
 
-    /// Runs `setup` once in each workspace. If it fails on an agent's unfinished work, returns a
-    /// paragraph that asks the agent to fix that.
+    /// Runs `setup` once in each workspace. If it fails in a way that the agent can fix, returns a
+    /// paragraph that asks for that.
     pub(super) async fn set_up(
         &self,
         attempt: &Attempt,
