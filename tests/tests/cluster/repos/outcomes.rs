@@ -1,6 +1,8 @@
 //! A turn ends in a result, an answer, a question or a reason for giving up, and can be continued.
 
-use nexus_tests::repos::{PROJECT, Task, Team, write_file};
+use nexus_tests::process::TIMEOUT;
+use nexus_tests::repos::{PROJECT, Task, Team, write_file, write_script};
+use nexus_tests::{skip, wait};
 
 use super::{ADD_CART, assert_has, assert_no_failure};
 
@@ -128,4 +130,22 @@ async fn review_flags_a_weakened_check_and_cleanup_keeps_only_what_is_no_cache()
     assert_has(&desk.node.nexus(&["status"]).await.stdout, "Set aside on this machine: 2 B");
     desk.nexus(&["task", "set-aside", "--delete", "all"]).await;
     assert_has(&desk.nexus(&["task", "set-aside"]).await, "Nothing is set aside");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn worker_on_mains_power_prevents_idle_sleep_only_during_a_task() {
+    if nexus_rt::platform::is_on_battery() {
+        return skip("idle sleep", "this machine runs on its battery");
+    }
+    let team = Team::with_project(&[], &[]).await;
+    let home = team.machines[0].home();
+    let inhibit = "#!/bin/sh\necho $1 > ~/held; shift 3; \"$@\"; touch ~/released";
+    write_script(&home.join("bin/systemd-inhibit"), inhibit);
+    let id = team.add_task("Add", &format!("{ADD_CART}; await seen"), &["--on", "desk"]).await;
+    team.agent.wait_for_turn(&id, 1).await;
+    wait::file(&home.join("held"), TIMEOUT).await;
+    assert!(!home.join("released").exists());
+    team.agent.signal("seen");
+    wait::file(&home.join("released"), TIMEOUT).await;
+    assert_eq!(std::fs::read_to_string(home.join("held")).unwrap(), "--what=idle\n");
 }
