@@ -118,7 +118,9 @@ pub(super) fn toolbar(visit: &Visit<'_>, choices: &Choices, tasks: &[Task]) -> M
     let used = works().filter_map(|work| work.project.as_ref());
     let projects: BTreeSet<&String> = choices.projects.iter().chain(used).collect();
     let projects: Vec<_> = projects.into_iter().map(|it| (it.as_str(), it.as_str())).collect();
-    let owners = choices.participants.iter().chain(works().filter_map(|work| work.owner.as_ref()));
+    // An agent that a worker has started has only one task, and may have no name.
+    let assigned = works().filter(|work| work.started_on.is_none());
+    let owners = choices.participants.iter().chain(assigned.filter_map(|work| work.owner.as_ref()));
     let owners: BTreeSet<_> =
         owners.map(|it| (shown_name(&it.id, &it.name), it.id.as_str())).collect();
     let others = owners.into_iter().filter(|(_, id)| *id != visit.person);

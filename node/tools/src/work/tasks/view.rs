@@ -9,7 +9,7 @@ use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
 use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
-use nexus_node_format::tasks::short_commit;
+use nexus_node_format::tasks::{short_commit, started_agent_name};
 use nexus_node_format::{time, to_u64};
 
 use super::{code, waiting};
@@ -103,7 +103,8 @@ pub fn describe(task: &Task) -> String {
     let (id, stage) = (&task.id, task.stage());
     let no_work = Work::default();
     let work = task.board.as_ref().unwrap_or(&no_work);
-    let owner = task.owner_name();
+    let started = work.owner.as_ref().filter(|_| work.started_on.is_some()).map(started_agent_name);
+    let owner = started.or_else(|| task.owner_name());
     let approver = work.approver.as_ref().map_or("a person", |approver| &approver.name);
     let predicate = match stage {
         Stage::PendingApproval | Stage::Waiting => "has not started".to_owned(),
