@@ -34,12 +34,14 @@ let source = null;
 let connectTimer = 0;
 let lastInput = Date.now();
 let lastAttention = "";
+/** True after the person has left the page. Its pending callbacks may still run. */
+let hasLeft = false;
 /** @type {AbortController | null} Withdraws this tab from the queue for the lock. */
 let waiting = null;
 
 /** @returns {string} */
 function attention() {
-  if (document.hidden) return "hidden";
+  if (document.hidden || hasLeft) return "hidden";
   return document.hasFocus() && Date.now() - lastInput < READING_TIMEOUT ? "reading" : "visible";
 }
 
@@ -137,7 +139,7 @@ function streamUrl(all) {
 
 function connect() {
   disconnect();
-  if (!tabs) return;
+  if (!tabs || hasLeft) return;
   const subscribed = new Map(tabs);
   source = new EventSource(streamUrl([...subscribed.values()]));
   source.addEventListener("open", () => post({ type: "connected", is: true }));
@@ -216,8 +218,15 @@ export function startConnection() {
   setInterval(onAttention, READING_TIMEOUT / 6);
   document.addEventListener("visibilitychange", onAttention);
   // The browser may keep the stream of a page that was left, and the node would take new items as seen.
-  addEventListener("pagehide", disconnect);
-  addEventListener("pageshow", (event) => event.persisted && announce());
+  addEventListener("pagehide", () => {
+    hasLeft = true;
+    announce();
+    disconnect();
+  });
+  addEventListener("pageshow", (event) => {
+    hasLeft = false;
+    if (event.persisted) announce();
+  });
   // Locks exist only on loopback and over TLS. Elsewhere, each tab has its own stream.
   if (!navigator.locks) return lead();
   navigator.locks.request(id, () => {
