@@ -44,6 +44,8 @@ pub(super) async fn run(
     }
     let folder = find(&caller.local.folder()?.workspaces(), id, &code.repository);
     if out.is_json() {
+        // The node then watches for edits. The worktree of an offer has no such record.
+        drop(folder.as_deref().map(|folder| Visits::of(folder).open_shell()));
         out.value(&json!({"machine": machine, "workspace": folder, "session": session}));
         return Ok(Exit::Done);
     }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nexus_agents::GitError;
 use nexus_agents::repos::{Visits, Workspace};
 use nexus_agents::runs::Runs;
 use nexus_domain::Event;
@@ -15,7 +16,7 @@ use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_node_repos::{RepoError, Repos, blocking, propose};
 use nexus_rt::lock;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::assignments::{POLL_INTERVAL, has_outcomes, wait_for_event};
 use super::folders::Folders;
@@ -23,6 +24,10 @@ use crate::components::Components;
 
 /// The interval for looking at the workspaces of submitted tasks.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// The time without a change after which edits count as finished, if no shell is open.
+const EDITS_QUIET: Duration = Duration::from_secs(60);
+/// The same with an open shell, which would otherwise hold the worker's slot all night.
+const SHELL_QUIET: Duration = Duration::from_secs(15 * 60);
 /// The time without a hook after which a terminal's turn counts as over. Esc fires no hook.
 const TURN_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The history's texts for work that has no prompt which the node knows.
@@ -38,6 +43,8 @@ pub struct FollowUps {
     folders: Arc<Folders>,
     /// The workspaces in which a terminal's agent is in a turn, with the time of its last hook.
     turns: Mutex<BTreeMap<PathBuf, Instant>>,
+    /// The last look at each workspace whose shells have ended, and the edits that it found.
+    looks: Mutex<BTreeMap<u64, (Instant, Option<String>)>>,
 }
 
 impl FollowUps {
@@ -48,6 +55,7 @@ impl FollowUps {
             repos: Arc::clone(&components.repos),
             folders: Arc::clone(folders),
             turns: Mutex::default(),
+            looks: Mutex::default(),
         })
     }
 
@@ -68,17 +76,33 @@ impl FollowUps {
         }
     }
 
-    /// Waits until no agent is in a turn in a workspace, and with `includes_shells` until no shell
-    /// is open there. Returns whether the workspace has had a prompt that was not the worker's.
-    pub(crate) async fn wait_until_idle(&self, folder: &Path, includes_shells: bool) -> bool {
+    /// Waits until the shells in a workspace have ended, or its files have stopped changing.
+    pub(crate) async fn wait_for_shells(&self, code: &Code, folder: &Path) {
+        let (visits, mut known) = (Visits::of(folder), None);
+        let closed = || async {
+            while visits.has_shell() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        loop {
+            let edits = Some(self.edits(code, folder).await.unwrap_or_default());
+            if edits == known || timeout(SHELL_QUIET, closed()).await.is_ok() {
+                return;
+            }
+            known = edits;
+        }
+    }
+
+    /// Waits until no agent is in a turn in a workspace. Returns whether the workspace has had a
+    /// prompt that was not the worker's.
+    pub(crate) async fn wait_until_idle(&self, folder: &Path) -> bool {
         let visits = Visits::of(folder);
         let is_in_turn =
             || lock(&self.turns).get(folder).is_some_and(|it| it.elapsed() < TURN_TIMEOUT);
         let mut had_prompt = false;
         loop {
             had_prompt |= visits.forget_prompt();
-            let has_shell = includes_shells && visits.has_shell();
-            if !has_shell && !is_in_turn() && !self.runs.is_active_in(folder) {
+            if !is_in_turn() && !self.runs.is_active_in(folder) {
                 return had_prompt;
             }
             sleep(POLL_INTERVAL).await;
@@ -92,6 +116,7 @@ impl FollowUps {
         loop {
             let mut waiting = self.folders.list();
             waiting.retain(|(task, _)| self.waits_here(task));
+            lock(&self.looks).retain(|id, _| waiting.iter().any(|(task, _)| task.id == *id));
             let watch = async {
                 while !waiting.is_empty() {
                     sleep(INTERVAL).await;
@@ -132,12 +157,17 @@ impl FollowUps {
             Some(prompt) => prompt,
             None if visits.had_shell() => {
                 let was_open = visits.has_shell();
-                if !self.has_changed(code, folder).await? {
+                if self.edits(code, &folder).await?.is_none() {
                     if !was_open {
                         visits.forget_shell();
                     }
                     return Ok(());
                 }
+                IN_SHELL.to_owned()
+            }
+            None if visits.was_opened() && self.has_late_edits(task, code, &folder).await? => {
+                // The record tells the next attempt that it needs no agent.
+                visits.open_shell().map_err(|source| GitError::File { path: folder, source })?;
                 IN_SHELL.to_owned()
             }
             None => return Ok(()),
@@ -148,18 +178,37 @@ impl FollowUps {
         propose(&self.context.cluster, command).await
     }
 
-    /// Returns whether a workspace's files differ from its last checkpoint.
-    async fn has_changed(&self, code: &Code, folder: PathBuf) -> Result<bool, RepoError> {
-        let Some(base) = code.base.as_ref().map(|base| base.commit.clone()) else {
+    /// Returns whether an editor that has outlived its shell has finished some edits. After an
+    /// approval, any edit counts, because the merge would leave it out.
+    async fn has_late_edits(
+        &self,
+        task: &Task,
+        code: &Code,
+        folder: &Path,
+    ) -> Result<bool, RepoError> {
+        let is_approved = task.stage() == Stage::Merging;
+        let (at, known) = lock(&self.looks).get(&task.id).cloned().unzip();
+        if !is_approved && at.is_some_and(|at| at.elapsed() < EDITS_QUIET) {
             return Ok(false);
+        }
+        let edits = self.edits(code, folder).await?;
+        lock(&self.looks).insert(task.id, (Instant::now(), edits.clone()));
+        Ok(edits.is_some() && (is_approved || known == Some(edits)))
+    }
+
+    /// Returns a snapshot of a workspace if its files differ from its last checkpoint.
+    async fn edits(&self, code: &Code, folder: &Path) -> Result<Option<String>, RepoError> {
+        let Some(base) = code.base.as_ref().map(|base| base.commit.clone()) else {
+            return Ok(None);
         };
         let saved = code.checkpoint.as_ref().map_or(&base, |it| &it.files.commit).clone();
         let replicas = &self.repos.replicas;
         let (replica, owner) =
             (replicas.open(&code.repo).await?, replicas.owner_clone(&code.repo).await?);
+        let folder = folder.to_owned();
         let compare = move || {
             let now = Workspace::new(folder, replica.clone(), owner).snapshot(&base)?;
-            Ok(!replica.changes(&saved, &now.commit, 0)?.files.is_empty())
+            Ok((!replica.changes(&saved, &now.commit, 0)?.files.is_empty()).then_some(now.commit))
         };
         blocking(&self.context.jobs, compare).await
     }

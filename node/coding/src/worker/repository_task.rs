@@ -92,9 +92,11 @@ impl RepositoryTasks {
     pub(crate) async fn run(&self, attempt: &Attempt, repo: &str) -> Result<(), TaskError> {
         let steps = &self.steps;
         let visits = Visits::of(&attempt.folder);
-        // Without a record, a restart has cut the follow-up off, and the agent resumes it.
-        let is_follow_up = self.code(attempt)?.is_follow_up == Some(true)
-            && (visits.prompt().is_some() || visits.had_shell());
+        let has_prompt = visits.prompt().is_some();
+        // If a restart has cut off the run of a follow-up, the agent resumes it.
+        let is_by_hand = !has_prompt && visits.had_shell() && !prompt_marker(attempt).exists();
+        let is_follow_up =
+            self.code(attempt)?.is_follow_up == Some(true) && (has_prompt || is_by_hand);
         let mut answer = None;
         if !is_follow_up {
             steps.run(attempt, || self.require_environment(attempt, repo)).await?;
@@ -103,8 +105,10 @@ impl RepositoryTasks {
                 Some(run) => run.output,
                 None => Box::pin(self.run_agent(attempt, repo, &prepared)).await?.output,
             });
+        } else if is_by_hand && visits.has_shell() {
+            steps.run(attempt, || self.wait_for_shells(attempt)).await?;
         }
-        let later = steps.run(attempt, || self.follow_up(attempt, repo, is_follow_up)).await?;
+        let later = steps.run(attempt, || self.follow_up(attempt, repo)).await?;
         Box::pin(self.finish(
             attempt,
             repo,
@@ -120,14 +124,18 @@ impl RepositoryTasks {
         format!("{summary}\n\nA person continued the work in the task's workspace.").trim().into()
     }
 
+    async fn wait_for_shells(&self, attempt: &Attempt) -> Result<(), TaskError> {
+        let why = "a person has its workspace open: exit that shell to submit the changes";
+        self.report(attempt, None, Report::Blocked { why: Some(why.to_owned()) }).await?;
+        let code = self.code(attempt)?;
+        self.steps
+            .while_assigned(attempt, self.follow_ups.wait_for_shells(&code, &attempt.folder))
+            .await
+    }
+
     /// Waits for the work that people have started in the workspace. Returns the answer of its last
     /// run, if it had one.
-    async fn follow_up(
-        &self,
-        attempt: &Attempt,
-        repo: &str,
-        includes_shells: bool,
-    ) -> Result<Option<String>, TaskError> {
+    async fn follow_up(&self, attempt: &Attempt, repo: &str) -> Result<Option<String>, TaskError> {
         let folder = &attempt.folder;
         let unmarked =
             || self.agents.latest_in(folder).filter(|it| !run_marker(attempt, it).exists());
@@ -135,10 +143,12 @@ impl RepositoryTasks {
         while Visits::of(folder).forget_prompt()
             && let Some(run) = unmarked()
         {
+            // Without the marker, a restart may submit the files of an unfinished turn.
+            File::create(prompt_marker(attempt)).ok();
             let workspace = self.workspace(attempt, repo).await?;
             answer = Some(self.follow_run(attempt, repo, &workspace, &run).await?.output);
         }
-        let idle = self.follow_ups.wait_until_idle(folder, includes_shells);
+        let idle = self.follow_ups.wait_until_idle(folder);
         let had_prompt = self.steps.while_assigned(attempt, idle).await?;
         Ok(had_prompt.then(unmarked).flatten().map(|run| run.output).or(answer))
     }
@@ -308,6 +318,11 @@ impl RepositoryTasks {
 fn run_marker(attempt: &Attempt, run: &Run) -> PathBuf {
     // In the workspace itself, an agent could make the path lead anywhere.
     state_folder(&attempt.folder).join(&run.id)
+}
+
+/// Returns the file which shows that an attempt has begun to follow the run of a person's prompt.
+fn prompt_marker(attempt: &Attempt) -> PathBuf {
+    state_folder(&attempt.folder).join(format!("prompted-{}", attempt.assignment.work.epoch))
 }
 
 /// Returns the paragraphs that say what happens at the end of the agent's turn.

@@ -13,13 +13,19 @@ pub struct Visits {
     prompt: PathBuf,
     /// The file on which each open shell has a shared lock.
     shell: PathBuf,
+    /// The name of that file once its shells have ended.
+    closed: PathBuf,
 }
 
 impl Visits {
     /// Returns the records of the workspace in a folder.
     pub fn of(folder: &Path) -> Self {
         let state = super::state_folder(folder);
-        Self { prompt: state.join("follow-up"), shell: state.join("shell.lock") }
+        Self {
+            prompt: state.join("follow-up"),
+            shell: state.join("shell.lock"),
+            closed: state.join("opened"),
+        }
     }
 
     /// Records a prompt. Does nothing if the folder is no workspace.
@@ -56,11 +62,16 @@ impl Visits {
         File::open(&self.shell).is_ok_and(|file| file.try_lock().is_err())
     }
 
-    /// Deletes the record of a shell that has ended.
+    /// Returns whether a person has opened the workspace before. Their editor may still have it.
+    pub fn was_opened(&self) -> bool {
+        self.closed.exists()
+    }
+
+    /// Turns the record of a shell that has ended into that of [`Self::was_opened`].
     pub fn forget_shell(&self) {
         if !self.has_shell() {
             // There may be none.
-            fs::remove_file(&self.shell).ok();
+            fs::rename(&self.shell, &self.closed).ok();
         }
     }
 
