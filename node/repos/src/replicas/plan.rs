@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nexus_agents::repos::{LoggedRefs, TaskRefs};
 use nexus_domain::command::repos::Stored;
 use nexus_domain::repos::{self, Target};
-use nexus_domain::tasks::{self, Code, Task};
+use nexus_domain::tasks::{self, Code, Outcome, Stage, Task, Work};
 use nexus_domain::{Fault, NodeId, Read};
 
 /// The tasks whose refs may be out of date. The target branch is always compared.
@@ -63,7 +63,7 @@ impl Plan {
     }
 
     fn add_task(&mut self, id: u64, task: Option<Task>, repo: &str, is_worker: bool) {
-        let tip = task.as_ref().and_then(|task| task.work.as_ref()?.branch_tip().cloned());
+        let tip = task.as_ref().and_then(|task| tip_of(task.work.as_ref()?).cloned());
         let code = task.and_then(|task| code_in(task, repo));
         let tip = tip.filter(|_| code.is_some()).map(|tip| tip.commit);
         let code = code.unwrap_or_default();
@@ -81,6 +81,15 @@ impl Plan {
     pub(super) fn copies_of(&self, commits: &[String]) -> Vec<NodeId> {
         commits.iter().filter_map(|commit| self.copies.get(commit)).flatten().copied().collect()
     }
+}
+
+/// Returns the commit of a task's branch. An agent that asks or gives up submits only the base, so
+/// the branch shows its checkpoint, unless the task is in progress and may be pushed to.
+fn tip_of(work: &Work) -> Option<&Stored> {
+    let is_unfinished = matches!(work.outcome(), Outcome::Question | Outcome::GaveUp)
+        && !matches!(work.stage, Stage::InProgress | Stage::Merging | Stage::Done);
+    let code = work.code.as_ref().filter(|code| is_unfinished && !code.has_changes());
+    code.and_then(|code| Some(&code.checkpoint.as_ref()?.files)).or_else(|| work.branch_tip())
 }
 
 /// Returns a task's code, if it belongs to this repository.
