@@ -66,20 +66,28 @@ pub(crate) fn commit_message(answer: &str) -> Option<&str> {
 }
 
 /// Returns the outcome that an answer names in its last such line, and the answer without that
-/// line.
+/// line. A line that continues with a reason stays.
 pub(crate) fn stated_outcome(answer: &str) -> Option<(Outcome, String)> {
-    let parse = |line: &str| {
-        let letters = line.chars().filter(|letter| letter.is_alphanumeric() || *letter == ':');
-        match letters.flat_map(char::to_lowercase).collect::<String>().strip_prefix("outcome:")? {
-            "question" => Some(Outcome::Question),
-            "gaveup" | "giveup" => Some(Outcome::GaveUp),
-            "result" | "done" => Some(Outcome::Result),
-            _ => None,
-        }
+    let (outcome, _) = answer.lines().rev().find_map(outcome_line)?;
+    let is_kept = |line: &&str| outcome_line(line).is_none_or(|(_, has_reason)| has_reason);
+    Some((outcome, Vec::from_iter(answer.lines().filter(is_kept)).join("\n").trim().to_owned()))
+}
+
+/// Returns the outcome that a line names, and whether further words follow.
+fn outcome_line(line: &str) -> Option<(Outcome, bool)> {
+    let letters = |text: &str| text.to_lowercase().replace(|it: char| !it.is_alphanumeric(), "");
+    let (_, rest) = line.split_once(':').filter(|(label, _)| letters(label) == "outcome")?;
+    let (all, first) =
+        (letters(rest), rest.split([',', '.', ':', ';', '(', '-', '–', '—']).next()?);
+    if let Some(reason) = all.strip_prefix("gaveup").or_else(|| all.strip_prefix("giveup")) {
+        return Some((Outcome::GaveUp, !reason.is_empty()));
+    }
+    let outcome = match letters(first).as_str() {
+        "question" => Outcome::Question,
+        "result" | "done" => Outcome::Result,
+        _ => return None,
     };
-    let outcome = answer.lines().rev().find_map(parse)?;
-    let words: Vec<_> = answer.lines().filter(|line| parse(line).is_none()).collect();
-    Some((outcome, words.join("\n").trim().to_owned()))
+    Some((outcome, letters(first) != all))
 }
 
 /// Returns the answer that stands for a request which nobody has answered.
@@ -144,6 +152,13 @@ mod tests {
         }
         assert_eq!(stated_outcome("Outcome: gave up").unwrap().0, Outcome::GaveUp);
         assert_eq!(stated_outcome("I need no \"Outcome: question\" here."), None);
+        assert_eq!(stated_outcome("Outcome: question marks are escaped"), None);
+        for (line, outcome) in [
+            ("Outcome: gave-up because no key exists", Outcome::GaveUp),
+            ("**Outcome:** question (see above)", Outcome::Question),
+        ] {
+            assert_eq!(stated_outcome(line), Some((outcome, line.to_owned())));
+        }
     }
 
     #[test]
