@@ -9,6 +9,11 @@ use crate::git::{Git, GitError};
 
 const STASH: &str = "refs/stash";
 const BRANCHES: &str = "refs/heads/";
+/// The start of the branches that keep commits which no other branch has.
+const LEFT_BEHIND: &str = "refs/heads/left-behind-";
+const WORKTREE_FILES: &str = "any uncommitted files of a git worktree";
+/// The size limit of the reflog.
+const LOG_BYTES_MAX: u64 = 4 << 20;
 /// The starts of the lines in a snapshot's message.
 const REF_LINE: &str = "Nexus-Ref: ";
 const HEAD_LINE: &str = "Nexus-Head: ";
@@ -25,7 +30,7 @@ pub(super) struct Ref {
 
 impl Workspace {
     /// Returns the agent's stashes, oldest first, and its branches. The target branch counts only
-    /// if the agent has committed to it.
+    /// if the agent has committed to it. A detached `HEAD` that it has left counts as a branch.
     fn agent_refs(&self, git: &Git) -> Result<Vec<Ref>, GitError> {
         let mut refs = Vec::new();
         if self.agent().has("logs/refs/stash") {
@@ -44,6 +49,13 @@ impl Workspace {
                     && (found.commit == *tip || contains(git, tip, &found.commit))
             });
             refs.extend((!is_target).then_some(found));
+        }
+        let log = files::read(&self.agent().directory().join("logs/HEAD"), LOG_BYTES_MAX);
+        for commit in abandoned_tips(&String::from_utf8_lossy(&log.unwrap_or_default())) {
+            let name = format!("{LEFT_BEHIND}{commit:.7}");
+            if refs.iter().all(|known| known.name != name && known.commit != commit) {
+                refs.push(Ref { commit: commit.to_owned(), name });
+            }
         }
         Ok(refs)
     }
@@ -73,7 +85,12 @@ impl Workspace {
                 lines += &format!("\n{LOST_LINE}{}", found.name);
             }
         }
+        lines.extend(self.has_worktrees().then(|| format!("\n{LOST_LINE}{WORKTREE_FILES}")));
         Ok((saved, lines))
+    }
+
+    fn has_worktrees(&self) -> bool {
+        files::has_entries(&self.folder().join(".git/worktrees"))
     }
 
     /// Gives the agent the other work of a snapshot. Returns a sentence for each part that it
@@ -120,29 +137,42 @@ impl Workspace {
             let Some(branch) = name.strip_prefix(BRANCHES) else { continue };
             if history.tips().iter().any(|tip| *tip == commit || contains(git, tip, &commit)) {
                 self.agent().write(&name, result)?;
-            } else if branch == own || Some(branch) == target.as_deref() {
-                self.agent().write(&format!("{BRANCHES}left-behind-{commit:.7}"), &commit)?;
+            } else if branch == own
+                || Some(branch) == target.as_deref()
+                || name.starts_with(LEFT_BEHIND)
+            {
+                self.agent().write(&format!("{LEFT_BEHIND}{commit:.7}"), &commit)?;
             }
         }
         Ok(())
     }
 
-    /// Returns the names of the stashes, branches and work trees whose work a result lacks.
+    /// Returns the names of the stashes, branches and work trees whose work `HEAD` lacks.
     ///
     /// # Errors
     /// If the workspace does not exist, or git fails.
-    pub fn work_outside(&self, result: &str) -> Result<Vec<String>, GitError> {
+    pub fn work_outside(&self) -> Result<Vec<String>, GitError> {
         let _lock = self.open()?;
         let Some(git) = self.agent().open()? else { return Ok(Vec::new()) };
         let (stashes, mut branches): (Vec<_>, Vec<_>) =
             self.agent_refs(&git)?.into_iter().partition(|found| found.name == STASH);
-        branches.retain(|found| found.commit != result && !contains(&git, result, &found.commit));
+        branches.retain(|found| !contains(&git, "HEAD", &found.commit));
         let mut names: Vec<_> = (0..stashes.len()).map(|at| format!("stash@{{{at}}}")).collect();
         names.extend(branches.iter().map(|found| found.name.replacen(BRANCHES, "the branch ", 1)));
-        let has_worktrees = files::has_entries(&self.folder().join(".git/worktrees"));
-        names.extend(has_worktrees.then(|| "any uncommitted files of a git worktree".to_owned()));
+        names.extend(self.has_worktrees().then(|| WORKTREE_FILES.to_owned()));
         Ok(names)
     }
+}
+
+/// Returns the commits in a reflog that were made on a detached `HEAD`, which then moved away.
+fn abandoned_tips(log: &str) -> impl Iterator<Item = &str> {
+    log.lines().zip(log.lines().skip(1)).filter_map(|(before, line)| {
+        let (old, rest) = line.split_once(' ')?;
+        let is_left = before.contains("\tcommit")
+            && rest.contains(&format!("\tcheckout: moving from {old} to "))
+            && !rest.starts_with(old);
+        (is_left && old.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(old)
+    })
 }
 
 fn parse(line: &str) -> Option<Ref> {

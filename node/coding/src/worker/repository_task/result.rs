@@ -154,9 +154,8 @@ impl RepositoryTasks {
         refused_hosts.retain(|host| !allowed.contains(host));
         let (replica, files) = (self.repos.replicas.open(repo).await?, files.to_vec());
         let (base, id) = (ending.commit.base.clone(), ending.commit.id.clone());
-        let is_finished = matches!(ending.outcome, Outcome::Result | Outcome::Answer);
         let inspect = move || {
-            let outside = if is_finished { workspace.work_outside(&id)? } else { Vec::new() };
+            let outside = workspace.work_outside()?;
             let mut found = warnings::of_changes(&replica, [&base, &id], &files, &commands)?;
             found.extend(warnings::listing("Work that is not in the commit", &outside));
             Ok(found)
