@@ -34,6 +34,8 @@ const OUTPUT_BYTES_MAX: u64 = 1_024;
 const SCRIPT: &str = r#"
 command -v git >/dev/null || exit 3
 export GIT_DIR="$1" GIT_WORK_TREE="$PWD"
+# A hook may name an interpreter in the owner's clone, which is hidden, and then tries the PATH.
+PATH="$PATH:$PWD/.venv/bin"
 if ! git var GIT_COMMITTER_IDENT >/dev/null 2>&1; then
     git config user.name nexus && git config user.email nexus@localhost
 fi

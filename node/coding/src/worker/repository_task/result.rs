@@ -5,7 +5,7 @@ use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
 use nexus_domain::tasks::{Outcome, Remarks};
-use nexus_node_repos::blocking;
+use nexus_node_repos::{blocking, refused_hosts_note};
 
 use super::{Commit, RepositoryTasks, warnings};
 use crate::worker::assignments::has_outcomes;
@@ -83,11 +83,29 @@ impl RepositoryTasks {
         let executor = self.repos.environments.executor(repo, attempt.image()).await?;
         let chosen = prompt::commit_message(answer).map(str::to_owned);
         let title = attempt.title().to_owned();
+        let own = workspace.clone().with_executor(executor);
         let commit = move || {
-            let message = chosen.as_deref().map_or(Message::Fallback(&title), Message::Chosen);
-            workspace.with_executor(executor).commit(&base, &head, message)
+            own.commit(
+                &base,
+                &head,
+                chosen.as_deref().map_or(Message::Fallback(&title), Message::Chosen),
+            )
         };
-        Ok(blocking(&self.context.jobs, commit).await?)
+        let committed = blocking(&self.context.jobs, commit).await?;
+        // Hooks such as pre-commit download their tools, with which the agent cannot help.
+        if let Committed::Refused(why) = &committed {
+            let (mut log, environments) = (workspace.network_log(), &self.repos.environments);
+            environments.check_network(repo, &log, why)?;
+            let allowed = environments.rules(repo).unwrap_or_default().hosts;
+            log.refused.retain(|host| why.contains(host) && !allowed.contains(host));
+            if let Some(note) = refused_hosts_note(&log) {
+                return Err(TaskError::Permanent(format!(
+                    "a commit hook needs the network. \
+                                                         {note}{why}"
+                )));
+            }
+        }
+        Ok(committed)
     }
 
     pub(super) async fn check(
