@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 pub use commands::Commands;
+use futures::FutureExt as _;
 use nexus_agents::repos::{Merged, Workspace};
 use nexus_agents::runs::Fence;
 use nexus_agents::sandbox::{NetworkLog, remove_folder};
@@ -199,12 +200,23 @@ impl Checks {
             return Ok(Some(failed));
         }
         let Some(check) = &commands.check else { return Ok(None) };
-        let executor = Box::pin(self.executor(repo, None, true)).await?;
-        let workspace = self.workspace(repo, slot.await).await?.with_executor(executor);
-        let setup = commands.setup.as_deref();
-        let ran = Box::pin(workspace.check(commit, setup, check, commands.timeout, fence)).await?;
-        Box::pin(self.check_tools(repo, &check_view(ran.clone()))).await?;
-        self.explain(repo, &workspace, ran).map(Some)
+        let workspace = self.workspace(repo, slot.await).await?;
+        let run = |commit| {
+            let (workspace, setup) = (workspace.clone(), commands.setup.as_deref());
+            async move {
+                let executor = Box::pin(self.executor(repo, None, true)).await?;
+                let workspace = workspace.with_executor(executor);
+                let ran = workspace.check(commit, setup, check, commands.timeout, fence).await?;
+                self.explain(repo, &workspace, ran)
+            }
+            .boxed()
+        };
+        let ran = run(commit).await?;
+        let check_head = async { Ok(run(head).await?.passed()) };
+        if !ran.passed() && self.repair(repo, &check_view(ran.clone()), check_head).boxed().await? {
+            return run(commit).await.map(Some);
+        }
+        Ok(Some(ran))
     }
 
     /// Names refused hosts in a failed check, or returns an error if the network has caused it.

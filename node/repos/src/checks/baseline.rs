@@ -32,6 +32,13 @@ impl Checks {
     /// # Errors
     /// If the workspace or the sandbox cannot be prepared, or a registry is unreachable.
     pub async fn baseline(&self, repo: &str, may_reuse: bool) -> Result<Baseline, RepoError> {
+        // A running trial must not hold up those who can do with the last one.
+        if may_reuse
+            && let Some(known) =
+                self.commands(repo).await?.baseline_in(&self.environments.read(repo)?)
+        {
+            return Ok(known.clone());
+        }
         let slot = self.pool(repo).for_baseline().await;
         let target = target(&self.context.cluster, repo)?;
         let commands = self.commands_at(repo, &target).await?;
@@ -77,13 +84,25 @@ impl Checks {
         Ok(executor)
     }
 
-    /// Looks for a tool that has gone from this machine as the cause of a task's failed check.
-    pub(super) async fn check_tools(&self, repo: &str, ran: &Check) -> Result<(), RepoError> {
-        if missing_tool(ran).is_none() || !self.environments.has_trial(repo)? {
-            return Ok(());
+    /// Looks for the cause of a failed check in this machine: a damaged cache, a missing tool, or a
+    /// new need of the head. Returns true if the trial has repaired it, so that the check may pass.
+    pub(super) async fn repair(
+        &self,
+        repo: &str,
+        failed: &Check,
+        check_head: impl Future<Output = Result<bool, RepoError>>,
+    ) -> Result<bool, RepoError> {
+        if !self.environments.has_trial(repo)? {
+            return Ok(false);
         }
-        Box::pin(self.baseline(repo, false)).await?;
-        self.environments.check_usable(repo).await
+        // The trial is a cold build, so the warm workspace first shows whether the head fails too.
+        let is_suspect = missing_tool(failed).is_some()
+            || (Box::pin(self.baseline(repo, true)).await?.passed() && !check_head.await?);
+        if !is_suspect {
+            return Ok(false);
+        }
+        let found = Box::pin(self.baseline(repo, false)).await?;
+        self.environments.check_usable(repo).await.map(|()| found.passed())
     }
 
     /// Tries the target branch in the sandbox again, so that a temporary fault does not last.
@@ -93,12 +112,13 @@ impl Checks {
         let commands = self.commands_at(repo, &target).await?;
         let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
         let attempt = Attempt { checks: self, repo, head, commands: &commands, workspace };
-        let result = Box::pin(attempt.run_in(sandbox)).await;
-        attempt.workspace.delete().await?;
-        let found = Baseline { result: result?, ..Baseline::default() };
+        // The workspace stays, so that the next check does not wait for a cold build.
+        let result = Box::pin(attempt.run_again_in(sandbox)).await?;
+        let found = Baseline { result, ..Baseline::default() };
         if !found.passed() {
             return Ok(true);
         }
+        attempt.workspace.delete().await?;
         let baseline = Some(([commands.setup.clone(), commands.check.clone()], found));
         self.environments.update(repo, |now| Ok(Local { baseline, ..now? })).map(|()| false)
     }
@@ -176,13 +196,17 @@ impl Attempt<'_> {
     }
 
     async fn run_in(&self, executor: Executor) -> Result<Option<Check>, RepoError> {
+        self.workspace.delete().await?;
+        self.run_again_in(executor).await
+    }
+
+    async fn run_again_in(&self, executor: Executor) -> Result<Option<Check>, RepoError> {
         let Commands { setup, check, timeout } = self.commands;
         let (setup, last) = match (setup.as_deref(), check.as_deref()) {
             (setup, Some(check)) => (setup, check),
             (Some(setup), None) => (None, setup),
             (None, None) => return Ok(None),
         };
-        self.workspace.delete().await?;
         let workspace = self.workspace.clone().with_executor(executor);
         let ran = Box::pin(workspace.check(self.head, setup, last, *timeout, None)).await?;
         // The host has other caches and temporary files, so the commands might pass there.

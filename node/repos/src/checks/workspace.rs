@@ -5,6 +5,7 @@
 use std::fs;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use nexus_agents::repos::{Merged, Workspace, run_command};
 use nexus_agents::runs::Fence;
 use nexus_agents::sandbox::{NetworkLog, remove_folder};
@@ -106,7 +107,8 @@ impl CheckWorkspace {
     ) -> Result<Check, RepoError> {
         let room = OUTPUT_CHARS_MAX.saturating_sub(preface.chars().count());
         let folder = self.workspace.folder();
-        let ran = Box::pin(run_command(command, folder, executor, timeout, room, fence)).await;
+        // Erasing the type keeps the callers' futures within the compiler's depth limit.
+        let ran = run_command(command, folder, executor, timeout, room, fence).boxed().await;
         let ran = ran.map_err(|error| {
             RepoError::Unavailable(format!("cannot start `{command}`: {error}"))
         })?;
