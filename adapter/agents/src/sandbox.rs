@@ -25,6 +25,7 @@ use std::path::PathBuf;
 pub use hosts::{NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
 pub use instance::{probe, remove_folder};
+pub use layout::node_folders;
 use nexus_contract::repos::WorkerRules;
 pub(crate) use packages::without_credentials;
 

@@ -5,9 +5,11 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::packages::{CACHE_LOCKS, CACHES, Settings};
+use super::packages::{CACHE_LOCKS, CACHES, Settings, filtered};
 use super::{Sandbox, toolchains};
 
+/// The parents of workspaces in the data folder.
+const WORKSPACES: [&str; 2] = ["task-worktrees", "repos/checks"];
 /// The secrets in the system's folders, which a node that runs as root could read.
 const SYSTEM_SECRETS: [&str; 8] = [
     "/etc/NetworkManager",
@@ -19,6 +21,12 @@ const SYSTEM_SECRETS: [&str; 8] = [
     "/etc/ssl/private",
     "/etc/wireguard",
 ];
+
+/// Returns the data folder, and the folders of workspaces if they are links that lead out of it.
+pub fn node_folders(data: &Path) -> impl Iterator<Item = PathBuf> {
+    let moved = WORKSPACES.map(|name| data.join(name)).into_iter().filter(|it| it.is_symlink());
+    moved.chain([data.to_owned()]).flat_map(fs::canonicalize)
+}
 
 #[derive(Debug, Clone)]
 enum Content {
@@ -64,6 +72,12 @@ impl Layout {
             fs::write(&copy, text)?;
             layout.bind(copy, target, false);
         }
+        for (number, file) in toolchains::settings(home, &sandbox.path).iter().enumerate() {
+            let Ok(text) = fs::read_to_string(file) else { continue };
+            let copy = folder.join(format!("toolchain-{number}"));
+            fs::write(&copy, filtered(&text, &sandbox.rules.variables))?;
+            layout.replace(file, copy)?;
+        }
         SYSTEM_SECRETS.iter().for_each(|path| layout.hide(Path::new(path)));
         for allowed in &sandbox.rules.paths {
             let writable = allowed.strip_suffix(":rw");
@@ -73,7 +87,7 @@ impl Layout {
                 layout.bind(path, path, writable.is_some());
             }
         }
-        layout.hide(&sandbox.data);
+        node_folders(&sandbox.data).for_each(|folder| layout.hide(&folder));
         for mount in &sandbox.mounts {
             layout.bind(&mount.source, &mount.target, mount.is_writable);
         }
@@ -135,7 +149,7 @@ impl Layout {
     fn cover(&mut self, real: &Path, cover: &Content) {
         let places = self.0.iter().filter_map(|(target, content)| match content {
             Content::ReadOnly(source) | Content::Writable(source) => {
-                Some(target.join(real.strip_prefix(source).ok()?))
+                Some(target.iter().chain(real.strip_prefix(source).ok()?).collect())
             }
             Content::Empty | Content::Link(_) => None,
         });

@@ -150,7 +150,7 @@ fn is_withheld(name: &str) -> bool {
 
 /// Returns a settings file without comments and withheld settings. A setting that only refers to
 /// one of the `passed` variables stays.
-fn filtered(text: &str, passed: &[String]) -> String {
+pub(super) fn filtered(text: &str, passed: &[String]) -> String {
     let is_kept = |line: &&str| {
         let words = |text| {
             let is_separator = |it: char| !it.is_alphanumeric() && !"-_".contains(it);
@@ -161,10 +161,24 @@ fn filtered(text: &str, passed: &[String]) -> String {
         let first = line.split_whitespace().next().filter(|it| !it.contains(['=', '[']));
         let mut names = assigned.chain(first).filter_map(|before| words(before).next_back());
         let is_passed = passed.iter().any(|name| line.trim().ends_with(&format!("=${{{name}}}")));
-        !line.trim_start().starts_with(['#', ';']) && (is_passed || !names.any(is_withheld))
+        is_passed || !names.any(is_withheld)
     };
-    let lines = text.trim_start_matches('\u{feff}').lines().filter(is_kept);
+    let settings = statements(text.trim_start_matches('\u{feff}')).into_iter();
+    let lines = settings.filter(|lines| lines.iter().all(is_kept)).flatten();
     lines.map(|line| without_credentials(line) + "\n").collect()
+}
+
+/// Returns the lines of each setting, without comments. In TOML, a value may span several.
+fn statements(text: &str) -> Vec<Vec<&str>> {
+    let parses = |text: &str| toml::de::DeTable::parse(text).is_ok();
+    let (is_toml, mut all, mut lines) = (parses(text), Vec::new(), Vec::new());
+    for line in text.lines().filter(|line| !line.trim_start().starts_with(['#', ';'])) {
+        lines.push(line);
+        if !is_toml || parses(&lines.join("\n")) {
+            all.push(std::mem::take(&mut lines));
+        }
+    }
+    all
 }
 
 /// Removes the user and the password from each URL in a text.
@@ -194,6 +208,13 @@ mod tests {
             rng_seed: proptest::test_runner::RngSeed::Fixed(1),
             ..ProptestConfig::default()
         })]
+
+        #[test]
+        fn toml_loses_a_secret_with_all_of_its_lines(gap in "(\r?\n| ){0,3}") {
+            let kept = format!("[net]\nflags = [{gap}'a',{gap}]\n");
+            let text = format!("token = '''{gap}ZZ'''\ncredential-providers = [{gap}'ZZ']\n{kept}");
+            prop_assert_eq!(filtered(&text, &[]), kept.replace('\r', ""));
+        }
 
         #[test]
         fn settings_keep_their_registries_and_lose_their_secrets(

@@ -22,11 +22,12 @@ pub(super) const SYSTEM: [&str; 12] = [
     "/home/linuxbrew",
     "/var/cache/fontconfig",
 ];
+const MISE_SETTINGS: &str = ".config/mise/config.toml";
 /// The places of version managers in the home.
 const IN_HOME: [&str; 21] = [
     ".asdf",
     ".config/git/ignore",
-    ".config/mise/config.toml",
+    MISE_SETTINGS,
     ".gitignore_global",
     ".local/lib",
     ".local/pipx/venvs",
@@ -74,6 +75,14 @@ pub(super) fn find(home: &Path, path: &OsStr) -> BTreeSet<PathBuf> {
     }
     found.retain(|path| path.is_absolute() && !home.starts_with(path) && !is_system(path));
     found
+}
+
+/// Returns the settings files among the toolchains, which may have credentials.
+pub(super) fn settings(home: &Path, path: &OsStr) -> BTreeSet<PathBuf> {
+    let installed = fs::read_dir(home.join(".nvm/versions/node")).into_iter().flatten().flatten();
+    let prefixes = std::env::split_paths(path).map(|bin| bin.with_file_name(""));
+    let of_npm = prefixes.chain(installed.map(|it| it.path())).map(|it| it.join("etc/npmrc"));
+    of_npm.chain([home.join(MISE_SETTINGS)]).collect()
 }
 
 /// Returns the paths through which the links in `path` lead, each with the program at its end.

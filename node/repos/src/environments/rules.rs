@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_agents::containers::is_variable_name;
 use nexus_agents::runs::command_rules::simple_commands;
-use nexus_agents::sandbox::parse_host;
+use nexus_agents::sandbox::{node_folders, parse_host};
 use nexus_contract::repos::WorkerRules;
 
 /// The limits of each list of rules.
@@ -62,7 +62,7 @@ fn parse_path(text: &str, data: &Path) -> Result<String, String> {
             "cannot allow {text}: give the absolute path of an existing file or folder"
         ));
     };
-    let is_data = data.canonicalize().is_ok_and(|data| real.starts_with(data));
+    let is_data = node_folders(data).any(|folder| real.starts_with(folder));
     if is_data || real.parent().is_none() || real.starts_with("/proc") {
         return Err(format!("cannot allow {text}, which exposes the node: name another folder"));
     }
