@@ -208,10 +208,14 @@ impl Environments {
         request: &EnvironmentRequest,
     ) -> Result<Local, RepoError> {
         let allow = rules::extended(old.allow.clone(), &request.allow, &self.context.data);
+        // A command over ssh or from cron lacks the folders that version managers add.
+        let is_poorer =
+            |new: &str| old.path.as_ref().is_some_and(|old| rules::is_part_of(new, old));
+        let path = request.path.clone().filter(|new| request.sandbox.is_some() || !is_poorer(new));
         let new = Local {
             sandbox: request.sandbox.unwrap_or(old.sandbox),
             fallback: old.fallback,
-            path: request.path.clone().or_else(|| old.path.clone()),
+            path: path.or_else(|| old.path.clone()),
             allow: allow.map_err(RepoError::Invalid)?,
             baseline: old.baseline.clone(),
         };

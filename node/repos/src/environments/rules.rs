@@ -1,5 +1,6 @@
 //! Validates the owner's rules and `PATH`.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -93,6 +94,12 @@ fn parse_command(text: &str) -> Result<String, String> {
     Err(format!(
         "invalid rule {text:?}: give the first words of one command, such as \"cargo test\""
     ))
+}
+
+/// Returns whether a `PATH` has some, but not all, of the folders of another one, and no others.
+pub(super) fn is_part_of(part: &str, whole: &str) -> bool {
+    let [part, whole] = [part, whole].map(|path| BTreeSet::from_iter(std::env::split_paths(path)));
+    part.is_subset(&whole) && part != whole
 }
 
 /// Joins values of `PATH`, without relative entries and those in the owner's clone. An active
