@@ -25,7 +25,7 @@ use nexus_rt::lock;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::containers::Containers;
 use crate::error::{RepoError, blocking};
@@ -35,6 +35,8 @@ use crate::log::repository;
 const FOLDER: &str = "coding/environments";
 /// The timeout for finding out that a registry is still unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time after which tasks are tried again, because they may no longer need that registry.
+const HOST_WAIT_MAX: Duration = Duration::from_secs(30 * 60);
 
 /// This machine's settings for one repository. One that an earlier release has added has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,8 +70,9 @@ pub struct Environments {
     home: PathBuf,
     /// Serializes changes of the files.
     writing: Mutex<()>,
-    /// For each repository, the host that a command could not reach, and the address to try.
-    unreachable: Mutex<BTreeMap<String, (String, String)>>,
+    /// For each repository, the host that a command could not reach, the address to try, and the
+    /// time of the failure.
+    unreachable: Mutex<BTreeMap<String, (String, String, Instant)>>,
     /// Wakes the worker when the result of [`Self::check_usable`] may have changed.
     pub changed: Notify,
 }
@@ -278,12 +281,13 @@ impl Environments {
         // Tools also connect without need, such as to look for updates.
         let is_cause =
             |host: &str| output.contains(host) || output.contains("CONNECT tunnel failed");
-        let Some(found) = log.unreachable.iter().find(|(host, _)| is_cause(host)) else {
+        let Some((host, address)) = log.unreachable.iter().find(|(host, _)| is_cause(host)) else {
             return Ok(());
         };
-        lock(&self.unreachable).insert(repo.to_owned(), found.clone());
+        lock(&self.unreachable)
+            .insert(repo.to_owned(), (host.clone(), address.clone(), Instant::now()));
         self.changed.notify_one();
-        Err(RepoError::Unavailable(unreachable_text(&found.0)))
+        Err(RepoError::Unavailable(unreachable_text(host)))
     }
 
     /// Checks that this machine can run a repository's commands now.
@@ -300,7 +304,7 @@ impl Environments {
         }
         self.built_in_sandbox(repo).await?;
         let unreachable = lock(&self.unreachable).get(repo).cloned();
-        if let Some((host, address)) = unreachable {
+        if let Some((host, address, _)) = unreachable.filter(|it| it.2.elapsed() < HOST_WAIT_MAX) {
             if !matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_))) {
                 return Err(RepoError::Unavailable(unreachable_text(&host)));
             }

@@ -59,6 +59,11 @@ impl Hosts {
         is_allowed.then_some(Reach::Public)
     }
 
+    /// Returns whether a host is a registry, or a rule has its exact name.
+    pub(super) fn names(&self, host: &str) -> bool {
+        REGISTRIES.contains(&host) || self.named.iter().any(|rule| split_port(rule).0 == host)
+    }
+
     /// Returns the allowed addresses on the host's loopback. Clients use no proxy for those.
     pub(super) fn on_loopback(&self) -> Vec<(String, u16)> {
         let rules = self.named.iter().map(|rule| split_port(rule));

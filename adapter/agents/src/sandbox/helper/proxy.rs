@@ -58,7 +58,8 @@ pub(super) fn serve(mut client: UnixStream, plan: &Plan) -> io::Result<()> {
         Ok(server) => server,
         Err(error) => {
             let tried = upstream.as_ref().map_or(address, address_of);
-            if error.kind() != ErrorKind::PermissionDenied {
+            // A name that only a wildcard allows may not exist.
+            if error.kind() != ErrorKind::PermissionDenied && plan.hosts.names(&host) {
                 record(&host, Some(&tried));
             }
             return respond(&client, "502 Bad Gateway", &format!("cannot reach {rule}: {error}"));
