@@ -10,7 +10,7 @@ use std::{fs, io};
 use serde_json::{Map, Value, json};
 
 use super::policy::{HARMLESS, path_rules};
-use super::shell_hooks;
+use super::{logins, shell_hooks};
 use crate::driver::events::text_at;
 use crate::driver::task_sandbox::{AGENT_FILES, ENTER, ENV_MCP_TOKEN, PROXY_SOCKET};
 use crate::driver::{
@@ -40,25 +40,17 @@ const PROJECT_KEYS: [&str; 7] = [
     "outputStyle",
     "permissions",
 ];
-/// The logins of cloud providers, each with the variable that selects the provider.
-const CLOUD_LOGINS: [(&str, &str); 2] =
-    [("CLAUDE_CODE_USE_BEDROCK", ".aws"), ("CLAUDE_CODE_USE_VERTEX", ".config/gcloud")];
 
 /// Filters the project's settings, and returns the additions to the sandboxes.
 pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
     let own = |name: &str| sandbox.agent_home.join(name);
     filter_project_settings(&sandbox.project)?;
-    let settings = read_json(&own("settings.json"));
-    let is_set = |name: &str| {
-        std::env::var_os(name).is_some() || settings.pointer(&format!("/env/{name}")).is_some()
-    };
-    let clouds = CLOUD_LOGINS.iter().filter(|(variable, _)| is_set(variable));
-    let clouds = clouds.map(|(_, login)| sandbox.user_home.join(login));
     // This precedes each command, in case a future version ignores the prefix.
     let guard = format!(
         "[ -S {PROXY_SOCKET} ] || {{ echo 'this version of Claude Code does not run commands in \
          the sandbox: update nexus' >&2; exit 126; }}\n"
     );
+    let files = [("guard.sh", guard), ("mcp.json", mcp_servers(sandbox).to_string())];
     Ok(SandboxNeeds {
         variables: variables().into(),
         inherited: &[
@@ -68,8 +60,8 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
             "CLAUDE_PLUGIN_ROOT",
             "CLAUDE_PROJECT_DIR",
         ],
-        files: vec![("guard.sh", guard), ("mcp.json", mcp_servers(sandbox).to_string())],
-        read_only: clouds.chain([own("settings.json")]).collect(),
+        files: files.into_iter().chain(logins::key_file(sandbox)).collect(),
+        read_only: [logins::cloud_paths(sandbox), vec![own("settings.json")]].concat(),
         shared: INSTRUCTIONS.map(own).into(),
         copied: vec![sandbox.user_home.join(".claude.json")],
         rewritten: shell_hooks::rewritten_user_files(&sandbox.agent_home),
@@ -102,15 +94,18 @@ pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
     let mut secrets: Vec<_> = entries.filter(|path| !is_public(path)).collect();
     secrets.extend([".credentials.json", "backups"].map(|name| agent_home.join(name)));
     secrets.extend([user_home.join(".claude.json"), "/proc".into(), "/nexus".into()]);
-    secrets.extend(CLOUD_LOGINS.map(|(_, login)| user_home.join(login)));
+    secrets.extend(logins::cloud_paths(sandbox));
     let mut deny: Vec<_> = secrets.iter().flat_map(|path| path_rules("Read", path)).collect();
     deny.extend(path_rules("Edit", agent_home));
     deny.extend(["WebFetch", "LSP", "EnterPlanMode", "EnterWorktree"].map(str::to_owned));
-    let settings = json!({
+    let mut settings = json!({
         "sandbox": {"enabled": false}, "autoMemoryEnabled": false, "useAutoModeDuringPlan": false,
         "env": variables().into_iter().collect::<Value>(),
         "permissions": {"allow": ["Bash", "Skill", "Edit(//tmp/**)"], "deny": deny},
     });
+    if let Some((fields, helper)) = settings.as_object_mut().zip(logins::key_helper(sandbox)) {
+        fields.insert("apiKeyHelper".to_owned(), helper.into());
+    }
     let sources = if can_overlay(sandbox) { "user,project" } else { "user" };
     let (servers, settings) = (format!("{AGENT_FILES}/mcp.json"), settings.to_string());
     let servers = ["--strict-mcp-config", "--mcp-config", &servers];
