@@ -13,7 +13,7 @@ use nexus_vendors::install::quoted;
 use super::{TaskRef, show};
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure};
+use crate::{Exit, Failure, prompt};
 
 /// The interval at which `--wait` reads the task.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -65,6 +65,10 @@ async fn approve(caller: &CallerArgs, args: ApproveArgs, out: &mut Out) -> Resul
         Some(commit) => Some(epoch_of_commit(&get(caller, &id).await?, commit)?),
         None => None,
     };
+    if !passes_warnings(caller, &id, out).await? {
+        out.note(&format!("Task {id} was not approved."));
+        return Ok(Exit::Failed);
+    }
     let of = |action| BoardInput { action, task_id: Some(id.clone()), ..BoardInput::default() };
     let accept = BoardInput { epoch, text: Some(text.join(" ")), ..of(Action::Accept) };
     if !wait {
@@ -91,6 +95,18 @@ async fn approve(caller: &CallerArgs, args: ApproveArgs, out: &mut Out) -> Resul
         came_back(&id, &found, out);
     }
     Ok(if is_done { Exit::Done } else { Exit::Failed })
+}
+
+/// Prints the warnings about a result, and in a terminal asks whether to approve it all the same.
+async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<bool, Failure> {
+    // The approval reports a task that cannot be read.
+    let task = get(caller, id).await.ok().filter(|task| task.stage() == Stage::Review);
+    let Some(Code { warnings, .. }) = task.as_ref().and_then(Task::code) else { return Ok(true) };
+    warnings.iter().for_each(|warning| out.warning(&format!("task {id}: {warning}")));
+    if warnings.is_empty() || !prompt::is_interactive(out) {
+        return Ok(true);
+    }
+    prompt::confirm(&format!("Approve task {id}?"), true, out)
 }
 
 pub(super) async fn get(caller: &CallerArgs, id: &str) -> Result<Task, Failure> {
