@@ -56,6 +56,8 @@ case "$prompt" in
   task=${heading%%[!0-9]*}
   title=${heading#*: }
   title=${title%%'\n'*}
+  title=${title%%'"}'*}
+  title=${title%%'","'*}
   number=$task
   ;;
 esac

@@ -34,6 +34,18 @@ impl Session {
         self.client.request(method, format!("{}{path}", self.base)).header("cookie", &self.cookie)
     }
 
+    /// Submits an encoded form, and returns the status and the text of the answer.
+    ///
+    /// # Panics
+    /// When the node does not answer.
+    pub async fn post(&self, path: &str, form: &str) -> (u16, String) {
+        let (origin, _prefix) = self.base.split_once("/session/").expect("a session has a prefix");
+        let request = self.request(Method::POST, path).header("origin", origin);
+        let request = request.header("content-type", "application/x-www-form-urlencoded");
+        let answer = request.body(form.to_owned()).send().await.expect("the node answers");
+        (answer.status().as_u16(), answer.text().await.expect("the page arrives"))
+    }
+
     /// Returns the status and the text of a page.
     ///
     /// # Panics

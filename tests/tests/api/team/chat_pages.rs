@@ -33,16 +33,8 @@ async fn page(session: &Session, path: &str) -> String {
 }
 
 /// Posts an encoded form, and returns the status and the text of the response.
-async fn post(session: &Session, path: &str, form: &str) -> (u16, String) {
-    let (origin, _prefix) = session.base.split_once("/session/").unwrap();
-    let request = session.request(Method::POST, path).header("origin", origin);
-    let request = request.header("content-type", "application/x-www-form-urlencoded");
-    let response = request.body(form.to_owned()).send().await.unwrap();
-    (response.status().as_u16(), response.text().await.unwrap())
-}
-
 async fn submit(session: &Session, path: &str, form: &str) {
-    let (status, page) = post(session, path, form).await;
+    let (status, page) = session.post(path, form).await;
     assert_eq!(status, 303, "{path} {form}: {page}");
 }
 
@@ -106,7 +98,7 @@ async fn vote_is_settled_and_reopened_in_its_room() {
     assert!(room.matches("id=\"vote-1\"").count() == 1 && !room.contains("Options: a"), "{room}");
     submit(&session, votes, "do=settle&id=1&round=1&option=b").await;
     assert_has(&page(&session, "/chat/dev").await, "Decided by anna.");
-    assert_eq!(post(&session, votes, "do=settle&id=1&round=1&option=a").await.0, 409);
+    assert_eq!(session.post(votes, "do=settle&id=1&round=1&option=a").await.0, 409);
     submit(&session, votes, "do=reopen&id=1&text=New+numbers").await;
     assert_eq!(page(&session, "/chat/dev").await.matches("id=\"vote-1\"").count(), 1);
     assert_has(&page(&session, votes).await, "New numbers");
@@ -155,7 +147,7 @@ async fn document_keeps_its_revisions_until_it_is_deleted() {
     let theirs = json!({"docId": "rounding-rules", "title": "Rounding rules", "content": "Even"});
     Agent(&node, "one").call("sync_global_doc", theirs).await;
     let stale = format!("do=save&title=Rounding+rules&text=Mine&read_at={first}");
-    let (_, conflict) = post(&session, path, &stale).await;
+    let (_, conflict) = session.post(path, &stale).await;
     for part in ["nothing was saved", ">Even</pre>", ">Mine</textarea>"] {
         assert_has(&conflict, part);
     }

@@ -1,8 +1,11 @@
 //! A turn ends in a result, an answer, a question or a reason for giving up, and can be continued.
 
+use nexus_tests::api::hooks::hook;
+use nexus_tests::command::Running;
 use nexus_tests::process::TIMEOUT;
-use nexus_tests::repos::{PROJECT, Task, Team, write_file, write_script};
+use nexus_tests::repos::{Link, PROJECT, Task, Team, TeamSetup, write_file, write_script};
 use nexus_tests::{skip, wait};
+use serde_json::json;
 
 use super::{ADD_CART, assert_has, assert_no_failure};
 
@@ -23,6 +26,9 @@ async fn question_frees_its_slot_and_survives_its_machine() {
     assert_has(&team.available().nexus(&["inbox"]).await, "Gross or net?");
     assert!(!asked.0["task"]["actions"].to_string().contains("accept"));
     assert!(!team.available().try_nexus(&["task", "approve", &id]).await.status.success());
+
+    let draft = team.available().fetch(&format!("task/{id}")).await;
+    assert_eq!(team.available().git(&["show", &format!("{draft}:price.txt")]).await, "draft");
 
     let first = team.agent.wait_for_turn(&id, 1).await;
     assert_has(&first.prompt, "Nobody is watching");
@@ -58,10 +64,80 @@ async fn changes_in_an_opened_workspace_are_checked_and_submitted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn edit_after_the_shell_has_ended_withdraws_an_approval() {
+    let team = Team::with_project(&[], &[]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;
+    team.wait_for_stage(&id, "review").await;
+    let desk = &team.machines[0];
+    // The check of the merge never ends without the edit.
+    desk.add_repository(&["--check", "until test -e late.txt; do sleep 0.1; done"]).await;
+    desk.nexus(&["task", "open", &id, "--json"]).await;
+    let workspace = desk.workspace(&id).unwrap();
+    wait::file(&workspace.with_file_name(".shop.nexus/opened"), TIMEOUT).await;
+    write_file(&workspace.join("late.txt"), "from an editor");
+    team.approve(&id).await;
+    let second = wait_for_submission(&team, &id, 2).await;
+    assert_eq!(second.0["evidence"]["files"], json!(["cart.txt", "late.txt"]));
+    assert_eq!(team.agent.turns(&id).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn turn_in_a_terminal_is_submitted_when_it_ends() {
+    let team = Team::with_project(&[], &[]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;
+    team.wait_for_stage(&id, "review").await;
+    let (node, workspace) = (&team.machines[0].node, team.machines[0].workspace(&id).unwrap());
+    hook(node, "mine", "UserPromptSubmit", json!({"cwd": workspace, "prompt": "More."})).await;
+    team.wait_for_stage(&id, "in_progress").await;
+    write_file(&workspace.join("more.txt"), "");
+    hook(node, "mine", "Stop", json!({"cwd": workspace})).await;
+    let second = wait_for_submission(&team, &id, 2).await;
+    assert_eq!(second.0["evidence"]["files"], json!(["cart.txt", "more.txt"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follow_up_that_a_restart_cuts_off_is_resumed_beside_an_open_shell() {
+    let mut team = Team::with_project(&[], &[]).await;
+    let script = "tool touch $turn.txt; if [ $turn = 2 ]; then await never; fi";
+    let id = team.add_task("Count", script, &["--on", "desk"]).await;
+    team.wait_for_stage(&id, "review").await;
+    let desk = &team.machines[0];
+    let _shell = Running::start(desk.command(&["task", "open", &id, "--", "sleep", "120"]));
+    let prompt = format!("Task {id}: Count\n");
+    let _session =
+        Running::with_stdin(desk.command(&["task", "open", &id, "--session"]), prompt.as_bytes());
+    team.wait_for_checkpoint(&id, "2.txt").await;
+    team.machines[0].lose_power();
+    team.machines[0].node.start(&[]).await;
+    let second = wait_for_submission(&team, &id, 2).await;
+    assert_eq!(second.0["evidence"]["files"], json!(["1.txt", "2.txt", "3.txt"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_have_no_space_in_their_path_and_are_approved_together() {
+    let mut setup = TeamSetup::new(Link::Loopback);
+    setup.nodes[0].data = Some(setup.folder().join("Application Support"));
+    let team = setup.start().await;
+    team.create_project(&[]).await;
+    let desk = &team.machines[0];
+    desk.add_repository(&["--check", "cd $(pwd -P)"]).await;
+    let ids =
+        [team.add_task("A", "pwd -P > a", &[]).await, team.add_task("B", "touch b", &[]).await];
+    team.wait_for_stage(&ids[1], "review").await;
+    desk.nexus(&["task", "approve", &ids[0], &ids[1], "--wait"]).await;
+    desk.pull().await;
+    assert!(!desk.read("a").unwrap().contains(' ') && desk.read("b").is_some());
+    let exposed = desk.node.data().join("task-worktrees").canonicalize().unwrap();
+    let allow = ["repo", "add", PROJECT, "--allow-path", exposed.to_str().unwrap()];
+    assert_has(&desk.try_nexus(&allow).await.stderr, "exposes the node");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn stash_and_branch_survive_a_failover_and_are_named() {
     let mut team = Team::with_project(&[], &[]).await;
     let script = "if [ $turn = 1 ]; then
         git switch -qc idea; echo idea > idea.txt; git add .; git commit -qm Idea; git switch -q -
+        git switch -qd; echo try > try.txt; git add .; git commit -qm Try; git switch -q -
         echo stashed > README.md; git stash -qm draft
         tool touch saved.txt; await never
         else git show stash:README.md idea:idea.txt > saved.txt; fi";
@@ -70,8 +146,11 @@ async fn stash_and_branch_survive_a_failover_and_are_named() {
     team.wait_for_checkpoint(&id, "saved.txt").await;
     team.machines[Team::position(&first.machine)].lose_power();
 
-    let warnings = team.approve(&id).await.code()["warnings"].to_string();
-    assert!(warnings.contains("idea") && warnings.contains("stash"), "{warnings}");
+    team.wait_for_stage(&id, "review").await;
+    let warnings = team.available().try_nexus(&["task", "approve", &id]).await.success().stderr;
+    for name in ["idea", "stash", "left-behind-"] {
+        assert_has(&warnings, name);
+    }
     team.wait_for_stage(&id, "done").await;
     team.available().pull().await;
     assert_eq!(team.available().read("saved.txt").unwrap(), "stashed\nidea\n");

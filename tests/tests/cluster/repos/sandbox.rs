@@ -50,14 +50,16 @@ async fn commands_see_toolchains_and_tags_but_only_allowed_secrets() {
     symlink("../tools/current/linked", desk.home().join("bin/linked")).unwrap();
     write_file(&desk.home().join(".ssh/id"), "secret-file");
     write_file(&desk.home().join(".npmrc"), "fund=false\n//a.test/:_authToken=secret-token");
+    write_file(&desk.home().join(".config/mise/config.toml"), "[env]\nA_TOKEN = 'secret-of-mise'");
     let check = format!(
         "linked; ~/.nvm/tool; git describe; cat ~/.ssh/id ~/.npmrc {}/token; echo $SHOP_KEY; \
-         touch ~/new ~/.nvm/new ~/.ssh/new; touch new /tmp/new",
+         cat ~/.config/mise/*; touch ~/new ~/.nvm/new ~/.ssh/new; touch new /tmp/new",
         desk.node.data().display()
     );
     let output = output_of(desk, &check, &[]).await;
     assert_has(&output, "linked\ntoolchain\nv1.0\n");
     assert_has(&output, "fund=false");
+    assert_has(&output, "[env]");
     assert!(!output.contains("secret-"), "{output}");
 
     let output = output_of(desk, &check, &["--allow-path=.ssh", "--pass-env=SHOP_KEY"]).await;
@@ -116,6 +118,19 @@ async fn missing_tool_pauses_the_worker_until_it_is_installed() {
     wait_for_inbox(desk, "needs shoplint", 0).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn shell_with_a_shorter_path_keeps_the_saved_one() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    write_script(&desk.home().join("tools/shoplint"), "#!/bin/sh\n");
+    for path in [format!("{}/tools:/usr/bin", desk.home().display()), "/usr/bin".to_owned()] {
+        let mut add = desk.command(&["repo", "add", PROJECT, "--max-agents=0", "--check=shoplint"]);
+        add.env("PATH", path);
+        let _added = command::run(add).await.success();
+    }
+    assert_has(&desk.nexus(&["repo", "check", PROJECT]).await, "passed");
+}
+
 /// Adds the repository with the default mode, on a machine whose bubblewrap does not work.
 async fn add_without_bubblewrap(machine: &Machine, options: &[&str]) {
     write_script(&machine.home().join("bin/bwrap"), "#!/bin/sh\necho no namespaces >&2; exit 1");
@@ -143,6 +158,7 @@ async fn task_can_fix_a_setup_that_fails_on_the_target_branch() {
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
     assert_has(&team.agent.wait_for_turn(&id, 1).await.prompt, "`cat cart.txt` failed");
     assert_no_failure(&team.land(&id).await);
+    assert_has(&team.machines[DESK].node.nexus(&["doctor"]).await.to_string(), "no namespaces");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use nexus_tests::command::Running;
-use nexus_tests::process::TIMEOUT;
-use nexus_tests::repos::{NAMES, Task, write_file, write_script};
+use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::repos::{Machine, NAMES, Task, write_file, write_script};
 use nexus_tests::wait;
+use nexus_tests::web::Session;
 use serde_json::{Value, json};
 
 use super::{DESK, LAP, RealTeam, WRAPPERS};
@@ -39,6 +40,11 @@ async fn start(script: impl Fn(Program, &Path) -> Value) -> Option<RealTeam> {
     Some(real)
 }
 
+async fn sign_in(machine: &Machine) -> Session {
+    let opened = machine.node.nexus(&["open", "--json"]).await.success().json();
+    Session::sign_in(&text(&opened["url"])).await
+}
+
 fn untidy_script(program: Program, folder: &Path) -> Value {
     let (mut peers, login) =
         (program.tool("peers", json!({})), folder.join("desk/.claude/.credentials.json"));
@@ -70,6 +76,10 @@ async fn agent_is_confined_in_each_turn(at: usize, marks: &[&str]) {
     let id = team.add_plain_task("Look around", &[]).await;
     let first = real.wait_for_review(&id, "First turn.").await;
     assert_eq!(first.code()["refused_hosts"], json!(["docs.shop.test"]), "{first}");
+    let (session, page) = (sign_in(machine).await, format!("/tasks/{id}"));
+    assert!(session.get(&page).await.1.contains("allow_host"));
+    assert_eq!(session.post(&page, "do=allow_host&project=shop&host=docs.shop.test").await.0, 303);
+    assert_eq!(machine.repository().await["environment"]["allow"]["hosts"][0], "docs.shop.test");
 
     let open = machine.command(&["task", "open", &id, "--session"]);
     let _sent = Running::with_stdin(open, b"One more file.\n").wait(TIMEOUT).await.success();
@@ -211,8 +221,8 @@ async fn run_names_the_allowed_mcp_servers_that_do_not_start() {
     let script = |program: Program, _: &_| json!([program.shell("touch a"), {"text": "Done."}]);
     let Some(real) = start(script).await else { return };
     let config = real.team.machines[LAP].home().join(".codex/config.toml");
-    let text = std::fs::read_to_string(&config).unwrap();
-    write_file(&config, &format!("{text}\n[mcp_servers.broken]\ncommand = \"false\"\n"));
+    let known = std::fs::read_to_string(&config).unwrap();
+    write_file(&config, &format!("{known}\n[mcp_servers.broken]\ncommand = \"false\"\n"));
     for at in [DESK, LAP] {
         real.add_worker(at, &["--allow-mcp=broken", "--allow-mcp=unknown"]).await;
         let id = real.team.add_plain_task("Write", &["--on", NAMES[at]]).await;
@@ -230,4 +240,69 @@ async fn codex_with_full_access_writes_outside_its_workspace() {
     let id = real.team.add_plain_task("Write", &[]).await;
     real.wait_for_review(&id, "Done.").await;
     assert!(real.team.machines[LAP].home().join("out").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn always_allow_button_covers_the_next_request() {
+    let script = |it: Program, _: &_| {
+        let (first, second) = (it.asking("touch a"), it.asking("touch a b"));
+        json!([first, second, {"text": "Done."}])
+    };
+    let Some(real) = start(script).await else { return };
+    let desk = &real.team.machines[DESK];
+    real.add_worker(DESK, &["--sandbox=false"]).await;
+    let (id, session) = (real.team.add_plain_task("Write", &[]).await, sign_in(desk).await);
+    let page = wait::until("the request", TIMEOUT, async || {
+        let (_, page) = session.get("/").await;
+        if page.contains("allow_repository") { Ok(page) } else { Err(page) }
+    })
+    .await;
+    let mut forms = page.split("<form").filter(|form| form.contains("allow_repository"));
+    let fields = forms.next().unwrap().split("type=\"hidden\" name=\"").skip(1).map(|field| {
+        let parts: Vec<_> = field.split('"').collect();
+        format!("{}={}&", parts[0], parts[2])
+    });
+    let form = fields.collect::<String>() + "do=allow_repository";
+    assert_eq!(session.post("/", &form).await.0, 303, "{form}");
+    assert_eq!(real.wait_for_review(&id, "Done.").await.0["evidence"]["files"], json!(["a", "b"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_cache_is_not_blamed_on_the_task_whose_check_it_fails() {
+    let script =
+        |it: Program, _: &_| json!([it.shell("touch a ~/.npm/damaged"), {"text": "Done."}]);
+    let Some(real) = start(script).await else { return };
+    let options = ["--agent=codex", "--check=test ! -e ~/.npm/damaged"];
+    real.team.machines[LAP].add_repository(&options).await;
+    let id = real.team.add_plain_task("Write", &[]).await;
+    assert!(real.wait_for_review(&id, "Done.").await.steps("check failed").is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commit_hook_is_confined_and_its_refused_host_reaches_a_person() {
+    let script = |it: Program, _: &_| json!([it.shell("touch a"), {"text": "Done."}]);
+    let Some(real) = start(script).await else { return };
+    let lap = &real.team.machines[LAP];
+    let hook = "#!/bin/sh\ntouch ~/out; git ls-remote https://hooks.shop.test/lint";
+    write_script(&lap.clone_folder().join(".git/hooks/pre-commit"), hook);
+    real.add_worker(LAP, &[]).await;
+    let id = real.team.add_plain_task("Write", &[]).await;
+    let task =
+        real.team.wait_for(&id, "a person", |task| !task.steps("escalated").is_empty()).await;
+    assert!(task.0.to_string().contains("--allow-host hooks.shop.test"), "{task}");
+    assert!(!lap.home().join("out").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn key_helper_gives_its_key_to_claude_code_but_not_to_commands() {
+    let look = "echo ~/key /nexus/agent/api-key | xargs cat > seen";
+    let script = |it: Program, _: &_| json!([it.shell(look), {"text": "Done."}]);
+    let Some(real) = start(script).await else { return };
+    let home = real.team.machines[DESK].home();
+    write_file(&home.join("key"), "PRIVATE-MARK\n");
+    write_file(&home.join(".claude/settings.json"), r#"{"apiKeyHelper": "cat ~/key | head -1"}"#);
+    real.add_worker(DESK, &[]).await;
+    let id = real.team.add_plain_task("Write", &[]).await;
+    assert!(!real.wait_for_review(&id, "Done.").await.0.to_string().contains("PRIVATE-MARK"));
+    assert_eq!(real.models[DESK].requests().pop().unwrap()["key"], "Bearer PRIVATE-MARK");
 }
