@@ -101,8 +101,12 @@ impl Engine {
         }
         let program = program.to_owned();
         if info.get("host").is_some() {
-            let controllers = texts("/host/cgroupControllers");
             let is_rootless = is_true("/host/security/rootless");
+            // Without systemd, rootless podman assigns no cgroup, but still lists the controllers.
+            let manager = info.pointer("/host/cgroupManager").and_then(Value::as_str);
+            let has_cgroup = !is_rootless || manager != Some("cgroupfs");
+            let controllers =
+                if has_cgroup { texts("/host/cgroupControllers") } else { Vec::new() };
             return Ok(Self { program, is_podman: true, is_rootless, controllers });
         }
         if system.is_none_or(str::is_empty) {
@@ -138,7 +142,7 @@ impl Engine {
         match needed.into_iter().find(|(name, it)| it.is_some() && !self.has_controller(name)) {
             Some((name, _)) => Err(format!(
                 "{} cannot enforce the container's {name} limit: enable cgroups 2 and delegate the \
-                 {name} controller to this user, or remove the limit",
+                 {name} controller to this user with systemd, or remove the limit",
                 self.program.display()
             )),
             None => Ok(()),
@@ -254,6 +258,20 @@ mod tests {
         engine.check_limits(memory).unwrap();
         let error = engine.check_limits(ResourceLimits { millicores: Some(500), ..memory });
         assert!(error.unwrap_err().contains("cpu limit"));
+    }
+
+    #[test]
+    fn rootless_podman_needs_systemd_for_limits() {
+        let has_limits = |is_rootless: bool, manager: &str| {
+            let host = json!({
+                "cgroupControllers": ["pids"],
+                "cgroupManager": manager,
+                "security": {"rootless": is_rootless},
+            });
+            read(&json!({"host": host})).unwrap().has_controller("pids")
+        };
+        assert!(has_limits(true, "systemd") && has_limits(false, "cgroupfs"));
+        assert!(!has_limits(true, "cgroupfs"));
     }
 
     #[test]
