@@ -1,9 +1,12 @@
 # shellcheck shell=bash
 # Podman and the images of the container tests. Sourced by ops/test, which defines `missing`,
-# `need_package` and `$NEXUS_TEST_CLIENTS`.
+# `need_package`, `$CARGO_TARGET_DIR` and `$NEXUS_TEST_CLIENTS`.
 #
 # The tests have their own storage and configuration, so they never see the user's containers. No
 # image is pulled: the base image is bootstrapped from the mirror that apt uses.
+#
+# Real agents run in rootless Podman, as the user of ops/test-runner. Each such test has an empty
+# storage, and reads the images from the shared one in the folder `rootless`.
 
 : "${NEXUS_TEST_CONTAINERS:=${XDG_CACHE_HOME:-$HOME/.cache}/nexus/containers}"
 export NEXUS_TEST_CONTAINERS
@@ -11,26 +14,38 @@ export NEXUS_TEST_CONTAINERS
 # tests/src/containers.rs has the same names.
 readonly BASE_IMAGE=localhost/nexus-test-base AGENT_IMAGE=localhost/nexus-test-agents
 readonly BASE_PACKAGES=git,curl,ca-certificates,python3,procps
+# ops/test-runner has the same id, and mounts a new runtime folder for each command.
+readonly TEST_USER_ID=64123
+readonly ROOTLESS=$NEXUS_TEST_CONTAINERS/rootless ROOTLESS_RUNTIME=/run/user/$TEST_USER_ID
 
 test_podman() {
   CONTAINERS_CONF="$NEXUS_TEST_CONTAINERS/containers.conf" \
     CONTAINERS_STORAGE_CONF="$NEXUS_TEST_CONTAINERS/storage.conf" podman "$@"
 }
 
+# Runs rootless Podman with write access to the shared images.
+rootless_podman() {
+  CONTAINERS_CONF="$ROOTLESS/containers.conf" CONTAINERS_STORAGE_CONF="$ROOTLESS/images.conf" \
+    ops/test-runner --as-user "$CARGO_TARGET_DIR" podman "$@"
+}
+
 # Replaces the file $1 with standard input in one step, because other tests may be reading it.
 replace_file() { cat >"$1.new" && mv "$1.new" "$1"; }
 
-configure_podman() {
-  # Podman expects its runtime state to disappear at a reboot, and limits the length of this path.
-  local runtime
-  runtime=/run/nexus-test-$(cksum <<<"$NEXUS_TEST_CONTAINERS" | cut -d ' ' -f 1)
-  replace_file "$NEXUS_TEST_CONTAINERS/storage.conf" <<END
+# Prints a storage.conf for the data folder $1 and the runtime folder $2.
+storage_conf() {
+  cat <<END
 [storage]
 driver = "overlay"
-graphroot = "$NEXUS_TEST_CONTAINERS/storage"
-runroot = "$runtime/storage"
+graphroot = "$1/storage"
+rootless_storage_path = "$1/storage"
+runroot = "$2/storage"
 END
-  replace_file "$NEXUS_TEST_CONTAINERS/containers.conf" <<END
+}
+
+# Prints a containers.conf for the data folder $1 and the temporary folder $2.
+containers_conf() {
+  cat <<END
 [containers]
 # Podman's defaults can exceed the hard limits of a virtual machine.
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
@@ -43,17 +58,36 @@ cgroup_manager = "cgroupfs"
 events_logger = "file"
 lock_type = "file"
 pull_policy = "never"
-tmp_dir = "$runtime/engine"
+tmp_dir = "$2"
 
 [network]
 network_backend = "netavark"
-network_config_dir = "$NEXUS_TEST_CONTAINERS/networks"
+network_config_dir = "$1/networks"
 END
 }
 
-# Succeeds if the image $1 exists and was built from the recipe $2.
+configure_podman() {
+  local folder=$NEXUS_TEST_CONTAINERS runtime
+  # Podman expects its runtime state to disappear at a reboot, and limits the length of this path.
+  runtime=/run/nexus-test-$(cksum <<<"$folder" | cut -d ' ' -f 1)
+  storage_conf "$folder" "$runtime" | replace_file "$folder/storage.conf"
+  containers_conf "$folder" "$runtime/engine" | replace_file "$folder/containers.conf"
+}
+
+configure_rootless_podman() {
+  local runtime=$ROOTLESS_RUNTIME
+  install -d -o "$TEST_USER_ID" -g "$TEST_USER_ID" "$ROOTLESS/storage"
+  storage_conf "$ROOTLESS" "$runtime" | replace_file "$ROOTLESS/images.conf"
+  {
+    storage_conf "$runtime/files" "$runtime"
+    printf '[storage.options]\nadditionalimagestores = ["%s"]\n' "$ROOTLESS/storage"
+  } | replace_file "$ROOTLESS/storage.conf"
+  containers_conf "$runtime" "$runtime/libpod/tmp" | replace_file "$ROOTLESS/containers.conf"
+}
+
+# Succeeds if the Podman command $1 has the image $2, built from the recipe $3.
 is_image_current() {
-  [[ "$(test_podman image inspect --format '{{.Labels.recipe}}' "$1" 2>/dev/null)" == "$2" ]]
+  [[ "$("$1" image inspect --format '{{.Labels.recipe}}' "$2" 2>/dev/null)" == "$3" ]]
 }
 
 # Bootstraps this machine's release, whose C library runs the binaries that are built here.
@@ -61,7 +95,7 @@ build_base_image() {
   local release recipe mirror root status=0
   release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
   recipe="$release:${BASE_PACKAGES//,/+}"
-  is_image_current "$BASE_IMAGE" "$recipe" && return 0
+  is_image_current test_podman "$BASE_IMAGE" "$recipe" && return 0
   # shellcheck disable=SC2016 # apt expands the field.
   local mirrors=(apt-get indextargets --format '$(REPO_URI)' "Release: $release" "Component: main")
   [[ -n "$("${mirrors[@]}")" ]] || apt-get update >&2
@@ -81,18 +115,33 @@ build_base_image() {
   return "$status"
 }
 
+# The first container with `--userns=keep-id` copies the image $1 to change its files' owners. Doing
+# that here saves each test the time.
+map_image() { rootless_podman run --rm --network none --userns keep-id "$1" true; }
+
+# Copies the base image to the rootless storage.
+copy_base_image() {
+  local id
+  id=$(test_podman image inspect --format '{{.Id}}' "$BASE_IMAGE") || return
+  rootless_podman image exists "$id" && return 0
+  test_podman save --quiet "$BASE_IMAGE" | rootless_podman load --quiet >/dev/null
+}
+
 # Adds the real Claude Code and Codex to the base image.
 build_agent_image() {
   local modules="$NEXUS_TEST_CLIENTS/node_modules" recipe context status=0
   local claude=("$modules"/@anthropic-ai/claude-code-linux-*/claude)
   local codex=("$modules"/@openai/codex-linux-*/vendor/*)
+  # Workspaces keep their path in a container, and those of the tests may be in root's home.
+  local steps=("FROM $BASE_IMAGE" "COPY local /usr/local" "RUN chmod 755 /root")
   # need_clients has reported that they are missing.
   [[ -f "${claude[0]}" && -d "${codex[0]}" ]] || return 0
   recipe=$({
+    echo "${steps[@]}"
     test_podman image inspect --format '{{.Id}}' "$BASE_IMAGE"
     cat "${claude[0]%/*}/package.json" "${codex[0]}/codex-package.json"
   } | cksum | cut -d ' ' -f 1)
-  is_image_current "$AGENT_IMAGE" "$recipe" && return 0
+  is_image_current rootless_podman "$AGENT_IMAGE" "$recipe" && return 0
   say "Building $AGENT_IMAGE in $NEXUS_TEST_CONTAINERS"
   context=$(mktemp -d "$NEXUS_TEST_CONTAINERS/context.XXXXXX")
   mkdir -p "$context/local/bin" "$context/local/lib"
@@ -101,9 +150,11 @@ build_agent_image() {
     && cp -R "${codex[0]}" "$context/local/lib/codex" \
     && rm -rf "$context/local/lib/codex/codex-resources/voice" \
     && ln -s ../lib/codex/bin/codex "$context/local/bin/codex" \
-    && printf 'FROM %s\nCOPY local /usr/local\n' "$BASE_IMAGE" >"$context/Containerfile" \
-    && test_podman build --quiet --layers=false --network none --label "recipe=$recipe" \
-      --tag "$AGENT_IMAGE" "$context" >/dev/null || status=$?
+    && printf '%s\n' "${steps[@]}" >"$context/Containerfile" \
+    && chmod -R a+rX "$context" \
+    && rootless_podman build --quiet --layers=false --network none --pull-never \
+      --label "recipe=$recipe" --tag "$AGENT_IMAGE" "$context" >/dev/null \
+    && map_image "$AGENT_IMAGE" || status=$?
   rm -rf "$context"
   return "$status"
 }
@@ -117,6 +168,7 @@ need_containers() {
   need_package runc containers command -v runc
   need_package podman containers command -v podman
   need_package podman-compose containers command -v podman-compose
+  need_package uidmap containers command -v newuidmap
   need_package catatonit containers command -v catatonit
   need_package netavark containers test -x /usr/lib/podman/netavark
   need_package aardvark-dns containers test -x /usr/lib/podman/aardvark-dns
@@ -126,7 +178,8 @@ need_containers() {
   mkdir -p "$NEXUS_TEST_CONTAINERS/networks"
   (
     flock 9
-    configure_podman && build_base_image && build_agent_image
+    configure_podman && configure_rootless_podman \
+      && build_base_image && copy_base_image && build_agent_image
   ) 9>"$NEXUS_TEST_CONTAINERS/lock" \
     || missing containers "cannot build their images; see $NEXUS_TEST_CONTAINERS/debootstrap.log"
 }

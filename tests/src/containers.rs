@@ -1,4 +1,6 @@
 //! Real containers, run by podman with the storage and images that `ops/containers.sh` prepares.
+//!
+//! Podman is rootless in the tests that `ops/test-runner` starts as an ordinary user.
 
 mod host;
 
@@ -55,8 +57,15 @@ impl Engine {
         command
     }
 
+    /// Returns true if podman runs without root. It then enforces no resource limits, because the
+    /// tests' user has no cgroup of its own.
+    pub fn is_rootless(&self) -> bool {
+        !rustix::process::geteuid().is_root()
+    }
+
     /// Returns the name of [`BASE_IMAGE`] plus the real `claude` and `codex` in `/usr/local/bin`.
-    /// The image exists if [`crate::scripted::Clients::find`] succeeds.
+    /// Only rootless podman has the image, and only if [`crate::scripted::Clients::find`]
+    /// succeeds.
     pub fn agent_image(&self) -> &'static str {
         AGENT_IMAGE
     }

@@ -102,7 +102,7 @@ impl Failover {
     async fn begin(&self, team: &Team, image: &str) -> String {
         let setup = format!("{IN_CONTAINER} && echo prepared > ~/prepared");
         let check = format!("{IN_CONTAINER} && git diff --quiet && test -s joined.txt");
-        let options = ["--image", image, "--setup", &setup, "--check", &check, "--memory", "2GiB"];
+        let options = ["--image", image, "--setup", &setup, "--check", &check];
         self.add_worker(&team.machines[DESK], &options).await;
         for machine in &team.machines[LAP..] {
             machine.add_repository(&["--max-agents", "0"]).await;

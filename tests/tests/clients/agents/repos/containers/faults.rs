@@ -11,7 +11,7 @@ use std::time::Duration;
 use nexus_tests::containers::{BASE_IMAGE, Engine};
 use nexus_tests::process::TIMEOUT;
 use nexus_tests::repos::{Link, Machine, PROJECT, Team, TeamSetup, write_file, write_script};
-use nexus_tests::{command, wait};
+use nexus_tests::{command, skip, wait};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -77,7 +77,7 @@ impl Shop {
     /// Adds a task whose agent never finishes, and returns its id once that agent runs.
     async fn start_waiting_task(&self) -> String {
         let id = self.team.add_plain_task("Wait", &[]).await;
-        wait::until("the start of the agent", TIMEOUT, async || {
+        wait::until("the start of the agent", TIMEOUT * 2, async || {
             let workspace = self.team.machines[DESK].workspace(&id);
             workspace.filter(|it| it.join("started.txt").exists()).ok_or("it has not started")
         })
@@ -140,7 +140,21 @@ async fn task_never_falls_back_to_the_host() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn container_failures_are_explained_and_leave_nothing_behind() {
-    let Some(mut shop) = Box::pin(Shop::start()).await else { return };
+    let Some(shop) = Box::pin(Shop::start()).await else { return };
+    Box::pin(check_failures(shop)).await;
+}
+
+/// `ops/test-runner` leaves this test to root, because of the end of its name.
+#[tokio::test(flavor = "multi_thread")]
+async fn memory_limit_is_enforced_and_failures_are_explained_with_rootful_podman() {
+    let Some(shop) = Box::pin(Shop::start()).await else { return };
+    if shop.engine.is_rootless() {
+        return skip("a container's memory limit", "run this test by its full name, as root");
+    }
+    Box::pin(check_failures(shop)).await;
+}
+
+async fn check_failures(mut shop: Shop) {
     let (team, desk) = (&shop.team, &shop.team.machines[DESK]);
     let missing = ["--image", "localhost/nexus-missing", "--agent", "claude", "--full"];
     assert_problem(desk, &missing, "`podman build -t localhost/nexus-missing DIR`").await;
@@ -148,11 +162,18 @@ async fn container_failures_are_explained_and_leave_nothing_behind() {
     assert_problem(desk, &["--devcontainer"], "--allow-builds").await;
     assert_eq!(desk.repository().await["container"]["ignored"], json!(["mounts"]));
 
-    desk.add_repository(&["--allow-builds", "--pass-env", "PASSED_KEY", "--memory", "128MiB"])
-        .await;
-    let id = team.add_plain_task("Hog", &[]).await;
-    let error = "ran out of memory at its limit of 128 MiB";
-    team.wait_within(TIMEOUT * 2, &id, error, |task| task.0.to_string().contains(error)).await;
+    let options = ["--allow-builds", "--pass-env", "PASSED_KEY"];
+    let limit = ["--memory", "128MiB"];
+    let id = if shop.engine.is_rootless() {
+        desk.add_repository(&options).await;
+        shop.start_waiting_task().await
+    } else {
+        desk.add_repository(&[&options[..], &limit].concat()).await;
+        let id = team.add_plain_task("Hog", &[]).await;
+        let error = "ran out of memory at its limit of 128 MiB";
+        team.wait_within(TIMEOUT * 2, &id, error, |task| task.0.to_string().contains(error)).await;
+        id
+    };
     team.wait_for_checkpoint(&id, "started.txt").await;
     assert_eq!(desk.git(&["show", "FETCH_HEAD:started.txt"]).await, "test prepared passed.");
     desk.nexus(&["task", "cancel", &id]).await;
@@ -177,6 +198,9 @@ async fn container_failures_are_explained_and_leave_nothing_behind() {
     let mut exists = engine.podman();
     exists.args(["container", "exists", container.trim()]);
     assert!(!command::run(exists).await.status.success());
+    if engine.is_rootless() {
+        assert_problem(desk, &limit, "cannot enforce the container's memory limit").await;
+    }
     desk.node.terminate().await;
     wait_for_removal(engine, desk).await;
 }
