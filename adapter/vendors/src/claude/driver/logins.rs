@@ -24,6 +24,8 @@ const CLOUDS: [(&str, &str, &[&str]); 2] = [
 const KEY_FILE: &str = "api-key";
 /// The timeout of that command, in seconds.
 const HELPER_TIMEOUT: &str = "30";
+/// The agent's script that prints the key.
+const SCRIPT_FILE: &str = "api-key.sh";
 
 fn user_setting(sandbox: &TaskSandbox, pointer: &str) -> Option<String> {
     let value = read_json(&sandbox.agent_home.join("settings.json")).pointer_mut(pointer)?.take();
@@ -42,20 +44,25 @@ pub(super) fn cloud_paths(sandbox: &TaskSandbox) -> Vec<PathBuf> {
     paths.map(|path| sandbox.user_home.join(path)).collect()
 }
 
-/// Runs the user's `apiKeyHelper` on the host, where its password store is. Returns a file for the
-/// agent. Claude Code itself reports a helper that gives no key.
-pub(super) fn key_file(sandbox: &TaskSandbox) -> Option<(&'static str, String)> {
+/// Runs the user's `apiKeyHelper` on the host, where its password store is, and returns the files
+/// of [`key_helper`]. Claude Code itself reports a helper that gives no key.
+pub(super) fn key_files(sandbox: &TaskSandbox) -> Vec<(&'static str, String)> {
+    let Some(own) = user_setting(sandbox, "/apiKeyHelper") else { return Vec::new() };
     let mut command = Command::new("timeout");
-    command.args([HELPER_TIMEOUT, "sh", "-c", &user_setting(sandbox, "/apiKeyHelper")?]);
-    let output = command.current_dir(&sandbox.user_home).stdin(Stdio::null()).output();
-    Some((KEY_FILE, String::from_utf8(output.ok().filter(|it| it.status.success())?.stdout).ok()?))
+    command.args([HELPER_TIMEOUT, "sh", "-c", &own]).current_dir(&sandbox.user_home);
+    let output = command.stdin(Stdio::null()).output().ok().filter(|it| it.status.success());
+    let key = output.and_then(|it| String::from_utf8(it.stdout).ok()).unwrap_or_default();
+    // The user's command comes first, so that it can refresh its key.
+    let script = format!(
+        "cd; key=$(sh -c {} 2>/dev/null) && printf %s \"$key\" | grep . || cat \
+         {AGENT_FILES}/{KEY_FILE}",
+        quoted(&own)
+    );
+    vec![(KEY_FILE, key), (SCRIPT_FILE, script)]
 }
 
-/// Returns the `apiKeyHelper` of the run. The user's comes first, so that it can refresh its key.
+/// Returns the `apiKeyHelper` of the run. Other users can read it among the agent's arguments, so
+/// the user's command, which may contain the key, stays in a file.
 pub(super) fn key_helper(sandbox: &TaskSandbox) -> Option<String> {
-    let own = quoted(&user_setting(sandbox, "/apiKeyHelper")?);
-    Some(format!(
-        "cd; key=$(sh -c {own} 2>/dev/null) && printf %s \"$key\" | grep . || cat \
-         {AGENT_FILES}/{KEY_FILE}"
-    ))
+    user_setting(sandbox, "/apiKeyHelper").map(|_| format!("sh {AGENT_FILES}/{SCRIPT_FILE}"))
 }

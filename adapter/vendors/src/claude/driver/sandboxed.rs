@@ -60,7 +60,7 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
             "CLAUDE_PLUGIN_ROOT",
             "CLAUDE_PROJECT_DIR",
         ],
-        files: files.into_iter().chain(logins::key_file(sandbox)).collect(),
+        files: files.into_iter().chain(logins::key_files(sandbox)).collect(),
         read_only: [logins::cloud_paths(sandbox), vec![own("settings.json")]].concat(),
         shared: INSTRUCTIONS.map(own).into(),
         copied: vec![sandbox.user_home.join(".claude.json")],
