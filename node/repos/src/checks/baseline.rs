@@ -112,13 +112,12 @@ impl Checks {
         let commands = self.commands_at(repo, &target).await?;
         let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
         let attempt = Attempt { checks: self, repo, head, commands: &commands, workspace };
-        // The workspace stays, so that the next check does not wait for a cold build.
-        let result = Box::pin(attempt.run_again_in(sandbox)).await?;
-        let found = Baseline { result, ..Baseline::default() };
+        let result = Box::pin(attempt.run_in(sandbox)).await;
+        attempt.workspace.delete().await?;
+        let found = Baseline { result: result?, ..Baseline::default() };
         if !found.passed() {
             return Ok(true);
         }
-        attempt.workspace.delete().await?;
         let baseline = Some(([commands.setup.clone(), commands.check.clone()], found));
         self.environments.update(repo, |now| Ok(Local { baseline, ..now? })).map(|()| false)
     }
@@ -196,17 +195,13 @@ impl Attempt<'_> {
     }
 
     async fn run_in(&self, executor: Executor) -> Result<Option<Check>, RepoError> {
-        self.workspace.delete().await?;
-        self.run_again_in(executor).await
-    }
-
-    async fn run_again_in(&self, executor: Executor) -> Result<Option<Check>, RepoError> {
         let Commands { setup, check, timeout } = self.commands;
         let (setup, last) = match (setup.as_deref(), check.as_deref()) {
             (setup, Some(check)) => (setup, check),
             (Some(setup), None) => (None, setup),
             (None, None) => return Ok(None),
         };
+        self.workspace.delete().await?;
         let workspace = self.workspace.clone().with_executor(executor);
         let ran = Box::pin(workspace.check(self.head, setup, last, *timeout, None)).await?;
         // The host has other caches and temporary files, so the commands might pass there.
