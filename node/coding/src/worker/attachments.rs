@@ -38,16 +38,16 @@ pub(super) fn write<E>(
     Ok(paragraph)
 }
 
-/// As [`write()`], into a temporary folder of a worktree that git ignores.
-pub(super) fn write_ignored(files: &[Attachment], tree: &Path) -> io::Result<(TempDir, String)> {
-    let folder = TempDir::with_prefix_in(".attachments-", tree)?;
+/// As [`write()`], into a new folder of a worktree that git ignores. The folder stays, because the
+/// agent may save work in it.
+pub(super) fn write_ignored(files: &[Attachment], tree: &Path) -> io::Result<String> {
+    let folder = TempDir::with_prefix_in(".attachments-", tree)?.keep();
     let save = |name: &str, content: &[u8]| {
-        let path = folder.path().join(name);
+        let path = folder.join(name);
         fs::write(&path, content).map(|()| path)
     };
     save(".gitignore", b"*\n")?;
-    let paragraph = write(files, save)?;
-    Ok((folder, paragraph))
+    write(files, save)
 }
 
 /// Reads a file. It gets its stored name, because the name in a description may be a path.

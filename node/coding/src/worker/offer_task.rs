@@ -286,8 +286,7 @@ impl OfferTasks {
             let written = (!files.is_empty()).then(|| attachments::write_ignored(&files, &path));
             written.transpose().map_err(|source| GitError::File { path, source })
         };
-        let (_attachments, paragraph) = blocking(&self.context.jobs, write).await?.unzip();
-        paragraphs.extend(paragraph);
+        paragraphs.extend(blocking(&self.context.jobs, write).await?);
         let run = self.agents.start(attempt, &prepared.folder, session, &paragraphs).await?;
         self.agents.follow(attempt, &run.id).await
     }
