@@ -155,6 +155,11 @@ async fn tool_that_goes_missing_during_a_task_is_not_blamed_on_its_agent() {
 async fn task_can_fix_a_setup_that_fails_on_the_target_branch() {
     let team = team_with_clones(&[]).await;
     add_without_bubblewrap(&team.machines[DESK], &["--setup=cat cart.txt", "--check=true"]).await;
+    let other = team.add_task("Other", "touch other.txt", &[]).await;
+    let stopped = team.wait_for_stage(&other, "escalated").await;
+    assert_has(&stopped.0.to_string(), "also fails on the target branch");
+    assert_eq!(team.agent.turns(&other).len(), 1);
+
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
     assert_has(&team.agent.wait_for_turn(&id, 1).await.prompt, "`cat cart.txt` failed");
     assert_no_failure(&team.land(&id).await);

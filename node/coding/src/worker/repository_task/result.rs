@@ -68,6 +68,9 @@ impl RepositoryTasks {
         } else {
             (Outcome::Answer, None)
         };
+        if let Some(failed) = check.as_ref().filter(|check| !check.passed()) {
+            steps.run(attempt, || self.require_working_setup(repo, failed)).await?;
+        }
         let ending = Ending { outcome, answer, commit, check };
         steps.run(attempt, || self.submit(attempt, repo, &ending)).await
     }
@@ -99,10 +102,8 @@ impl RepositoryTasks {
             let allowed = environments.rules(repo).unwrap_or_default().hosts;
             log.refused.retain(|host| why.contains(host) && !allowed.contains(host));
             if let Some(note) = refused_hosts_note(&log) {
-                return Err(TaskError::Permanent(format!(
-                    "a commit hook needs the network. \
-                                                         {note}{why}"
-                )));
+                let text = format!("a commit hook needs the network. {note}{why}");
+                return Err(TaskError::Permanent(text));
             }
         }
         Ok(committed)
@@ -117,6 +118,24 @@ impl RepositoryTasks {
         let fence = Fence::new(&self.context.clock);
         let check = Box::pin(self.repos.checks.run(repo, commit, &fence));
         Ok(self.fenced(attempt, &fence, check).await??)
+    }
+
+    /// Asks a person if a turn has not fixed a setup that fails on the target branch too. The
+    /// command itself may be wrong, which further turns cannot change.
+    async fn require_working_setup(&self, repo: &str, failed: &Check) -> Result<(), TaskError> {
+        let (checks, Check { command, output, .. }) = (&self.repos.checks, failed);
+        let is_setup = checks.commands(repo).await?.setup.as_ref() == Some(command);
+        if !is_setup || !self.repos.environments.has_trial(repo)? {
+            return Ok(());
+        }
+        let on_target = Box::pin(checks.baseline(repo, true)).await?.result;
+        if on_target.is_none_or(|ran| ran.passed || ran.command != *command) {
+            return Ok(());
+        }
+        Err(TaskError::Permanent(format!(
+            "the setup command `{command:.300}` also fails on the target branch: see `nexus repo \
+             check`, and correct it with `nexus repo add --setup CMD`.\n{output}"
+        )))
     }
 
     /// Copies the result to a second machine, and reports it.
