@@ -51,6 +51,12 @@ pub(super) fn run(local: &LocalArgs, args: &SetAsideArgs, out: &mut Out) -> Resu
             vec![it.name.clone(), size(std::slice::from_ref(it)), it.path.display().to_string()]
         };
         out.wrapped_table(&["NAME", "SIZE", "FOLDER"], kept.iter().map(row).collect());
+        for Entry { name, .. } in kept.iter().filter(|entry| entry.path.join(".git").is_dir()) {
+            out.warning(&format!(
+                "{name} has work in its hidden .git folder: run `git stash list` and `git log \
+                 --all` there"
+            ));
+        }
         out.hint("copy what you need, then run `nexus task set-aside --delete NAME`");
     }
     Ok(Exit::Done)

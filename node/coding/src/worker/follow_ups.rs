@@ -196,7 +196,7 @@ impl FollowUps {
         Ok(edits.is_some() && (is_approved || known == Some(edits)))
     }
 
-    /// Returns a snapshot of a workspace if its files differ from its last checkpoint.
+    /// Returns a workspace's snapshot if its files, stashes or branches are not in its checkpoint.
     async fn edits(&self, code: &Code, folder: &Path) -> Result<Option<String>, RepoError> {
         let Some(base) = code.base.as_ref().map(|base| base.commit.clone()) else {
             return Ok(None);
@@ -207,8 +207,11 @@ impl FollowUps {
             (replicas.open(&code.repo).await?, replicas.owner_clone(&code.repo).await?);
         let folder = folder.to_owned();
         let compare = move || {
-            let now = Workspace::new(folder, replica.clone(), owner).snapshot(&base)?;
-            Ok((!replica.changes(&saved, &now.commit, 0)?.files.is_empty()).then_some(now.commit))
+            let workspace = Workspace::new(folder, replica.clone(), owner);
+            let now = workspace.snapshot(&base)?.commit;
+            let has_edits = !replica.changes(&saved, &now, 0)?.files.is_empty()
+                || (now != saved && !workspace.work_outside()?.is_empty());
+            Ok(has_edits.then_some(now))
         };
         blocking(&self.context.jobs, compare).await
     }

@@ -60,7 +60,12 @@ async fn changes_in_an_opened_workspace_are_checked_and_submitted() {
     assert_has(&second.0["evidence"]["output"].to_string(), "All tests pass.");
     assert_eq!(team.agent.turns(&id).len(), 1);
     assert_has(&team.machines[1].try_nexus(&open).await.stderr, "is on desk");
+
+    desk.nexus(&["task", "open", &id, "--", "sh", "-c", "echo idea >> cart.txt; git stash"]).await;
+    assert_has(&wait_for_submission(&team, &id, 3).await.code()["warnings"].to_string(), "stash");
     assert_no_failure(&team.land(&id).await);
+    desk.wait_for_cleanup(&id).await;
+    assert_has(&desk.try_nexus(&["task", "set-aside"]).await.stderr, "git stash list");
 }
 
 #[tokio::test(flavor = "multi_thread")]
