@@ -106,7 +106,7 @@ async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
     if warnings.is_empty() || !prompt::is_interactive(out) {
         return Ok(true);
     }
-    prompt::confirm(&format!("Approve task {id}?"), true, out)
+    prompt::confirm(&format!("Approve task {id}?"), false, out)
 }
 
 pub(super) async fn get(caller: &CallerArgs, id: &str) -> Result<Task, Failure> {
