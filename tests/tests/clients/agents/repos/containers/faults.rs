@@ -77,7 +77,7 @@ impl Shop {
     /// Adds a task whose agent never finishes, and returns its id once that agent runs.
     async fn start_waiting_task(&self) -> String {
         let id = self.team.add_plain_task("Wait", &[]).await;
-        wait::until("the start of the agent", TIMEOUT * 2, async || {
+        wait::until("the start of the agent", TIMEOUT, async || {
             let workspace = self.team.machines[DESK].workspace(&id);
             workspace.filter(|it| it.join("started.txt").exists()).ok_or("it has not started")
         })
@@ -166,7 +166,11 @@ async fn check_failures(mut shop: Shop) {
     let limit = ["--memory", "128MiB"];
     let id = if shop.engine.is_rootless() {
         desk.add_repository(&options).await;
-        shop.start_waiting_task().await
+        // As with the limit, the first task also waits for the image's build.
+        let id = team.add_plain_task("Wait", &[]).await;
+        team.wait_within(TIMEOUT * 2, &id, "a workspace", |task| task.code()["base"].is_string())
+            .await;
+        id
     } else {
         desk.add_repository(&[&options[..], &limit].concat()).await;
         let id = team.add_plain_task("Hog", &[]).await;
