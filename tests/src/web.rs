@@ -37,7 +37,7 @@ impl Session {
     /// Submits an encoded form, and returns the status and the text of the answer.
     ///
     /// # Panics
-    /// When the node does not answer.
+    /// Panics if the request fails.
     pub async fn post(&self, path: &str, form: &str) -> (u16, String) {
         let (origin, _prefix) = self.base.split_once("/session/").expect("a session has a prefix");
         let request = self.request(Method::POST, path).header("origin", origin);

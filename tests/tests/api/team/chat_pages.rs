@@ -32,7 +32,7 @@ async fn page(session: &Session, path: &str) -> String {
     page
 }
 
-/// Posts an encoded form, and returns the status and the text of the response.
+/// Posts an encoded form, and checks that it is accepted.
 async fn submit(session: &Session, path: &str, form: &str) {
     let (status, page) = session.post(path, form).await;
     assert_eq!(status, 303, "{path} {form}: {page}");
