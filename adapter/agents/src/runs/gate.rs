@@ -8,18 +8,21 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use super::fence::{CHECK_INTERVAL, Fence};
+use super::fence::Fence;
 
 /// The variable that has the path of the pipe.
 const ENV_GATE: &str = "NEXUS_GATE";
 /// The pipe's file name.
 const PIPE: &str = "gate";
+/// The interval for finding a waiting command. Half of it is added to each tool call.
+const POLL_INTERVAL: Duration = Duration::from_millis(4);
 
 /// The pipe of one run, which is deleted when this is dropped.
 #[derive(Debug)]
@@ -69,7 +72,7 @@ impl Gate {
             fence.opened().await;
             // This fails if no command waits. Closing the pipe ends those that do.
             drop(rustix::fs::open(self.pipe.as_path(), flags, Mode::empty()));
-            sleep(CHECK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
