@@ -10,7 +10,7 @@ use nexus_agents::sandbox::remove_folder;
 use serde::Serialize;
 
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs};
+use crate::{Exit, Failure, LocalArgs, prompt};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct SetAsideArgs {
@@ -37,6 +37,18 @@ pub(super) fn run(local: &LocalArgs, args: &SetAsideArgs, out: &mut Out) -> Resu
     }
     let (deleted, kept): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|entry| args.delete.iter().any(|name| names(name, entry)));
+    if !deleted.is_empty()
+        && args.delete.iter().any(|name| name == "all")
+        && prompt::is_interactive(out)
+    {
+        let names: Vec<_> = deleted.iter().map(|entry| entry.name.as_str()).collect();
+        let question =
+            format!("Delete {} ({})? There is no other copy.", names.join(", "), size(&deleted));
+        if !prompt::confirm(&question, false, out)? {
+            out.note("Nothing was deleted.");
+            return Ok(Exit::Failed);
+        }
+    }
     for Entry { path, .. } in &deleted {
         remove_folder(path).with_context(|| format!("cannot delete {}", path.display()))?;
     }
