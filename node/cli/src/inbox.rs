@@ -124,7 +124,8 @@ fn show_pending(entries: &[(Item, Subject<'_>)], out: &mut Out) {
 fn show_task(task: &Task, out: &mut Out) {
     let (id, stage) = (&task.id, task.stage());
     out.line(&format!("Task {id} ({}): {}", crate::task::stage_label(task), task.display_title()));
-    for text in task.code().iter().flat_map(|code| code.answer.iter().chain(&code.warnings)) {
+    let warnings = task.board.as_ref().map(crate::task::warning_lines);
+    for text in task.code().iter().flat_map(|code| &code.answer).chain(&warnings) {
         text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
     if task.outcome().is_some() {

@@ -15,7 +15,7 @@ use crate::{Exit, Failure, LocalArgs, call};
 const TOKEN_CALLER: &str = "cli:shell";
 
 /// The `--as` option, which names the acting person.
-#[derive(Debug, Clone, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 pub struct PersonArgs {
     /// Act as this person [default: your user name]
     #[arg(long = "as", value_name = "NAME", value_parser = value::person)]

@@ -5,6 +5,7 @@ mod report;
 use std::time::Duration;
 
 use nexus_contract::http::{ClusterView, DigestPoint, DigestView, PATH_CLUSTER, PATH_DIGEST};
+use nexus_contract::inbox::{PATH_INBOX, PausedWorker, Pending};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::{Folder, value};
 use nexus_node_format::health::{self, HealthLevel};
@@ -13,7 +14,8 @@ use report::Report;
 use tokio::time::Instant;
 
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs, kill_hint};
+use crate::person::PersonArgs;
+use crate::{Exit, Failure, LocalArgs, kill_hint, percent_encoded};
 
 /// The request timeout. The node asks the leader first, which may be about to change.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -109,6 +111,15 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     let report = Report::new(&view, args.verbose);
     let exit = if report.level == HealthLevel::Bad { Exit::Unavailable } else { Exit::Done };
     report.print(out);
+    // An agent token, an older node or a cluster without a majority gives no Inbox.
+    let inbox = format!("{PATH_INBOX}?by={}", percent_encoded(&PersonArgs::default().id()));
+    if matches!(exit, Exit::Done)
+        && let Ok(pending) = node.get::<Pending>(&inbox).await
+    {
+        for PausedWorker { machine, why } in pending.paused_workers {
+            out.warning(&format!("{machine} cannot start tasks: {why}"));
+        }
+    }
     if args.local.given_endpoint().is_none()
         && let Some(line) = crate::task::set_aside::summary(args.local.folder()?.path())
     {

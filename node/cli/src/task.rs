@@ -12,9 +12,9 @@ mod show;
 use std::path::PathBuf;
 
 use nexus_contract::board::{Action, Board, BoardInput, Risk};
-use nexus_contract::limits;
 use nexus_contract::tasks::{CreateTask, CreateTaskInput, ListTasks, ListTasksInput};
-pub(crate) use show::stage_label;
+use nexus_contract::{ErrorCode, Hint, limits};
+pub(crate) use show::{stage_label, warning_lines};
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -319,7 +319,6 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Decline(task) => with_comment(Action::Decline, task),
         Verb::Cancel(task) => with_comment(Action::Cancel, task),
         Verb::Reopen(task) => with_comment(Action::Reopen, task),
-
         Verb::Submit { task, files, output, diff } => BoardInput {
             files,
             output: text_or_stdin(output)?,
@@ -349,11 +348,20 @@ async fn confirm(caller: &CallerArgs, tasks: TaskRef, out: &mut Out) -> Result<E
 }
 
 async fn change(caller: &CallerArgs, input: &BoardInput, out: &mut Out) -> Result<Exit, Failure> {
+    let lacks_reason = input.action == Action::Reopen && input.text.as_deref() == Some("");
     caller
         .call::<Board>(input, out, |done, out| {
             out.line(&show::summary(&done.message, done.task.as_ref()));
         })
         .await
+        .map_err(|failure| match (failure, &input.task_id) {
+            (Failure::Refused(error), Some(id))
+                if lacks_reason && error.code == ErrorCode::InvalidArguments =>
+            {
+                error.with_hint(Hint::text(format!("run `nexus task reopen {id} REASON`"))).into()
+            }
+            (failure, _) => failure,
+        })
 }
 
 fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {

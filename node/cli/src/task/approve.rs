@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, Code, Stage};
+use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, Code, Outcome, Stage};
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_format::names::shown_name;
@@ -18,7 +18,8 @@ use crate::{Exit, Failure, prompt};
 /// The interval at which `--wait` reads the task.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The steps with which a task leaves the merge queue without landing.
-const RETURN_STEPS: [&str; 4] = ["conflicted", "check failed", "escalated", "cancelled"];
+const RETURN_STEPS: [&str; 5] =
+    ["conflicted", "returned", "check failed", "escalated", "cancelled"];
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ApproveArgs {
@@ -101,7 +102,14 @@ async fn approve(caller: &CallerArgs, args: ApproveArgs, out: &mut Out) -> Resul
 async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<bool, Failure> {
     // The approval reports a task that cannot be read.
     let task = get(caller, id).await.ok().filter(|task| task.stage() == Stage::Review);
-    let Some(Code { warnings, .. }) = task.as_ref().and_then(Task::code) else { return Ok(true) };
+    let Some(code) = task.as_ref().and_then(Task::code) else { return Ok(true) };
+    let unfinished = match code.outcome {
+        Some(Outcome::Question) => Some("Its agent has asked a question, and has no result."),
+        Some(Outcome::GaveUp) => Some("Its agent gave up, and has no result."),
+        Some(Outcome::Answer) | None => None,
+    };
+    let warnings: Vec<_> =
+        unfinished.into_iter().chain(code.warnings.iter().map(String::as_str)).collect();
     warnings.iter().for_each(|warning| out.warning(&format!("task {id}: {warning}")));
     if warnings.is_empty() || !prompt::is_interactive(out) {
         return Ok(true);

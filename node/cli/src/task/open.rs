@@ -61,6 +61,9 @@ pub(super) async fn run(
     if task.stage() == Stage::InProgress {
         out.warning("the task is in progress, so its agent may change these files too");
     }
+    if !args.command.is_empty() {
+        out.note("If this command changes files, nexus checks and submits them.");
+    }
     let mut words = args.command.into_iter().map(Into::into);
     let program = words.next().unwrap_or_else(|| {
         out.note(&format!(

@@ -174,7 +174,8 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
     }
 }
 
-fn warning_lines(work: &Work) -> String {
+/// Returns a line for each warning about a result, and for each host that its sandbox refused.
+pub(crate) fn warning_lines(work: &Work) -> String {
     let Some(code) = &work.code else { return String::new() };
     let machine = work.started_on.as_deref().unwrap_or("the worker");
     let hosts = code.refused_hosts.iter().map(|host| {

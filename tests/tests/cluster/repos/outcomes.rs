@@ -27,6 +27,9 @@ async fn question_frees_its_slot_and_survives_its_machine() {
     assert!(!asked.0["task"]["actions"].to_string().contains("accept"));
     assert!(!team.available().try_nexus(&["task", "approve", &id]).await.status.success());
 
+    assert_eq!(asked.code()["warnings"], json!(["Unfinished changes: price.txt."]));
+    let diff = team.available().try_nexus(&["task", "show", &id, "--diff"]).await;
+    assert_has(&diff.stderr, "git fetch nexus task/");
     let draft = team.available().fetch(&format!("task/{id}")).await;
     assert_eq!(team.available().git(&["show", &format!("{draft}:price.txt")]).await, "draft");
 

@@ -198,6 +198,10 @@ impl RepositoryTasks {
             Ok(found)
         };
         let mut warnings = blocking(&self.context.jobs, inspect).await?;
+        if matches!(ending.outcome, Outcome::Question | Outcome::GaveUp) {
+            let changed = self.code(attempt)?.checkpoint.map(|it| it.changed).unwrap_or_default();
+            warnings.extend(warnings::listing("Unfinished changes", &changed));
+        }
         if ending.check.is_some()
             && environments.isolation(repo, None)? == Isolation::Sandbox
             && Box::pin(checks.baseline(repo, true)).await?.failed_in_sandbox.is_some()

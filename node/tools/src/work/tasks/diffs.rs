@@ -48,9 +48,16 @@ pub async fn open(context: &Context, agents: &Agents, given: &str) -> Result<Dif
         ApiError::new(ErrorCode::NotFound, format!("task {id} has no diff: {why}"))
             .with_hint(Hint::text(format!("`nexus task show {id}` shows its state and history")))
     };
-    if let Some(tasks::Code { repo, base: Some(base), result: Some(result), .. }) = code {
+    if let Some(tasks::Code { repo, base: Some(base), result: Some(result), checkpoint, .. }) = code
+    {
         if base.commit == result.commit {
-            return Err(no_diff("it changed no files"));
+            return Err(if checkpoint.is_some_and(|it| !it.changed.is_empty()) {
+                no_diff(&format!(
+                    "its changes are unfinished; get them with `git fetch nexus task/{id}`"
+                ))
+            } else {
+                no_diff("it changed no files")
+            });
         }
         let parts = agents.repos.replicas.diff(&repo, &base.commit, &result).await?;
         return Ok(Diff { base: Some(base.commit), commit: Some(result.commit), parts });

@@ -62,7 +62,7 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
             "No machine that can merge it is online: wake one from `nexus repo list`.".to_owned()
         }
         Waiting::Blocked(why) => {
-            format!("nexus is retrying after an error: {}.", why.trim_end_matches('.'))
+            format!("It continues by itself once this is resolved: {}.", why.trim_end_matches('.'))
         }
     }))
 }
