@@ -2,10 +2,11 @@
 //!
 //! The commands come from the settings or from the head, never from the commit under test, though
 //! a task can change the scripts that they run. `commands` resolves them, `baseline` tries them on
-//! the head, `pool` bounds the workspaces, and
+//! the head, `broken_setups` pauses a worker that cannot set up, `pool` bounds the workspaces, and
 //! `workspace` works in one of them.
 
 mod baseline;
+mod broken_setups;
 mod commands;
 mod pool;
 mod workspace;
@@ -15,6 +16,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
+use broken_setups::BrokenSetup;
 pub use commands::Commands;
 use futures::FutureExt as _;
 use nexus_agents::repos::{Merged, Workspace};
@@ -59,6 +61,7 @@ pub struct Checks {
     /// The parent of all check workspaces.
     folder: PathBuf,
     pools: Mutex<BTreeMap<String, Arc<Pool>>>,
+    broken_setups: Mutex<BTreeMap<String, BrokenSetup>>,
 }
 
 impl Checks {
@@ -77,6 +80,7 @@ impl Checks {
             environments: Arc::clone(environments),
             folder: folders.checks.clone(),
             pools: Mutex::default(),
+            broken_setups: Mutex::default(),
         })
     }
 

@@ -11,7 +11,7 @@ use nexus_domain::command::repos::{RepoCommand, WorkerProblem};
 use nexus_domain::{Event, VERSION_NOTIFICATIONS, system, tasks};
 use nexus_node_core::Context;
 use nexus_node_repos::{
-    Containers, Environments, Replicas, RepoError, blocking, propose, repository,
+    Checks, Containers, Environments, Replicas, RepoError, blocking, propose, repository,
 };
 use tokio::time::timeout;
 
@@ -32,6 +32,7 @@ const PROBE_FILE: &str = ".write-test";
 pub(crate) struct Health {
     context: Context,
     replicas: Arc<Replicas>,
+    checks: Arc<Checks>,
     containers: Arc<Containers>,
     environments: Arc<Environments>,
     models: Arc<Models>,
@@ -44,6 +45,7 @@ impl Health {
         Self {
             context: components.context.clone(),
             replicas: Arc::clone(&components.repos.replicas),
+            checks: Arc::clone(&components.repos.checks),
             containers: Arc::clone(&components.repos.containers),
             environments: Arc::clone(&components.repos.environments),
             models: Arc::clone(&components.models),
@@ -118,6 +120,9 @@ impl Health {
             Ok(plan) => plan,
             Err(error) => return Some(WorkerProblem { why: error.to_string(), agent: None }),
         };
+        if let Some(why) = self.checks.setup_problem(repo).await {
+            return Some(WorkerProblem { why, agent: None });
+        }
         if let Ok((kind, _)) = self.models.resolve(&offer.agent) {
             if let Some(plan) = plan {
                 return self.containers.problem(&plan, (offer.agent.as_str(), kind)).await;

@@ -61,7 +61,15 @@ impl<'a> Lander<'a> {
         };
         let report = match trial {
             Trial::Conflict(files) => Report::Conflict { head, files },
-            Trial::Failed(check) => Report::MergeCheckFailed { head, check },
+            Trial::Failed(check) => {
+                let pause = queue.checks.pause_if_setup_is_broken(repo, Some(&check.command));
+                if let Some(why) = Box::pin(pause).await? {
+                    // The task is not to blame, so it keeps its approval.
+                    self.last = None;
+                    return Err(RepoError::Unavailable(why));
+                }
+                Report::MergeCheckFailed { head, check }
+            }
             Trial::Passed { commit, check } => {
                 let landing = if target.settings.land == LandMode::PullRequest && commit != head {
                     if let Some(why) = Box::pin(self.unreviewed_commits(&target.branch)).await? {

@@ -21,6 +21,7 @@ impl Registry {
         let entry = self.current_entry(name).await?;
         self.replicas.owner_clone(&entry.id).await?;
         self.environments.forget_unreachable(&entry.id);
+        self.checks.forget_broken_setup(&entry.id);
         Ok(Box::pin(self.checks.baseline(&entry.id, may_reuse)).await?)
     }
 

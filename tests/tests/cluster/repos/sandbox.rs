@@ -157,13 +157,43 @@ async fn task_can_fix_a_setup_that_fails_on_the_target_branch() {
     add_without_bubblewrap(&team.machines[DESK], &["--setup=cat cart.txt", "--check=true"]).await;
     let other = team.add_task("Other", "touch other.txt", &[]).await;
     let stopped = team.wait_for_stage(&other, "escalated").await;
-    assert_has(&stopped.0.to_string(), "also fails on the target branch");
+    assert_has(&stopped.0.to_string(), "fails on the target branch");
     assert_eq!(team.agent.turns(&other).len(), 1);
 
+    let desk = &team.machines[DESK];
+    wait_for_inbox(desk, "cannot start tasks", 1).await;
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    assert!(!desk.try_nexus(&["repo", "check", PROJECT]).await.status.success());
     assert_has(&team.agent.wait_for_turn(&id, 1).await.prompt, "`cat cart.txt` failed");
     assert_no_failure(&team.land(&id).await);
     assert_has(&team.machines[DESK].node.nexus(&["doctor"]).await.to_string(), "no namespaces");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mistyped_setup_costs_one_turn_and_no_approval() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    add_without_bubblewrap(desk, &["--check=true"]).await;
+    let approved = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.wait_for_stage(&approved, "review").await;
+
+    desk.nexus(&["repo", "add", PROJECT, "--setup=cat REDAME.md"]).await;
+    let first = team.add_task("First", r"answer='Bad setup.\nOutcome: gave up'", &[]).await;
+    team.wait_for_stage(&first, "review").await;
+    wait_for_inbox(desk, "cannot start tasks", 1).await;
+    assert_has(&desk.node.nexus(&["status"]).await.stderr, "REDAME.md");
+    let second = team.add_task("Second", "touch second.txt", &[]).await;
+    desk.nexus(&["task", "approve", &approved]).await;
+    for id in [&second, &approved] {
+        team.wait_for(id, "the reason", |task| task.waiting().contains("REDAME.md")).await;
+    }
+    assert!(team.agent.turns(&second).is_empty());
+
+    desk.nexus(&["repo", "add", PROJECT, "--setup=cat README.md"]).await;
+    assert_no_failure(&team.wait_for_stage(&approved, "done").await);
+    assert_no_failure(&team.wait_for_stage(&second, "review").await);
+    assert_has(&desk.try_nexus(&["task", "approve", &first]).await.stderr, "gave up");
+    assert_has(&desk.try_nexus(&["task", "reopen", &first]).await.stderr, "REASON");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,6 @@
 //! Turns the end of a turn into a checked result, an answer, a question, or a reason for giving up.
 
+use futures::{FutureExt as _, TryFutureExt as _};
 use nexus_agents::repos::{Committed, Isolation, Message};
 use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{Check, Report, Submission};
@@ -45,6 +46,9 @@ impl RepositoryTasks {
             saved => saved?,
         }
         if let Some((outcome, answer)) = &stated {
+            let pause =
+                || self.repos.checks.pause_if_setup_is_broken(repo, None).err_into().boxed();
+            steps.run(attempt, pause).await?;
             // The unfinished work stays in the checkpoint.
             let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
             let commit = Commit { id: base.clone(), base, notes: Vec::new() };
@@ -120,22 +124,11 @@ impl RepositoryTasks {
         Ok(self.fenced(attempt, &fence, check).await??)
     }
 
-    /// Asks a person if a turn has not fixed a setup that fails on the target branch too. The
-    /// command itself may be wrong, which further turns cannot change.
+    /// Asks a person if a turn has not fixed a setup that fails on the target branch too.
     async fn require_working_setup(&self, repo: &str, failed: &Check) -> Result<(), TaskError> {
-        let (checks, Check { command, output, .. }) = (&self.repos.checks, failed);
-        let is_setup = checks.commands(repo).await?.setup.as_ref() == Some(command);
-        if !is_setup || !self.repos.environments.has_trial(repo)? {
-            return Ok(());
-        }
-        let on_target = Box::pin(checks.baseline(repo, true)).await?.result;
-        if on_target.is_none_or(|ran| ran.passed || ran.command != *command) {
-            return Ok(());
-        }
-        Err(TaskError::Permanent(format!(
-            "the setup command `{command:.300}` also fails on the target branch: see `nexus repo \
-             check`, and correct it with `nexus repo add --setup CMD`.\n{output}"
-        )))
+        let pause = self.repos.checks.pause_if_setup_is_broken(repo, Some(&failed.command));
+        let Some(why) = Box::pin(pause).await? else { return Ok(()) };
+        Err(TaskError::Permanent(format!("{why}.\n{}", failed.output)))
     }
 
     /// Copies the result to a second machine, and reports it.
