@@ -6,8 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::{ChangedFile, Changes, FileStatus};
-
-use crate::git::{Checkout, Git, GitError, listed, quoted, records, scratch_folder, top_folder};
+use nexus_git::{Checkout, Git, GitError, listed, quoted, records, scratch_folder, top_folder};
 
 /// Maximum size of the whole diff; the web UI shows no more.
 const DIFF_BYTES_MAX: u64 = 512 * 1024;

@@ -165,7 +165,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::git::Git;
+    use nexus_git::Git;
 
     #[test]
     fn a_run_cannot_reach_the_nodes_state_of_a_workspace() {

@@ -8,7 +8,7 @@
 //! 3. [`runs`]: prompts that nexus gives to an agent; [`confinement`]: the restrictions of a run.
 //! 4. [`transfer`]: moves a session and its folder to another machine.
 //! 5. [`changes`]: uncommitted changes in a folder; [`worktrees`]: a folder for each task. Files in
-//!    a user's folder are deleted only through `preserve`.
+//!    a user's folder are deleted only through [`nexus_git::preserve`].
 //! 6. [`terminals`]: stops agents that run in a user's terminal.
 //! 7. [`endpoints`]: added models, behind a local relay.
 //! 8. [`repos`]: the replicas of repositories, and the workspaces of their tasks.
@@ -20,8 +20,6 @@ pub mod confinement;
 pub mod containers;
 pub mod endpoints;
 mod executor;
-mod git;
-mod preserve;
 pub mod programs;
 pub mod repos;
 pub mod runs;
@@ -32,4 +30,4 @@ pub mod transfer;
 pub mod worktrees;
 
 pub use executor::Executor;
-pub use git::{GitError, set_git_scratch_folder};
+pub use nexus_git::{GitError, set_git_scratch_folder};

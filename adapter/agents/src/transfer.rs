@@ -37,15 +37,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::AgentKind;
+use nexus_git::GitError;
 use nexus_vendors::Homes;
 use nexus_vendors::transfer::{Transfer, TransferError};
-use serde::{Deserialize, Serialize};
-
-use crate::git::GitError;
-use crate::sessions::Sessions;
 use repository::Repository;
+use serde::{Deserialize, Serialize};
 pub(crate) use session::Part;
 use state::State;
+
+use crate::sessions::Sessions;
 
 /// The newest archive format that can be read. It adds sessions that span several files.
 pub const FORMAT: u32 = 2;
@@ -384,7 +384,7 @@ pub fn target_folder(
 #[must_use]
 pub fn is_in_work_tree(folder: &Path, root: &Path) -> bool {
     let is_nested = |top: PathBuf| top != root && top.starts_with(root);
-    place::real(folder).starts_with(root) && !crate::git::top_folder(folder).is_some_and(is_nested)
+    place::real(folder).starts_with(root) && !nexus_git::top_folder(folder).is_some_and(is_nested)
 }
 
 /// Returns an agent's transfer rules, and its configuration folder.

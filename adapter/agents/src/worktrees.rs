@@ -12,9 +12,8 @@ use std::path::{Path, PathBuf};
 
 pub use dependencies::DependencyResult;
 pub use final_tip::FinalTip;
-
-use crate::git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
-use crate::preserve::{self, SetAside};
+use nexus_git::preserve::{self, SetAside};
+use nexus_git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 
 /// The worktree of a task.
 #[derive(Debug, Clone)]

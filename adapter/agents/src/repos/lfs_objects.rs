@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use nexus_git::{GitError, at};
 use tempfile::NamedTempFile;
 
 use super::is_object_id;
-use crate::git::{GitError, at};
 
 /// Returns the path of an object below an LFS folder; `None` if the id is invalid.
 pub(super) fn path(id: &str) -> Option<PathBuf> {

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::git::{Checkout, Git, GitError};
+use nexus_git::{Checkout, Git, GitError};
 pub use origin::PushOutcome;
 use settings::Settings;
 

@@ -22,13 +22,13 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use nexus_git::{Git, GitError, at, check_space, foreground};
 use nexus_rt::disk::{CHECK_INTERVAL_BYTES, Space};
 use nexus_vendors::install::quoted;
 pub use proc_receive::{Push, RefUpdate};
 
 use super::replica::PACK_GIB_MAX;
 use super::{OwnerClone, Replica, is_object_id};
-use crate::git::{Git, GitError, at, check_space, foreground};
 
 /// The launcher's name, in the folder of the replicas.
 const LAUNCHER: &str = "nexus-git";

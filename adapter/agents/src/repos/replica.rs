@@ -29,10 +29,9 @@ pub use incoming::Incoming;
 pub(super) use incoming::PACK_GIB_MAX;
 pub use large_files::LargeFile;
 pub use log_refs::{LoggedRefs, TaskRefs};
+use nexus_git::{Git, GitError, at, copy_output, records};
 use nexus_rt::CancellationToken;
 pub use packs::Wanted;
-
-use crate::git::{Git, GitError, at, copy_output, records};
 
 /// The lengths of an object id with SHA-1 and with SHA-256.
 const ID_LENGTHS: [usize; 2] = [40, 64];

@@ -15,14 +15,14 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use nexus_contract::agents::AgentKind;
+use nexus_git::{Entries, Entry, Git, GitError, quoted, scratch_folder};
 use nexus_vendors::Homes;
 use serde::{Deserialize, Serialize};
+pub use summary::summarize;
 
 use super::Replica;
-use crate::git::{Entries, Entry, Git, GitError, quoted, scratch_folder};
 use crate::sessions::Sessions;
 use crate::transfer::{self, MoveError, Part, Placed, StagedPath, at, damaged};
-pub use summary::summarize;
 
 const MANIFEST: &str = "manifest.json";
 /// Size limit of a manifest, which lists up to 20,000 files.

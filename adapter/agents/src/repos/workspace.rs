@@ -23,7 +23,6 @@ mod checkout;
 mod clone_refs;
 mod commit;
 mod exports;
-mod files;
 mod history;
 mod hooks;
 mod included;
@@ -45,19 +44,20 @@ use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use super::{OwnerClone, Replica};
-use crate::executor::Executor;
-use crate::git::{GitError, at};
-use crate::preserve::is_folder;
 use agent_git::AgentGit;
 pub use commit::Committed;
 pub use isolation::{Isolation, workspace_isolation};
 pub use merge::Merged;
 pub use message::Message;
+use nexus_git::preserve::is_folder;
+use nexus_git::{GitError, at, files};
 use private_git::{PrivateGit, Record};
 pub use snapshot::Snapshot;
 pub use submodules::MissingSubmodule;
 pub use visits::Visits;
+
+use super::{OwnerClone, Replica};
+use crate::executor::Executor;
 
 /// The end of the name of the folder with the node's state. The whole name is `.NAME.nexus`.
 const STATE_SUFFIX: &str = ".nexus";

@@ -38,7 +38,7 @@ impl Gate {
 
     /// Creates the pipe in a folder that the agent's sandbox cannot write.
     pub(super) async fn create() -> io::Result<Self> {
-        let folder = crate::git::scratch_folder().map_err(io::Error::other)?;
+        let folder = nexus_git::scratch_folder().map_err(io::Error::other)?;
         let gate = Self::create_in(folder.path()).await?;
         Ok(Self { _folder: Some(folder), ..gate })
     }

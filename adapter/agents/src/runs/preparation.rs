@@ -71,7 +71,7 @@ pub(super) fn context(
         agent: request.agent,
         added_name: request.acp_agent.as_ref().map(|added| added.name.clone()),
         user_home: programs.user_home().to_owned(),
-        scratch: crate::git::scratch_folder().map_err(io::Error::other)?,
+        scratch: nexus_git::scratch_folder().map_err(io::Error::other)?,
         transcripts: programs.homes().transcripts(request.agent),
         mcp_server,
         is_in_container: request.container.is_some(),

@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use nexus_git::preserve::is_folder;
 use nexus_rt::platform;
 use nexus_vendors::driver::task_sandbox::{AGENT_FILES, PROXY_SOCKET};
 use nexus_vendors::driver::{SandboxNeeds, TaskSandbox};
@@ -23,7 +24,6 @@ use super::plan::{
 };
 use super::{Sandbox, toolchains};
 use crate::containers::RUN_FOLDER;
-use crate::preserve::is_folder;
 use crate::runs::environment::ENV_RUN;
 
 const HOOK_BINARY: &str = "nexus-hook";
@@ -50,7 +50,7 @@ impl Instance {
     /// Prepares a sandbox for a command, or two for an agent and its commands.
     pub(crate) fn create(sandbox: &Sandbox, agent: Option<AgentSide<'_>>) -> io::Result<Self> {
         let (bwrap, helper) = (find_bwrap().map_err(io::Error::other)?, helper_binary()?);
-        let folder = crate::git::scratch_folder().map_err(io::Error::other)?.keep();
+        let folder = nexus_git::scratch_folder().map_err(io::Error::other)?.keep();
         let instance = Self { folder: folder.canonicalize()?, helper };
         let folder = &instance.folder;
         fs::set_permissions(folder, Permissions::from_mode(0o700))?;

@@ -5,8 +5,9 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
+use nexus_git::{Checkout, Git, GitError, joined, records};
+
 use super::swap::is_file;
-use crate::git::{Checkout, Git, GitError, joined, records};
 
 /// The flagged paths of an index.
 #[derive(Debug, Default)]

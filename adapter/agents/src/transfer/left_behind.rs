@@ -2,9 +2,10 @@
 
 use std::fs;
 
+use nexus_git::{Checkout, GitError, listed};
+
 use super::flags::Flags;
 use super::repository::Repository;
-use crate::git::{Checkout, GitError, listed};
 
 /// Returns one line for each kind of content that stays behind.
 pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use nexus_git::{Git, GitError};
 use tempfile::TempDir;
 
 use super::place::repository_at;
@@ -11,7 +12,6 @@ use super::shadow::{Shadow, init};
 use super::snapshot::Snapshot;
 use super::state::State;
 use super::{Manifest, MoveError, at, scratch};
-use crate::git::{Git, GitError};
 
 /// A complete folder at a temporary path.
 #[derive(Debug)]

@@ -4,6 +4,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 
+use nexus_git::GitError;
+use nexus_git::preserve::SetAside;
 use nexus_vendors::Homes;
 use nexus_vendors::sessions::files::is_id;
 use nexus_vendors::transfer::Merge;
@@ -16,8 +18,6 @@ use super::snapshot::Snapshot;
 use super::state::{BUNDLE, PLAIN_FOLDER_LIMITS, State};
 use super::update::RepositoryUpdate;
 use super::{Manifest, MoveError, Placed, StagedPath, at, damaged, rules, scratch};
-use crate::git::GitError;
-use crate::preserve::SetAside;
 
 /// The number of files that an error names.
 const NAMED_FILES_MAX: usize = 3;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use crate::git::{Checkout, GitError};
+use nexus_git::{Checkout, GitError};
 
 /// Limits the offered commits. Two clones of one project rarely differ by more.
 const OFFERED_MAX: &str = "--max-count=200";

@@ -8,10 +8,11 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nexus_git::{Git, GitError, copy_with_time, quoted, scratch_folder};
+
 use super::repository::Repository;
 use super::snapshot::text;
 use super::{MoveError, SCRATCH_PREFIX, at};
-use crate::git::{Git, GitError, copy_with_time, quoted, scratch_folder};
 
 /// Attributes that disable all conversions. They override every `.gitattributes`.
 const NO_CONVERSION: &str = "* -text !eol !crlf !filter !ident !working-tree-encoding\n";

@@ -5,12 +5,12 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
+use nexus_git::{GitError, IGNORED, joined, listed};
 use serde::{Deserialize, Serialize};
 
 use super::MoveError;
 use super::repository::Repository;
 use super::shadow::Shadow;
-use crate::git::{GitError, IGNORED, joined, listed};
 
 /// Size limit of git's file list.
 const LIST_BYTES_MAX: u64 = 16 * 1024 * 1024;

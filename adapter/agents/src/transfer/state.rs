@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use nexus_git::GitError;
 use serde::{Deserialize, Serialize};
 
 use super::repository::{LINE_ENDING_SETTINGS, Repository, is_id};
 use super::shadow::Shadow;
 use super::snapshot::{Limits, Snapshot, text};
 use super::{Manifest, MoveError, at};
-use crate::git::GitError;
 
 /// The only reference in a bundle.
 const REFERENCE: &str = "refs/nexus/state";

@@ -6,9 +6,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use nexus_git::Checkout;
+use nexus_git::preserve::{self, SetAside, children, is_folder};
+
 use super::{MoveError, at, scratch};
-use crate::git::Checkout;
-use crate::preserve::{self, SetAside, children, is_folder};
 
 /// A replacement in progress.
 #[derive(Debug)]

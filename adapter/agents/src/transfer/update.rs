@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use nexus_git::preserve::{SetAside, keep_commit};
+use nexus_git::{Entries, GitError, copy_with_time, joined, listed};
+
 use super::flags::Flags;
 use super::new_folder::unbundle;
 use super::repository::Repository;
@@ -14,8 +17,6 @@ use super::snapshot::Snapshot;
 use super::state::{BUNDLE, PastState, State, UNTRACKED_LIMITS, bundle};
 use super::swap::{Swap, is_file, obstacle};
 use super::{Manifest, MoveError, at};
-use crate::git::{Entries, GitError, copy_with_time, joined, listed};
-use crate::preserve::{SetAside, keep_commit};
 
 /// The message of entries in the reflog.
 const REFLOG_MESSAGE: &str = "nexus move";

@@ -1,7 +1,8 @@
 //! Brings the results of earlier tasks into a new worktree, and finds those that an old one lacks.
 
+use nexus_git::{Checkout, Git, GitError};
+
 use super::{Worktree, has};
-use crate::git::{Checkout, Git, GitError};
 
 /// The result of a task that another task depends on.
 #[derive(Debug, Clone)]

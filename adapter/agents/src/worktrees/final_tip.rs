@@ -1,7 +1,8 @@
 //! Keeps unreviewed work off the branch of an accepted task.
 
+use nexus_git::{Git, GitError};
+
 use super::Worktree;
-use crate::git::{Git, GitError};
 
 /// The commit at which a task's branch stays when its worktree is removed. Any other work moves to
 /// a branch under `abandoned/`.

@@ -1,7 +1,8 @@
 //! The point from which a task started, and the base of its review.
 
+use nexus_git::{Git, GitError};
+
 use super::Worktree;
-use crate::git::{Git, GitError};
 
 impl Worktree {
     /// Returns the branch that the owner had checked out when the task started; `None` for a folder

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use nexus_git::{Git, GitError, capture, quoted};
+
 use super::{OwnerClone, REMOTE};
-use crate::git::{Git, GitError, capture, quoted};
 use crate::repos::{Replica, lfs_objects};
 
 /// The references that record origin's branches. A fetch leaves the user's remote-tracking branches

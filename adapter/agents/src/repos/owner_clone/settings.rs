@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::git::{Git, GitError};
+use nexus_git::{Git, GitError};
 
 /// Prefixes of the settings that describe the clone itself, and not its owner or its content.
 const NOT_COPIED: [&str; 11] = [

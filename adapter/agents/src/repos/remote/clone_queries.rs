@@ -1,6 +1,7 @@
 //! Reads what `nexus repo add` needs to know about a clone before there is a replica.
 
-use crate::git::{Git, GitError};
+use nexus_git::{Git, GitError};
+
 use crate::repos::{OwnerClone, ProjectFile};
 
 /// The maximum size of the project file.

@@ -10,13 +10,13 @@ use std::io::{self, BufRead, BufReader, Read as _, Seek as _, Write as _};
 use std::os::unix::fs::{FileExt as _, symlink};
 use std::path::Path;
 
+use nexus_git::{GitError, at, check_space, copy_output};
 use nexus_rt::disk::CheckedWriter;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::refs::Refs;
 use super::{LargeFile, Replica, SHARED, files_below, lines, sync};
-use crate::git::{GitError, at, check_space, copy_output};
 
 /// The prefix of all branches.
 const BRANCHES: &str = "refs/heads/";

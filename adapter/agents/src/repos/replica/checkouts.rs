@@ -9,11 +9,11 @@ use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use nexus_git::{Git, GitError, at, quoted};
 use nexus_rt::no_follow::Folder;
 
 use super::packs::{haves, revisions};
 use super::{Incoming, LargeFile, Replica, check_id};
-use crate::git::{Git, GitError, at, quoted};
 
 impl Replica {
     /// Copies a commit with its history and its Git LFS files from the owner's clone. The objects

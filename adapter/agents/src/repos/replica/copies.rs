@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use nexus_git::{GitError, at};
 use tempfile::TempDir;
 
 use super::{Replica, files_below};
-use crate::git::{GitError, at};
 
 impl Replica {
     /// Returns the size of the replica, including the packs that are arriving.

@@ -6,11 +6,11 @@ use std::fs;
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
+use nexus_git::{GitError, at, check_space, quoted};
 use nexus_rt::disk::CHECK_INTERVAL_BYTES;
 use tempfile::TempDir;
 
 use super::{HARMLESS_FINDINGS, LargeFile, Replica, check_id, entries, lines, sync};
-use crate::git::{GitError, at, check_space, quoted};
 
 /// The size limit of one pack, in GiB. A machine's first copy of a repository is one pack.
 pub(crate) const PACK_GIB_MAX: u64 = 4;

@@ -8,12 +8,12 @@ use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 use std::path::{Path, PathBuf};
 
+use nexus_git::{Git, GitError, at, check_space};
 use nexus_rt::no_follow::Folder;
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 
 use super::{Replica, is_object_id, sync};
-use crate::git::{Git, GitError, at, check_space};
 
 /// Git LFS takes only blobs below this size for pointers.
 pub(super) const POINTER_BYTES_LIMIT: u64 = 1024;

@@ -10,9 +10,10 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use nexus_git::GitError;
+
 use super::Replica;
 use super::refs::{RefUpdates, Refs};
-use crate::git::GitError;
 
 /// The prefix of all branches.
 const BRANCHES: &str = "refs/heads/";

@@ -10,9 +10,10 @@ use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use nexus_git::{GitError, STREAM_TIMEOUT, at, check_space};
+
 use super::large_files::POINTER_BYTES_LIMIT;
 use super::{Replica, entries, files_below, modified_seconds};
-use crate::git::{GitError, STREAM_TIMEOUT, at, check_space};
 
 /// The number of packs above which the small ones are merged. Each transfer adds one.
 const PACKS_MAX: usize = 24;

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::process::ChildStdout;
 
+use nexus_git::{Git, GitError, copy_output};
 use serde::{Deserialize, Serialize};
 
 use super::log_refs::{is_target_branch, task_of};
 use super::refs::{RECENT, Refs, existing_commits};
 use super::{Replica, check_id, lines};
-use crate::git::{Git, GitError, copy_output};
 
 /// The maximum number of commits that a receiver lists. The sender reads the trees of each.
 const HAVES_MAX: usize = 96;

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
+use nexus_git::{Git, GitError};
 use nexus_rt::{Clock as _, SystemClock};
 
 use super::{Replica, check_id, files_below, lines, modified_seconds};
-use crate::git::{Git, GitError};
 
 /// The prefix of the refs of the latest commits. A sequence number follows, so they sort by age.
 pub(super) const RECENT: &str = "refs/nexus/recent/";

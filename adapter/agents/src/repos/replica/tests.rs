@@ -207,7 +207,7 @@ fn bad_packs_leave_nothing_behind() {
 #[test]
 fn transfer_that_would_fill_the_disk_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let error = crate::git::check_space(folder.path(), u64::MAX).unwrap_err();
+    let error = nexus_git::check_space(folder.path(), u64::MAX).unwrap_err();
     assert!(error.is_disk_full() && error_chain(&error).contains("free some space"), "{error}");
 }
 

@@ -8,9 +8,9 @@ use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use nexus_git::{Entries, Entry, Git};
 use ring::digest::{SHA256, digest};
 
-use crate::git::{Entries, Entry, Git};
 use crate::transfer::{MoveError, Part, at, damaged};
 
 /// Maximum size of a chunk. Joining holds up to twice as much in memory.

@@ -5,10 +5,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::files;
+use nexus_git::preserve::is_folder;
+use nexus_git::{Checkout, Git, GitError, at, files, quoted};
+
 use super::private_git::{self, PrivateGit};
-use crate::git::{Checkout, Git, GitError, at, quoted};
-use crate::preserve::is_folder;
 use crate::repos::OwnerClone;
 
 /// Prefixes of the owner's settings that the agent's git needs to see the files as the node does.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::files;
+use nexus_git::files;
 
 /// The names of such folders, and the files that mark one.
 const NAMES: [&str; 9] = [

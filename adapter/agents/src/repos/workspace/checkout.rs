@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::Path;
 
+use nexus_git::{GitError, at, check_space, files, records};
 use nexus_rt::disk::Space;
 
 use super::history::History;
 use super::private_git::Record;
 use super::staging::{self, Change};
-use super::{MissingSubmodule, Workspace, files, lfs, submodules};
-use crate::git::{GitError, at, check_space, records};
+use super::{MissingSubmodule, Workspace, lfs, submodules};
 
 /// The branch of a workspace in which checks run.
 const CHECK_BRANCH: &str = "nexus-check";

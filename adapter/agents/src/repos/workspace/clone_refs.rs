@@ -2,8 +2,9 @@
 
 use std::fs;
 
+use nexus_git::{GitError, at, quoted};
+
 use super::Workspace;
-use crate::git::{GitError, at, quoted};
 use crate::sandbox::without_credentials;
 
 impl Workspace {
@@ -31,7 +32,7 @@ impl Workspace {
         }
         let pack = owner.run_with_input(&["pack-objects", "-q", "--stdout"], ids.as_bytes())?;
         let name = ".git/objects/pack/pack-tags.pack";
-        super::files::write(self.folder(), name, &pack)?;
+        nexus_git::files::write(self.folder(), name, &pack)?;
         self.private.git().run(&["index-pack", name])?;
         agent.write("packed-refs", &tags)
     }

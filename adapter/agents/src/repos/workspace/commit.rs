@@ -3,12 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 
+use nexus_git::{Git, GitError, at, files, listed, scratch_folder};
+
 use super::hooks::Hooked;
 use super::message::Message;
 use super::private_git::Record;
-use super::{Workspace, files, staging};
+use super::{Workspace, staging};
 use crate::executor::Executor;
-use crate::git::{Git, GitError, at, listed, scratch_folder};
 
 /// The fixed variables that would make hooks behave differently than in the owner's shell.
 const HOOK_ENVIRONMENT: [&str; 5] =

@@ -8,10 +8,10 @@ use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use nexus_git::{Git, GitError, STREAM_TIMEOUT, at, quoted};
 use ring::digest::{SHA256, digest};
 
 use super::private_git::PrivateGit;
-use crate::git::{Git, GitError, STREAM_TIMEOUT, at, quoted};
 use crate::repos::Replica;
 
 /// The parent of the exports, in the replica's folder.

@@ -1,7 +1,8 @@
 //! Reads where the agent's git stands, and copies the agent's commits into the replica.
 
+use nexus_git::{Git, GitError};
+
 use super::Workspace;
-use crate::git::{Git, GitError};
 
 /// The files that mark an unfinished operation other than a merge, each with its git command.
 const OPERATIONS: [(&str, &str); 6] = [

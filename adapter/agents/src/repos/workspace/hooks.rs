@@ -3,19 +3,19 @@
 //! There, git commits the node's index in a temporary git directory. The node takes only the tree
 //! and the message of that commit, and makes the real one on the host, where the signing key is.
 
-use std::fs;
-use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
+use std::{fs, io};
 
+use nexus_git::{GitError, at, capture, files};
+
+use super::Workspace;
 use super::agent_git::AgentGit;
 use super::private_git::{PrivateGit, Record};
-use super::{Workspace, files};
 use crate::containers::{Mount, RUN_FOLDER};
 use crate::executor::Started;
-use crate::git::{GitError, at, capture};
 
 /// The hooks that `git commit` runs.
 const HOOKS: [&str; 4] = ["pre-commit", "prepare-commit-msg", "commit-msg", "post-commit"];

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use nexus_git::preserve::is_folder;
+use nexus_git::{Git, GitError, at, files, joined, listed};
+
 use super::private_git::{PrivateGit, Record};
-use super::{Workspace, files, removal, staging};
-use crate::git::{Git, GitError, at, joined, listed};
-use crate::preserve::is_folder;
+use super::{Workspace, removal, staging};
 
 /// The file with the patterns, in the syntax of `.gitignore`.
 const PATTERNS: &str = ".worktreeinclude";

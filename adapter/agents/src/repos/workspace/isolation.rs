@@ -12,16 +12,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nexus_git::{GitError, at, files};
 use nexus_rt::no_follow::Folder;
 use tempfile::TempDir;
 
 use super::private_git::{PrivateGit, Record};
 use super::{
-    Workspace, borrowed_folder, exports, files, is_state_folder, staging, state_folder, submodules,
+    Workspace, borrowed_folder, exports, is_state_folder, staging, state_folder, submodules,
 };
 use crate::containers::Mount;
 use crate::executor::Executor;
-use crate::git::{GitError, at};
 use crate::repos::OwnerClone;
 use crate::sandbox::{NetworkLog, remove_folder};
 

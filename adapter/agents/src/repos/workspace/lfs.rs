@@ -5,9 +5,9 @@
 
 use std::path::{Path, PathBuf};
 
-use super::files;
+use nexus_git::{GitError, files, joined, listed};
+
 use super::private_git::PrivateGit;
-use crate::git::{GitError, joined, listed};
 use crate::repos::{OwnerClone, lfs_objects};
 
 /// The size limit of a pointer, from the specification of Git LFS.

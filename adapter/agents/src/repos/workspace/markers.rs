@@ -8,9 +8,10 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
+use nexus_git::{Git, GitError, files, joined};
+
 use super::history::History;
-use super::{Workspace, files, staging};
-use crate::git::{Git, GitError, joined};
+use super::{Workspace, staging};
 
 /// The length of a marker, unless the attribute `conflict-marker-size` sets another.
 const MARKER_CHARS: usize = 7;

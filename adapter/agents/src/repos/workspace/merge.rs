@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use nexus_git::{Git, GitError};
+
 use super::private_git::Record;
 use super::{Workspace, lfs, staging, submodules};
-use crate::git::{Git, GitError};
 
 /// The message of the commit that holds an agent's uncommitted work during a merge.
 pub(super) const BEFORE_MERGE: &str = "Save work before merging the target branch";

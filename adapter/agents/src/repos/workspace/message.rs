@@ -1,9 +1,10 @@
 //! The message of a task's result, which keeps what the agent wrote in its own commits.
 
+use nexus_git::GitError;
+
 use super::Workspace;
 use super::history::History;
 use super::merge::BEFORE_MERGE;
-use crate::git::GitError;
 
 /// The line above the messages of the agent's own commits.
 const SQUASHED: &str = "\n\nSquashed commits:\n";

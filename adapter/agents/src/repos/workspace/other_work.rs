@@ -2,10 +2,11 @@
 //!
 //! A snapshot carries it to another machine, and a result names what it leaves out.
 
+use nexus_git::{Git, GitError, files};
+
+use super::Workspace;
 use super::history::History;
 use super::private_git::Record;
-use super::{Workspace, files};
-use crate::git::{Git, GitError};
 
 const STASH: &str = "refs/stash";
 const BRANCHES: &str = "refs/heads/";

@@ -7,8 +7,9 @@ use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use super::{files, isolation};
-use crate::git::{Git, GitError, at, records};
+use nexus_git::{Git, GitError, at, files, records};
+
+use super::isolation;
 use crate::repos::OwnerClone;
 
 /// The length of a SHA-256 object id in hexadecimal.

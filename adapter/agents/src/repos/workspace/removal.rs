@@ -11,12 +11,13 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use nexus_git::preserve::{self, SetAside, is_folder};
+use nexus_git::{Checkout, GitError, IGNORED, at, files, records};
+
 use super::agent_git::AgentGit;
 use super::caches::is_cache;
 use super::private_git::{PrivateGit, Record};
-use super::{Workspace, files, state_folder, submodules};
-use crate::git::{Checkout, GitError, IGNORED, at, records};
-use crate::preserve::{self, SetAside, is_folder};
+use super::{Workspace, state_folder, submodules};
 
 impl Workspace {
     /// Records ignored files and changes inside submodules as output of `setup`, which

@@ -3,10 +3,11 @@
 //! The commit's tree has the files, and its parents are the agent's `HEAD` and the commits of a
 //! merge or rebase in progress, and then its stashes and branches. Its message names their roles.
 
+use nexus_git::GitError;
+
 use super::history::History;
 use super::private_git::Record;
 use super::{Workspace, staging};
-use crate::git::GitError;
 
 /// The message of a snapshot, up to the roles of its parents.
 const MESSAGE: &str = "Save work in progress\n\nNexus-Parents:";

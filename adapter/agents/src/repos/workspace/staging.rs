@@ -8,11 +8,11 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use nexus_git::{Entry, Git, GitError, check_space, files, joined, records};
 use nexus_rt::disk::CHECK_INTERVAL_BYTES;
 use nexus_rt::no_follow;
 
-use super::{Workspace, files};
-use crate::git::{Entry, Git, GitError, check_space, joined, records};
+use super::Workspace;
 
 /// Lists the files that may differ from the index.
 pub(super) const MODIFIED: [&str; 4] =

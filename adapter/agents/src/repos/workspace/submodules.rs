@@ -9,12 +9,12 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use nexus_git::{GitError, files, joined};
 use ring::digest::{SHA256, digest};
 
 use super::agent_git::AgentGit;
 use super::private_git::{PrivateGit, Record};
-use super::{files, lfs, staging};
-use crate::git::{GitError, joined};
+use super::{lfs, staging};
 use crate::repos::OwnerClone;
 
 /// Checks out the submodules in the index, recursively, and returns sentences on those that are

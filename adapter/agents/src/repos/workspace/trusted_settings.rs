@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::Path;
 
+use nexus_git::{GitError, at, files, scratch_folder};
 use tempfile::TempDir;
 
+use super::Workspace;
 use super::private_git::Record;
-use super::{Workspace, files};
-use crate::git::{GitError, at, scratch_folder};
 
 const FOLDERS: [&str; 2] = [".claude", ".codex"];
 const FILES: [&str; 3] = ["AGENTS.md", "AGENTS.override.md", ".mcp.json"];

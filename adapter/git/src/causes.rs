@@ -5,7 +5,7 @@
 
 use std::io::{self, ErrorKind};
 
-use super::GitError;
+use crate::GitError;
 
 /// Messages for a disk without space.
 const DISK_FULL: [&str; 3] = ["No space left on device", "Disk quota exceeded", "Out of diskspace"];
@@ -62,7 +62,7 @@ fn is_out_of_space(error: &io::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::git::{Git, at};
+    use crate::{Git, at};
 
     #[test]
     fn held_lock_is_transient_and_unknown_revision_is_not() {

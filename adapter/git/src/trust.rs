@@ -2,24 +2,24 @@
 
 use std::time::Duration;
 
-use super::Git;
+use crate::Git;
 
 impl Git {
     /// Leaves these settings and variables to git's config and the node's environment, instead of
     /// overriding them. Use it only where git reads no config that an agent can write.
-    pub(crate) fn inherit(mut self, names: &[&'static str]) -> Self {
+    pub fn inherit(mut self, names: &[&'static str]) -> Self {
         self.inherited.extend(names);
         self
     }
 
     /// Replaces the default timeout.
-    pub(crate) fn timeout(mut self, timeout: Duration) -> Self {
+    pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
     /// Makes ssh and credential helpers fail instead of asking for a password or a confirmation.
-    pub(crate) fn without_prompts(self) -> Self {
+    pub fn without_prompts(self) -> Self {
         // ssh would otherwise open the node's terminal.
         self.env("SSH_ASKPASS", "false")
             .env("SSH_ASKPASS_REQUIRE", "force")

@@ -13,17 +13,22 @@ const ERRORS_BYTES_MAX: u64 = 4_000;
 
 /// The output and the exit code of a command.
 #[derive(Debug)]
-pub(crate) struct GitOutput {
-    pub(crate) output: Vec<u8>,
+pub struct GitOutput {
+    /// The standard output.
+    pub output: Vec<u8>,
     /// True if the output exceeded the size limit.
-    pub(crate) is_truncated: bool,
-    pub(crate) errors: String,
+    pub is_truncated: bool,
+    /// The standard error.
+    pub errors: String,
     /// The exit code; `None` if git was killed, for example because of the size limit.
-    pub(crate) code: Option<i32>,
+    pub code: Option<i32>,
 }
 
 /// Waits for a child process and returns its output; `None` if it timed out and was killed.
-pub(crate) fn capture(
+///
+/// # Errors
+/// If the output cannot be read.
+pub fn capture(
     mut child: Child,
     input: &[u8],
     bytes_max: u64,
@@ -72,7 +77,7 @@ pub(crate) fn capture(
     }))
 }
 
-pub(super) fn read_errors(mut stderr: impl Read) -> String {
+pub(crate) fn read_errors(mut stderr: impl Read) -> String {
     let mut errors = Vec::new();
     // Drains the rest, or git would block on the pipe.
     let read = stderr.by_ref().take(ERRORS_BYTES_MAX).read_to_end(&mut errors);

@@ -9,8 +9,8 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::config::Config;
-use super::{Git, GitError, at, path, records, scratch_folder};
+use crate::config::Config;
+use crate::{Git, GitError, at, path, records, scratch_folder};
 
 /// The parts of the common directory that git may use.
 const SHARED: [&str; 8] =
@@ -18,21 +18,25 @@ const SHARED: [&str; 8] =
 
 /// A work tree and its repository.
 #[derive(Debug)]
-pub(crate) struct Checkout {
+pub struct Checkout {
     /// The top of the work tree.
-    pub(crate) root: PathBuf,
+    pub root: PathBuf,
     /// The worktree's git directory. That of a linked worktree has little more than an index.
-    pub(crate) own: PathBuf,
+    pub own: PathBuf,
     /// The git directory with the objects.
-    pub(crate) common: PathBuf,
-    pub(crate) config: Config,
+    pub common: PathBuf,
+    /// The repository's settings.
+    pub config: Config,
     /// Runs in `root`, with only the allowed settings.
-    pub(crate) git: Git,
+    pub git: Git,
 }
 
 impl Checkout {
     /// Returns the checkout that contains a folder; `None` if there is none.
-    pub(crate) fn find(folder: &Path) -> Result<Option<Self>, GitError> {
+    ///
+    /// # Errors
+    /// If git fails, or nexus cannot use the repository.
+    pub fn find(folder: &Path) -> Result<Option<Self>, GitError> {
         let git = Git::unconfined(folder);
         let refuse = |why: String| Err(GitError::Refused { folder: folder.to_owned(), why });
         let top = git.try_run(&["rev-parse", "--show-toplevel"], &[], u64::MAX)?;
@@ -57,12 +61,13 @@ impl Checkout {
         Ok(Some(Self { root, own, common, config, git }))
     }
 
-    pub(crate) fn index_file(&self) -> PathBuf {
+    /// Returns the path of the worktree's index.
+    pub fn index_file(&self) -> PathBuf {
         self.own.join("index")
     }
 
     /// Returns whether the git directory is inside this work tree or names it as its work tree.
-    pub(crate) fn owns_git_dir(&self) -> bool {
+    pub fn owns_git_dir(&self) -> bool {
         let leads_to = |link: &str, target: &Path| {
             self.own.join(link).canonicalize().is_ok_and(|path| path == target)
         };
@@ -77,7 +82,10 @@ impl Checkout {
     }
 
     /// Adds a linked worktree for a branch, without files and without an index.
-    pub(crate) fn add_worktree(&self, folder: &Path, branch: &str) -> Result<(), GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn add_worktree(&self, folder: &Path, branch: &str) -> Result<(), GitError> {
         // A confined git would link the worktree to the private common directory.
         let hooks = self.config.each("hook", "command");
         let git = hooks.fold(Git::unconfined(&self.root), |git, (hook, _)| {
@@ -89,7 +97,10 @@ impl Checkout {
     }
 
     /// Returns another worktree of the repository that has this branch checked out.
-    pub(crate) fn other_worktree_on(&self, branch: &str) -> Result<Option<PathBuf>, GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn other_worktree_on(&self, branch: &str) -> Result<Option<PathBuf>, GitError> {
         let name = format!("refs/heads/{branch}");
         let list = ["for-each-ref", "--format=%(refname)%00%(worktreepath)%00", &name];
         let list = Git::unconfined(&self.root).run(&list)?;
@@ -102,7 +113,7 @@ impl Checkout {
 }
 
 /// Returns the nearest folder at or above this one that has a `.git`, without starting git.
-pub(crate) fn top_folder(folder: &Path) -> Option<PathBuf> {
+pub fn top_folder(folder: &Path) -> Option<PathBuf> {
     let folder = folder.canonicalize().ok()?;
     let has_git = |folder: &&Path| folder.join(".git").symlink_metadata().is_ok();
     folder.ancestors().find(has_git).map(Path::to_owned)

@@ -8,16 +8,19 @@ use std::path::{Component, Path};
 use nexus_rt::no_follow;
 use tempfile::NamedTempFile;
 
-use crate::git::{GitError, at};
 use crate::preserve::is_folder;
+use crate::{GitError, at};
 
 /// Returns whether all folders between `root` and `name` exist, and none is a link.
-pub(super) fn has_real_parents(root: &Path, name: &Path) -> bool {
+pub fn has_real_parents(root: &Path, name: &Path) -> bool {
     is_plain(name) && name.ancestors().skip(1).all(|parent| is_folder(&root.join(parent)))
 }
 
 /// Creates the folders between `root` and `name`; returns false if a file or a link is in the way.
-pub(super) fn create_parents(root: &Path, name: &Path) -> Result<bool, GitError> {
+///
+/// # Errors
+/// If the file system refuses.
+pub fn create_parents(root: &Path, name: &Path) -> Result<bool, GitError> {
     let Some(parent) = name.parent().filter(|_| is_plain(name)) else { return Ok(false) };
     let mut folder = root.to_owned();
     for part in parent {
@@ -32,12 +35,18 @@ pub(super) fn create_parents(root: &Path, name: &Path) -> Result<bool, GitError>
 }
 
 /// Replaces the file `name` in `root` atomically.
-pub(super) fn write(root: &Path, name: &str, bytes: &[u8]) -> Result<(), GitError> {
+///
+/// # Errors
+/// If the file system refuses.
+pub fn write(root: &Path, name: &str, bytes: &[u8]) -> Result<(), GitError> {
     replace(root, Path::new(name), |file| file.write_all(bytes))
 }
 
 /// Replaces the file `name` in `root` atomically with a copy that has the same mode and time.
-pub(super) fn copy(from: &Path, root: &Path, name: &Path) -> Result<(), GitError> {
+///
+/// # Errors
+/// If the file system refuses.
+pub fn copy(from: &Path, root: &Path, name: &Path) -> Result<(), GitError> {
     let mut source = File::open(from).map_err(at(from))?;
     replace(root, name, |file| {
         let metadata = source.metadata()?;
@@ -48,7 +57,10 @@ pub(super) fn copy(from: &Path, root: &Path, name: &Path) -> Result<(), GitError
 }
 
 /// Makes `path` a link to `target`.
-pub(super) fn link(target: &Path, path: &Path) -> Result<(), GitError> {
+///
+/// # Errors
+/// If the file system refuses.
+pub fn link(target: &Path, path: &Path) -> Result<(), GitError> {
     if fs::read_link(path).is_ok_and(|found| found == target) {
         return Ok(());
     }
@@ -57,7 +69,10 @@ pub(super) fn link(target: &Path, path: &Path) -> Result<(), GitError> {
 }
 
 /// Deletes a file, a link or a whole folder, if it exists.
-pub(super) fn remove(path: &Path) -> Result<(), GitError> {
+///
+/// # Errors
+/// If the file system refuses.
+pub fn remove(path: &Path) -> Result<(), GitError> {
     let removed = if is_folder(path) { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     match removed {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -66,7 +81,7 @@ pub(super) fn remove(path: &Path) -> Result<(), GitError> {
 }
 
 /// Reads a regular file of at most this size.
-pub(super) fn read(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
+pub fn read(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
     let file = no_follow::open_file(path).ok()?;
     file.metadata().ok().filter(|it| it.len() <= bytes_max)?;
     let mut bytes = Vec::new();
@@ -75,17 +90,17 @@ pub(super) fn read(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
 }
 
 /// Returns whether anything is at a path, even a dangling link.
-pub(super) fn exists(path: &Path) -> bool {
+pub fn exists(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
 }
 
 /// Returns whether a path is a regular file, and not a link to one.
-pub(super) fn is_file(path: &Path) -> bool {
+pub fn is_file(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|metadata| metadata.is_file())
 }
 
 /// Returns whether a path is a folder with anything in it.
-pub(super) fn has_entries(folder: &Path) -> bool {
+pub fn has_entries(folder: &Path) -> bool {
     fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some())
 }
 

@@ -13,21 +13,21 @@ use std::path::{Path, PathBuf};
 
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
 
-use crate::git::{Checkout, Entries, Git, GitError, at};
+use crate::{Checkout, Entries, Git, GitError, at};
 
 /// The length of a SHA-256 object id in hexadecimal.
 const SHA256_ID_CHARS: usize = 64;
 
 /// A folder for content that exists nowhere else. It is created when first needed.
 #[derive(Debug)]
-pub(crate) struct SetAside {
+pub struct SetAside {
     folder: PathBuf,
     is_used: bool,
 }
 
 impl SetAside {
     /// Uses this folder, or a numbered sibling if it exists already.
-    pub(crate) fn new(folder: &Path) -> Self {
+    pub fn new(folder: &Path) -> Self {
         let numbered = (2_u64..).map(|number| {
             let mut name = folder.as_os_str().to_owned();
             name.push(format!("-{number}"));
@@ -38,17 +38,21 @@ impl SetAside {
         Self { folder: free.unwrap_or_else(|| folder.to_owned()), is_used: false }
     }
 
-    pub(crate) fn folder(&self) -> &Path {
+    /// Returns the folder that receives the files.
+    pub fn folder(&self) -> &Path {
         &self.folder
     }
 
     /// Returns the folder if anything was put into it.
-    pub(crate) fn used(&self) -> Option<PathBuf> {
+    pub fn used(&self) -> Option<PathBuf> {
         self.is_used.then(|| self.folder.clone())
     }
 
     /// Copies a file or a folder to `name` in this folder, and syncs the copy.
-    pub(crate) fn copy(&mut self, from: &Path, name: &Path) -> Result<(), GitError> {
+    ///
+    /// # Errors
+    /// If the file system refuses.
+    pub fn copy(&mut self, from: &Path, name: &Path) -> Result<(), GitError> {
         copy_all(from, &self.free_path(name)?).map_err(at(from))
     }
 
@@ -83,7 +87,10 @@ impl SetAside {
 ///
 /// A file is deleted if `commit` has the same content at the same path. Everything else is moved
 /// to `aside`. The caller keeps `commit` reachable.
-pub(crate) fn clear(
+///
+/// # Errors
+/// If git fails, or a file cannot be moved or deleted.
+pub fn clear(
     checkout: &Checkout,
     folder: &Path,
     commit: Option<&str>,
@@ -127,18 +134,24 @@ pub(crate) fn clear(
 }
 
 /// Keeps a commit from garbage collection, and returns the name of its new reference.
-pub(crate) fn keep_commit(git: &Git, commit: &str) -> Result<String, GitError> {
+///
+/// # Errors
+/// If git fails.
+pub fn keep_commit(git: &Git, commit: &str) -> Result<String, GitError> {
     let name = format!("refs/nexus/kept/{commit:.12}");
     git.run(&["update-ref", &name, commit]).map(|_| name)
 }
 
 /// Returns whether a path is a folder, and not a link to one.
-pub(crate) fn is_folder(path: &Path) -> bool {
+pub fn is_folder(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|metadata| metadata.is_dir())
 }
 
 /// Returns the entries of the folder `below` in `root`, relative to `root`.
-pub(crate) fn children(root: &Path, below: &Path) -> Result<Vec<PathBuf>, GitError> {
+///
+/// # Errors
+/// If the file system refuses.
+pub fn children(root: &Path, below: &Path) -> Result<Vec<PathBuf>, GitError> {
     let folder = root.join(below);
     let entries = fs::read_dir(&folder).map_err(at(&folder))?;
     entries.map(|entry| Ok(below.join(entry.map_err(at(&folder))?.file_name()))).collect()

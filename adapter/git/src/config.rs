@@ -18,7 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::{Git, GitError};
+use crate::{Git, GitError};
 
 /// Settings that say how files are stored, and that cannot name a command.
 const HARMLESS: [&str; 17] = [
@@ -49,7 +49,7 @@ const SYSTEM_FOLDERS: [&str; 3] = ["/usr/bin/", "/usr/local/bin/", "/opt/homebre
 
 /// The last value of each setting, with included files resolved.
 #[derive(Debug, Clone)]
-pub(crate) struct Config(BTreeMap<String, Setting>);
+pub struct Config(BTreeMap<String, Setting>);
 
 #[derive(Debug, Clone)]
 struct Setting {
@@ -60,7 +60,7 @@ struct Setting {
 
 impl Config {
     /// Reads the config of the repository whose work tree is `root`.
-    pub(super) fn read(root: &Path) -> Result<Self, GitError> {
+    pub(crate) fn read(root: &Path) -> Result<Self, GitError> {
         let list = ["config", "--list", "-z", "--show-scope", "--show-origin"];
         let list = Git::unconfined(root).run(&list)?;
         let list = String::from_utf8_lossy(&list);
@@ -78,12 +78,12 @@ impl Config {
     }
 
     /// Returns a value. Section and key are lower case.
-    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+    pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|setting| setting.value.as_str())
     }
 
     /// Returns the subsection and the value of each `section.SUBSECTION.key`.
-    pub(crate) fn each<'a>(
+    pub fn each<'a>(
         &'a self,
         section: &'a str,
         key: &'a str,
@@ -95,17 +95,17 @@ impl Config {
     }
 
     /// Returns the names of the filters that have a command.
-    pub(crate) fn filters(&self) -> BTreeSet<String> {
+    pub fn filters(&self) -> BTreeSet<String> {
         self.filters_where(|_| true)
     }
 
     /// Returns the filters other than Git LFS and git-crypt. Their output may lose content.
-    pub(crate) fn custom_filters(&self) -> BTreeSet<String> {
+    pub fn custom_filters(&self) -> BTreeSet<String> {
         self.filters_where(|command| !is_standard_filter(&command.value))
     }
 
     /// Returns a config file that has only the format of the repository.
-    pub(super) fn format_file(&self) -> String {
+    pub(crate) fn format_file(&self) -> String {
         let mut text = "[core]\nrepositoryformatversion = 1\n[extensions]\n".to_owned();
         for name in EXTENSIONS {
             let value = self.get(&format!("extensions.{name}"));
@@ -117,7 +117,7 @@ impl Config {
     }
 
     /// Gives `git` the allowed settings. A file that needs any other filter makes git fail.
-    pub(super) fn apply(&self, mut git: Git) -> Git {
+    pub(crate) fn apply(&self, mut git: Git) -> Git {
         let blocked = self.filters_where(|it| !it.is_trusted && !is_standard_filter(&it.value));
         for (name, setting) in &self.0 {
             let is_allowed = match split(name) {

@@ -8,17 +8,20 @@ use std::io::{self, ErrorKind};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 
-use super::GitError;
+use crate::GitError;
 
 /// Replaces this process with git. Returns only if that fails.
-pub(crate) fn exec(arguments: &[&OsStr]) -> GitError {
+pub fn exec(arguments: &[&OsStr]) -> GitError {
     not_started(Command::new("git").args(arguments).exec())
 }
 
 /// Runs git, and returns whether it succeeded. git prints its own errors.
 ///
 /// Its standard output goes to standard error, because the caller's may be JSON.
-pub(crate) fn run(arguments: &[&OsStr]) -> Result<bool, GitError> {
+///
+/// # Errors
+/// If git fails.
+pub fn run(arguments: &[&OsStr]) -> Result<bool, GitError> {
     let mut git = Command::new("git");
     let status = git.args(arguments).stdout(Stdio::from(io::stderr())).status();
     Ok(status.map_err(not_started)?.success())

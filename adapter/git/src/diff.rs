@@ -1,13 +1,16 @@
 //! Diffs as text that `git apply` takes, for evidence that is stored as a string.
 
-use super::{Git, GitError};
+use crate::{Git, GitError};
 
 /// The replacement for invalid UTF-8.
 const INVALID_UTF8: char = char::REPLACEMENT_CHARACTER;
 
 impl Git {
     /// Returns the diff between two commits; `None` if it has more than `bytes_max` bytes.
-    pub(crate) fn text_diff(
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn text_diff(
         &self,
         base: &str,
         commit: &str,

@@ -11,11 +11,11 @@ use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, kill_process_group, setpriority_pgrp, waitid,
 };
 
-use super::capture::read_errors;
-use super::{Git, GitError};
+use crate::capture::read_errors;
+use crate::{Git, GitError};
 
 /// Timeout for a streaming command: enough for the largest pack at five megabits per second.
-pub(crate) const STREAM_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
+pub const STREAM_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 /// The interval at which a running command's cancellation is checked.
 const CANCEL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time after which a command counts as bulk work. Short ones keep their priority, because
@@ -29,7 +29,10 @@ const CHUNK_BYTES: usize = 64 * 1024;
 impl Git {
     /// Runs a command that has to succeed. `input` is copied to it on another thread, while
     /// `read_output` reads its output, and may pass that to a second command.
-    pub(crate) fn stream<T>(
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn stream<T>(
         &self,
         arguments: &[&str],
         cancel: &CancellationToken,
@@ -71,7 +74,10 @@ impl Git {
 }
 
 /// Copies a command's output to its destination.
-pub(crate) fn copy_output(stdout: &mut ChildStdout, to: &mut dyn Write) -> Result<(), GitError> {
+///
+/// # Errors
+/// If the stream breaks.
+pub fn copy_output(stdout: &mut ChildStdout, to: &mut dyn Write) -> Result<(), GitError> {
     let mut stdout = io::BufReader::with_capacity(CHUNK_BYTES, stdout);
     io::copy(&mut stdout, to).map(drop).map_err(GitError::Interrupted)
 }

@@ -1,9 +1,9 @@
 //! The only place that starts git. git never prompts, and has a timeout. It connects, signs and
-//! runs hooks only for the owner of an added repository; see [`trust`].
+//! runs hooks only for the owner of an added repository; see `trust`.
 //!
 //! An agent can write a repository's config, attributes and hooks, so git must not run a command
 //! that comes from there. [`Checkout::git`] gives git a private copy of the config that has only
-//! known harmless settings; see [`config`]. A submodule has a config of its own, so callers avoid
+//! known harmless settings; see [`Config`]. A submodule has a config of its own, so callers avoid
 //! commands that start git inside one: `status`, `diff` without `--ignore-submodules=dirty`, and
 //! `add` other than through [`Git::add_all`].
 //!
@@ -14,7 +14,9 @@ mod causes;
 mod checkout;
 mod config;
 mod diff;
-pub(crate) mod foreground;
+pub mod files;
+pub mod foreground;
+pub mod preserve;
 mod stream;
 mod trust;
 
@@ -30,10 +32,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use capture::GitOutput;
-pub(crate) use capture::capture;
-pub(crate) use checkout::{Checkout, top_folder};
-pub(crate) use stream::{STREAM_TIMEOUT, copy_output};
+pub use capture::{GitOutput, capture};
+pub use checkout::{Checkout, top_folder};
+pub use config::Config;
+pub use stream::{STREAM_TIMEOUT, copy_output};
 use tempfile::TempDir;
 
 /// Timeout for one git command. Packing a long history takes minutes.
@@ -44,7 +46,7 @@ const VERSION_MIN: (u32, u32) = (2, 32);
 const NAMES_MAX: usize = 10;
 
 /// Lists the ignored files. A folder that is ignored as a whole is listed once.
-pub(crate) const IGNORED: [&str; 6] =
+pub const IGNORED: [&str; 6] =
     ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"];
 
 /// Settings that win over those of the user and of the repository.
@@ -177,7 +179,7 @@ pub enum GitError {
 
 /// Runs git commands in a folder, with fixed settings and environment.
 #[derive(Debug, Clone)]
-pub(crate) struct Git {
+pub struct Git {
     folder: PathBuf,
     environment: Vec<(&'static str, OsString)>,
     settings: Vec<(String, String)>,
@@ -191,18 +193,20 @@ pub(crate) struct Git {
 }
 
 /// The files of an index or a tree.
-pub(crate) type Entries = BTreeMap<PathBuf, Entry>;
+pub type Entries = BTreeMap<PathBuf, Entry>;
 
 /// An entry of an index or a tree.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Entry {
-    pub(crate) mode: String,
-    pub(crate) id: String,
+pub struct Entry {
+    /// The file mode, in octal.
+    pub mode: String,
+    /// The id of the blob or commit.
+    pub id: String,
 }
 
 impl Entry {
     /// Returns whether the entry is a commit of another repository.
-    pub(crate) fn is_gitlink(&self) -> bool {
+    pub fn is_gitlink(&self) -> bool {
         self.mode == "160000"
     }
 }
@@ -221,7 +225,7 @@ impl Git {
     ///
     /// Use it only in a git directory that nexus has created, or for commands that read and write
     /// no file of the work tree.
-    pub(crate) fn unconfined(folder: &Path) -> Self {
+    pub fn unconfined(folder: &Path) -> Self {
         Self {
             folder: folder.to_owned(),
             environment: Vec::new(),
@@ -233,24 +237,29 @@ impl Git {
         }
     }
 
-    pub(crate) fn env(mut self, name: &'static str, value: impl Into<OsString>) -> Self {
+    /// Sets an environment variable.
+    pub fn env(mut self, name: &'static str, value: impl Into<OsString>) -> Self {
         self.environment.push((name, value.into()));
         self
     }
 
-    pub(crate) fn set(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+    /// Overrides a setting.
+    pub fn set(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.settings.push((name.into(), value.into()));
         self
     }
 
     /// Uses another folder as the work tree.
-    pub(crate) fn in_work_tree(mut self, folder: &Path) -> Self {
+    pub fn in_work_tree(mut self, folder: &Path) -> Self {
         folder.clone_into(&mut self.folder);
         self.env("GIT_WORK_TREE", folder)
     }
 
     /// Uses a private index, which is empty or a copy of `original`. Also returns its path.
-    pub(crate) fn with_index(&self, original: Option<&Path>) -> Result<(Self, PathBuf), GitError> {
+    ///
+    /// # Errors
+    /// If the file system refuses.
+    pub fn with_index(&self, original: Option<&Path>) -> Result<(Self, PathBuf), GitError> {
         let folder = scratch_folder()?;
         let index = folder.path().join("index");
         if let Some(original) = original {
@@ -264,13 +273,16 @@ impl Git {
     /// Reads files that need a blocked filter as they are, instead of failing.
     ///
     /// The result must never be committed or checked out: the filter may encrypt.
-    pub(crate) fn skipping_blocked_filters(self) -> Self {
+    pub fn skipping_blocked_filters(self) -> Self {
         let names = self.blocked_filters.clone();
         names.iter().fold(self, |git, name| git.set(format!("filter.{name}.required"), "false"))
     }
 
     /// Returns the filter of each of these paths that has one.
-    pub(crate) fn filters_of<'a>(
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn filters_of<'a>(
         &self,
         paths: impl IntoIterator<Item = &'a PathBuf>,
     ) -> Result<Vec<(PathBuf, String)>, GitError> {
@@ -286,27 +298,40 @@ impl Git {
         Ok(fields.chunks(3).filter_map(filter).collect())
     }
 
-    pub(crate) fn blocked_filters(&self) -> &BTreeSet<String> {
+    /// Returns the filters that are defined but must not run.
+    pub fn blocked_filters(&self) -> &BTreeSet<String> {
         &self.blocked_filters
     }
 
     /// Runs a command that prints paths, each followed by a zero byte.
-    pub(crate) fn paths(&self, arguments: &[&str]) -> Result<BTreeSet<PathBuf>, GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn paths(&self, arguments: &[&str]) -> Result<BTreeSet<PathBuf>, GitError> {
         Ok(records(&self.run(arguments)?).map(|name| OsStr::from_bytes(name).into()).collect())
     }
 
     /// Returns the files of a tree or a commit.
-    pub(crate) fn tree(&self, tree: &str) -> Result<Entries, GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn tree(&self, tree: &str) -> Result<Entries, GitError> {
         Ok(entries(&self.run(&["ls-tree", "-r", "-z", "--full-tree", tree])?, 2))
     }
 
     /// Returns the files of the index.
-    pub(crate) fn index(&self) -> Result<Entries, GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn index(&self) -> Result<Entries, GitError> {
         Ok(entries(&self.run(&["ls-files", "-z", "--stage"])?, 1))
     }
 
     /// Returns the paths at which the index has other repositories.
-    pub(crate) fn gitlinks(&self) -> Result<BTreeSet<PathBuf>, GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn gitlinks(&self) -> Result<BTreeSet<PathBuf>, GitError> {
         let links = self.index()?.into_iter().filter(|(_, entry)| entry.is_gitlink());
         Ok(links.map(|(path, _)| path).collect())
     }
@@ -315,7 +340,10 @@ impl Git {
     ///
     /// `git add` would run `git status` in each submodule, with the submodule's own config, so
     /// submodules are updated separately.
-    pub(crate) fn add_all(&self, options: &[&str]) -> Result<(), GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn add_all(&self, options: &[&str]) -> Result<(), GitError> {
         let links = self.gitlinks()?;
         let is_folder = |link: &&PathBuf| self.folder.join(link).is_dir();
         let links: Vec<_> = links.iter().filter(is_folder).collect();
@@ -338,21 +366,26 @@ impl Git {
     }
 
     /// Returns the trimmed output of a command that has to succeed.
-    pub(crate) fn text(&self, arguments: &[&str]) -> Result<String, GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn text(&self, arguments: &[&str]) -> Result<String, GitError> {
         Ok(String::from_utf8_lossy(&self.run(arguments)?).trim_end().to_owned())
     }
 
     /// Returns the output of a command that has to succeed.
-    pub(crate) fn run(&self, arguments: &[&str]) -> Result<Vec<u8>, GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn run(&self, arguments: &[&str]) -> Result<Vec<u8>, GitError> {
         self.run_with_input(arguments, &[])
     }
 
     /// Like [`Self::run`], with this standard input.
-    pub(crate) fn run_with_input(
-        &self,
-        arguments: &[&str],
-        input: &[u8],
-    ) -> Result<Vec<u8>, GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn run_with_input(&self, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, GitError> {
         let result = self.try_run(arguments, input, u64::MAX)?;
         if result.code == Some(0) {
             return Ok(result.output);
@@ -373,14 +406,20 @@ impl Git {
 
     /// Returns the output without its final newline; `None` if git exits with an error, which for a
     /// query means "no".
-    pub(crate) fn line(&self, arguments: &[&str]) -> Result<Option<String>, GitError> {
+    ///
+    /// # Errors
+    /// If git cannot be run, or times out.
+    pub fn line(&self, arguments: &[&str]) -> Result<Option<String>, GitError> {
         let result = self.try_run(arguments, &[], u64::MAX)?;
         let line = String::from_utf8(result.output).ok().filter(|_| result.code == Some(0));
         Ok(line.map(|line| line.strip_suffix('\n').unwrap_or(&line).to_owned()))
     }
 
     /// Returns up to `bytes_max` bytes of output, and the exit code, which may be nonzero.
-    pub(crate) fn try_run(
+    ///
+    /// # Errors
+    /// If git cannot be run, or times out.
+    pub fn try_run(
         &self,
         arguments: &[&str],
         input: &[u8],
@@ -454,7 +493,10 @@ impl Git {
 /// Copies a file together with its modification time; returns false if it does not exist.
 ///
 /// git uses the modification time of an index to decide which files to compare again.
-pub(crate) fn copy_with_time(from: &Path, to: &Path) -> io::Result<bool> {
+///
+/// # Errors
+/// If the file system refuses.
+pub fn copy_with_time(from: &Path, to: &Path) -> io::Result<bool> {
     let modified = match fs::metadata(from) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
         metadata => metadata?.modified()?,
@@ -465,7 +507,7 @@ pub(crate) fn copy_with_time(from: &Path, to: &Path) -> io::Result<bool> {
 }
 
 /// Quotes a path for a list of alternate object directories.
-pub(crate) fn quoted(path: &Path) -> String {
+pub fn quoted(path: &Path) -> String {
     let path = path.to_string_lossy().replace('\\', "\\\\").replace('"', "\\\"");
     format!("\"{}\"", path.replace('\n', "\\n"))
 }
@@ -477,17 +519,17 @@ fn path(mut output: Vec<u8>) -> PathBuf {
 }
 
 /// Splits output at its zero bytes.
-pub(crate) fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
     output.split(|byte| *byte == 0).filter(|record| !record.is_empty())
 }
 
 /// Encodes paths for `-z --stdin`.
-pub(crate) fn joined<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> Vec<u8> {
+pub fn joined<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> Vec<u8> {
     paths.into_iter().flat_map(|path| [path.as_os_str().as_bytes(), b"\0"].concat()).collect()
 }
 
 /// Lists names for a message, and counts those that do not fit; `None` if there are none.
-pub(crate) fn listed(names: impl IntoIterator<Item = impl AsRef<Path>>) -> Option<String> {
+pub fn listed(names: impl IntoIterator<Item = impl AsRef<Path>>) -> Option<String> {
     let printable = |name: &Path| name.to_string_lossy().replace(char::is_control, "?");
     let mut names = names.into_iter();
     let shown: Vec<_> = names.by_ref().take(NAMES_MAX).map(|it| printable(it.as_ref())).collect();
@@ -499,18 +541,24 @@ pub(crate) fn listed(names: impl IntoIterator<Item = impl AsRef<Path>>) -> Optio
 }
 
 /// Creates a private folder, which is deleted when it is dropped.
-pub(crate) fn scratch_folder() -> Result<TempDir, GitError> {
+///
+/// # Errors
+/// If the file system refuses.
+pub fn scratch_folder() -> Result<TempDir, GitError> {
     let parent = nexus_rt::lock(&SCRATCH_FOLDER).clone().unwrap_or_else(std::env::temp_dir);
     fs::create_dir_all(&parent).and_then(|()| tempfile::tempdir_in(&parent)).map_err(at(&parent))
 }
 
 /// Fails if writing this many bytes would use the reserve of a folder's disk.
-pub(crate) fn check_space(folder: &Path, bytes: u64) -> Result<(), GitError> {
+///
+/// # Errors
+/// If the disk is too full.
+pub fn check_space(folder: &Path, bytes: u64) -> Result<(), GitError> {
     nexus_rt::disk::check_space(folder, bytes).map_err(at(folder))
 }
 
 /// Adds the path to an I/O error.
-pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> GitError {
+pub fn at(path: &Path) -> impl FnOnce(io::Error) -> GitError {
     let path = path.to_owned();
     |source| GitError::File { path, source }
 }
