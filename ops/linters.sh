@@ -47,7 +47,8 @@ check_shell_scripts() {
   step shellcheck shellcheck --external-sources "${SHELL_SCRIPTS[@]}"
 }
 
-readonly PYTHON_SCRIPTS=(node/page/icons/render.py tests/clients/forward.py) RUFF=ruff==0.17.8
+readonly PYTHON_SCRIPTS=(node/page/icons/render.py tests/clients/forward.py
+  adapter/agents/tests/agents/snapshots/folding_disk.py) RUFF=ruff==0.17.8
 check_python_scripts() {
   local folder="$LINTERS_FOLDER/python"
   if [[ ! -x "$folder/bin/ruff" ]]; then

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 pub use dependencies::DependencyResult;
 pub use final_tip::FinalTip;
 use nexus_git::preserve::{self, SetAside};
+use nexus_git::snapshot::{Differences, stage_submodules};
 use nexus_git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 
 /// The worktree of a task.
@@ -190,6 +191,7 @@ impl Worktree {
                 SetAside::new(&self.aside).folder().display(),
             )
         }));
+        notes.extend(Differences::find(git, &base)?.notes());
         let names = git.run(&["diff-tree", "-r", "--name-only", "-z", &base, "HEAD"])?;
         let files =
             String::from_utf8_lossy(&names).split_terminator('\0').map(Into::into).collect();
@@ -264,7 +266,8 @@ impl Worktree {
     fn nested(&self, git: &Git) -> Result<Vec<String>, GitError> {
         let links = git.gitlinks()?.into_iter();
         let filled = links.filter(|name| self.folder.join(name).join(".git").exists());
-        Ok(filled.map(|name| name.display().to_string()).collect())
+        let all = filled.chain(Differences::find(git, "HEAD")?.nested);
+        Ok(all.map(|name| name.components().as_path().display().to_string()).collect())
     }
 
     /// Empties the folder, and returns a sentence on the files that were set aside.
@@ -319,16 +322,11 @@ impl Worktree {
             git.run(&["update-ref", "--no-deref", "HEAD", "HEAD"])?;
         }
         let (head, before) = (git.tree("HEAD")?, git.index()?);
-        // With a private index, nobody can add a submodule while `git add` runs.
+        // With a private index, the agent cannot change the entries meanwhile.
         let private = git.with_index(Some(&checkout.index_file()))?.0;
         let staged = private.line(&["write-tree"])?;
-        match private.add_all(&["--all"]) {
-            // Only a git that refuses files outside a sparse checkout knows this option.
-            Err(_) if checkout.config.get("core.sparsecheckout") == Some("true") => {
-                private.add_all(&["--all", "--sparse"])?;
-            }
-            added => added?,
-        }
+        stage_submodules(&private)?;
+        Differences::find(&private, "HEAD")?.stage(&private, None)?;
         let after = private.index()?;
         let is_lost = |(path, entry): (&PathBuf, &Entry)| {
             ![head.get(path), after.get(path)].contains(&Some(entry))

@@ -5,7 +5,7 @@
 //! that comes from there. [`Checkout::git`] gives git a private copy of the config that has only
 //! known harmless settings; see [`Config`]. A submodule has a config of its own, so callers avoid
 //! commands that start git inside one: `status`, `diff` without `--ignore-submodules=dirty`, and
-//! `add` other than through [`Git::add_all`].
+//! `add`, which [`snapshot`] replaces.
 //!
 //! [`foreground`] is the exception: it runs git for a command that the user has typed.
 
@@ -16,7 +16,9 @@ mod config;
 mod diff;
 pub mod files;
 pub mod foreground;
+pub mod index;
 pub mod preserve;
+pub mod snapshot;
 mod stream;
 mod trust;
 
@@ -334,35 +336,6 @@ impl Git {
     pub fn gitlinks(&self) -> Result<BTreeSet<PathBuf>, GitError> {
         let links = self.index()?.into_iter().filter(|(_, entry)| entry.is_gitlink());
         Ok(links.map(|(path, _)| path).collect())
-    }
-
-    /// Runs `git add` with these options on the whole work tree.
-    ///
-    /// `git add` would run `git status` in each submodule, with the submodule's own config, so
-    /// submodules are updated separately.
-    ///
-    /// # Errors
-    /// If git fails.
-    pub fn add_all(&self, options: &[&str]) -> Result<(), GitError> {
-        let links = self.gitlinks()?;
-        let is_folder = |link: &&PathBuf| self.folder.join(link).is_dir();
-        let links: Vec<_> = links.iter().filter(is_folder).collect();
-        let mut pathspecs = b".\0".to_vec();
-        for link in &links {
-            pathspecs.extend([b":(exclude,literal)", link.as_os_str().as_bytes(), b"\0"].concat());
-        }
-        let add = [&["add"], options, &["--pathspec-from-file=-", "--pathspec-file-nul"]].concat();
-        let result = self.try_run(&add, &pathspecs, u64::MAX)?;
-        // With this option, 1 means that unreadable files were skipped.
-        if result.code != Some(0)
-            && !(result.code == Some(1) && options.contains(&"--ignore-errors"))
-        {
-            return Err(self.failure("add", result.errors));
-        }
-        if !links.is_empty() {
-            self.run_with_input(&["update-index", "-z", "--remove", "--stdin"], &joined(links))?;
-        }
-        Ok(())
     }
 
     /// Returns the trimmed output of a command that has to succeed.

@@ -5,7 +5,8 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-use nexus_git::{GitError, IGNORED, joined, listed};
+use nexus_git::snapshot::{Differences, UNTRACKED, stage_submodules};
+use nexus_git::{GitError, IGNORED, listed};
 use serde::{Deserialize, Serialize};
 
 use super::MoveError;
@@ -46,21 +47,22 @@ impl Snapshot {
             (None, Some(repository)) => shadow.base(repository)?,
             (index, _) => index.unwrap_or_default(),
         };
-        let submodules = git.gitlinks()?;
         let fits = fits(shadow, limits)?;
         if !fits && repository.is_none() {
             return Ok(None);
         }
+        let base = repository.map_or_else(|| Ok(index.clone()), |it| shadow.base(it))?;
+        stage_submodules(git)?;
+        let mut differences = Differences::find(git, &base)?;
         if !fits {
             left_out.push(format!("untracked files, because {limits}: commit them"));
+            differences.untracked.clear();
         }
-        git.add_all(&[if fits { "-A" } else { "-u" }, "--ignore-errors"])?;
-        let inner = joined(git.gitlinks()?.difference(&submodules));
-        git.run_with_input(&["update-index", "-z", "--force-remove", "--stdin"], &inner)?;
+        differences.stage(git, None)?;
         if fits {
-            let missing = ["ls-files", "-z", "--others", "--modified", "--exclude-standard"];
+            let Differences { modified, untracked, nested, .. } = Differences::find(git, &base)?;
             left_out.extend(
-                listed(git.paths(&missing)?.difference(&submodules))
+                listed(nested.iter().chain(modified.union(&untracked)))
                     .map(|names| format!("nested repositories and unreadable files: {names}")),
             );
         }
@@ -79,8 +81,7 @@ impl std::fmt::Display for Limits {
 
 /// Returns whether the untracked files are within the limits.
 fn fits(shadow: &Shadow, limits: Limits) -> Result<bool, GitError> {
-    let list = ["ls-files", "-z", "--others", "--exclude-standard"];
-    let list = shadow.git.try_run(&list, &[], LIST_BYTES_MAX)?;
+    let list = shadow.git.try_run(&UNTRACKED, &[], LIST_BYTES_MAX)?;
     let mut left = limits;
     Ok(!list.is_truncated
         && list.output.split(|byte| *byte == 0).filter(|name| !name.is_empty()).all(|name| {

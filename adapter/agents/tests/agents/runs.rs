@@ -16,7 +16,7 @@ mod queue;
 mod records;
 #[expect(unreachable_pub, reason = "the file is public in the crate that it belongs to")]
 #[path = "../../../../tests/src/skip.rs"]
-mod skip;
+pub(crate) mod skip;
 mod stopping;
 pub(crate) mod support;
 mod turns;

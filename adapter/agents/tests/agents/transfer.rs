@@ -1,6 +1,6 @@
 //! Tests of moving sessions and their folders between two homes, with real git.
 
-mod any;
+pub(crate) mod any;
 mod changes;
 mod checkpoints;
 mod commands;

@@ -7,4 +7,4 @@ mod containers;
 mod merges;
 mod owner_clone;
 mod snapshots;
-mod support;
+pub(crate) mod support;

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use nexus_git::{GitError, at, check_space, files, records};
+use nexus_git::index::Change;
+use nexus_git::{GitError, at, check_space, files, index, records};
 use nexus_rt::disk::Space;
 
 use super::history::History;
 use super::private_git::Record;
-use super::staging::{self, Change};
 use super::{MissingSubmodule, Workspace, lfs, submodules};
 
 /// The branch of a workspace in which checks run.
@@ -176,13 +176,13 @@ impl Workspace {
     /// staged, because only the index says that they belong to the work.
     fn unstage(&self, head: &str, snapshot: &str) -> Result<(), GitError> {
         let (git, index) = self.private.git().with_index(Some(&self.private.index()))?;
-        let changes = staging::changes(&git, head, snapshot)?;
+        let changes = index::changes(&git, head, snapshot)?;
         let added = changes.iter().filter(|change| change.old.is_none()).map(|change| &change.path);
-        let ignored = staging::ignored(&git, added)?;
+        let ignored = index::ignored(&git, added)?;
         let is_unstaged =
             |change: &&Change| !change.has_gitlink() && !ignored.contains(&change.path);
         let entries = changes.iter().filter(is_unstaged).map(|it| (&it.path, it.old.as_ref()));
-        staging::set_entries(&git, entries, head)?;
+        index::set_entries(&git, entries, head)?;
         self.agent().copy_index(&index)
     }
 }

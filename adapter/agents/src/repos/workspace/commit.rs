@@ -1,14 +1,14 @@
 //! Makes a task's result: one commit of the workspace's files, as the owner would have made it.
 
 use std::fs;
-use std::path::PathBuf;
 
-use nexus_git::{Git, GitError, at, files, listed, scratch_folder};
+use nexus_git::snapshot::Differences;
+use nexus_git::{Git, GitError, at, files, index, listed, scratch_folder};
 
+use super::Workspace;
 use super::hooks::Hooked;
 use super::message::Message;
 use super::private_git::Record;
-use super::{Workspace, staging};
 use crate::executor::Executor;
 
 /// The fixed variables that would make hooks behave differently than in the owner's shell.
@@ -69,7 +69,7 @@ impl Workspace {
         let (git, branch) = (self.private.git(), self.private.required(Record::Branch)?);
         self.private.set_head(&branch, &parent)?;
         let mut notes = Vec::new();
-        if !staging::changes(&git, &parent, &tree)?.is_empty() {
+        if !index::changes(&git, &parent, &tree)?.is_empty() {
             // The base may have dependencies that the head lacks. They must stay ancestors.
             if parent != base && !self.replica.is_ancestor(base, &parent)? {
                 files::write(
@@ -112,16 +112,17 @@ impl Workspace {
         let _lock = self.open()?;
         let mut names = self.submodule_work()?;
         if is_empty {
-            names.extend(self.untracked()?.0);
+            names.extend(self.left_out()?.nested);
         }
         Ok(listed(names))
     }
 
-    /// Returns the nested repositories, and the other files that git could not add.
-    fn untracked(&self) -> Result<(Vec<PathBuf>, Vec<PathBuf>), GitError> {
-        let (untracked, included) =
-            (self.private.git().paths(&staging::UNTRACKED)?, self.included()?);
-        Ok(untracked.difference(&included).cloned().partition(|path| staging::is_repository(path)))
+    /// Returns the files and nested repositories that staging has left out.
+    fn left_out(&self) -> Result<Differences, GitError> {
+        let git = self.private.git();
+        git.line(&["update-index", "-q", "--ignore-submodules", "--refresh"])?;
+        let base = self.private.required(Record::Base)?;
+        Ok(Differences::find(&git, &base)?.without(&self.included()?))
     }
 
     /// Runs `git commit`, and returns the reason if a hook refuses.
@@ -164,7 +165,7 @@ impl Workspace {
     /// Returns why a commit must not leave this machine, or why other machines would refuse it.
     fn find_fault(&self, parent: &str, commit: &str) -> Result<Option<String>, GitError> {
         let (git, included) = (self.private.git(), self.included()?);
-        let changes = staging::changes(&git, parent, commit)?;
+        let changes = index::changes(&git, parent, commit)?;
         let mut paths = changes.iter().map(|change| &change.path);
         if let Some(names) = listed(paths.clone().filter(|path| included.contains(*path))) {
             return Ok(Some(format!(
@@ -196,15 +197,13 @@ impl Workspace {
                  workspace is removed: {names}."
             )
         });
-        let (mut nested, others) = self.untracked()?;
-        nested.extend(self.submodule_work()?);
-        let nested = listed(nested).map(|names| {
+        let left_out = self.left_out()?;
+        let nested = listed(left_out.nested.iter().chain(&self.submodule_work()?)).map(|names| {
             format!(
                 "Changes inside submodules and nested repositories are not in the commit, and are \
                  set aside when the workspace is removed: {names}."
             )
         });
-        let others = listed(others).map(|names| format!("git could not add these files: {names}."));
-        Ok([ignored, nested, others].into_iter().flatten().collect())
+        Ok([ignored, nested].into_iter().flatten().chain(left_out.notes()).collect())
     }
 }

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use nexus_git::preserve::is_folder;
-use nexus_git::{Git, GitError, at, files, joined, listed};
+use nexus_git::{Git, GitError, at, files, index, joined, listed, snapshot};
 
 use super::private_git::{PrivateGit, Record};
-use super::{Workspace, removal, staging};
+use super::{Workspace, removal};
 
 /// The file with the patterns, in the syntax of `.gitignore`.
 const PATTERNS: &str = ".worktreeinclude";
@@ -71,8 +71,8 @@ impl Workspace {
         let git = Git::unconfined(self.owner.root());
         let matching = git.paths(&["ls-files", "-z", "--others", "--ignored", &option])?;
         let matching: Vec<&PathBuf> =
-            matching.iter().filter(|name| !staging::is_repository(name)).collect();
-        let mut found = staging::ignored(&git, matching.iter().copied())?;
+            matching.iter().filter(|name| !snapshot::is_repository(name)).collect();
+        let mut found = index::ignored(&git, matching.iter().copied())?;
         // The owner's checkout may be older than the commit that ignores a file.
         let rest: Vec<&PathBuf> =
             matching.into_iter().filter(|name| !found.contains(*name)).collect();
@@ -97,7 +97,7 @@ impl Workspace {
                 files::write(&scratch.folder, list, &rules)?;
             }
         }
-        staging::ignored(&scratch.git(), names.iter().copied())
+        index::ignored(&scratch.git(), names.iter().copied())
     }
 
     /// Copies one file; returns false if a link or a folder is in its way.

@@ -9,17 +9,13 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
-use nexus_git::{GitError, at, files};
-use nexus_rt::no_follow::Folder;
-use tempfile::TempDir;
+use nexus_git::{GitError, at, files, index};
 
 use super::private_git::{PrivateGit, Record};
-use super::{
-    Workspace, borrowed_folder, exports, is_state_folder, staging, state_folder, submodules,
-};
+use super::{Workspace, borrowed_folder, exports, is_state_folder, state_folder, submodules};
 use crate::containers::Mount;
 use crate::executor::Executor;
 use crate::repos::OwnerClone;
@@ -159,7 +155,7 @@ impl Workspace {
         // The agent could name any commit, but a session shares no history with the code.
         let is_code = |id: &String| self.replica.merge_base(id, &base).is_ok_and(|it| it.is_some());
         needed.extend(self.agent().id_in("MERGE_HEAD").filter(is_code));
-        let staged = staging::staged(&git)?.into_iter().filter_map(|change| change.new);
+        let staged = index::staged(&git)?.into_iter().filter_map(|change| change.new);
         needed.extend(staged.filter(|entry| !entry.is_gitlink()).map(|entry| entry.id));
         needed.push(base);
         Ok(needed)
@@ -203,26 +199,6 @@ impl Workspace {
     pub(super) fn remove_home(&self) -> Result<(), GitError> {
         let home = state_folder(self.folder()).join(HOME);
         remove_folder(&home).map_err(at(&home))
-    }
-
-    /// Links files into a private work tree, and drops the names of those that are gone.
-    pub(super) fn pin(&self, names: &mut Vec<&PathBuf>) -> Result<TempDir, GitError> {
-        let directory = &self.private.directory;
-        let pinned = tempfile::tempdir_in(directory).map_err(at(directory))?;
-        let root = Folder::open(self.folder()).map_err(at(self.folder()))?;
-        let mut kept = Vec::new();
-        for name in std::mem::take(names) {
-            let Some((parent, file)) = name.parent().zip(name.file_name()) else { continue };
-            if !files::create_parents(pinned.path(), name)? {
-                continue;
-            }
-            let copy = pinned.path().join(name);
-            let shared = root.folder(parent).and_then(|it| it.share(Path::new(file), &copy));
-            // git stores a symbolic link without following it.
-            kept.extend((shared.is_ok() || copy.is_symlink()).then_some(name));
-        }
-        *names = kept;
-        Ok(pinned)
     }
 }
 

@@ -8,10 +8,10 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
-use nexus_git::{Git, GitError, files, joined};
+use nexus_git::{Git, GitError, files, index, joined};
 
+use super::Workspace;
 use super::history::History;
-use super::{Workspace, staging};
 
 /// The length of a marker, unless the attribute `conflict-marker-size` sets another.
 const MARKER_CHARS: usize = 7;
@@ -34,7 +34,7 @@ impl Workspace {
         tree: &str,
     ) -> Result<Vec<PathBuf>, GitError> {
         let git = self.private.git();
-        let changes = staging::changes(&git, base, tree)?;
+        let changes = index::changes(&git, base, tree)?;
         let paths = changes.iter().filter(|change| change.new.is_some()).map(|change| &change.path);
         let check = ["check-attr", "-z", "--stdin", "conflict-marker-size"];
         let sizes = git.run_with_input(&check, &joined(paths))?;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use nexus_git::{Git, GitError};
+use nexus_git::{Git, GitError, index};
 
 use super::private_git::Record;
-use super::{Workspace, lfs, staging, submodules};
+use super::{Workspace, lfs, submodules};
 
 /// The message of the commit that holds an agent's uncommitted work during a merge.
 pub(super) const BEFORE_MERGE: &str = "Save work before merging the target branch";
@@ -73,7 +73,7 @@ impl Workspace {
         }
         let history = self.import_history(&history, &base)?;
         let is_committed = history.merge.is_none()
-            && staging::changes(&self.private.git(), &history.head, &tree)?.is_empty();
+            && index::changes(&self.private.git(), &history.head, &tree)?.is_empty();
         let ours = match is_committed {
             true => history.head,
             false => self.commit_tree(&tree, &history.tips(), BEFORE_MERGE)?,
@@ -109,7 +109,7 @@ impl Workspace {
             let index = git.index()?;
             let links =
                 index.iter().filter(|(path, it)| it.is_gitlink() && conflicts.contains(*path));
-            staging::set_entries(&git, links.map(|(path, entry)| (path, Some(entry))), head)?;
+            index::set_entries(&git, links.map(|(path, entry)| (path, Some(entry))), head)?;
         }
         self.update_content(head)?;
         self.move_head(&branch, &git.text(&["rev-parse", "--verify", "HEAD"])?)?;

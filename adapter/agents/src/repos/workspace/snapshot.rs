@@ -3,11 +3,11 @@
 //! The commit's tree has the files, and its parents are the agent's `HEAD` and the commits of a
 //! merge or rebase in progress, and then its stashes and branches. Its message names their roles.
 
-use nexus_git::GitError;
+use nexus_git::{GitError, index};
 
+use super::Workspace;
 use super::history::History;
 use super::private_git::Record;
-use super::{Workspace, staging};
 
 /// The message of a snapshot, up to the roles of its parents.
 const MESSAGE: &str = "Save work in progress\n\nNexus-Parents:";
@@ -54,7 +54,7 @@ impl Workspace {
         message += &lines;
         let commit = self.commit_tree(&tree, &parents, &message)?;
         self.private.write(Record::Saved, commit.as_bytes())?;
-        let changes = staging::changes(&self.private.git(), &base, &tree)?;
+        let changes = index::changes(&self.private.git(), &base, &tree)?;
         let changed = changes.iter().map(|it| it.path.to_string_lossy().into_owned()).collect();
         Ok(Snapshot { commit, changed })
     }

@@ -9,12 +9,12 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use nexus_git::{GitError, files, joined};
+use nexus_git::{GitError, files, joined, snapshot};
 use ring::digest::{SHA256, digest};
 
 use super::agent_git::AgentGit;
+use super::lfs;
 use super::private_git::{PrivateGit, Record};
-use super::{lfs, staging};
 use crate::repos::OwnerClone;
 
 /// Checks out the submodules in the index, recursively, and returns sentences on those that are
@@ -116,8 +116,8 @@ fn compare(
         git.run(&["read-tree", linked])?;
         git.line(&["update-index", "-q", "--ignore-submodules", "--refresh"])?;
     }
-    let mut names = git.paths(&staging::MODIFIED)?;
-    names.extend(git.paths(&staging::UNTRACKED)?);
+    let mut names = git.paths(&snapshot::MODIFIED)?;
+    names.extend(git.paths(&snapshot::UNTRACKED)?);
     names.extend(changed_files(submodule, source)?);
     Ok(names)
 }
@@ -174,8 +174,8 @@ fn has_changes(submodule: &PrivateGit) -> Result<bool, GitError> {
     git.line(&["update-index", "-q", "--ignore-submodules", "--refresh"])?;
     // A submodule that git cannot compare counts as changed.
     let is_empty = |list: &[&str]| git.run(list).is_ok_and(|paths| paths.is_empty());
-    Ok(!is_empty(&staging::MODIFIED)
-        || !is_empty(&staging::UNTRACKED)
+    Ok(!is_empty(&snapshot::MODIFIED)
+        || !is_empty(&snapshot::UNTRACKED)
         || !changed(submodule)?.is_empty())
 }
 

@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use super::support::{Machines, commit, files, status};
 
 #[derive(Debug, Clone)]
-enum Kind {
+pub(crate) enum Kind {
     File(Vec<u8>, bool),
     Link(u8),
     Gone,
@@ -33,7 +33,7 @@ fn name() -> impl Strategy<Value = Vec<u8>> {
     vec(byte, 1..12).prop_filter("is no name", is_name)
 }
 
-fn kind() -> impl Strategy<Value = Kind> {
+pub(crate) fn kind() -> impl Strategy<Value = Kind> {
     let text =
         prop_oneof![vec(any::<u8>(), 0..200), "[a-c\r\n]{0,30}".prop_map(String::into_bytes)];
     prop_oneof![
@@ -44,7 +44,7 @@ fn kind() -> impl Strategy<Value = Kind> {
 }
 
 /// Replaces or deletes the file at a path, unless the path conflicts with existing entries.
-fn put(folder: &Path, names: &[Vec<u8>], kind: &Kind) {
+pub(crate) fn put(folder: &Path, names: &[Vec<u8>], kind: &Kind) {
     let path =
         names.iter().fold(folder.to_owned(), |path, name| path.join(OsStr::from_bytes(name)));
     if fs::create_dir_all(path.parent().unwrap()).is_err() || path.is_dir() {

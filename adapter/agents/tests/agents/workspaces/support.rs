@@ -20,7 +20,10 @@ pub(crate) struct Shop {
 
 impl Shop {
     pub(crate) fn new() -> Self {
-        let temporary = tempfile::tempdir().unwrap();
+        Self::in_folder(tempfile::tempdir().unwrap())
+    }
+
+    pub(crate) fn in_folder(temporary: tempfile::TempDir) -> Self {
         let root = temporary.path().canonicalize().unwrap();
         let clone = repository(&root.join("shop"));
         let hooks = clone.join(".git/hooks");
