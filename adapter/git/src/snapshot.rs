@@ -108,8 +108,10 @@ impl Differences {
         let unreadable = listed(self.untracked.union(&self.modified))
             .map(|names| format!("git could not add these files: {names}."));
         let hidden = listed(&self.hidden).map(|names| {
-            format!("These files are unchanged, because this disk cannot tell their names from \
-                     those of other files: {names}.")
+            format!(
+                "These files are unchanged, because this disk cannot tell their names from \
+                     those of other files: {names}."
+            )
         });
         unreadable.into_iter().chain(hidden)
     }

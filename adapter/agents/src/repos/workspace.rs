@@ -31,6 +31,7 @@ mod lfs;
 mod markers;
 mod merge;
 mod message;
+mod one_sided;
 mod other_work;
 mod private_git;
 mod removal;

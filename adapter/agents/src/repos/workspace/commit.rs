@@ -96,6 +96,7 @@ impl Workspace {
             return Ok(Committed::Refused(why));
         }
         notes.extend(self.omissions()?);
+        self.record_one_sided(&history, [base, &parent], &tree)?;
         self.settle_branches(&history, &commit)?;
         self.move_head(&branch, &commit)?;
         self.private.write(Record::Base, parent.as_bytes())?;

@@ -69,7 +69,7 @@ impl Workspace {
 }
 
 /// Returns the agent's side of the first merge since `base`, if there is any merge.
-fn before_first_merge(
+pub(super) fn before_first_merge(
     git: &Git,
     history: &History,
     base: &str,

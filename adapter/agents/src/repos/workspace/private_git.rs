@@ -72,6 +72,8 @@ pub(super) enum Record {
     SetupOutput,
     /// The paths of the submodules.
     Submodules,
+    /// The paths at which a merge has kept only one side.
+    OneSided,
 }
 
 impl Record {
@@ -87,6 +89,7 @@ impl Record {
             Self::Copies => "nexus-copies",
             Self::SetupOutput => "nexus-setup-output",
             Self::Submodules => "nexus-submodules",
+            Self::OneSided => "nexus-one-sided",
         }
     }
 }

@@ -97,3 +97,41 @@ fn a_merge_that_fails_halfway_leaves_the_work_as_it_was() {
     shop.configure("filter.broken.smudge", "cat");
     assert!(workspace.start_merge(&newer).unwrap().is_empty());
 }
+
+#[test]
+fn untouched_conflicts_without_markers_are_named_until_they_are_edited() {
+    let shop = Shop::new();
+    for name in ["logo", "icon", "legacy", "obsolete", "deps.lock"] {
+        write(&shop.clone.join(name), name);
+    }
+    let base = shop.advance(".gitattributes", "deps.lock -merge\n");
+    let workspace = shop.create(&base);
+    for (folder, side, deleted) in
+        [(workspace.folder(), "ours", "obsolete"), (&shop.clone, "theirs", "legacy")]
+    {
+        for name in ["logo", "icon", "legacy", "obsolete"] {
+            write(&folder.join(name), format!("\0{side} {name}"));
+        }
+        write(&folder.join("deps.lock"), side);
+        std::fs::remove_file(folder.join(deleted)).unwrap();
+        std::os::unix::fs::symlink(side, folder.join("link")).unwrap();
+    }
+    let newer = shop.advance("cart.txt", "theirs\n");
+    workspace.start_merge(&newer).unwrap();
+    write(&workspace.folder().join("icon"), "\0both");
+    let (snapshot, restored) = (workspace.snapshot(&base).unwrap(), shop.workspace("two"));
+    restored.restore("task/1", &base, &snapshot.commit).unwrap();
+    for workspace in [&workspace, &restored] {
+        done(workspace, &base, &newer);
+        assert_eq!(
+            workspace.one_sided_files().unwrap().join(" "),
+            "deps.lock legacy link logo obsolete"
+        );
+        write(&workspace.folder().join("logo"), "\0both");
+        done(workspace, &newer, &newer);
+        assert_eq!(
+            workspace.one_sided_files().unwrap().join(" "),
+            "deps.lock legacy link obsolete"
+        );
+    }
+}

@@ -188,6 +188,7 @@ impl RepositoryTasks {
             let outside = workspace.work_outside()?;
             let mut found = warnings::of_changes(&replica, [&base, &id], &files, &commands)?;
             found.extend(warnings::listing("Work that is not in the commit", &outside));
+            found.extend(warnings::listing(warnings::ONE_SIDED, &workspace.one_sided_files()?));
             Ok(found)
         };
         let mut warnings = blocking(&self.context.jobs, inspect).await?;

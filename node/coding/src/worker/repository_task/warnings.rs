@@ -8,6 +8,9 @@ use serde_json::Value;
 /// The warning for a check that ran on the host of a sandboxed repository.
 pub(super) const UNCONFINED_CHECK: &str = "The check ran outside the sandbox, because it fails \
     inside on the target branch. `nexus repo check` on the worker shows what it needs.";
+/// The label for the files in which a merge has dropped a change.
+pub(super) const ONE_SIDED: &str =
+    "The target branch changed these files too, and the commit keeps only one side's version";
 /// The starts of the names of files that decide which tests run.
 const CHECK_SETTINGS: &str = ".nexus.toml makefile gnumakefile justfile conftest.py pytest.ini \
     tox.ini noxfile.py jest.config. vitest.config. .mocharc nextest.toml";
