@@ -5,6 +5,7 @@
 
 mod dependencies;
 mod final_tip;
+mod limits;
 mod start;
 
 use std::fs;
@@ -143,7 +144,10 @@ impl Worktree {
                 "These submodules are empty (`git submodule update --init` fills them): {names}."
             )
         });
-        Ok(pointers.into_iter().chain(empty).collect())
+        let included = self.folder.join(".worktreeinclude").exists().then(|| {
+"The files that .worktreeinclude names are missing: only `nexus repo add` copies \
+ them.".to_owned()});
+        Ok(pointers.into_iter().chain(empty).chain(included).collect())
     }
 
     /// Returns the name of the git operation that is unfinished in this worktree, such as `merge`.
@@ -193,8 +197,9 @@ impl Worktree {
         }));
         notes.extend(Differences::find(git, &base)?.notes());
         let names = git.run(&["diff-tree", "-r", "--name-only", "-z", &base, "HEAD"])?;
-        let files =
+        let files: Vec<String> =
             String::from_utf8_lossy(&names).split_terminator('\0').map(Into::into).collect();
+        notes.extend(self.limits(&checkout, &base, &files)?);
         let (diff, nested) = (git.text_diff(&base, "HEAD", diff_bytes_max)?, self.nested(git)?);
         Ok(WorktreeChanges { base, commit, files, diff, nested, notes })
     }

@@ -113,8 +113,11 @@ impl Patch {
     /// Returns whether a commit in a range has applied it, or the index has its changes.
     fn is_applied(&self, git: &Git, range: &str) -> Result<bool, GitError> {
         let reverse = ["apply", "--cached", "--reverse", "--check"];
+        let reversed = git.try_run(&reverse, self.text.as_bytes(), u64::MAX)?;
+        // git only warns if a file's mode differs.
+        let is_in_index = reversed.code == Some(0) && !reversed.errors.contains(" has type ");
         // A later task may have changed the same lines, so only the history can tell.
         Ok(!git.run(&["rev-list", "-1", "--grep", &self.trailer, range, "--"])?.is_empty()
-            || git.run_with_input(&reverse, self.text.as_bytes()).is_ok())
+            || is_in_index)
     }
 }

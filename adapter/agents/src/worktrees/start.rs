@@ -7,7 +7,7 @@ use super::Worktree;
 impl Worktree {
     /// Returns the branch that the owner had checked out when the task started; `None` for a folder
     /// that came from another machine.
-    fn start_branch(&self, git: &Git) -> Result<Option<String>, GitError> {
+    pub(super) fn start_branch(&self, git: &Git) -> Result<Option<String>, GitError> {
         let text = git.line(&["cat-file", "blob", &self.start_ref()])?.unwrap_or_default();
         Ok(text.lines().next().filter(|branch| !branch.is_empty()).map(str::to_owned))
     }

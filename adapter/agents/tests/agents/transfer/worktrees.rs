@@ -184,3 +184,33 @@ fn a_held_index_lock_is_a_transient_error() {
     fs::remove_file(lock).unwrap();
     assert_eq!(tree.collect("work", 999).unwrap().files, ["cart.txt"]);
 }
+
+#[test]
+fn diff_that_only_changes_a_mode_is_applied() {
+    let machines = Machines::new();
+    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let diff = "diff --git a/old b/old\nold mode 100644\nnew mode 100755\n".to_owned();
+    let earlier = DependencyResult { name: "task 1".to_owned(), revision: None, diff };
+    assert!(tree.prepare(&folder, &[earlier]).unwrap().is_empty());
+    assert!(git(&tree.folder, &["ls-tree", "HEAD", "old"]).starts_with("100755"));
+}
+
+#[test]
+fn result_names_skipped_rules_large_files_and_private_commits() {
+    let machines = Machines::new();
+    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    git(&folder, &["checkout", "-qb", "private"]);
+    write(&folder.join(".gitattributes"), "*.bin filter=lfs\n");
+    write(&folder.join(".worktreeinclude"), ".env\n");
+    commit(&folder, "private");
+    git(&folder, &["config", "commit.gpgSign", "true"]);
+    tree.prepare(&folder, &[]).unwrap();
+    assert!(tree.missing_content().unwrap().concat().contains(".worktreeinclude"));
+    write(&tree.folder.join("model.bin"), "weights");
+    let notes = tree.collect("work", 999).unwrap().notes.concat();
+    for words in
+        ["neither signed", "clone: model.bin", "private, whose commits that main lacks (1)"]
+    {
+        assert!(notes.contains(words), "{notes}");
+    }
+}
