@@ -145,8 +145,10 @@ impl Worktree {
             )
         });
         let included = self.folder.join(".worktreeinclude").exists().then(|| {
-"The files that .worktreeinclude names are missing: only `nexus repo add` copies \
- them.".to_owned()});
+            "The files that .worktreeinclude names are missing: only `nexus repo add` copies \
+ them."
+                .to_owned()
+        });
         Ok(pointers.into_iter().chain(empty).chain(included).collect())
     }
 

@@ -28,6 +28,7 @@ mod receipts;
 mod repos;
 pub mod respond;
 mod retention;
+pub mod route_table;
 mod search;
 pub mod socket;
 mod spool;
@@ -44,7 +45,7 @@ use std::sync::Arc;
 pub use agents::AgentServer;
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
-use axum::routing::{delete, get, post};
+use axum::handler::Handler as _;
 pub use bodies::BodyLimits;
 pub use bootstrap::BootstrapServer;
 use compat::coding;
@@ -70,6 +71,7 @@ use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workers::PATH_WORKERS;
 use nexus_rt::Jobs;
 use node::Node;
+use route_table::{INTERNAL, Route, Routes};
 pub use spool::Spool;
 
 /// The state that all handlers share.
@@ -96,120 +98,140 @@ pub struct Shared {
 }
 
 /// Returns the routes of the API. They are served only behind the [`Guard`].
-///
-/// Each method of a route needs a comment line, from which the reference of routes is generated.
-pub fn routes<S: Clone + Send + Sync + 'static>(shared: Arc<Shared>) -> Router<S> {
+pub fn routes(shared: Arc<Shared>) -> Router {
     let node = mcp::ThisNode { shared: Arc::clone(&shared), bearer: None };
     let mcp = mcp::Mcp::new(node, shared.set);
-    let mcp = Router::new()
-        // POST: Serve MCP over Streamable HTTP
-        .route(PATH_MCP, post(mcp::post).layer(DefaultBodyLimit::max(CALL_BYTES_MAX)))
-        .with_state(Arc::new(mcp));
-    Router::new()
-        .merge(mcp)
-        // POST: Call a tool
-        .route(PATH_CALL, post(tools::call).layer(DefaultBodyLimit::max(ToolCall::BYTES_MAX)))
-        // GET: Show the status of hooks (internal)
-        // POST: Report an agent's hook event
-        .route(PATH_HOOK, get(hook::status).post(hook::receive))
-        // POST: Wait up to 50 seconds for a notification for an agent
-        .route(PATH_WAIT, post(hook::wait))
-        // POST: Wait for a person's answer to an approval (internal)
-        .route(PATH_ASK, post(hook::ask))
-        // GET: List the tools with their schemas
-        .route(PATH_TOOLS, get(tools::list))
-        // GET: List the agents (`includeOffline`)
-        .route(PATH_PEERS, get(tools::peers))
-        // GET: List the items that wait for a person (`by=person:NAME`)
-        .route(PATH_INBOX, get(inbox::get))
-        // GET: List the delivery states of an agent's messages (`of`, `message`, `before`)
-        .route(PATH_RECEIPTS, get(receipts::list))
-        // GET: Search tasks, chat, documents, projects and sessions (`words`, `in`, `limit`)
-        .route(PATH_SEARCH_ALL, get(search::get))
-        // GET: Check that the node runs; needs no token
-        .route(PATH_HEALTH, get(health::health))
-        // GET: Check that the node can read and write (200 or 503); needs no token
-        .route(PATH_READY, get(health::ready))
-        // GET: Prove that the node knows the token (`nonce`); needs no token
-        .route(proof::PATH, get(health::proof))
-        // GET: Get Prometheus metrics
-        .route(PATH_METRICS, get(health::metrics))
-        // GET: Get the cluster's status
-        .route(PATH_CLUSTER, get(cluster::view))
-        // GET: Get digests of the state, to compare nodes (`wait=INDEX`)
-        .route(PATH_DIGEST, get(cluster::digest))
-        // DELETE: Remove a machine (internal)
-        .route(&format!("{PATH_MEMBERS}/{{name}}"), delete(cluster::remove))
-        // GET: List invites (internal)
-        // POST: Create an invite (internal)
-        .route(PATH_INVITES, get(invites::list).post(invites::create))
-        // DELETE: Revoke an invite (internal)
-        .route(&format!("{PATH_INVITES}/{{id}}"), delete(invites::withdraw))
-        // DELETE: Delete a document (internal)
-        .route(&format!("{PATH_DOCUMENTS}/{{id}}"), delete(documents::delete))
-        // GET: Download a project file
-        // PUT: Upload a project file
-        // DELETE: Delete a project file
-        .route(
-            &format!("{PATH_PROJECTS}/{{id}}/assets/{{name}}"),
-            get(assets::get).put(assets::put).delete(assets::delete),
+    api_routes().router.with_state(shared).merge(mcp_routes().router.with_state(Arc::new(mcp)))
+}
+
+/// Describes the routes of [`routes`].
+pub fn listing() -> Vec<Route> {
+    [mcp_routes().listing, api_routes().listing].concat()
+}
+
+fn mcp_routes() -> Routes<Arc<mcp::Mcp>> {
+    Routes::default().post(
+        PATH_MCP,
+        mcp::post.layer(DefaultBodyLimit::max(CALL_BYTES_MAX)),
+        "Serve MCP over Streamable HTTP",
+    )
+}
+
+fn api_routes() -> Routes<Arc<Shared>> {
+    Routes::default()
+        .post(
+            PATH_CALL,
+            tools::call.layer(DefaultBodyLimit::max(ToolCall::BYTES_MAX)),
+            "Call a tool",
         )
-        // GET: Get the quota for project files (internal)
-        // PUT: Set the quota (internal)
-        .route(PATH_QUOTA, get(quota::view).put(quota::set))
-        // GET: Get the retention periods (internal)
-        // PUT: Set or preview them (internal)
-        .route(PATH_RETENTION, get(retention::view).put(retention::set))
-        // GET: Download the whole diff of a task
-        .route(&format!("{PATH_TASKS}/{{id}}/diff"), get(tasks::diff))
-        // GET: List the workers
-        // POST: Change this machine's worker settings
-        .route(PATH_WORKERS, get(workers::list).post(workers::set))
-        // GET: Download a backup (internal)
-        .route(PATH_BACKUP, get(backup::get))
-        // DELETE: Stop listening on the LAN (internal)
-        .route(PATH_LAN, delete(invites::close_lan))
-        // POST: Stop the node (internal)
-        .route(PATH_STOP, post(health::stop))
-        // POST: Restart the node (internal)
-        .route(PATH_RESTART, post(upgrade::restart))
-        // GET: Look for a newer binary in the cluster (internal)
-        .route(PATH_PROGRAM, get(upgrade::view))
-        // GET: Download another machine's binary (internal)
-        .route(PATH_ARCHIVE, get(upgrade::archive))
+        .get(PATH_HOOK, hook::status, INTERNAL)
+        .post(PATH_HOOK, hook::receive, "Report an agent's hook event")
+        .post(PATH_WAIT, hook::wait, "Wait up to 50 seconds for a notification for an agent")
+        .post(PATH_ASK, hook::ask, INTERNAL)
+        .get(PATH_TOOLS, tools::list, "List the tools with their schemas")
+        .get(PATH_PEERS, tools::peers, "List the agents (`includeOffline`)")
+        .get(PATH_INBOX, inbox::get, "List the items that wait for a person (`by=person:NAME`)")
+        .get(
+            PATH_RECEIPTS,
+            receipts::list,
+            "List the delivery states of an agent's messages (`of`, `message`, `before`)",
+        )
+        .get(
+            PATH_SEARCH_ALL,
+            search::get,
+            "Search tasks, chat, documents, projects and sessions (`words`, `in`, `limit`)",
+        )
+        .merge(node_routes())
+        .merge(content_routes())
         .merge(coding::routes())
         .merge(repo_routes())
         .merge(profiles::routes())
         .merge(token_routes())
-        .with_state(shared)
 }
 
-fn token_routes() -> Router<Arc<Shared>> {
-    Router::new()
-        // GET: List the agent tokens (`all`)
-        // POST: Create an agent token
-        .route(PATH_TOKENS, get(tokens::list).post(tokens::create))
-        // DELETE: Revoke an agent token
-        .route(&format!("{PATH_TOKENS}/{{name}}"), delete(tokens::revoke))
+fn node_routes() -> Routes<Arc<Shared>> {
+    Routes::default()
+        .get(PATH_HEALTH, health::health, "Check that the node runs; needs no token")
+        .get(
+            PATH_READY,
+            health::ready,
+            "Check that the node can read and write (200 or 503); needs no token",
+        )
+        .get(
+            proof::PATH,
+            health::proof,
+            "Prove that the node knows the token (`nonce`); needs no token",
+        )
+        .get(PATH_METRICS, health::metrics, "Get Prometheus metrics")
+        .get(PATH_CLUSTER, cluster::view, "Get the cluster's status")
+        .get(
+            PATH_DIGEST,
+            cluster::digest,
+            "Get digests of the state, to compare nodes (`wait=INDEX`)",
+        )
+        .delete(&format!("{PATH_MEMBERS}/{{name}}"), cluster::remove, INTERNAL)
+        .get(PATH_INVITES, invites::list, INTERNAL)
+        .post(PATH_INVITES, invites::create, INTERNAL)
+        .delete(&format!("{PATH_INVITES}/{{id}}"), invites::withdraw, INTERNAL)
+        .get(PATH_WORKERS, workers::list, "List the workers")
+        .post(PATH_WORKERS, workers::set, "Change this machine's worker settings")
+        .get(PATH_BACKUP, backup::get, INTERNAL)
+        .delete(PATH_LAN, invites::close_lan, INTERNAL)
+        .post(PATH_STOP, health::stop, INTERNAL)
+        .post(PATH_RESTART, upgrade::restart, INTERNAL)
+        .get(PATH_PROGRAM, upgrade::view, INTERNAL)
+        .get(PATH_ARCHIVE, upgrade::archive, INTERNAL)
 }
 
-fn repo_routes() -> Router<Arc<Shared>> {
-    Router::new()
-        // GET: List the repositories
-        // POST: Add a clone on this machine, or change its settings
-        .route(PATH_REPOS, get(repos::list).post(repos::add))
-        // DELETE: Remove a repository from this machine (`by=person:NAME`)
-        .route(&format!("{PATH_REPOS}/{{name}}"), delete(repos::remove))
-        // POST: Update this machine's copy of a repository (internal)
-        .route(&format!("{PATH_REPOS}/{{name}}/sync"), post(repos::sync))
-        // POST: Run setup and check on the target branch, on this machine
-        .route(&format!("{PATH_REPOS}/{{name}}/check"), post(repos::check))
-        // POST: Wait for a due push to origin (internal)
-        .route(&format!("{PATH_REPOS}/{{name}}/wait-for-origin"), post(repos::wait_for_origin))
-        // POST: Move a branch that git has pushed (internal)
-        .route(&format!("{PATH_REPOS}/{{name}}/push"), post(repos::push))
-        // POST: Fetch a repository, so that git can clone it (internal)
-        .route(&format!("{PATH_REPOS}/{{name}}/clone"), post(repos::prepare_clone))
-        // GET: Get the progress of adding or cloning a repository (internal)
-        .route(PATH_REPO_PROGRESS, get(repos::progress))
+fn content_routes() -> Routes<Arc<Shared>> {
+    Routes::default()
+        .delete(&format!("{PATH_DOCUMENTS}/{{id}}"), documents::delete, INTERNAL)
+        .get(
+            &format!("{PATH_PROJECTS}/{{id}}/assets/{{name}}"),
+            assets::get,
+            "Download a project file",
+        )
+        .put(
+            &format!("{PATH_PROJECTS}/{{id}}/assets/{{name}}"),
+            assets::put,
+            "Upload a project file",
+        )
+        .delete(
+            &format!("{PATH_PROJECTS}/{{id}}/assets/{{name}}"),
+            assets::delete,
+            "Delete a project file",
+        )
+        .get(PATH_QUOTA, quota::view, INTERNAL)
+        .put(PATH_QUOTA, quota::set, INTERNAL)
+        .get(PATH_RETENTION, retention::view, INTERNAL)
+        .put(PATH_RETENTION, retention::set, INTERNAL)
+        .get(&format!("{PATH_TASKS}/{{id}}/diff"), tasks::diff, "Download the whole diff of a task")
+}
+
+fn token_routes() -> Routes<Arc<Shared>> {
+    Routes::default()
+        .get(PATH_TOKENS, tokens::list, "List the agent tokens (`all`)")
+        .post(PATH_TOKENS, tokens::create, "Create an agent token")
+        .delete(&format!("{PATH_TOKENS}/{{name}}"), tokens::revoke, "Revoke an agent token")
+}
+
+fn repo_routes() -> Routes<Arc<Shared>> {
+    Routes::default()
+        .get(PATH_REPOS, repos::list, "List the repositories")
+        .post(PATH_REPOS, repos::add, "Add a clone on this machine, or change its settings")
+        .delete(
+            &format!("{PATH_REPOS}/{{name}}"),
+            repos::remove,
+            "Remove a repository from this machine (`by=person:NAME`)",
+        )
+        .post(&format!("{PATH_REPOS}/{{name}}/sync"), repos::sync, INTERNAL)
+        .post(
+            &format!("{PATH_REPOS}/{{name}}/check"),
+            repos::check,
+            "Run setup and check on the target branch, on this machine",
+        )
+        .post(&format!("{PATH_REPOS}/{{name}}/wait-for-origin"), repos::wait_for_origin, INTERNAL)
+        .post(&format!("{PATH_REPOS}/{{name}}/push"), repos::push, INTERNAL)
+        .post(&format!("{PATH_REPOS}/{{name}}/clone"), repos::prepare_clone, INTERNAL)
+        .get(PATH_REPO_PROGRESS, repos::progress, INTERNAL)
 }

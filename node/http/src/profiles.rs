@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
-use axum::routing::{get, post};
-use axum::{Json, Router};
 use nexus_contract::ApiError;
 use nexus_contract::http::Done;
 use nexus_contract::profiles::{PATH_PROFILES, ProfileList, ProfileView};
@@ -14,22 +13,24 @@ use nexus_contract::profiles::{PATH_PROFILES, ProfileList, ProfileView};
 use crate::Shared;
 use crate::query::{ByPerson, Query};
 use crate::respond::{ErrorResponse, parse_body, path_segment};
+use crate::route_table::Routes;
 
 /// The segment of a path that has a profile's name.
 type Name = Result<Path<String>, PathRejection>;
 
 /// Returns the routes.
-pub(super) fn routes() -> Router<Arc<Shared>> {
-    Router::new()
-        // GET: List the profiles of agents
-        .route(PATH_PROFILES, get(list))
-        // GET: Get a profile
-        // PUT: Add a profile
-        // POST: Change a profile's settings
-        // DELETE: Remove a profile (`by=person:NAME`)
-        .route(&format!("{PATH_PROFILES}/{{name}}"), get(show).put(add).post(set).delete(remove))
-        // POST: Let this machine run a profile that another machine wrote (`revision`)
-        .route(&format!("{PATH_PROFILES}/{{name}}/trust"), post(trust))
+pub(super) fn routes() -> Routes<Arc<Shared>> {
+    Routes::default()
+        .get(PATH_PROFILES, list, "List the profiles of agents")
+        .get(&format!("{PATH_PROFILES}/{{name}}"), show, "Get a profile")
+        .put(&format!("{PATH_PROFILES}/{{name}}"), add, "Add a profile")
+        .post(&format!("{PATH_PROFILES}/{{name}}"), set, "Change a profile's settings")
+        .delete(&format!("{PATH_PROFILES}/{{name}}"), remove, "Remove a profile (`by=person:NAME`)")
+        .post(
+            &format!("{PATH_PROFILES}/{{name}}/trust"),
+            trust,
+            "Let this machine run a profile that another machine wrote (`revision`)",
+        )
 }
 
 async fn list(State(shared): State<Arc<Shared>>) -> Result<Json<ProfileList>, ErrorResponse> {

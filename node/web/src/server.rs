@@ -11,7 +11,6 @@ use axum::Router;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::{delete, get, post};
 use futures::FutureExt as _;
 use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
@@ -34,6 +33,7 @@ use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
 use nexus_contract::workers::PATH_WORKERS;
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_http::respond::{ErrorResponse, panicked};
+use nexus_node_http::route_table::{INTERNAL, Route, Routes};
 use nexus_node_http::socket::ClientConnection;
 use tower::{ServiceExt as _, service_fn};
 
@@ -45,23 +45,45 @@ use crate::{WebUi, logins};
 /// without a message.
 const URI_BYTES_MAX: usize = 4_096;
 
+/// Returns the part of the API that needs the web UI's state.
+fn api_routes() -> Routes<Arc<WebUi>> {
+    Routes::default()
+        .get(PATH_BROWSERS, logins::list, INTERNAL)
+        .post(PATH_BROWSERS, logins::create, INTERNAL)
+        .delete(&format!("{PATH_BROWSERS}/{{id}}"), logins::revoke, INTERNAL)
+        .get(
+            PATH_NOTIFICATIONS,
+            notifications::list,
+            "List a person's notification targets (`by=person:NAME`)",
+        )
+        .post(
+            PATH_NOTIFICATIONS,
+            notifications::add,
+            "Add a webhook or a command as a notification target",
+        )
+        .delete(
+            &format!("{PATH_NOTIFICATIONS}/{{id}}"),
+            notifications::remove,
+            "Remove a notification target (`by=person:NAME`)",
+        )
+        .post(PATH_NOTIFICATION_TEST, notifications::test, "Send a test notification")
+        .post(
+            PATH_DESKTOP,
+            notifications::set_desktop,
+            "Turn this machine's desktop notifications on or off",
+        )
+}
+
+/// Describes all routes of the API.
+pub fn listing() -> Vec<Route> {
+    [nexus_node_http::listing(), api_routes().listing].concat()
+}
+
 /// Returns the router of a listener.
 pub fn router(web: Arc<WebUi>) -> Router {
     let routes: Router = nexus_node_http::routes(Arc::clone(&web.api))
-        // GET: List the signed-in browsers (internal)
-        // POST: Create a login link (internal)
-        .route(PATH_BROWSERS, get(logins::list).post(logins::create))
-        // DELETE: Revoke a browser's access (internal)
-        .route(&format!("{PATH_BROWSERS}/{{id}}"), delete(logins::revoke))
-        // GET: List a person's notification targets (`by=person:NAME`)
-        // POST: Add a webhook or a command as a notification target
-        .route(PATH_NOTIFICATIONS, get(notifications::list).post(notifications::add))
-        // DELETE: Remove a notification target (`by=person:NAME`)
-        .route(&format!("{PATH_NOTIFICATIONS}/{{id}}"), delete(notifications::remove))
-        // POST: Send a test notification
-        .route(PATH_NOTIFICATION_TEST, post(notifications::test))
-        // POST: Turn this machine's desktop notifications on or off
-        .route(PATH_DESKTOP, post(notifications::set_desktop))
+        .with_state(())
+        .merge(api_routes().router)
         .merge(crate::routes())
         .fallback(fallback)
         .method_not_allowed_fallback(wrong_method)

@@ -24,7 +24,8 @@ impl Worktree {
             |value: &str| ["true", "yes", "on", "1"].contains(&value.to_lowercase().as_str());
         let rules = (has_hooks || config.get("commit.gpgsign").is_some_and(is_on)).then(|| {
             "nexus neither signed the commit nor ran commit hooks; after `nexus repo add` it \
-             does.".to_owned()
+             does."
+                .to_owned()
         });
         let filtered = git.filters_of(&files.iter().map(PathBuf::from).collect::<Vec<_>>())?;
         let large =
@@ -52,8 +53,10 @@ impl Worktree {
                 git.line(&["rev-list", "--count", &start, "--not", shared, "--"])?
             {
                 return Ok((count != "0").then(|| {
-                    format!("The task started from the branch {branch}, whose commits that \
-                             {shared} lacks ({count}) are not in this review.")
+                    format!(
+                        "The task started from the branch {branch}, whose commits that \
+                             {shared} lacks ({count}) are not in this review."
+                    )
                 }));
             }
         }

@@ -4,13 +4,13 @@ mod events;
 
 use std::sync::Arc;
 
+use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, delete, get, post};
-use axum::{Json, Router};
+use axum::routing::any;
 use nexus_contract::acp_agents::{AcpAgent, PATH_ACP_AGENTS};
 use nexus_contract::agents::{AgentKind, Changes, Run, Transcript};
 use nexus_contract::approvals::{
@@ -38,6 +38,7 @@ use serde_json::Value;
 use crate::Shared;
 use crate::query::{Query, QueryParams, bad_query, parse_bool};
 use crate::respond::{ErrorResponse, parse_body};
+use crate::route_table::{INTERNAL, Routes};
 
 /// The `device` value that selects all machines.
 const ALL: &str = "all";
@@ -47,60 +48,56 @@ const SESSIONS_DEFAULT: usize = 30;
 const AUDIT_MAX: usize = 10_000;
 
 /// Returns the routes.
-pub(crate) fn routes() -> Router<Arc<Shared>> {
-    Router::new()
-        // GET: List coding agents and runs; `elsewhere=true` adds your runs on other machines
-        .route(PATH_CODING, get(overview))
-        // GET: List sessions (`agent`, `workspace`, `limit`, `device=all`)
-        .route(PATH_SESSIONS, get(sessions))
-        // GET: Get a session's transcript
-        .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}"), get(session))
-        // GET: Search the sessions of all machines (`words`, `agent`, `limit`)
-        .route(PATH_SEARCH, get(search))
-        // GET: Report token usage (`per`, `days`)
-        .route(PATH_USAGE, get(usage))
-        // GET: Count the tokens used today, and by one agent (`id`, `since`)
-        .route(PATH_SPENT, get(spent))
-        // POST: Start a run
-        .route(PATH_SEND, post(send))
-        // POST: Stop a run
-        .route(PATH_STOP_RUN, post(stop))
-        // POST: Interrupt a session's turn
-        .route(PATH_INTERRUPT, post(interrupt))
-        // GET: Get the changes in a session's folder (internal)
-        .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}/changes"), get(changes))
-        // GET: Get a page of a session's messages and tool results (internal)
-        .route(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}/timeline"), get(timeline))
-        // POST: Move a session to another machine
-        .route(PATH_MOVE, post(move_session))
-        // GET: List the sessions that are copied to other machines
-        // POST: Start or stop copying a session
-        .route(PATH_COPIES, get(copies).post(copy))
-        // GET: Get a run; `after=N` waits for a later event
-        .route(&format!("{PATH_RUNS}/{{run}}"), get(run))
-        // GET: Stream the events of this machine's runs
-        .route(PATH_CODING_EVENTS, get(events::stream))
-        // GET: Stream run events over a WebSocket; first send `{"kind":"auth","token":TOKEN}`
-        .route(PATH_SOCKET, get(events::socket))
-        // GET: Read the audit log (`limit`)
-        .route(PATH_AUDIT, get(audit))
-        // POST: Grant permissions (`who`, `rights`, `agents`, `folders`, `seconds`, `device`)
-        .route(PATH_RIGHTS, post(rights))
-        // GET: List permissions
-        // POST: Set an access level (`who`, `access`)
-        .route(PATH_GRANTS, get(grants).post(grant))
-        // GET: List pending approvals
-        // POST: Answer an approval
-        .route(PATH_APPROVALS, get(approvals).post(answer))
-        // POST: Mark yourself as away or back
-        .route(PATH_AWAY, post(away))
-        // POST: Add a model as an agent
-        .route(PATH_ENDPOINTS, post(add_endpoint))
-        // POST: Add an ACP agent (`name`, `program`, `arguments`, `variables`)
-        .route(PATH_ACP_AGENTS, post(add_acp_agent))
-        // DELETE: Remove an added model or agent
-        .route(&format!("{PATH_ENDPOINTS}/{{name}}"), delete(remove_endpoint))
-        .route(&format!("{PATH_CODING}/{{action}}"), any(unknown_action))
+pub(crate) fn routes() -> Routes<Arc<Shared>> {
+    Routes::default()
+        .get(
+            PATH_CODING,
+            overview,
+            "List coding agents and runs; `elsewhere=true` adds your runs on other machines",
+        )
+        .get(PATH_SESSIONS, sessions, "List sessions (`agent`, `workspace`, `limit`, `device=all`)")
+        .get(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}"), session, "Get a session's transcript")
+        .get(PATH_SEARCH, search, "Search the sessions of all machines (`words`, `agent`, `limit`)")
+        .get(PATH_USAGE, usage, "Report token usage (`per`, `days`)")
+        .get(PATH_SPENT, spent, "Count the tokens used today, and by one agent (`id`, `since`)")
+        .post(PATH_SEND, send, "Start a run")
+        .post(PATH_STOP_RUN, stop, "Stop a run")
+        .post(PATH_INTERRUPT, interrupt, "Interrupt a session's turn")
+        .get(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}/changes"), changes, INTERNAL)
+        .get(&format!("{PATH_SESSIONS}/{{agent}}/{{id}}/timeline"), timeline, INTERNAL)
+        .post(PATH_MOVE, move_session, "Move a session to another machine")
+        .get(PATH_COPIES, copies, "List the sessions that are copied to other machines")
+        .post(PATH_COPIES, copy, "Start or stop copying a session")
+        .get(&format!("{PATH_RUNS}/{{run}}"), run, "Get a run; `after=N` waits for a later event")
+        .get(PATH_CODING_EVENTS, events::stream, "Stream the events of this machine's runs")
+        .get(
+            PATH_SOCKET,
+            events::socket,
+            r#"Stream run events over a WebSocket; first send `{"kind":"auth","token":TOKEN}`"#,
+        )
+        .get(PATH_AUDIT, audit, "Read the audit log (`limit`)")
+        .post(
+            PATH_RIGHTS,
+            rights,
+            "Grant permissions (`who`, `rights`, `agents`, `folders`, `seconds`, `device`)",
+        )
+        .get(PATH_GRANTS, grants, "List permissions")
+        .post(PATH_GRANTS, grant, "Set an access level (`who`, `access`)")
+        .get(PATH_APPROVALS, approvals, "List pending approvals")
+        .post(PATH_APPROVALS, answer, "Answer an approval")
+        .post(PATH_AWAY, away, "Mark yourself as away or back")
+        .post(PATH_ENDPOINTS, add_endpoint, "Add a model as an agent")
+        .post(
+            PATH_ACP_AGENTS,
+            add_acp_agent,
+            "Add an ACP agent (`name`, `program`, `arguments`, `variables`)",
+        )
+        .delete(
+            &format!("{PATH_ENDPOINTS}/{{name}}"),
+            remove_endpoint,
+            "Remove an added model or agent",
+        )
+        .unlisted(&format!("{PATH_CODING}/{{action}}"), any(unknown_action))
 }
 
 /// An error response of these routes.
