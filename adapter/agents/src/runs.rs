@@ -45,25 +45,26 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use nexus_contract::agents::{AgentKind, Run, RunEvent, RunStatus};
-use nexus_rt::{Clock, Jobs, lock};
-use nexus_vendors::driver::ServerRequest;
-pub use nexus_vendors::driver::{Decision, McpServer};
-use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::timeout;
-
-use crate::programs::Programs;
 use background::BackgroundSession;
 pub use container::{RunContainer, SOCKET_FOLDER};
 use exchange::Input;
 pub use exchange::{ApprovalHandler, ApprovalPrompt};
 pub use fence::Fence;
 use file::RunsFile;
+use nexus_contract::agents::{AgentKind, Run, RunEvent, RunStatus};
+use nexus_rt::{Clock, Jobs, lock};
+use nexus_vendors::driver::ServerRequest;
+pub use nexus_vendors::driver::{Decision, McpServer};
 use process_tree::ProcessTree;
 use record::Record;
 pub use request::{PriorSession, RunError, RunRequest, TASK_CHARACTERS_MAX, TEXT_CHARACTERS_MAX};
 pub use sandboxed::RunSandbox;
 use table::{RunTable, Task};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::timeout;
+use tracing::Instrument as _;
+
+use crate::programs::Programs;
 
 /// Extra time that [`Runs::shutdown`] waits for processes that have to be killed.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -230,7 +231,9 @@ impl Runs {
         let mut begun = run.clone();
         let task = lock(&shared.table).add(run, task)?;
         match task {
-            Some(task) => shared.jobs.spawn("agent run", work(Arc::clone(shared), task)),
+            Some(task) => {
+                shared.jobs.spawn("agent run", work(Arc::clone(shared), task).in_current_span());
+            }
             None => {
                 begun.status = RunStatus::Queued;
                 self.save_soon();
@@ -446,7 +449,9 @@ async fn work(shared: Arc<Shared>, first: Task) {
         // Saved before the agent starts, so that the next node can clean up if this one dies.
         shared.save().await;
         let run = task.run.clone();
-        let outcome = attempt::run(&shared, task).await;
+        let span = tracing::error_span!("run", run);
+        let outcome = attempt::run(&shared, task).instrument(span.clone()).await;
+        span.in_scope(|| tracing::info!("run ended"));
         next = shared.finish(&run, Some(outcome));
     }
     shared.save().await;

@@ -1,13 +1,14 @@
 //! `nexus service`, which installs the node as a system or user service, and `nexus logs`, which
 //! shows the log of that service or of `nexus up --detach`.
 
+mod logs;
 mod manager;
 mod unit;
 
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
+pub use logs::{LogsArgs, logs};
 use manager::Manager;
 use nexus_node_config::Folder;
 use nexus_vendors::install::program;
@@ -75,22 +76,6 @@ struct ScopeArgs {
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
-}
-
-/// Arguments of `nexus logs`.
-#[derive(Debug, clap::Args)]
-pub struct LogsArgs {
-    /// Keep printing new lines
-    #[arg(long, short)]
-    follow: bool,
-    /// Number of recent lines to show
-    #[arg(long, short = 'n', value_name = "N", default_value_t = 100)]
-    lines: u32,
-    /// Data folder [default on Linux: ~/.local/share/n2n-nexus]
-    #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
-    data: Option<PathBuf>,
-    #[command(flatten)]
-    scope: ScopeArgs,
 }
 
 impl ServiceArgs {
@@ -234,45 +219,6 @@ fn status(scope: &ScopeArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.hint("`nexus logs` shows why it stopped, and `nexus service install` starts it");
     }
     Ok(if is_running { Exit::Done } else { Exit::NotReachable })
-}
-
-/// Shows the log of the service, or of `nexus up --detach`.
-///
-/// # Errors
-/// If the log cannot be found or shown.
-pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let manager = args.scope.manager()?;
-    let folder = Folder::find(args.data.as_deref())?;
-    let detached = crate::detach::log_file(&folder);
-    let is_installed = manager.file().exists();
-    let is_current = folder.holder().map(|holder| was_written_since(&detached, holder.since));
-    let wants_service = is_installed && (args.scope.system || args.scope.user);
-    let has_detached = detached.exists() && (!is_installed || is_current == Some(true));
-    let mut command = if has_detached && !wants_service {
-        if is_current == Some(false) {
-            out.warning("this log is older than the running node, which may log to a terminal");
-        }
-        if detached.metadata().is_ok_and(|metadata| metadata.len() == 0) {
-            out.note(&format!("The log {} is empty.", detached.display()));
-        }
-        manager::tail(args.lines, args.follow, &detached)
-    } else {
-        if !is_installed {
-            out.hint("no service is installed, and a foreground `nexus up` logs to its terminal");
-        }
-        manager.log(args.lines, args.follow, &manager.log_file()?)
-    };
-    let ended = command.status().map_err(|error| {
-        let what = format!("cannot run {}", command.get_program().display());
-        anyhow::Error::new(error).context(what)
-    })?;
-    Ok(if ended.success() { Exit::Done } else { Exit::Failed })
-}
-
-/// Returns whether a file was modified in or after the second of a time in milliseconds.
-fn was_written_since(file: &Path, millis: u64) -> bool {
-    let seconds = file.metadata().ok().and_then(|metadata| u64::try_from(metadata.mtime()).ok());
-    seconds.is_some_and(|seconds| seconds >= millis / 1_000)
 }
 
 /// Returns the exit code for `nexus up`. launchd restarts a job after any failure, and cannot make

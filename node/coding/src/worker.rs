@@ -54,6 +54,7 @@ use progress::Progress;
 use runner::TaskRunner;
 use settings::WorkerSettings;
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument as _;
 
 use crate::components::Components;
 use crate::router::Router;
@@ -155,9 +156,12 @@ impl Worker {
             for found in here.unwrap_or_default().into_iter().flatten() {
                 let key = (found.task.id, found.work.epoch);
                 if known.insert(key) {
+                    let span = tracing::error_span!("work", task = key.0, epoch = key.1);
                     followed.push(async move {
                         match &found.work.started {
-                            Some(started) => Box::pin(self.runner.run(&found, started)).await,
+                            Some(started) => {
+                                Box::pin(self.runner.run(&found, started)).instrument(span).await;
+                            }
                             None => self.progress.renew_lease(&found).await,
                         }
                         tokio::time::sleep(POLL_INTERVAL).await;

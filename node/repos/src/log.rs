@@ -1,6 +1,6 @@
 //! Reads and writes of the replicated log that the components of this crate share.
 
-use nexus_domain::command::repos::RepoCommand;
+use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::repos::{self, Repository, Target};
 use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read};
 use nexus_node_core::machines::Machines;
@@ -16,10 +16,36 @@ use crate::error::RepoError;
 /// [`RepoError::Conflict`] if a compare-and-set fails, and [`RepoError::Unavailable`] if there is
 /// no quorum or the outcome is unknown.
 pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), RepoError> {
+    let step = if let RepoCommand::Report { task, report, .. } = &command {
+        step_of(report).zip(Some(*task))
+    } else {
+        None
+    };
     let command = Command::Repo(command.truncated());
     let request = Request { actor: Actor::Node, id: None, command };
     cluster.propose(request).await?;
+    if let Some((step, task)) = step {
+        tracing::info!(task, "{step}");
+    }
     Ok(())
+}
+
+/// Names a report for the diagnostic log, without its text, which may quote a person or an agent.
+fn step_of(report: &Report) -> Option<&'static str> {
+    Some(match report {
+        Report::Checkpoint(_) | Report::Blocked { why: None } => return None,
+        Report::Prepared { .. } => "workspace prepared",
+        Report::Submitted(_) => "result submitted",
+        Report::NotCommitted { .. } => "commit refused",
+        Report::Blocked { .. } => "blocked",
+        Report::Interrupted { .. } => "interrupted",
+        Report::NeedsPerson { .. } => "needs a person",
+        Report::Landed { .. } => "landed",
+        Report::Conflict { .. } => "merge conflict",
+        Report::MergeCheckFailed { .. } => "check of the merge failed",
+        Report::Checked { .. } => "result checked",
+        Report::FollowedUp { .. } => "work resumed in the workspace",
+    })
 }
 
 /// Returns a repository from the local state.

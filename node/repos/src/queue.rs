@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex};
 use job::Job;
 use nexus_domain::Event;
 use nexus_node_core::Context;
+use tracing::Instrument as _;
 
 use crate::checks::Checks;
 use crate::jobs::run_due;
@@ -57,7 +58,9 @@ impl MergeQueue {
             let jobs = cluster.read_local(|view| Job::all_of(view, cluster.node()));
             let mut due = Vec::new();
             for job in jobs.unwrap_or_default() {
-                due.push(((job.task, job.epoch), async move { Box::pin(job.run(self)).await }));
+                let span = tracing::error_span!("merge", task = job.task, epoch = job.epoch);
+                let key = (job.task, job.epoch);
+                due.push((key, async move { Box::pin(job.run(self)).await }.instrument(span)));
             }
             due
         };

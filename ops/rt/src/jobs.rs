@@ -106,18 +106,26 @@ impl Jobs {
         T: Send + 'static,
         W: FnOnce() -> T + Send + 'static,
     {
-        let guard = self.running.enter(name);
+        let result = self.run_blocking(name, Box::new(move || Box::new(work())));
+        async move { Ok(*result.await?.downcast().expect("the job returns the result of `work`")) }
+    }
+
+    fn run_blocking(
+        &self,
+        name: &'static str,
+        work: Box<dyn FnOnce() -> AnyResult + Send>,
+    ) -> BoxFuture<'static, Result<AnyResult, JobError>> {
+        let (guard, span) = (self.running.enter(name), tracing::Span::current());
         let handle = self.start_blocking(Box::new(move || {
             let _guard = guard;
-            Box::new(work())
+            span.in_scope(work)
         }));
-        async move {
-            let result = handle.await.map_err(|error| match error.try_into_panic() {
+        Box::pin(async move {
+            handle.await.map_err(|error| match error.try_into_panic() {
                 Ok(panic) => JobError::Panicked { name, message: panic_message(&*panic) },
                 Err(_cancelled) => JobError::Cancelled { name },
-            })?;
-            Ok(*result.downcast().expect("the job returns the result of `work`"))
-        }
+            })
+        })
     }
 
     /// Jobs are boxed, because tokio's task machinery is compiled again for each type of job.

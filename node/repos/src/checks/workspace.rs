@@ -112,6 +112,8 @@ impl CheckWorkspace {
         let ran = ran.map_err(|error| {
             RepoError::Unavailable(format!("cannot start `{command}`: {error}"))
         })?;
+        tracing::info!(commit, exit_code = ran.exit_code, took = ?ran.duration, "setup or check \
+                                                                                 ended");
         Ok(Check {
             command: command.to_owned(),
             commit: commit.to_owned(),

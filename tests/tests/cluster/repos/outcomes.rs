@@ -236,3 +236,19 @@ async fn worker_on_mains_power_prevents_idle_sleep_only_during_a_task() {
     wait::file(&home.join("released"), TIMEOUT).await;
     assert_eq!(std::fs::read_to_string(home.join("held")).unwrap(), "--what=idle\n");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_of_a_task_have_its_run_check_and_merge() {
+    let team = Team::with_project(&[], &["--check", "true"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.land(&id).await;
+    let node = &team.available().node;
+    let log: String = team.machines.iter().map(|machine| machine.node.log()).collect();
+    std::fs::write(format!("{}.log", node.data().display()), log).unwrap();
+    let shown = node.nexus(&["logs", "--task", &id]).await.success().stdout;
+    for words in ["workspace prepared", "run ended", "check ended", "result submitted", "merge"] {
+        assert_has(&shown, words);
+    }
+    let other = node.nexus(&["logs", "--task", "11"]).await.success();
+    assert!(other.stdout.is_empty() && other.stderr.contains("no line about task 11"), "{other}");
+}

@@ -1,0 +1,126 @@
+//! `nexus logs`: shows the node's log, or the lines about one task.
+
+use std::io::{self, BufRead as _, BufReader};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use nexus_node_config::{Folder, value};
+
+use super::{ScopeArgs, manager};
+use crate::out::Out;
+use crate::{Exit, Failure};
+
+/// The largest number of lines that `journalctl` accepts.
+const ALL_LINES: u32 = i32::MAX.unsigned_abs();
+
+/// Arguments of `nexus logs`.
+#[derive(Debug, clap::Args)]
+pub struct LogsArgs {
+    /// Keep printing new lines
+    #[arg(long, short)]
+    follow: bool,
+    /// Number of recent lines to show
+    #[arg(long, short = 'n', value_name = "N", default_value_t = 100)]
+    lines: u32,
+    /// Show all of this machine's lines about a task, its runs and its merge
+    #[arg(long, value_name = "ID", conflicts_with = "lines", value_parser = value::whole_number)]
+    task: Option<u64>,
+    /// Data folder [default on Linux: ~/.local/share/n2n-nexus]
+    #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
+    data: Option<PathBuf>,
+    #[command(flatten)]
+    scope: ScopeArgs,
+}
+
+/// Shows the log of the service, or of `nexus up --detach`.
+///
+/// # Errors
+/// If the log cannot be found or shown.
+pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let manager = args.scope.manager()?;
+    let folder = Folder::find(args.data.as_deref())?;
+    let detached = crate::detach::log_file(&folder);
+    let is_installed = manager.file().exists();
+    let is_current = folder.holder().map(|holder| was_written_since(&detached, holder.since));
+    let wants_service = is_installed && (args.scope.system || args.scope.user);
+    let has_detached = detached.exists() && (!is_installed || is_current == Some(true));
+    let lines = if args.task.is_some() { ALL_LINES } else { args.lines };
+    let mut command = if has_detached && !wants_service {
+        if is_current == Some(false) {
+            out.warning("this log is older than the running node, which may log to a terminal");
+        }
+        if detached.metadata().is_ok_and(|metadata| metadata.len() == 0) {
+            out.note(&format!("The log {} is empty.", detached.display()));
+        }
+        manager::tail(lines, args.follow, &detached)
+    } else {
+        if !is_installed {
+            out.hint("no service is installed, and a foreground `nexus up` logs to its terminal");
+        }
+        manager.log(lines, args.follow, &manager.log_file()?)
+    };
+    let shown = match args.task {
+        Some(task) => show_task(&mut command, task, out),
+        None => command.status().map(|status| status.success()),
+    };
+    let is_shown = shown.map_err(|error| {
+        let what = format!("cannot run {}", command.get_program().display());
+        anyhow::Error::new(error).context(what)
+    })?;
+    Ok(if is_shown { Exit::Done } else { Exit::Failed })
+}
+
+/// Returns whether a file was modified in or after the second of a time in milliseconds.
+fn was_written_since(file: &Path, millis: u64) -> bool {
+    let seconds = file.metadata().ok().and_then(|metadata| u64::try_from(metadata.mtime()).ok());
+    seconds.is_some_and(|seconds| seconds >= millis / 1_000)
+}
+
+/// Runs a command that prints the log, and shows a task's lines. Returns whether it succeeded.
+fn show_task(command: &mut Command, task: u64, out: &mut Out) -> io::Result<bool> {
+    let mut child = command.stdout(Stdio::piped()).spawn()?;
+    let mut is_found = false;
+    for line in child.stdout.take().into_iter().flat_map(|log| BufReader::new(log).split(b'\n')) {
+        let line = String::from_utf8_lossy(&line?).into_owned() + "\n";
+        if !is_about(&line, task) {
+            continue;
+        }
+        is_found = true;
+        if let Err(error) = out.contents_part(line.as_bytes()) {
+            child.kill()?;
+            return if error.kind() == io::ErrorKind::BrokenPipe { Ok(true) } else { Err(error) };
+        }
+    }
+    if !is_found {
+        out.note(&format!("This machine's log has no line about task {task}."));
+        out.hint(&format!("`nexus task show {task}` names the machines that worked on it"));
+    }
+    Ok(child.wait()?.success())
+}
+
+/// Returns whether a line in either log format has this id in a field `task`.
+fn is_about(line: &str, task: u64) -> bool {
+    let mut values =
+        ["{task=", " task=", "\"task\":"].into_iter().flat_map(|name| line.split(name).skip(1));
+    values.any(|rest| {
+        rest.split([' ', ',', '}', '\n']).next().is_some_and(|id| id.parse() == Ok(task))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn task_is_found_in_spans_and_fields_of_both_formats() {
+        for line in ["merge{task=12}: x", "failed task=12\n", r#"{"spans":[{"task":12,"a":1}]}"#] {
+            assert_eq!(
+                [1, 12, 120].map(|task| is_about(line, task)),
+                [false, true, false],
+                "{line}"
+            );
+        }
+        assert!(!is_about("subtask=12", 12));
+    }
+}
