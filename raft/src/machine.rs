@@ -174,7 +174,7 @@ pub(crate) fn write_entries<'a>(
 }
 
 /// Puts [`KnownBug::ReusedNodeId`] back: an admission takes the highest member's id plus one.
-fn reuse_node_id(state: &impl nexus_domain::Read, entry: &mut nexus_domain::Entry) {
+fn reuse_node_id(state: &dyn nexus_domain::Read, entry: &mut nexus_domain::Entry) {
     use nexus_domain::command::{ClusterCommand, Command};
     if matches!(entry.proposal.command, Command::Cluster(ClusterCommand::Admit { .. }))
         && let Some(highest) = nexus_domain::cluster::members(state).unwrap_or_default().last()

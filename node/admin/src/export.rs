@@ -94,7 +94,7 @@ All times are in UTC.
 ///
 /// # Errors
 /// If the state cannot be read, or a file cannot be written.
-pub fn write(state: &impl Read, folder: &Path) -> Result<ExportCounts, ExportError> {
+pub fn write(state: &dyn Read, folder: &Path) -> Result<ExportCounts, ExportError> {
     let mut counts = ExportCounts::default();
     let mut root = Folder::new(folder)?;
     root.text("README.md", README)?;
@@ -142,7 +142,7 @@ fn count<T>(list: &[T]) -> u64 {
 }
 
 fn write_meetings(
-    state: &impl Read,
+    state: &dyn Read,
     root: &mut Folder,
     counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
@@ -162,7 +162,7 @@ fn write_meetings(
 }
 
 fn write_mail(
-    state: &impl Read,
+    state: &dyn Read,
     root: &mut Folder,
     counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
@@ -187,7 +187,7 @@ fn write_mail(
 }
 
 fn write_projects(
-    state: &impl Read,
+    state: &dyn Read,
     root: &mut Folder,
     counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
@@ -221,7 +221,7 @@ fn write_projects(
 }
 
 fn write_documents(
-    state: &impl Read,
+    state: &dyn Read,
     root: &mut Folder,
     counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
@@ -247,7 +247,7 @@ fn write_documents(
 }
 
 fn write_tasks(
-    state: &impl Read,
+    state: &dyn Read,
     root: &mut Folder,
     counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
@@ -355,7 +355,7 @@ impl Folder {
 
     fn body(
         &mut self,
-        state: &impl Read,
+        state: &dyn Read,
         name: &str,
         body: bodies::Body,
     ) -> Result<String, ExportError> {

@@ -221,7 +221,7 @@ fn check_options(
 }
 
 fn approval_view(
-    state: &impl Read,
+    state: &dyn Read,
     approval: &Approval,
     device: String,
 ) -> Result<ApprovalView, Fault> {

@@ -388,7 +388,7 @@ impl Move<'_> {
 }
 
 /// Returns the unfinished task of an added repository for which an agent was started.
-fn repository_task_of(state: &impl Read, agent: &str) -> Result<Option<u64>, Fault> {
+fn repository_task_of(state: &dyn Read, agent: &str) -> Result<Option<u64>, Fault> {
     for repo in repos::all(state)? {
         for task in repos::tasks_of(state, &repo.id) {
             let task = task?;

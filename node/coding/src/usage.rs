@@ -212,7 +212,7 @@ const STAGES: [tasks::Stage; 9] = [
 ];
 
 /// Returns the costs of the tasks that were worked on since a time.
-pub(crate) fn task_costs(state: &impl Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
+pub(crate) fn task_costs(state: &dyn Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
     let mut rows = Vec::new();
     for task in STAGES.into_iter().flat_map(|stage| tasks::in_stage(state, stage)) {
         let tasks::Task { id, title, work, updated_at, .. } = task?;

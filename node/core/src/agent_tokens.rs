@@ -160,7 +160,7 @@ pub fn hash(bytes: impl AsRef<[u8]>) -> String {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn authority_pin(state: &impl Read) -> Result<String, Fault> {
+pub fn authority_pin(state: &dyn Read) -> Result<String, Fault> {
     Ok(cluster::info(state)?.map(|info| hash(info.authority)).unwrap_or_default())
 }
 
@@ -169,7 +169,7 @@ pub fn authority_pin(state: &impl Read) -> Result<String, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn now(context: &Context, state: &impl Read) -> Result<u64, Fault> {
+pub fn now(context: &Context, state: &dyn Read) -> Result<u64, Fault> {
     Ok(clock::clock(state)?.at.max(context.clock.wall_millis()))
 }
 

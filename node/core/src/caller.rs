@@ -320,7 +320,7 @@ pub fn person_caller(person: &str) -> Caller {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn participant(state: &impl Read, id: &str) -> Result<Participant, Fault> {
+pub fn participant(state: &dyn Read, id: &str) -> Result<Participant, Fault> {
     Ok(Participant { id: id.to_owned(), name: name_of(state, id)? })
 }
 

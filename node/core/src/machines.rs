@@ -28,7 +28,7 @@ impl Machines {
     ///
     /// # Errors
     /// If the local state cannot be read.
-    pub fn load(view: &impl Read) -> Result<Self, Fault> {
+    pub fn load(view: &dyn Read) -> Result<Self, Fault> {
         let members = cluster::members(view)?.into_iter();
         let names = members.map(|member| (member.id, member.name)).collect();
         let noted = conversations::nodes(view)?.into_iter();
@@ -89,7 +89,7 @@ pub fn require_permanent(handle: &Cluster, action: &str) -> Result<(), ApiError>
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn temporary_members(state: &impl Read) -> Result<BTreeSet<NodeId>, Fault> {
+pub fn temporary_members(state: &dyn Read) -> Result<BTreeSet<NodeId>, Fault> {
     let members = cluster::members(state)?.into_iter();
     Ok(members.filter(|member| member.temporary.is_some()).map(|member| member.id).collect())
 }

@@ -40,7 +40,7 @@ impl Peers {
     /// # Errors
     /// A fault if the state cannot be read.
     pub fn read(
-        state: &impl Read,
+        state: &dyn Read,
         repo: &str,
         own: NodeId,
         first: &[NodeId],

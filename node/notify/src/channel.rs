@@ -152,7 +152,7 @@ impl<'a> Channel<'a> {
         })
     }
 
-    fn facts(&self, state: &impl Read, target: &Target, inbox: &Inbox) -> Result<Facts, Fault> {
+    fn facts(&self, state: &dyn Read, target: &Target, inbox: &Inbox) -> Result<Facts, Fault> {
         let own = self.notifier.context.cluster.node();
         let seen = notifications::seen(state, self.person)?;
         let own_items = own_items(state, inbox)?;
@@ -262,7 +262,7 @@ fn is_request(item: &Item) -> bool {
 
 /// Returns the keys of the votes that the person has opened, and of the tasks that they have just
 /// added or assigned.
-fn own_items(state: &impl Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault> {
+fn own_items(state: &dyn Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault> {
     let mut keys = BTreeSet::new();
     for (item, subject) in entries(&inbox.pending, &inbox.person) {
         let is_own = match subject {
@@ -287,7 +287,7 @@ fn own_items(state: &impl Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault
 }
 
 /// Returns the keys of the pending approvals of one machine, or of all.
-fn approval_keys(state: &impl Read, machine: Option<NodeId>) -> Result<BTreeSet<String>, Fault> {
+fn approval_keys(state: &dyn Read, machine: Option<NodeId>) -> Result<BTreeSet<String>, Fault> {
     let mut approvals = agents::waiting(state)?;
     approvals.retain(|approval| machine.is_none_or(|machine| approval.node == machine));
     Ok(approvals.iter().map(|approval| approval_key(&approval.id)).collect())

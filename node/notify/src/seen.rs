@@ -91,7 +91,7 @@ fn is_request_key(key: &str) -> bool {
 
 /// Returns the keys that the log lacks, if another machine or a webhook could need them.
 fn needed_in_log(
-    state: &impl Read,
+    state: &dyn Read,
     person: &str,
     keys: BTreeSet<String>,
 ) -> Result<Vec<String>, Fault> {

@@ -88,7 +88,7 @@ async fn with_backup<T: Send + 'static>(
     job.await.map_err(|error| RepoError::Unavailable(error.to_string()))
 }
 
-fn recorded(state: &impl Read) -> Result<Vec<Recorded>, Fault> {
+fn recorded(state: &dyn Read) -> Result<Vec<Recorded>, Fault> {
     let mut all = Vec::new();
     for repo in repos::all(state)? {
         let Some(head) = repo.target.as_ref().map(|it| it.head.commit.clone()) else { continue };

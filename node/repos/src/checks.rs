@@ -328,7 +328,7 @@ pub fn refused_hosts_note(log: &NetworkLog) -> Option<String> {
 
 /// Returns the repositories that a node holds, and for each whether it has a task that the node may
 /// have to merge.
-fn held(state: &impl Read, node: NodeId) -> Result<BTreeMap<String, bool>, Fault> {
+fn held(state: &dyn Read, node: NodeId) -> Result<BTreeMap<String, bool>, Fault> {
     let mut held = BTreeMap::new();
     for repo in repos::all(state)? {
         if repo.holder(node).is_some() {

@@ -112,7 +112,7 @@ pub(crate) async fn read_confirmed<T: Send>(
 
 /// Returns the machines that may merge and push, whether they are up or not: a repository's
 /// workers, or if it has none, the machines that have added it.
-pub(crate) fn mergers(state: &impl Read, repo: &str) -> Result<Vec<NodeId>, Fault> {
+pub(crate) fn mergers(state: &dyn Read, repo: &str) -> Result<Vec<NodeId>, Fault> {
     let workers = repos::workers(state, repo)?;
     if !workers.is_empty() {
         return Ok(workers);

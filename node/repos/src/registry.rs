@@ -77,7 +77,7 @@ struct Entry {
 
 impl Entry {
     /// Returns all added repositories, by name.
-    fn all(state: &impl Read) -> Result<Vec<Self>, Fault> {
+    fn all(state: &dyn Read) -> Result<Vec<Self>, Fault> {
         let entry = |mut repo: repos::Repository| {
             repo.holders.retain(|holder| holder.is_added);
             let repos::Repository { id, name, target, holders, container } = repo;

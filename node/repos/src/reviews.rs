@@ -44,7 +44,7 @@ struct Job {
 }
 
 impl Job {
-    fn all_of(state: &impl Read, node: NodeId) -> Result<Vec<Self>, Fault> {
+    fn all_of(state: &dyn Read, node: NodeId) -> Result<Vec<Self>, Fault> {
         let mut jobs = Vec::new();
         if repos::all(state)?.iter().any(|repo| repo.holder(node).is_some()) {
             for task in tasks::in_stage(state, Stage::Review).take(SCAN_MAX) {
@@ -54,7 +54,7 @@ impl Job {
         Ok(jobs)
     }
 
-    fn of(state: &impl Read, task: Task, node: NodeId) -> Result<Option<Self>, Fault> {
+    fn of(state: &dyn Read, task: Task, node: NodeId) -> Result<Option<Self>, Fault> {
         let Some(work) = task.work else { return Ok(None) };
         if tasks::checker(state, &work)? != Some(node) {
             return Ok(None);
@@ -63,7 +63,7 @@ impl Job {
         Ok(work.code.and_then(|it| Some(Self { repo: it.repo, task, epoch, result: it.result? })))
     }
 
-    fn is_current(&self, state: &impl Read, node: NodeId) -> Result<bool, Fault> {
+    fn is_current(&self, state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
         let Some(task) = tasks::task(state, self.task)? else { return Ok(false) };
         Ok(Self::of(state, task, node)?.is_some_and(|now| now.epoch == self.epoch))
     }

@@ -208,7 +208,7 @@ fn key(kind: Kind, id: impl std::fmt::Display) -> String {
     format!("{}/{id}", kind.as_str())
 }
 
-fn list_documents(state: &impl Read, revisions: &mut Revisions) -> Result<(), Fault> {
+fn list_documents(state: &dyn Read, revisions: &mut Revisions) -> Result<(), Fault> {
     let mut before = None;
     loop {
         let page = documents::list(state, before, usize::MAX)?;
@@ -221,7 +221,7 @@ fn list_documents(state: &impl Read, revisions: &mut Revisions) -> Result<(), Fa
     }
 }
 
-fn list_projects(state: &impl Read, revisions: &mut Revisions) -> Result<(), Fault> {
+fn list_projects(state: &dyn Read, revisions: &mut Revisions) -> Result<(), Fault> {
     for id in projects::ids(state) {
         let Some(project) = projects::project(state, &id?)? else { continue };
         let manifest = &project.manifest;
@@ -234,7 +234,7 @@ fn list_projects(state: &impl Read, revisions: &mut Revisions) -> Result<(), Fau
 
 /// Lists the blocks of a room. Messages never change, so their range identifies a block's content.
 /// The time of the last one tells it from that of another history, as after a restore.
-fn list_messages(state: &impl Read, room: &Room, revisions: &mut Revisions) -> Result<(), Fault> {
+fn list_messages(state: &dyn Read, room: &Room, revisions: &mut Revisions) -> Result<(), Fault> {
     let newest = chat::last_id(state, room)?;
     let mut after = newest.saturating_sub(chat::count(state, room)?);
     while after < newest {

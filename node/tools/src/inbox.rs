@@ -87,7 +87,7 @@ impl Inbox {
 }
 
 /// Returns each problem of a worker once, however many repositories it affects.
-fn paused_workers(state: &impl Read) -> Result<Vec<PausedWorker>, Fault> {
+fn paused_workers(state: &dyn Read) -> Result<Vec<PausedWorker>, Fault> {
     let mut found = BTreeMap::<_, Vec<_>>::new();
     for repo in repos::all(state)? {
         for holder in repo.holders {
@@ -108,7 +108,7 @@ fn paused_workers(state: &impl Read) -> Result<Vec<PausedWorker>, Fault> {
 
 /// Returns the start of each vote's phase, and the time of each draft's message.
 fn load_times(
-    state: &impl Read,
+    state: &dyn Read,
     pending: &Pending,
     person: &str,
 ) -> Result<BTreeMap<String, u64>, Fault> {

@@ -81,7 +81,7 @@ impl GivenNames {
 
 /// Returns the ids of conversations that had this name until they went offline, the most recent
 /// first.
-pub(crate) fn offline_with_name(state: &impl Read, name: &str) -> Result<Vec<String>, Fault> {
+pub(crate) fn offline_with_name(state: &dyn Read, name: &str) -> Result<Vec<String>, Fault> {
     let known = conversations::peers(state, Some(0), usize::MAX)?;
     let named = known.into_iter().filter(|row| row.name == name);
     Ok(named.map(|row| row.id).take(OFFLINE_MAX).collect())
@@ -89,7 +89,7 @@ pub(crate) fn offline_with_name(state: &impl Read, name: &str) -> Result<Vec<Str
 
 /// Returns the names of a kind, without that of the caller `except`. Of meetings and documents it
 /// returns only the newest.
-fn names(state: &impl Read, kind: Kind, except: Option<&str>) -> Result<Vec<String>, Fault> {
+fn names(state: &dyn Read, kind: Kind, except: Option<&str>) -> Result<Vec<String>, Fault> {
     Ok(match kind {
         Kind::Participant => {
             let rows = conversations::peers(state, Some(0), usize::MAX)?.into_iter();

@@ -31,11 +31,11 @@ use crate::entry::NodeId;
 use crate::people::{check_person, is_person};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Fault, Store};
+use crate::store::Fault;
 use crate::{limits, texts};
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &AgentCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -64,10 +64,7 @@ pub(crate) fn run(
 }
 
 /// Deletes a removed member's data: the grants that it gave and received, and its approvals.
-pub(crate) fn forget_member(
-    context: &mut Context<'_, impl Store>,
-    node: NodeId,
-) -> Result<(), Fault> {
+pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     permissions::forget(context, node)?;
     temporary::forget(context, node)?;
     close_all(context, node)

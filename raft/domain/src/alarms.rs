@@ -10,7 +10,7 @@ use crate::due::{self, Due};
 use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::{ALARM_TICK, ALARMS};
 use crate::{agents, reminders, tasks, tokens};
 
@@ -50,7 +50,7 @@ pub(crate) fn resolve_time(now: Clock, when: TimeSpec) -> Result<u64, Rejection>
 
 /// Sets, moves or clears an alarm.
 pub(crate) fn set(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     alarm: Alarm,
     id: u64,
     before: Option<u64>,
@@ -69,7 +69,7 @@ pub(crate) fn set(
 }
 
 /// Sets the timer for the first alarm, based on the current clock.
-pub(crate) fn arm_timer(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+pub(crate) fn arm_timer(context: &mut Context<'_>) -> Result<(), Fault> {
     if let Some(tick) = ALARM_TICK.get(context.state, ())? {
         due::disarm(context.state, &timer(tick))?;
         ALARM_TICK.delete(context.state, ())?;
@@ -81,7 +81,7 @@ pub(crate) fn arm_timer(context: &mut Context<'_, impl Store>) -> Result<(), Fau
 }
 
 /// Handles the first alarm, if its time has come.
-pub(crate) fn fire(context: &mut Context<'_, impl Store>) -> Result<Reply, CommandError> {
+pub(crate) fn fire(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     let due = first(context.state)?.filter(|(at, ..)| *at <= context.now.at);
     if let Some(key @ (_, kind, id)) = due {
         ALARMS.delete(context.state, key)?;
@@ -103,6 +103,6 @@ pub(crate) fn timer(due: u64) -> Due {
     Due { due, kind: DueKind::Alarm, id: "first".into(), generation: 1 }
 }
 
-fn first(state: &impl Read) -> Result<Option<(u64, u8, u64)>, Fault> {
+fn first(state: &dyn Read) -> Result<Option<(u64, u8, u64)>, Fault> {
     ALARMS.keys(state, ALARMS.all(), Direction::Forward).next().transpose()
 }

@@ -47,7 +47,7 @@ use crate::{
 /// # Errors
 /// A fault if the state cannot be read or written, or needs a newer binary.
 pub fn apply(
-    store: &mut impl Store,
+    store: &mut dyn Store,
     entry: &Entry,
     events: &mut Vec<Event>,
 ) -> Result<Result<Reply, Rejection>, Fault> {
@@ -98,7 +98,7 @@ fn check_ids(entry: &Entry) -> Result<(), Rejection> {
 
 /// Runs a request for the first time, and records its answer if it has to be kept.
 fn run_new(
-    store: &mut impl Store,
+    store: &mut dyn Store,
     entry: &Entry,
     now: Clock,
     hash: [u8; 16],
@@ -140,7 +140,7 @@ fn run_new(
 /// Checks that the actor may propose this command through this node. Returns the caller's row, if
 /// the caller is registered.
 fn authorize(
-    store: &impl Store,
+    store: &dyn Store,
     entry: &Entry,
     watermark: Option<&Watermark>,
 ) -> Result<Result<Option<CallerRow>, Rejection>, Fault> {
@@ -172,7 +172,7 @@ fn authorize(
 
 /// Runs the command on an overlay of its own, which is discarded if the command is refused.
 fn run_command(
-    store: &mut impl Store,
+    store: &mut dyn Store,
     entry: &Entry,
     now: Clock,
     caller: Option<&CallerRow>,

@@ -125,7 +125,7 @@ impl Storage {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn storage(state: &impl Read) -> Result<Storage, Fault> {
+pub fn storage(state: &dyn Read) -> Result<Storage, Fault> {
     Ok(tables::STORAGE.get(state, ())?.unwrap_or_default())
 }
 
@@ -137,7 +137,7 @@ pub fn storage(state: &impl Read) -> Result<Storage, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn read(
-    state: &impl Read,
+    state: &dyn Read,
     body: Body,
     offset: u64,
     limit: u64,
@@ -164,7 +164,7 @@ pub fn read(
 }
 
 /// Returns an entire text.
-pub(crate) fn text(state: &impl Read, body: Body) -> Result<String, Fault> {
+pub(crate) fn text(state: &dyn Read, body: Body) -> Result<String, Fault> {
     let damaged = |what| Fault::at(&tables::CHUNKS.key((body.number, 0)), what);
     let bytes = read(state, body, 0, limits::TEXT_BYTES_MAX)?;
     let bytes = bytes.ok_or_else(|| damaged("the text is not there"))?;
@@ -182,7 +182,7 @@ pub(crate) enum Text<'a> {
 
 /// Checks a text that is to replace `replaced`: its length, its upload, and the quota.
 pub(crate) fn check_text<'a>(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     field: &str,
     content: &'a Content,
     replaced: Option<Body>,
@@ -218,7 +218,7 @@ fn text_full(field: &str, room: u64) -> Rejection {
 
 /// Stores a checked text in place of `replaced`.
 pub(crate) fn store_text(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     text: Text<'_>,
     replaced: Option<Body>,
 ) -> Result<Body, Fault> {
@@ -240,7 +240,7 @@ pub(crate) fn store_text(
 }
 
 /// Deletes a text that nothing refers to any more.
-pub(crate) fn drop_text(context: &mut Context<'_, impl Store>, body: Body) -> Result<(), Fault> {
+pub(crate) fn drop_text(context: &mut Context<'_>, body: Body) -> Result<(), Fault> {
     let mut storage = storage(context.state)?;
     storage.text_bytes = storage.text_bytes.saturating_sub(body.size);
     tables::STORAGE.put(context.state, (), &storage)?;
@@ -249,7 +249,7 @@ pub(crate) fn drop_text(context: &mut Context<'_, impl Store>, body: Body) -> Re
 
 /// Stores a new body that fits one chunk.
 pub(crate) fn put(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     storage: &mut Storage,
     bytes: &[u8],
 ) -> Result<Body, Fault> {

@@ -27,7 +27,7 @@ use crate::mail::{self, Subject};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::rooms::{self, mentions};
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::{self, BROADCAST_ORDER, BROADCASTS, BUS_AGENTS};
 use crate::tasks::{self, Stage};
 use crate::{chat, conversations, decisions, meetings, names, people, reminders, tally, texts};
@@ -77,7 +77,7 @@ impl Agent {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn agent(state: &impl Read, id: &str) -> Result<Option<Agent>, Fault> {
+pub fn agent(state: &dyn Read, id: &str) -> Result<Option<Agent>, Fault> {
     BUS_AGENTS.get(state, id)
 }
 
@@ -85,7 +85,7 @@ pub fn agent(state: &impl Read, id: &str) -> Result<Option<Agent>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn agents(state: &impl Read) -> Result<Vec<(String, Agent)>, Fault> {
+pub fn agents(state: &dyn Read) -> Result<Vec<(String, Agent)>, Fault> {
     BUS_AGENTS.rows(state, BUS_AGENTS.all(), Direction::Forward).collect()
 }
 
@@ -93,7 +93,7 @@ pub fn agents(state: &impl Read) -> Result<Vec<(String, Agent)>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn rooms_of(state: &impl Read, id: &str) -> Result<Vec<String>, Fault> {
+pub fn rooms_of(state: &dyn Read, id: &str) -> Result<Vec<String>, Fault> {
     let range = tables::NEWS_INDEX.prefix_range::<String>(id);
     let mut found = Vec::new();
     for key in tables::NEWS_INDEX.keys(state, range, Direction::Forward) {
@@ -114,7 +114,7 @@ pub fn rooms_of(state: &impl Read, id: &str) -> Result<Vec<String>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn envelope(
-    state: &impl Read,
+    state: &dyn Read,
     room: &Room,
     message: &chat::Message,
 ) -> Result<Option<String>, Fault> {
@@ -125,7 +125,7 @@ pub fn envelope(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn is_mentioned(state: &impl Read, text: &str, id: &str) -> Result<bool, Fault> {
+pub fn is_mentioned(state: &dyn Read, text: &str, id: &str) -> Result<bool, Fault> {
     for name in mentions::names_in(text).take(team::MENTIONS_MAX) {
         if people::find(state, name)?.is_some_and(|row| row.id == id) {
             return Ok(true);
@@ -134,10 +134,7 @@ pub fn is_mentioned(state: &impl Read, text: &str, id: &str) -> Result<bool, Fau
     Ok(false)
 }
 
-pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
-    command: &BusCommand,
-) -> Result<Reply, CommandError> {
+pub(crate) fn run(context: &mut Context<'_>, command: &BusCommand) -> Result<Reply, CommandError> {
     match command {
         BusCommand::Register { name, url, card } => register(context, name, url, card.as_deref()),
         BusCommand::Unregister { is_evicted } => unregister(context, *is_evicted),
@@ -149,13 +146,13 @@ pub(crate) fn run(
 }
 
 /// Returns the caller's row of the directory, or the refusal.
-fn own_agent(context: &Context<'_, impl Store>) -> Result<Agent, CommandError> {
+fn own_agent(context: &Context<'_>) -> Result<Agent, CommandError> {
     let what = "caller: is not on the bus; register it first";
     Ok(agent(context.state, &context.caller()?.id)?.ok_or_else(|| Rejection::forbidden(what))?)
 }
 
 fn register(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     name: &str,
     url: &str,
     card: Option<&str>,
@@ -187,10 +184,7 @@ fn register(
     set_status(context, Status::Listening)
 }
 
-fn unregister(
-    context: &mut Context<'_, impl Store>,
-    is_evicted: bool,
-) -> Result<Reply, CommandError> {
+fn unregister(context: &mut Context<'_>, is_evicted: bool) -> Result<Reply, CommandError> {
     own_agent(context)?;
     let id = &context.caller()?.id;
     for meeting in rooms_of(context.state, id)? {
@@ -207,19 +201,12 @@ fn unregister(
     set_status(context, Status::Offline)
 }
 
-fn set_status(
-    context: &mut Context<'_, impl Store>,
-    status: Status,
-) -> Result<Reply, CommandError> {
+fn set_status(context: &mut Context<'_>, status: Status) -> Result<Reply, CommandError> {
     let change = Change { id: context.caller()?.id.clone(), status, title: String::new() };
     conversations::run(context, &ConversationCommand::Transition { changes: [change].into() })
 }
 
-fn open(
-    context: &mut Context<'_, impl Store>,
-    room: &str,
-    channel: &str,
-) -> Result<Reply, CommandError> {
+fn open(context: &mut Context<'_>, room: &str, channel: &str) -> Result<Reply, CommandError> {
     let id = &context.caller()?.id;
     if !id.starts_with(PREFIX) {
         return rooms::open(context, room, channel).map(|()| Reply::Done);
@@ -235,7 +222,7 @@ fn open(
     rooms::run(context, &RoomCommand::Enter { name, topic, mode: Mode::Active })
 }
 
-fn close(context: &mut Context<'_, impl Store>, room: &str) -> Result<Reply, CommandError> {
+fn close(context: &mut Context<'_>, room: &str) -> Result<Reply, CommandError> {
     if !rooms::is_named(room) {
         return Err(Rejection::invalid("channel", "must be a named room").into());
     }
@@ -248,7 +235,7 @@ fn close(context: &mut Context<'_, impl Store>, room: &str) -> Result<Reply, Com
 }
 
 fn send(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     hash: u64,
     action: &BusAction,
@@ -286,7 +273,7 @@ fn send(
 }
 
 fn post(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     room: &Room,
     text: &str,
     envelope: Option<&str>,
@@ -310,7 +297,7 @@ fn post(
 }
 
 fn move_task(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: u64,
     epoch: Option<u64>,
     text: &str,
@@ -327,10 +314,7 @@ fn move_task(
 }
 
 /// Moves cursors forward only, so a repetition changes nothing.
-fn acknowledge(
-    context: &mut Context<'_, impl Store>,
-    marks: &ReadPositions,
-) -> Result<Reply, CommandError> {
+fn acknowledge(context: &mut Context<'_>, marks: &ReadPositions) -> Result<Reply, CommandError> {
     own_agent(context)?;
     let reader = context.caller()?;
     let count = marks.mail.saturating_sub(mail::next(context.state, &reader.id, 1)?.again.after);

@@ -163,7 +163,7 @@ pub(crate) fn room_key(room: &Room) -> (u8, &str) {
 
 /// Returns whether a room exists. An expired meeting is gone at once, and its messages are deleted
 /// later.
-fn exists(state: &impl Read, room: &Room) -> Result<bool, Fault> {
+fn exists(state: &dyn Read, room: &Room) -> Result<bool, Fault> {
     match room {
         Room::Global => Ok(true),
         Room::Meeting(id) => meetings::exists(state, id),
@@ -174,7 +174,7 @@ fn exists(state: &impl Read, room: &Room) -> Result<bool, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn last_id(state: &impl Read, room: &Room) -> Result<u64, Fault> {
+pub fn last_id(state: &dyn Read, room: &Room) -> Result<u64, Fault> {
     Ok(room_state(state, room)?.last)
 }
 
@@ -182,18 +182,18 @@ pub fn last_id(state: &impl Read, room: &Room) -> Result<u64, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn count(state: &impl Read, room: &Room) -> Result<u64, Fault> {
+pub fn count(state: &dyn Read, room: &Room) -> Result<u64, Fault> {
     let room = room_state(state, room)?;
     Ok(room.last.saturating_sub(room.pruned.unwrap_or_default()))
 }
 
 /// Deletes the cursor and the rate limit of a removed conversation or profile in the global chat.
-pub(crate) fn forget_reader(state: &mut impl Store, reader: &str) -> Result<(), Fault> {
+pub(crate) fn forget_reader(state: &mut dyn Store, reader: &str) -> Result<(), Fault> {
     tables::SPEAKER_STATES.delete_if_present(state, (room_key(&Room::Global), reader))?;
     tables::CURSORS.delete(state, (room_key(&Room::Global), reader))
 }
 
-fn room_state(state: &impl Read, room: &Room) -> Result<RoomState, Fault> {
+fn room_state(state: &dyn Read, room: &Room) -> Result<RoomState, Fault> {
     Ok(tables::ROOMS.get(state, room_key(room))?.unwrap_or_default())
 }
 
@@ -201,12 +201,12 @@ fn room_state(state: &impl Read, room: &Room) -> Result<RoomState, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn last_pruning(state: &impl Read) -> Result<Option<Pruning>, Fault> {
+pub fn last_pruning(state: &dyn Read) -> Result<Option<Pruning>, Fault> {
     tables::PRUNING.get(state, ())
 }
 
 /// Returns the number of the last pruned message.
-fn pruned(state: &impl Read, room: &Room) -> Result<u64, Fault> {
+fn pruned(state: &dyn Read, room: &Room) -> Result<u64, Fault> {
     Ok(room_state(state, room)?.pruned.unwrap_or_default())
 }
 
@@ -214,7 +214,7 @@ fn pruned(state: &impl Read, room: &Room) -> Result<u64, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn cursor(state: &impl Read, room: &Room, reader: &str) -> Result<Option<Cursor>, Fault> {
+pub fn cursor(state: &dyn Read, room: &Room, reader: &str) -> Result<Option<Cursor>, Fault> {
     tables::CURSORS.get(state, (room_key(room), reader))
 }
 
@@ -228,7 +228,7 @@ pub fn cursor(state: &impl Read, room: &Room, reader: &str) -> Result<Option<Cur
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn load(
-    state: &impl Read,
+    state: &dyn Read,
     room: &Room,
     range: IdRange,
     skip_from: &str,
@@ -262,7 +262,7 @@ pub fn load(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn latest(state: &impl Read, room: &Room, count: usize) -> Result<Vec<Message>, Fault> {
+pub fn latest(state: &dyn Read, room: &Room, count: usize) -> Result<Vec<Message>, Fault> {
     let mut found = read(state, room, 0, Direction::Reverse, count)?;
     found.reverse();
     Ok(found)
@@ -273,13 +273,13 @@ pub fn latest(state: &impl Read, room: &Room, count: usize) -> Result<Vec<Messag
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn after(state: &impl Read, room: &Room, id: u64, count: usize) -> Result<Vec<Message>, Fault> {
+pub fn after(state: &dyn Read, room: &Room, id: u64, count: usize) -> Result<Vec<Message>, Fault> {
     read(state, room, id, Direction::Forward, count)
 }
 
 /// Reads messages after a number in either direction, as many as fit one page.
 fn read(
-    state: &impl Read,
+    state: &dyn Read,
     room: &Room,
     after: u64,
     direction: Direction,
@@ -307,8 +307,8 @@ fn read(
 }
 
 /// Reads the messages after a number one by one. Their numbers have no gaps.
-fn read_by_key<'a, R: Read>(
-    state: &'a R,
+fn read_by_key<'a>(
+    state: &'a dyn Read,
     room: &'a Room,
     after: u64,
     direction: Direction,
@@ -354,7 +354,7 @@ impl Page {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn unread(state: &impl Read, room: &Room, reader: &str) -> Result<bool, Fault> {
+pub fn unread(state: &dyn Read, room: &Room, reader: &str) -> Result<bool, Fault> {
     if !exists(state, room)? {
         return Ok(false);
     }
@@ -374,7 +374,7 @@ pub fn unread(state: &impl Read, room: &Room, reader: &str) -> Result<bool, Faul
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn next(state: &impl Read, room: &Room, reader: &str, limit: u32) -> Result<IdRange, Fault> {
+pub fn next(state: &dyn Read, room: &Room, reader: &str, limit: u32) -> Result<IdRange, Fault> {
     let cursor = match (cursor(state, room, reader)?, room) {
         (Some(cursor), _) => cursor,
         // A new reader starts at the newest message.
@@ -390,7 +390,7 @@ pub fn next(state: &impl Read, room: &Room, reader: &str, limit: u32) -> Result<
 /// Returns whether there are messages of others after a number, or more of the reader's own than
 /// one call scans.
 pub(crate) fn has_news(
-    state: &impl Read,
+    state: &dyn Read,
     room: &Room,
     after: u64,
     reader: &str,
@@ -408,7 +408,7 @@ pub(crate) fn has_news(
 
 /// Returns the last message that a reader has read. Messages that another process took but may
 /// never have shown do not count.
-pub(crate) fn read_up_to(state: &impl Read, room: &Room, reader: &str) -> Result<u64, Fault> {
+pub(crate) fn read_up_to(state: &dyn Read, room: &Room, reader: &str) -> Result<u64, Fault> {
     let Some(cursor) = cursor(state, room, reader)? else { return Ok(0) };
     let reading = conversations::caller_row(state, reader)?;
     Ok(reading.map_or(cursor.taken, |reading| resume_point(&cursor, reading.incarnation)))
@@ -435,7 +435,7 @@ pub struct MessageSummary {
 /// or 4 MiB of text for the first one, and stops after 512 messages or 1 MiB in all once it has
 /// found one.
 pub(crate) fn news(
-    state: &impl Read,
+    state: &dyn Read,
     room: &Room,
     after: u64,
     reader: &str,
@@ -475,7 +475,7 @@ pub(crate) fn news(
 }
 
 /// Returns a message.
-pub(crate) fn message(state: &impl Read, room: &Room, id: u64) -> Result<Option<Message>, Fault> {
+pub(crate) fn message(state: &dyn Read, room: &Room, id: u64) -> Result<Option<Message>, Fault> {
     if id <= pruned(state, room)? {
         return Ok(None);
     }
@@ -484,7 +484,7 @@ pub(crate) fn message(state: &impl Read, room: &Room, id: u64) -> Result<Option<
 
 /// Returns the keys of the messages after a number that are not pruned. For a reader who is up to
 /// date the range is empty, and costs no scan.
-fn visible_after(state: &impl Read, room: &Room, after: u64) -> Result<KeyRange, Fault> {
+fn visible_after(state: &dyn Read, room: &Room, after: u64) -> Result<KeyRange, Fault> {
     let counters = tables::ROOMS.get(state, room_key(room))?;
     let pruned = counters.and_then(|counters| counters.pruned).unwrap_or_default();
     Ok(ids(room, after.max(pruned), counters.map(|counters| counters.last)))

@@ -37,7 +37,7 @@ pub struct Clock {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn clock(state: &impl Read) -> Result<Clock, Fault> {
+pub fn clock(state: &dyn Read) -> Result<Clock, Fault> {
     Ok(tables::CLOCK.get(state, ())?.unwrap_or_default())
 }
 
@@ -71,7 +71,7 @@ pub fn needs_step(last: Clock, wall_millis: u64) -> Option<u64> {
 }
 
 /// Moves the clocks to an entry's stamp, but never back. Returns their new values.
-pub(crate) fn advance(state: &mut impl Store, stamp: &Stamp) -> Result<Clock, Fault> {
+pub(crate) fn advance(state: &mut dyn Store, stamp: &Stamp) -> Result<Clock, Fault> {
     let last = clock(state)?;
     let now = Clock { tick: last.tick.max(stamp.tick), at: last.at.max(stamp.at) };
     if now != last {

@@ -35,7 +35,7 @@ use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::{events, limits, names, requests, system, tables};
 
 /// The node that founds the cluster. Every other id is the index of a later entry.
@@ -124,7 +124,7 @@ pub struct Member {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn info(state: &impl Read) -> Result<Option<ClusterInfo>, Fault> {
+pub fn info(state: &dyn Read) -> Result<Option<ClusterInfo>, Fault> {
     let Some(row) = tables::CLUSTER.get(state, ())? else { return Ok(None) };
     Ok(Some(ClusterInfo {
         cluster: row.cluster,
@@ -139,7 +139,7 @@ pub fn info(state: &impl Read) -> Result<Option<ClusterInfo>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn members(state: &impl Read) -> Result<Vec<Member>, Fault> {
+pub fn members(state: &dyn Read) -> Result<Vec<Member>, Fault> {
     let rows = tables::MEMBERS.rows(state, tables::MEMBERS.all(), Direction::Forward);
     rows.map(|row| Ok(row?.1)).collect()
 }
@@ -148,7 +148,7 @@ pub fn members(state: &impl Read) -> Result<Vec<Member>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn founder(state: &impl Read) -> Result<Option<Member>, Fault> {
+pub fn founder(state: &dyn Read) -> Result<Option<Member>, Fault> {
     Ok(members(state)?.into_iter().find(|member| member.invited_by.is_none()))
 }
 
@@ -156,12 +156,12 @@ pub fn founder(state: &impl Read) -> Result<Option<Member>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn member(state: &impl Read, node: NodeId) -> Result<Option<Member>, Fault> {
+pub fn member(state: &dyn Read, node: NodeId) -> Result<Option<Member>, Fault> {
     tables::MEMBERS.get(state, node)
 }
 
 /// Returns a member, or a `NotFound` refusal.
-pub(crate) fn existing(state: &impl Read, node: NodeId) -> Result<Member, CommandError> {
+pub(crate) fn existing(state: &dyn Read, node: NodeId) -> Result<Member, CommandError> {
     match member(state, node)? {
         Some(member) => Ok(member),
         None => Err(Rejection::not_found(EntityKind::Node, node).into()),
@@ -169,12 +169,12 @@ pub(crate) fn existing(state: &impl Read, node: NodeId) -> Result<Member, Comman
 }
 
 /// Returns a node's display name.
-pub(crate) fn display_name(state: &impl Read, node: NodeId) -> Result<String, Fault> {
+pub(crate) fn display_name(state: &dyn Read, node: NodeId) -> Result<String, Fault> {
     Ok(member(state, node)?.map_or_else(|| format!("node {node}"), |member| member.name))
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &ClusterCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -227,13 +227,7 @@ impl Machine<'_> {
         check_host(self.host)
     }
 
-    fn member(
-        &self,
-        context: &Context<'_, impl Store>,
-        id: NodeId,
-        name: String,
-        role: Role,
-    ) -> Member {
+    fn member(&self, context: &Context<'_>, id: NodeId, name: String, role: Role) -> Member {
         Member {
             id,
             name,
@@ -261,7 +255,7 @@ fn check_host(host: &str) -> Result<(), Rejection> {
 }
 
 fn found(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     cluster: &str,
     authority: &[u8],
     machine: &Machine<'_>,
@@ -294,7 +288,7 @@ fn found(
 }
 
 fn admit(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     invite: &str,
     machine: &Machine<'_>,
 ) -> Result<Reply, CommandError> {
@@ -360,7 +354,7 @@ fn free_name(
 }
 
 fn describe(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     name: &str,
     host: &str,
     addresses: &[String],
@@ -394,10 +388,7 @@ fn describe(
     Ok(Reply::Named { name: member.name })
 }
 
-fn set_timing(
-    context: &mut Context<'_, impl Store>,
-    timing: Timing,
-) -> Result<Reply, CommandError> {
+fn set_timing(context: &mut Context<'_>, timing: Timing) -> Result<Reply, CommandError> {
     let Some(mut row) = tables::CLUSTER.get(context.state, ())? else {
         // Only members get this far, and the first one was added together with the cluster.
         return Err(Rejection::Impossible { what: "members without a cluster".into() }.into());

@@ -14,10 +14,9 @@ use crate::wording::{self, Text};
 
 /// The context in which a command runs. If the command is refused, its writes and events are
 /// discarded.
-#[derive(Debug)]
-pub(crate) struct Context<'a, S> {
+pub(crate) struct Context<'a> {
     /// The state, with the command's own writes on top.
-    pub(crate) state: &'a mut S,
+    pub(crate) state: &'a mut dyn Store,
     /// The events that wake waiters once the command is done.
     pub(crate) events: &'a mut Vec<Event>,
     /// The entry's position in the log.
@@ -34,7 +33,7 @@ pub(crate) struct Context<'a, S> {
     pub(crate) caller: Option<&'a CallerRow>,
 }
 
-impl<'a, S: Store> Context<'a, S> {
+impl<'a> Context<'a> {
     /// Returns the actor's row, which the home check in `apply` has found.
     pub(crate) fn caller(&self) -> Result<&'a CallerRow, Rejection> {
         self.caller.ok_or(Rejection::NotHere { home: 0 })

@@ -104,7 +104,7 @@ pub(crate) struct Totals {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn next_name(state: &impl Read, client: Client, id: &str, cwd: &str) -> Result<String, Fault> {
+pub fn next_name(state: &dyn Read, client: Client, id: &str, cwd: &str) -> Result<String, Fault> {
     let first = presence::default_name(client, id, cwd);
     if first.is_empty() {
         return Ok(first);
@@ -120,7 +120,7 @@ pub fn next_name(state: &impl Read, client: Client, id: &str, cwd: &str) -> Resu
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn caller_row(state: &impl Read, id: &str) -> Result<Option<CallerRow>, Fault> {
+pub fn caller_row(state: &dyn Read, id: &str) -> Result<Option<CallerRow>, Fault> {
     tables::CALLERS.get(state, id)
 }
 
@@ -128,7 +128,7 @@ pub fn caller_row(state: &impl Read, id: &str) -> Result<Option<CallerRow>, Faul
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn by_name(state: &impl Read, name: &str) -> Result<Option<CallerRow>, Fault> {
+pub fn by_name(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fault> {
     match tables::NAMES.get(state, name)? {
         Some(id) => caller_row(state, &id),
         None => Ok(None),
@@ -141,7 +141,7 @@ pub fn by_name(state: &impl Read, name: &str) -> Result<Option<CallerRow>, Fault
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn walk(state: &impl Read, after: &str, limit: usize) -> Result<Vec<CallerRow>, Fault> {
+pub fn walk(state: &dyn Read, after: &str, limit: usize) -> Result<Vec<CallerRow>, Fault> {
     let mut range = tables::CALLERS.all();
     if !after.is_empty() {
         range.start = tables::CALLERS.key(after);
@@ -156,7 +156,7 @@ pub fn walk(state: &impl Read, after: &str, limit: usize) -> Result<Vec<CallerRo
 ///
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn list(state: &impl Read, limit: usize) -> Result<Vec<CallerRow>, Fault> {
+pub fn list(state: &dyn Read, limit: usize) -> Result<Vec<CallerRow>, Fault> {
     let newest = activity::newest(state, limit.min(limits::CONVERSATIONS_LIST_MAX))?;
     newest.iter().map(|(_, id)| tables::CALLERS.require(state, id)).collect()
 }
@@ -172,7 +172,7 @@ pub fn list(state: &impl Read, limit: usize) -> Result<Vec<CallerRow>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
 pub fn peers(
-    state: &impl Read,
+    state: &dyn Read,
     offline_since: Option<u64>,
     limit: usize,
 ) -> Result<Vec<CallerRow>, Fault> {
@@ -196,7 +196,7 @@ pub fn peers(
 
 /// Returns the conversations that hold a name, which are all that are not offline; `None` if there
 /// are too many.
-fn named(state: &impl Read) -> Result<Option<Vec<CallerRow>>, Fault> {
+fn named(state: &dyn Read) -> Result<Option<Vec<CallerRow>>, Fault> {
     let rows = tables::NAMES.rows(state, tables::NAMES.all(), Direction::Forward);
     let mut found = Vec::new();
     for (row, offset) in rows.zip(0_usize..) {

@@ -21,7 +21,7 @@ use crate::event::Event;
 use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::{DECISIONS, OPEN_DECISIONS};
 use crate::wording::Refusal;
 use crate::{conversations, people, tally, texts};
@@ -144,23 +144,23 @@ impl Decision {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn decision(state: &impl Read, id: u64) -> Result<Option<Decision>, Fault> {
+pub fn decision(state: &dyn Read, id: u64) -> Result<Option<Decision>, Fault> {
     DECISIONS.get(state, id)
 }
 
 /// Returns all decisions, newest first.
-pub fn newest(state: &impl Read) -> impl Iterator<Item = Result<Decision, Fault>> {
+pub fn newest(state: &dyn Read) -> impl Iterator<Item = Result<Decision, Fault>> {
     DECISIONS.rows(state, DECISIONS.all(), Direction::Reverse).map(|row| Ok(row?.1))
 }
 
 /// Returns the undecided decisions, newest first.
-pub fn open(state: &impl Read) -> impl Iterator<Item = Result<Decision, Fault>> {
+pub fn open(state: &dyn Read) -> impl Iterator<Item = Result<Decision, Fault>> {
     let ids = OPEN_DECISIONS.keys(state, OPEN_DECISIONS.all(), Direction::Reverse);
     ids.map(|id| DECISIONS.require(state, id?))
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &DecisionCommand,
 ) -> Result<Reply, CommandError> {
     let by = conversations::mark_active(context)?.id.clone();
@@ -192,7 +192,7 @@ pub(crate) fn run(
 }
 
 fn create(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     motion: &Motion,
     by: String,
 ) -> Result<Decision, CommandError> {
@@ -221,7 +221,7 @@ fn create(
 }
 
 fn reopen(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: u64,
     evidence: &str,
     by: String,
@@ -286,11 +286,11 @@ fn resolve_option(options: &[String], field: &str, given: &str) -> Result<String
     found.cloned().ok_or_else(|| Rejection::invalid(field, rule()))
 }
 
-fn existing(state: &impl Read, id: u64) -> Result<Decision, CommandError> {
+fn existing(state: &dyn Read, id: u64) -> Result<Decision, CommandError> {
     Ok(decision(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Decision, id))?)
 }
 
-fn undecided(context: &Context<'_, impl Store>, id: u64) -> Result<Decision, CommandError> {
+fn undecided(context: &Context<'_>, id: u64) -> Result<Decision, CommandError> {
     let decision = existing(context.state, id)?;
     if let Phase::Decided { option, .. } = &decision.phase {
         let why = format!("is already decided ({option:.80}); reopen it if you have new evidence");
@@ -301,7 +301,7 @@ fn undecided(context: &Context<'_, impl Store>, id: u64) -> Result<Decision, Com
 }
 
 /// Writes a decision with its index row and its timer.
-fn save(context: &mut Context<'_, impl Store>, after: &Decision) -> Result<(), Fault> {
+fn save(context: &mut Context<'_>, after: &Decision) -> Result<(), Fault> {
     if let Some(before) = decision(context.state, after.id)? {
         due::disarm(context.state, &before.timer())?;
     }

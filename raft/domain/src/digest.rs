@@ -83,7 +83,7 @@ pub fn seal<R: Read>(batch: &mut Overlay<R>, last_index: u64) -> Result<(), Faul
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn read(state: &impl Read) -> Result<Digests, Fault> {
+pub fn read(state: &dyn Read) -> Result<Digests, Fault> {
     Ok(load(state)?.digests())
 }
 
@@ -92,7 +92,7 @@ pub fn read(state: &impl Read) -> Result<Digests, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn kept(state: &impl Read, index: u64) -> Result<Option<Digests>, Fault> {
+pub fn kept(state: &dyn Read, index: u64) -> Result<Option<Digests>, Fault> {
     let key = mark_key(index);
     state.get(&key)?.map(|value| decode(&key, &value)).transpose()
 }
@@ -101,7 +101,7 @@ pub fn kept(state: &impl Read, index: u64) -> Result<Option<Digests>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn history(state: &impl Read) -> Result<Vec<Mark>, Fault> {
+pub fn history(state: &dyn Read) -> Result<Vec<Mark>, Fault> {
     // States written by older binaries may have a mark at index 0, which means nothing.
     let marks = KeyRange { start: mark_key(1).into(), ..KeyRange::prefix(&[tables::DIGEST_MARKS]) };
     let rows = state.scan(marks, Direction::Forward);
@@ -118,7 +118,7 @@ pub fn history(state: &impl Read) -> Result<Vec<Mark>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn recompute(state: &impl Read) -> Result<Digests, Fault> {
+pub fn recompute(state: &dyn Read) -> Result<Digests, Fault> {
     let mut sums = Sums::default();
     for found in state.scan(KeyRange::prefix(&[]), Direction::Forward) {
         let (key, value) = found?;
@@ -213,7 +213,7 @@ fn mark_key(index: u64) -> [u8; 9] {
     key
 }
 
-fn load(state: &impl Read) -> Result<Sums, Fault> {
+fn load(state: &dyn Read) -> Result<Sums, Fault> {
     let key = [tables::DIGESTS];
     let Some(value) = state.get(&key)? else { return Ok(Sums::default()) };
     let digests = decode(&key, &value)?;

@@ -19,7 +19,7 @@ use crate::projects::check_id;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::{conversations, events, limits, tables, texts};
 
 /// A document.
@@ -78,7 +78,7 @@ impl Strategy {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn document(state: &impl Read, id: &str) -> Result<Option<Document>, Fault> {
+pub fn document(state: &dyn Read, id: &str) -> Result<Option<Document>, Fault> {
     tables::DOCUMENTS.get(state, id)
 }
 
@@ -86,7 +86,7 @@ pub fn document(state: &impl Read, id: &str) -> Result<Option<Document>, Fault> 
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn strategy(state: &impl Read) -> Result<Option<Strategy>, Fault> {
+pub fn strategy(state: &dyn Read) -> Result<Option<Strategy>, Fault> {
     tables::STRATEGY.get(state, ())
 }
 
@@ -94,7 +94,7 @@ pub fn strategy(state: &impl Read) -> Result<Option<Strategy>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read, or the text is missing.
-pub fn content(state: &impl Read, body: Body) -> Result<String, Fault> {
+pub fn content(state: &dyn Read, body: Body) -> Result<String, Fault> {
     bodies::text(state, body)
 }
 
@@ -103,7 +103,7 @@ pub fn content(state: &impl Read, body: Body) -> Result<String, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn list(state: &impl Read, before: Option<u64>, limit: usize) -> Result<Vec<Document>, Fault> {
+pub fn list(state: &dyn Read, before: Option<u64>, limit: usize) -> Result<Vec<Document>, Fault> {
     let mut range = tables::DOCUMENT_ORDER.all();
     if let Some(before) = before {
         range.end = Some(tables::DOCUMENT_ORDER.key((before, "")));
@@ -121,12 +121,12 @@ pub fn list(state: &impl Read, before: Option<u64>, limit: usize) -> Result<Vec<
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn count(state: &impl Read) -> Result<u64, Fault> {
+pub fn count(state: &dyn Read) -> Result<u64, Fault> {
     Ok(tables::DOCUMENT_TOTALS.get(state, ())?.unwrap_or_default())
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &DocumentCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -138,7 +138,7 @@ pub(crate) fn run(
 
 /// Returns the last write of the content that a command would replace or delete, if any.
 pub(crate) fn written(
-    state: &impl Read,
+    state: &dyn Read,
     command: &DocumentCommand,
 ) -> Result<Option<Written>, Fault> {
     match command {
@@ -150,7 +150,7 @@ pub(crate) fn written(
 }
 
 fn sync(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     title: &str,
     content: &Content,
@@ -192,7 +192,7 @@ fn sync(
     Ok(revisions::answer(context, before, &document.updated_by, Reply::Done))
 }
 
-fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, CommandError> {
+fn delete(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     let Some(before) = document(context.state, id)? else {
         return Err(Rejection::not_found(EntityKind::Document, id).into());
     };
@@ -208,10 +208,7 @@ fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, Comm
     Ok(Reply::Done)
 }
 
-fn set_strategy(
-    context: &mut Context<'_, impl Store>,
-    content: &Content,
-) -> Result<Reply, CommandError> {
+fn set_strategy(context: &mut Context<'_>, content: &Content) -> Result<Reply, CommandError> {
     let before = strategy(context.state)?;
     let replaced = before.as_ref().map(|before| before.body);
     let text = bodies::check_text(context, "content", content, replaced)?;

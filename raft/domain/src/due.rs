@@ -43,7 +43,7 @@ impl Due {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn first(state: &impl Read) -> Result<Option<Due>, Fault> {
+pub fn first(state: &dyn Read) -> Result<Option<Due>, Fault> {
     let range = tables::DUE.all();
     let Some(row) = state.scan(range, Direction::Forward).next() else { return Ok(None) };
     let (key, _) = row?;
@@ -54,7 +54,7 @@ pub fn first(state: &impl Read) -> Result<Option<Due>, Fault> {
 
 /// Sets a timer, and wakes the leader for it.
 pub(crate) fn arm(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     due: &Due,
     events: &mut alloc::vec::Vec<Event>,
 ) -> Result<(), Fault> {
@@ -63,22 +63,22 @@ pub(crate) fn arm(
 }
 
 /// Sets a distant timer without waking the leader, which polls periodically anyway.
-pub(crate) fn arm_quietly(state: &mut impl Store, due: &Due) -> Result<(), Fault> {
+pub(crate) fn arm_quietly(state: &mut dyn Store, due: &Due) -> Result<(), Fault> {
     tables::DUE.put(state, (due.due, number(due.kind), &due.id, due.generation), &())
 }
 
 /// Deletes a timer.
-pub(crate) fn disarm(state: &mut impl Store, due: &Due) -> Result<(), Fault> {
+pub(crate) fn disarm(state: &mut dyn Store, due: &Due) -> Result<(), Fault> {
     tables::DUE.delete(state, (due.due, number(due.kind), &due.id, due.generation))
 }
 
 /// Returns whether exactly this timer is set.
-pub(crate) fn is_armed(state: &impl Read, due: &Due) -> Result<bool, Fault> {
+pub(crate) fn is_armed(state: &dyn Read, due: &Due) -> Result<bool, Fault> {
     tables::DUE.has(state, (due.due, number(due.kind), &due.id, due.generation))
 }
 
 /// Deletes a timer that fires, or returns its refusal.
-pub(crate) fn take(state: &mut impl Store, now: Clock, due: &Due) -> Result<(), CommandError> {
+pub(crate) fn take(state: &mut dyn Store, now: Clock, due: &Due) -> Result<(), CommandError> {
     if due.due > now.tick {
         return Err(Rejection::conflict("timer: is not due yet; wait for its tick").into());
     }

@@ -64,7 +64,7 @@ pub(crate) struct Window {
 ///
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn list(state: &impl Read, action: Option<&str>, limit: usize) -> Result<Vec<EventRow>, Fault> {
+pub fn list(state: &dyn Read, action: Option<&str>, limit: usize) -> Result<Vec<EventRow>, Fault> {
     let limit = limit.min(limits::EVENTS_LIST_MAX);
     let Some(wanted) = action else {
         let rows = tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Reverse);
@@ -97,7 +97,7 @@ pub fn list(state: &impl Read, action: Option<&str>, limit: usize) -> Result<Vec
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
 pub fn list_for_display(
-    state: &impl Read,
+    state: &dyn Read,
     action: Option<&str>,
     limit: usize,
 ) -> Result<Vec<EventRow>, Fault> {
@@ -108,7 +108,7 @@ pub fn list_for_display(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn for_display(state: &impl Read, mut event: EventRow) -> Result<EventRow, Fault> {
+pub fn for_display(state: &dyn Read, mut event: EventRow) -> Result<EventRow, Fault> {
     if let Some(detail) = event.detail.take() {
         event.detail = details::describe(state, &event.action, detail)?;
     }
@@ -116,19 +116,19 @@ pub fn for_display(state: &impl Read, mut event: EventRow) -> Result<EventRow, F
 }
 
 /// Returns all events that are kept with their numbers, newest first.
-pub fn newest(state: &impl Read) -> impl Iterator<Item = Result<(u64, EventRow), Fault>> {
+pub fn newest(state: &dyn Read) -> impl Iterator<Item = Result<(u64, EventRow), Fault>> {
     tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Reverse)
 }
 
 /// Returns all events that are kept, oldest first.
-pub fn all(state: &impl Read) -> impl Iterator<Item = Result<EventRow, Fault>> {
+pub fn all(state: &dyn Read) -> impl Iterator<Item = Result<EventRow, Fault>> {
     let rows = tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Forward);
     rows.map(|row| Ok(row?.1))
 }
 
 /// Returns the actions that occur in the list and are the wanted one or belong to the wanted
 /// family.
-fn actions(state: &impl Read, wanted: &str) -> Result<Vec<String>, Fault> {
+fn actions(state: &dyn Read, wanted: &str) -> Result<Vec<String>, Fault> {
     let mut found = Vec::new();
     let mut family = String::from(wanted);
     if !wanted.ends_with('.') {
@@ -153,7 +153,7 @@ fn actions(state: &impl Read, wanted: &str) -> Result<Vec<String>, Fault> {
 
 /// Records an event. If there are more than 10,000, the oldest are deleted.
 pub(crate) fn record(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     action: &str,
     target: Option<String>,
     detail: Option<String>,
@@ -200,7 +200,7 @@ fn end_of(event: &EventRow) -> u64 {
     event.tick.saturating_add(limits::EVENT_TICKS)
 }
 
-fn forget_oldest(state: &mut impl Store, window: &mut Window) -> Result<(), Fault> {
+fn forget_oldest(state: &mut dyn Store, window: &mut Window) -> Result<(), Fault> {
     let oldest = window.before.saturating_add(1);
     let event = tables::EVENTS.require(state, oldest)?;
     tables::EVENTS.delete(state, oldest)?;
@@ -210,10 +210,7 @@ fn forget_oldest(state: &mut impl Store, window: &mut Window) -> Result<(), Faul
 }
 
 /// Deletes events that are older than 90 days, and schedules another step if any are left.
-pub(crate) fn prune(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn prune(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let mut window = tables::EVENT_WINDOW.get(context.state, ())?.unwrap_or_default();
     let mut removed: usize = 0;
     while window.before < window.last {
@@ -235,7 +232,7 @@ pub(crate) fn prune(
 
 /// Returns the number of events up to a tick, at most `most`. The newest event is never counted, so
 /// that the timer of the list always has an event to delete.
-pub(crate) fn count_until(state: &impl Read, tick: u64, most: usize) -> Result<usize, Fault> {
+pub(crate) fn count_until(state: &dyn Read, tick: u64, most: usize) -> Result<usize, Fault> {
     let window = tables::EVENT_WINDOW.get(state, ())?.unwrap_or_default();
     let mut count: usize = 0;
     for row in tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Forward).take(most) {
@@ -249,7 +246,7 @@ pub(crate) fn count_until(state: &impl Read, tick: u64, most: usize) -> Result<u
 }
 
 /// Deletes a batch of the events up to a tick; returns their number.
-pub(crate) fn remove_until(state: &mut impl Store, tick: u64) -> Result<usize, Fault> {
+pub(crate) fn remove_until(state: &mut dyn Store, tick: u64) -> Result<usize, Fault> {
     let count = count_until(state, tick, limits::EVENTS_SWEPT_MAX)?;
     if count > 0 {
         let mut window = tables::EVENT_WINDOW.require(state, ())?;

@@ -35,7 +35,7 @@ use crate::tables::{self, Table};
 ///
 /// # Errors
 /// A fault if the state cannot be read, or a row does not decode.
-pub fn check(state: &impl Read) -> Result<Vec<String>, Fault> {
+pub fn check(state: &dyn Read) -> Result<Vec<String>, Fault> {
     let mut found = Vec::new();
     digests(state, &mut found)?;
     conversations(state, &mut found)?;
@@ -69,7 +69,7 @@ macro_rules! rows {
 use rows;
 
 /// Returns the number of rows of a table.
-fn count<K: crate::keys::Key, V>(state: &impl Read, table: &Table<K, V>) -> Result<u64, Fault> {
+fn count<K: crate::keys::Key, V>(state: &dyn Read, table: &Table<K, V>) -> Result<u64, Fault> {
     let mut count: u64 = 0;
     for row in state.scan(table.all(), Direction::Forward) {
         row?;
@@ -78,7 +78,7 @@ fn count<K: crate::keys::Key, V>(state: &impl Read, table: &Table<K, V>) -> Resu
     Ok(count)
 }
 
-fn digests(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn digests(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     // The stored sums are only valid right after a seal; a state that was never sealed has none.
     if state.get(&[tables::DIGESTS])?.is_some() && digest::read(state)? != digest::recompute(state)?
     {
@@ -91,7 +91,7 @@ fn digests(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn conversations(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn conversations(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut all, mut named): (u64, u64) = (0, 0);
     for row in rows!(tables::CALLERS, state) {
         let (id, conversation) = row?;
@@ -126,7 +126,7 @@ fn conversations(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault
     Ok(())
 }
 
-fn chat(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn chat(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut last = BTreeMap::new();
     let mut next: BTreeMap<_, u64> = BTreeMap::new();
     for row in rows!(tables::ROOMS, state) {
@@ -179,7 +179,7 @@ fn chat(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn members(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn members(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut names = BTreeSet::new();
     let mut keys = BTreeSet::new();
     for row in rows!(tables::MEMBERS, state) {
@@ -235,7 +235,7 @@ fn members(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
 }
 
 /// Returns the timers of a kind, in the order in which they are due.
-fn timers(state: &impl Read, kind: DueKind) -> Result<Vec<Due>, Fault> {
+fn timers(state: &dyn Read, kind: DueKind) -> Result<Vec<Due>, Fault> {
     let mut found = Vec::new();
     for key in tables::DUE.keys(state, tables::DUE.all(), Direction::Forward) {
         let (due, number, id, generation) = key?;
@@ -247,22 +247,22 @@ fn timers(state: &impl Read, kind: DueKind) -> Result<Vec<Due>, Fault> {
 }
 
 /// Returns whether a timer with this kind and id exists, with any tick and generation.
-fn is_due(state: &impl Read, kind: DueKind, id: &str) -> Result<bool, Fault> {
+fn is_due(state: &dyn Read, kind: DueKind, id: &str) -> Result<bool, Fault> {
     Ok(timers(state, kind)?.iter().any(|timer| timer.id == id))
 }
 
 /// Returns whether a timer continues a node's removal.
-fn is_being_removed(state: &impl Read, node: u64) -> Result<bool, Fault> {
+fn is_being_removed(state: &dyn Read, node: u64) -> Result<bool, Fault> {
     let steps = timers(state, DueKind::Removal)?;
     Ok(steps.iter().any(|step| cluster::removed_node(&step.id) == Some(node)))
 }
 
 /// Returns whether a meeting has expired, and its rows are still being deleted.
-fn is_being_deleted(state: &impl Read, meeting: &str) -> Result<bool, Fault> {
+fn is_being_deleted(state: &dyn Read, meeting: &str) -> Result<bool, Fault> {
     is_due(state, DueKind::MeetingCleanup, meeting)
 }
 
-fn invites(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn invites(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for invite in cluster::invites(state)? {
         let id = &invite.id;
         if (invite.state == InviteState::Used) != invite.used_by.is_some() {
@@ -290,7 +290,7 @@ fn invites(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn node_records(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn node_records(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut kept: BTreeMap<u64, u32> = BTreeMap::new();
     for row in rows!(tables::NODE_RECORDS, state) {
         let ((node, boot, counter), _) = row?;
@@ -317,7 +317,7 @@ fn node_records(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault>
     Ok(())
 }
 
-fn client_records(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn client_records(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut kept: BTreeMap<String, u32> = BTreeMap::new();
     let mut all: u64 = 0;
     for row in rows!(tables::CLIENT_RECORDS, state) {
@@ -354,7 +354,7 @@ fn client_records(state: &impl Read, found: &mut Vec<String>) -> Result<(), Faul
     Ok(())
 }
 
-fn retention(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn retention(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let wanted = tables::RETENTION.get(state, ())?.map(|schedule| schedule.timer());
     let armed = timers(state, DueKind::Retention)?;
     if armed != wanted.as_slice() {
@@ -363,7 +363,7 @@ fn retention(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn events(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn events(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let window = tables::EVENT_WINDOW.get(state, ())?.unwrap_or_default();
     let mut expected = window.before;
     for row in rows!(tables::EVENTS, state) {

@@ -264,7 +264,7 @@ pub struct Receipt {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn unread(state: &impl Read, reader: &str) -> Result<u64, Fault> {
+pub fn unread(state: &dyn Read, reader: &str) -> Result<u64, Fault> {
     let Some((inbox, start)) = open(state, reader)? else { return Ok(0) };
     Ok(inbox.last.saturating_sub(start))
 }
@@ -274,7 +274,7 @@ pub fn unread(state: &impl Read, reader: &str) -> Result<u64, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn has_unconfirmed(state: &impl Read, reader: &str) -> Result<bool, Fault> {
+pub fn has_unconfirmed(state: &dyn Read, reader: &str) -> Result<bool, Fault> {
     Ok(unconfirmed(state, reader)?.is_some())
 }
 
@@ -282,7 +282,7 @@ pub fn has_unconfirmed(state: &impl Read, reader: &str) -> Result<bool, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn unconfirmed(state: &impl Read, reader: &str) -> Result<Option<Unconfirmed>, Fault> {
+pub fn unconfirmed(state: &dyn Read, reader: &str) -> Result<Option<Unconfirmed>, Fault> {
     let Cursor { taken, seen, incarnation, .. } =
         tables::INBOXES.get(state, reader)?.unwrap_or_default().cursor;
     Ok((seen < taken).then_some(Unconfirmed { upto: taken, incarnation }))
@@ -293,7 +293,7 @@ pub fn unconfirmed(state: &impl Read, reader: &str) -> Result<Option<Unconfirmed
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn next(state: &impl Read, reader: &str, limit: u32) -> Result<NextMessages, Fault> {
+pub fn next(state: &dyn Read, reader: &str, limit: u32) -> Result<NextMessages, Fault> {
     let Some(inbox) = tables::INBOXES.get(state, reader)? else {
         return Ok(NextMessages::default());
     };
@@ -308,7 +308,7 @@ pub fn next(state: &impl Read, reader: &str, limit: u32) -> Result<NextMessages,
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn load(
-    state: &impl Read,
+    state: &dyn Read,
     reader: &str,
     range: IdRange,
     limit: usize,
@@ -332,7 +332,7 @@ pub fn load(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn message(state: &impl Read, reader: &str, id: u64) -> Result<Option<Message>, Fault> {
+pub fn message(state: &dyn Read, reader: &str, id: u64) -> Result<Option<Message>, Fault> {
     let location = tables::MAIL_IDS.get(state, id)?.filter(|location| location.owner == reader);
     let Some(Location { number, .. }) = location else { return Ok(None) };
     let range = IdRange { after: number.saturating_sub(1), upto: number };
@@ -342,7 +342,7 @@ pub fn message(state: &impl Read, reader: &str, id: u64) -> Result<Option<Messag
 /// Returns all kept messages, inbox by inbox: the recipient, the envelope, and the text unless it
 /// is deleted.
 pub fn all(
-    state: &impl Read,
+    state: &dyn Read,
 ) -> impl Iterator<Item = Result<(String, Envelope, Option<String>), Fault>> {
     let rows = tables::ENVELOPES.rows(state, tables::ENVELOPES.all(), Direction::Forward);
     rows.map(|row| {
@@ -360,12 +360,7 @@ pub fn all(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn waiting(
-    state: &impl Read,
-    reader: &str,
-    shown: u64,
-    limit: usize,
-) -> Result<Waiting, Fault> {
+pub fn waiting(state: &dyn Read, reader: &str, shown: u64, limit: usize) -> Result<Waiting, Fault> {
     let Some((inbox, start)) = open(state, reader)? else { return Ok(Waiting::default()) };
     let after = inbox.announced.max(start).max(shown.min(inbox.last));
     let mut waiting = Waiting {
@@ -395,7 +390,7 @@ pub fn waiting(
 ///
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn receipt(state: &impl Read, sender: &str, id: u64) -> Result<Option<Receipt>, Fault> {
+pub fn receipt(state: &dyn Read, sender: &str, id: u64) -> Result<Option<Receipt>, Fault> {
     if !tables::SENT.has(state, (sender, id))? {
         return Ok(None);
     }
@@ -419,7 +414,7 @@ pub fn receipt(state: &impl Read, sender: &str, id: u64) -> Result<Option<Receip
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
 pub fn sent(
-    state: &impl Read,
+    state: &dyn Read,
     sender: &str,
     before: Option<u64>,
     limit: usize,
@@ -438,7 +433,7 @@ pub fn sent(
 }
 
 /// Returns a conversation's inbox, and after which number the current process continues.
-fn open(state: &impl Read, reader: &str) -> Result<Option<(Inbox, u64)>, Fault> {
+fn open(state: &dyn Read, reader: &str) -> Result<Option<(Inbox, u64)>, Fault> {
     let Some(inbox) = tables::INBOXES.get(state, reader)? else { return Ok(None) };
     let incarnation = conversations::caller_row(state, reader)?.map(|row| row.incarnation);
     let start = chat::resume_point(&inbox.cursor, incarnation.unwrap_or_default());
@@ -456,7 +451,7 @@ fn numbers<V>(table: &Table<(String, u64), V>, owner: &str, range: IdRange) -> K
 }
 
 /// Returns the first line of a text, cut to its maximum length.
-fn first_line(state: &impl Read, owner: &str, number: u64) -> Result<String, Fault> {
+fn first_line(state: &dyn Read, owner: &str, number: u64) -> Result<String, Fault> {
     let key = tables::TEXTS.key((owner, number));
     let Some(value) = state.get(&key)? else { return Ok(String::new()) };
     let line: Line<'_> = crate::codec::decode_value(&key, &value)?;

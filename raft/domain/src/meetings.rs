@@ -293,7 +293,7 @@ pub(crate) struct Totals {
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &MeetingCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -341,7 +341,7 @@ pub(crate) fn run(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn meeting(state: &impl Read, id: &str) -> Result<Option<Meeting>, Fault> {
+pub fn meeting(state: &dyn Read, id: &str) -> Result<Option<Meeting>, Fault> {
     if id.len() > limits::MEETING_ID_BYTES_MAX {
         return Ok(None);
     }
@@ -349,7 +349,7 @@ pub fn meeting(state: &impl Read, id: &str) -> Result<Option<Meeting>, Fault> {
 }
 
 /// Returns all meetings and named rooms by id, without reading their members.
-pub fn rows(state: &impl Read) -> impl Iterator<Item = Result<Meeting, Fault>> {
+pub fn rows(state: &dyn Read) -> impl Iterator<Item = Result<Meeting, Fault>> {
     tables::MEETINGS.rows(state, tables::MEETINGS.all(), Direction::Forward).map(|row| Ok(row?.1))
 }
 
@@ -357,7 +357,7 @@ pub fn rows(state: &impl Read) -> impl Iterator<Item = Result<Meeting, Fault>> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn default_meeting(state: &impl Read) -> Result<Option<String>, Fault> {
+pub fn default_meeting(state: &dyn Read) -> Result<Option<String>, Fault> {
     // A cluster without meetings is spared the scan.
     if tables::MEETING_TOTALS.get(state, ())?.is_none_or(|totals| totals.kept == 0) {
         return Ok(None);
@@ -368,12 +368,12 @@ pub fn default_meeting(state: &impl Read) -> Result<Option<String>, Fault> {
 }
 
 /// Returns whether a meeting exists.
-pub(crate) fn exists(state: &impl Read, id: &str) -> Result<bool, Fault> {
+pub(crate) fn exists(state: &dyn Read, id: &str) -> Result<bool, Fault> {
     Ok(id.len() <= limits::MEETING_ID_BYTES_MAX && tables::MEETINGS.has(state, id)?)
 }
 
 /// Returns a meeting, or a `NotFound` refusal.
-pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
+pub(crate) fn existing(state: &dyn Read, id: &str) -> Result<Meeting, CommandError> {
     if id.is_empty() {
         return Err(Rejection::invalid("meetingId", "must name a meeting").into());
     }
@@ -382,7 +382,7 @@ pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Meeting, CommandEr
 }
 
 /// Returns a meeting, or the refusal if it is not active.
-fn active(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
+fn active(state: &dyn Read, id: &str) -> Result<Meeting, CommandError> {
     let meeting = existing(state, id)?;
     let conflict = match meeting.phase {
         Phase::Active => return Ok(meeting),
@@ -394,7 +394,7 @@ fn active(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
 
 /// Returns an active meeting. Refuses if the meeting is not active, or has reached its message
 /// limit.
-pub(crate) fn active_with_capacity(state: &impl Read, id: &str) -> Result<Meeting, CommandError> {
+pub(crate) fn active_with_capacity(state: &dyn Read, id: &str) -> Result<Meeting, CommandError> {
     let meeting = active(state, id)?;
     if chat::last_id(state, &meeting.room())? >= limits::MEETING_MESSAGES_MAX {
         let what = format!(
@@ -408,7 +408,7 @@ pub(crate) fn active_with_capacity(state: &impl Read, id: &str) -> Result<Meetin
 /// Checks that a meeting has room for a new reader. Everybody may read, but a cursor is kept as
 /// long as the meeting, so that a reader can resume after a long absence.
 pub(crate) fn check_reader(
-    state: &impl Read,
+    state: &dyn Read,
     meeting: &Meeting,
     reader: &str,
 ) -> Result<(), CommandError> {
@@ -426,22 +426,19 @@ pub(crate) fn check_reader(
 }
 
 /// Counts a new reader of a meeting.
-pub(crate) fn count_reader(state: &mut impl Store, id: &str) -> Result<(), Fault> {
+pub(crate) fn count_reader(state: &mut dyn Store, id: &str) -> Result<(), Fault> {
     let count = readers(state, id)?.saturating_add(1);
     tables::MEETING_READERS.put(state, id, &count)
 }
 
 /// Returns how many readers a meeting has had.
-pub(crate) fn readers(state: &impl Read, id: &str) -> Result<u64, Fault> {
+pub(crate) fn readers(state: &dyn Read, id: &str) -> Result<u64, Fault> {
     Ok(tables::MEETING_READERS.get(state, id)?.unwrap_or_default())
 }
 
 /// Returns the given id; if it is empty, that of the caller's own meeting, or else of the default
 /// one. State version 1 always takes the default one.
-fn given_or_default(
-    context: &Context<'_, impl Store>,
-    given: &str,
-) -> Result<String, CommandError> {
+fn given_or_default(context: &Context<'_>, given: &str) -> Result<String, CommandError> {
     if !given.is_empty() {
         return Ok(given.into());
     }
@@ -457,7 +454,7 @@ fn given_or_default(
 
 /// Applies a message's effects on the meeting, other than on its room.
 pub(crate) fn after_message(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     mut meeting: Meeting,
     caller: &str,
     category: Category,
@@ -477,7 +474,7 @@ pub(crate) fn after_message(
 /// Posts a message of the cluster itself to a meeting; `about` is the caller whose action it
 /// reports.
 fn announce(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     meeting: &Meeting,
     text: &str,
     category: Category,

@@ -105,7 +105,7 @@ pub struct Pending {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn pending(
-    state: &impl Read,
+    state: &dyn Read,
     conversation: &str,
     known: u64,
     limit: usize,
@@ -139,11 +139,7 @@ pub(crate) struct NewNotice {
 }
 
 /// Adds a notice for a conversation, if it still exists; changes at most four rows.
-pub(crate) fn notify(
-    context: &mut Context<'_, impl Store>,
-    to: &str,
-    notice: NewNotice,
-) -> Result<(), Fault> {
+pub(crate) fn notify(context: &mut Context<'_>, to: &str, notice: NewNotice) -> Result<(), Fault> {
     if conversations::caller_row(context.state, to)?.is_none() {
         return Ok(());
     }
@@ -167,7 +163,7 @@ pub(crate) fn notify(
 }
 
 /// Marks the notices up to a number as shown.
-pub(crate) fn mark_shown(state: &mut impl Store, to: &str, upto: u64) -> Result<(), Fault> {
+pub(crate) fn mark_shown(state: &mut dyn Store, to: &str, upto: u64) -> Result<(), Fault> {
     let Some(mut window) = tables::NOTICE_WINDOWS.get(state, to)? else { return Ok(()) };
     let shown = upto.min(window.last);
     if shown > window.noticed {
@@ -178,7 +174,7 @@ pub(crate) fn mark_shown(state: &mut impl Store, to: &str, upto: u64) -> Result<
 }
 
 /// Deletes the notices of a conversation that is removed; returns how many rows were deleted.
-pub(crate) fn forget(state: &mut impl Store, conversation: &str) -> Result<usize, Fault> {
+pub(crate) fn forget(state: &mut dyn Store, conversation: &str) -> Result<usize, Fault> {
     let range = tables::NOTICES.prefix_range::<String>(conversation);
     let keys: Vec<_> = tables::NOTICES
         .keys(state, range, Direction::Forward)

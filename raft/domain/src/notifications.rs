@@ -123,7 +123,7 @@ impl Deliveries {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn targets(state: &impl Read) -> Result<Vec<Target>, Fault> {
+pub fn targets(state: &dyn Read) -> Result<Vec<Target>, Fault> {
     let rows = NOTIFICATION_TARGETS.rows(state, NOTIFICATION_TARGETS.all(), Direction::Forward);
     rows.map(|row| Ok(row?.1)).collect()
 }
@@ -132,7 +132,7 @@ pub fn targets(state: &impl Read) -> Result<Vec<Target>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn target(state: &impl Read, id: u64) -> Result<Option<Target>, Fault> {
+pub fn target(state: &dyn Read, id: u64) -> Result<Option<Target>, Fault> {
     NOTIFICATION_TARGETS.get(state, id)
 }
 
@@ -140,7 +140,7 @@ pub fn target(state: &impl Read, id: u64) -> Result<Option<Target>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn deliveries(state: &impl Read, target: u64) -> Result<Deliveries, Fault> {
+pub fn deliveries(state: &dyn Read, target: u64) -> Result<Deliveries, Fault> {
     Ok(SENT_ITEMS.get(state, target)?.unwrap_or_default())
 }
 
@@ -148,7 +148,7 @@ pub fn deliveries(state: &impl Read, target: u64) -> Result<Deliveries, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn seen(state: &impl Read, person: &str) -> Result<Marks, Fault> {
+pub fn seen(state: &dyn Read, person: &str) -> Result<Marks, Fault> {
     Ok(SEEN_ITEMS.get(state, person)?.unwrap_or_default())
 }
 
@@ -157,7 +157,7 @@ pub fn seen(state: &impl Read, person: &str) -> Result<Marks, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn sender(state: &impl Read, target: &Target) -> Result<Option<NodeId>, Fault> {
+pub fn sender(state: &dyn Read, target: &Target) -> Result<Option<NodeId>, Fault> {
     let recorded = conversations::nodes(state)?;
     let is_up =
         |node: &NodeId| recorded.iter().all(|row| row.node != *node || row.state == NodeState::Up);
@@ -173,7 +173,7 @@ pub fn is_key(key: &str) -> bool {
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &NotificationCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -188,7 +188,7 @@ pub(crate) fn run(
     Ok(Reply::Done)
 }
 
-fn add(context: &mut Context<'_, impl Store>, webhook: &Webhook) -> Result<Reply, CommandError> {
+fn add(context: &mut Context<'_>, webhook: &Webhook) -> Result<Reply, CommandError> {
     let person = people::check_person(context)?;
     check_url("url", &webhook.url.0)?;
     check_url("link", &webhook.link)?;
@@ -218,7 +218,7 @@ fn add(context: &mut Context<'_, impl Store>, webhook: &Webhook) -> Result<Reply
     Ok(Reply::Numbered { id })
 }
 
-fn remove(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), CommandError> {
+fn remove(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
     let person = people::check_person(context)?;
     if require(context.state, id)?.person != person {
         let what = format!("webhook {id}: belongs to another person, who alone may remove it");
@@ -230,11 +230,7 @@ fn remove(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), CommandE
     Ok(())
 }
 
-fn mark_seen(
-    context: &mut Context<'_, impl Store>,
-    person: &str,
-    keys: &[String],
-) -> Result<(), CommandError> {
+fn mark_seen(context: &mut Context<'_>, person: &str, keys: &[String]) -> Result<(), CommandError> {
     conversations::check_id(person)?;
     if !people::is_person(person) {
         return Err(Rejection::invalid("person", "must begin with person:").into());
@@ -249,7 +245,7 @@ fn mark_seen(
 }
 
 /// Deletes the marks of the person who has seen nothing for the longest time, if the table is full.
-fn make_room_for_person(state: &mut impl Store) -> Result<(), Fault> {
+fn make_room_for_person(state: &mut dyn Store) -> Result<(), Fault> {
     if SEEN_ITEMS.count(state, SEEN_ITEMS.all(), limits::PEOPLE_MAX)? < limits::PEOPLE_MAX {
         return Ok(());
     }
@@ -261,11 +257,7 @@ fn make_room_for_person(state: &mut impl Store) -> Result<(), Fault> {
     last_seen.iter().min().map_or(Ok(()), |(_, person)| SEEN_ITEMS.delete(state, person))
 }
 
-fn claim(
-    context: &mut Context<'_, impl Store>,
-    id: u64,
-    keys: &[String],
-) -> Result<(), CommandError> {
+fn claim(context: &mut Context<'_>, id: u64, keys: &[String]) -> Result<(), CommandError> {
     check_keys(keys)?;
     let seen = seen(context.state, &require(context.state, id)?.person)?;
     let mut row = deliveries(context.state, id)?;
@@ -289,7 +281,7 @@ fn claim(
 }
 
 fn record(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: u64,
     keys: &[String],
     error: Option<&str>,
@@ -313,7 +305,7 @@ fn record(
     Ok(())
 }
 
-fn require(state: &impl Read, id: u64) -> Result<Target, CommandError> {
+fn require(state: &dyn Read, id: u64) -> Result<Target, CommandError> {
     let missing = || Rejection::NotFound { id: id.to_string(), thing: None };
     Ok(target(state, id)?.ok_or_else(missing)?)
 }

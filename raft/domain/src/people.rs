@@ -8,7 +8,7 @@ use crate::context::{CommandError, Context};
 use crate::conversations::{CallerRow, by_name, caller_row};
 use crate::entry::Actor;
 use crate::rejection::{EntityKind, Rejection};
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::{profiles, tables};
 
 /// The prefix of a person's id.
@@ -21,7 +21,7 @@ pub fn is_person(id: &str) -> bool {
 }
 
 /// Returns the id of the person who sent a command, or a refusal if the sender is not a person.
-pub(crate) fn check_person<'a>(context: &Context<'a, impl Store>) -> Result<&'a str, Rejection> {
+pub(crate) fn check_person<'a>(context: &Context<'a>) -> Result<&'a str, Rejection> {
     match context.actor {
         Actor::Caller(id) if is_person(id) => Ok(id),
         Actor::Caller(_) | Actor::Node => Err(Rejection::forbidden(
@@ -33,7 +33,7 @@ pub(crate) fn check_person<'a>(context: &Context<'a, impl Store>) -> Result<&'a 
 
 /// Finds a conversation or person by id or name. A person's name also resolves while they are
 /// offline.
-pub(crate) fn find(state: &impl Read, name: &str) -> Result<Option<CallerRow>, Fault> {
+pub(crate) fn find(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fault> {
     if name.contains(':') {
         return caller_row(state, name);
     }
@@ -48,7 +48,7 @@ pub(crate) fn find(state: &impl Read, name: &str) -> Result<Option<CallerRow>, F
 
 /// Resolves the name given for a role to an id, or returns a refusal if it is unknown.
 pub(crate) fn resolve(
-    state: &impl Read,
+    state: &dyn Read,
     part: EntityKind,
     name: &str,
 ) -> Result<String, CommandError> {
@@ -60,7 +60,7 @@ pub(crate) fn resolve(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn name_of(state: &impl Read, id: &str) -> Result<String, Fault> {
+pub fn name_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
     let name = caller_row(state, id)?.map(|row| row.name).filter(|name| !name.is_empty());
     if let Some(profile) = id.strip_prefix(profiles::PREFIX)
         && tables::PROFILES.has(state, profile)?

@@ -14,7 +14,7 @@ use crate::event::Event;
 use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::LESSONS;
 use crate::{conversations, events, people, tally, tasks, texts};
 
@@ -57,7 +57,7 @@ pub enum Rank {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn list(state: &impl Read) -> Result<Vec<Lesson>, Fault> {
+pub fn list(state: &dyn Read) -> Result<Vec<Lesson>, Fault> {
     LESSONS.rows(state, LESSONS.all(), Direction::Reverse).map(|row| Ok(row?.1)).collect()
 }
 
@@ -65,7 +65,7 @@ pub fn list(state: &impl Read) -> Result<Vec<Lesson>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn of_folder(state: &impl Read, path: &str) -> Result<Vec<String>, Fault> {
+pub fn of_folder(state: &dyn Read, path: &str) -> Result<Vec<String>, Fault> {
     let holds = |it: &Lesson| it.rank == Rank::Principle && tasks::is_in_project(path, &it.project);
     Ok(list(state)?
         .into_iter()
@@ -76,7 +76,7 @@ pub fn of_folder(state: &impl Read, path: &str) -> Result<Vec<String>, Fault> {
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &PrincipleCommand,
 ) -> Result<Reply, CommandError> {
     let all = list(context.state)?;
@@ -98,7 +98,7 @@ pub(crate) fn run(
 }
 
 fn learn(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     all: &[Lesson],
     task: u64,
     text: &str,
@@ -154,7 +154,7 @@ fn learn(
 }
 
 fn ranked(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     all: &[Lesson],
     id: u64,
     rank: Rank,

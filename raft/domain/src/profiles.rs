@@ -25,7 +25,7 @@ pub use crate::profiles::mentions::{Mention, mention, unanswered};
 pub(crate) use crate::profiles::mentions::{Sender, enqueue, expire};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::{MEMBERS, PROFILES};
 use crate::{chat, cluster, events, people, repos, tasks, texts, tokens};
 
@@ -76,7 +76,7 @@ pub fn id_of(name: &str) -> String {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn profile(state: &impl Read, name: &str) -> Result<Option<Profile>, Fault> {
+pub fn profile(state: &dyn Read, name: &str) -> Result<Option<Profile>, Fault> {
     PROFILES.get(state, &name.to_ascii_lowercase())
 }
 
@@ -84,7 +84,7 @@ pub fn profile(state: &impl Read, name: &str) -> Result<Option<Profile>, Fault> 
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn all(state: &impl Read) -> Result<Vec<Profile>, Fault> {
+pub fn all(state: &dyn Read) -> Result<Vec<Profile>, Fault> {
     PROFILES.rows(state, PROFILES.all(), Direction::Forward).map(|row| Ok(row?.1)).collect()
 }
 
@@ -92,7 +92,7 @@ pub fn all(state: &impl Read) -> Result<Vec<Profile>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn reviewed_repos(state: &impl Read, name: &str) -> Result<Vec<String>, Fault> {
+pub fn reviewed_repos(state: &dyn Read, name: &str) -> Result<Vec<String>, Fault> {
     let mut all = repos::all(state)?;
     all.retain(|repo| repo.target.as_ref().and_then(|it| it.reviewer.as_deref()) == Some(name));
     Ok(all.into_iter().map(|repo| repo.name).collect())
@@ -102,7 +102,7 @@ pub fn reviewed_repos(state: &impl Read, name: &str) -> Result<Vec<String>, Faul
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn reviewer(state: &impl Read, name: &str) -> Result<Result<Profile, Rejection>, Fault> {
+pub fn reviewer(state: &dyn Read, name: &str) -> Result<Result<Profile, Rejection>, Fault> {
     Ok(match profile(state, name)? {
         Some(found) if found.settings.is_read_only => Ok(found),
         Some(Profile { name, .. }) => Err(Rejection::invalid(
@@ -114,7 +114,7 @@ pub fn reviewer(state: &impl Read, name: &str) -> Result<Result<Profile, Rejecti
 }
 
 /// Returns a profile, or a refusal.
-pub(crate) fn existing(state: &impl Read, name: &str) -> Result<Profile, CommandError> {
+pub(crate) fn existing(state: &dyn Read, name: &str) -> Result<Profile, CommandError> {
     Ok(profile(state, name)?.ok_or_else(|| unknown("profile", name))?)
 }
 
@@ -124,7 +124,7 @@ fn unknown(field: &str, name: &str) -> Rejection {
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &ProfileCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -149,7 +149,7 @@ pub(crate) fn run(
 }
 
 fn add(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     name: &str,
     settings: &ProfileSettings,
 ) -> Result<(), CommandError> {
@@ -180,7 +180,7 @@ fn add(
 }
 
 fn set(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     name: &str,
     revision: u64,
     settings: &ProfileSettings,
@@ -212,11 +212,7 @@ fn set(
     Ok(save(context, &profile, "profile.set")?)
 }
 
-fn trust(
-    context: &mut Context<'_, impl Store>,
-    name: &str,
-    revision: u64,
-) -> Result<(), CommandError> {
+fn trust(context: &mut Context<'_>, name: &str, revision: u64) -> Result<(), CommandError> {
     people::check_person(context)?;
     let mut profile = at_revision(context.state, name, revision)?;
     if profile.trusted_on.contains(&context.node) {
@@ -228,7 +224,7 @@ fn trust(
     Ok(save(context, &profile, "profile.trust")?)
 }
 
-fn remove(context: &mut Context<'_, impl Store>, name: &str) -> Result<(), CommandError> {
+fn remove(context: &mut Context<'_>, name: &str) -> Result<(), CommandError> {
     people::check_person(context)?;
     let Profile { name, .. } = existing(context.state, name)?;
     check_reviews_nothing(context.state, &name)?;
@@ -247,7 +243,7 @@ fn remove(context: &mut Context<'_, impl Store>, name: &str) -> Result<(), Comma
 }
 
 fn set_reviewer(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     repo: &str,
     name: Option<&str>,
 ) -> Result<(), CommandError> {
@@ -265,18 +261,14 @@ fn set_reviewer(
     Ok(repos::save(context, &repo)?)
 }
 
-fn save(
-    context: &mut Context<'_, impl Store>,
-    profile: &Profile,
-    action: &str,
-) -> Result<(), Fault> {
+fn save(context: &mut Context<'_>, profile: &Profile, action: &str) -> Result<(), Fault> {
     PROFILES.put(context.state, &profile.name, profile)?;
     context.events.push(Event::Team);
     events::record(context, action, Some(profile.name.clone()), None)
 }
 
 /// Returns a profile, or a refusal if it has changed since a revision.
-fn at_revision(state: &impl Read, name: &str, revision: u64) -> Result<Profile, CommandError> {
+fn at_revision(state: &dyn Read, name: &str, revision: u64) -> Result<Profile, CommandError> {
     let profile = existing(state, name)?;
     if profile.revision != revision {
         let what = format!("profile: {} was changed meanwhile; read it again", profile.name);
@@ -285,7 +277,7 @@ fn at_revision(state: &impl Read, name: &str, revision: u64) -> Result<Profile, 
     Ok(profile)
 }
 
-fn check_reviews_nothing(state: &impl Read, name: &str) -> Result<(), CommandError> {
+fn check_reviews_nothing(state: &dyn Read, name: &str) -> Result<(), CommandError> {
     let Some(repo) = reviewed_repos(state, name)?.into_iter().next() else { return Ok(()) };
     Err(Rejection::conflict(format!(
         "profile: {name} is the first reviewer of {repo:.48}, so it must exist and be read-only; \
@@ -309,7 +301,7 @@ fn check_name(name: &str) -> Result<(), Rejection> {
 
 /// Checks new settings, and returns them trimmed. An `old` host may have left the cluster.
 fn validated(
-    state: &impl Read,
+    state: &dyn Read,
     given: &ProfileSettings,
     old: Option<&ProfileSettings>,
 ) -> Result<ProfileSettings, CommandError> {

@@ -16,7 +16,7 @@ use crate::limits::team;
 use crate::mail::{self, Subject};
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::REMINDERS;
 use crate::{conversations, people, tally, texts};
 
@@ -44,7 +44,7 @@ pub struct Reminder {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn list(state: &impl Read) -> Result<Vec<Reminder>, Fault> {
+pub fn list(state: &dyn Read) -> Result<Vec<Reminder>, Fault> {
     let rows = REMINDERS.rows(state, REMINDERS.all(), Direction::Forward);
     let mut all = rows.map(|row| Ok(row?.1)).collect::<Result<Vec<_>, Fault>>()?;
     all.sort_by_key(|reminder| reminder.at);
@@ -52,7 +52,7 @@ pub fn list(state: &impl Read) -> Result<Vec<Reminder>, Fault> {
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &ReminderCommand,
 ) -> Result<Reply, CommandError> {
     let id = match command {
@@ -65,7 +65,7 @@ pub(crate) fn run(
 }
 
 fn set(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     to: Option<&str>,
     text: &str,
     when: TimeSpec,
@@ -96,7 +96,7 @@ fn set(
     Ok(id)
 }
 
-fn cancel(context: &mut Context<'_, impl Store>, id: u64) -> Result<u64, CommandError> {
+fn cancel(context: &mut Context<'_>, id: u64) -> Result<u64, CommandError> {
     let caller = &context.caller()?.id;
     let own = REMINDERS.get(context.state, id)?.filter(|it| it.by == *caller || it.to == *caller);
     let reminder = own.ok_or_else(|| Rejection::not_found(EntityKind::Reminder, id))?;
@@ -111,7 +111,7 @@ pub(crate) fn are_for(all: &[Reminder], id: &str) -> bool {
 }
 
 /// Delivers a reminder that is due.
-pub(crate) fn deliver(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), Fault> {
+pub(crate) fn deliver(context: &mut Context<'_>, id: u64) -> Result<(), Fault> {
     let Reminder { by, to, text, .. } = REMINDERS.require(context.state, id)?;
     REMINDERS.delete(context.state, id)?;
     context.events.push(Event::Team);

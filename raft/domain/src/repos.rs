@@ -31,7 +31,7 @@ pub(crate) use crate::repos::holders::{detach_offer, forget_member, release_unus
 pub(crate) use crate::repos::refs::{
     check_branch, check_commit, check_holder, check_stored, move_head,
 };
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::{REPO_TASKS, REPOS, TASKS};
 use crate::tasks::{self, Task};
 
@@ -123,7 +123,7 @@ pub struct Holder {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn repository(state: &impl Read, id: &str) -> Result<Option<Repository>, Fault> {
+pub fn repository(state: &dyn Read, id: &str) -> Result<Option<Repository>, Fault> {
     REPOS.get(state, id)
 }
 
@@ -131,7 +131,7 @@ pub fn repository(state: &impl Read, id: &str) -> Result<Option<Repository>, Fau
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn all(state: &impl Read) -> Result<Vec<Repository>, Fault> {
+pub fn all(state: &dyn Read) -> Result<Vec<Repository>, Fault> {
     REPOS.rows(state, REPOS.all(), Direction::Forward).map(|row| Ok(row?.1)).collect()
 }
 
@@ -139,25 +139,25 @@ pub fn all(state: &impl Read) -> Result<Vec<Repository>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn by_name(state: &impl Read, name: &str) -> Result<Option<Repository>, Fault> {
+pub fn by_name(state: &dyn Read, name: &str) -> Result<Option<Repository>, Fault> {
     let is_named = |repo: &Repository| repo.name.eq_ignore_ascii_case(name.trim());
     Ok(all(state)?.into_iter().find(|repo| repo.target.is_some() && is_named(repo)))
 }
 
 /// Returns the kept tasks that were ever assigned in a repository, unfinished ones first.
-pub fn tasks_of<'a, R: Read>(
-    state: &'a R,
+pub fn tasks_of<'a>(
+    state: &'a dyn Read,
     repo: &str,
-) -> impl Iterator<Item = Result<Task, Fault>> + use<'a, R> {
+) -> impl Iterator<Item = Result<Task, Fault>> + use<'a> {
     let range = REPO_TASKS.prefix_range::<String>(repo);
     REPO_TASKS.keys(state, range, Direction::Forward).map(move |key| TASKS.require(state, key?.2))
 }
 
 /// Returns the numbers of the unfinished tasks that were assigned in an added repository.
-pub(crate) fn active_tasks<'a, R: Read>(
-    state: &'a R,
+pub(crate) fn active_tasks<'a>(
+    state: &'a dyn Read,
     repo: &str,
-) -> impl Iterator<Item = Result<u64, Fault>> + use<'a, R> {
+) -> impl Iterator<Item = Result<u64, Fault>> + use<'a> {
     let range = REPO_TASKS.prefix_range::<(String, u8)>((repo, ACTIVE_TASKS));
     REPO_TASKS.keys(state, range, Direction::Forward).map(|key| Ok(key?.2))
 }
@@ -166,19 +166,19 @@ pub(crate) fn active_tasks<'a, R: Read>(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn workers(state: &impl Read, repo: &str) -> Result<Vec<NodeId>, Fault> {
+pub fn workers(state: &dyn Read, repo: &str) -> Result<Vec<NodeId>, Fault> {
     let configs = tasks::worker_configs(state)?.into_iter();
     let workers = configs.filter(|(_, config)| config.offer_in(repo).is_some());
     Ok(workers.map(|(node, _)| node).collect())
 }
 
 /// Returns a repository, or a `NotFound` refusal.
-pub(crate) fn existing(state: &impl Read, id: &str) -> Result<Repository, CommandError> {
+pub(crate) fn existing(state: &dyn Read, id: &str) -> Result<Repository, CommandError> {
     Ok(repository(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Repository, id))?)
 }
 
 /// Writes a repository if it has changed. One without a target and without holders is deleted.
-pub(crate) fn save(context: &mut Context<'_, impl Store>, repo: &Repository) -> Result<(), Fault> {
+pub(crate) fn save(context: &mut Context<'_>, repo: &Repository) -> Result<(), Fault> {
     let after = (repo.target.is_some() || !repo.holders.is_empty()).then_some(repo);
     if repository(context.state, &repo.id)?.as_ref() == after {
         return Ok(());
@@ -191,10 +191,7 @@ pub(crate) fn save(context: &mut Context<'_, impl Store>, repo: &Repository) -> 
     Ok(())
 }
 
-pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
-    command: &RepoCommand,
-) -> Result<Reply, CommandError> {
+pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Reply, CommandError> {
     match command.clone().truncated() {
         RepoCommand::Add(add) => holders::add(context, &add),
         RepoCommand::Remove { repo } => holders::remove(context, &repo),

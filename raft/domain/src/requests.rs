@@ -149,7 +149,7 @@ fn actor_key(actor: &Actor, node: NodeId) -> String {
 }
 
 /// Returns a node's watermark; `None` if it is not a member and has no records.
-pub(crate) fn watermark(state: &impl Read, node: NodeId) -> Result<Option<Watermark>, Fault> {
+pub(crate) fn watermark(state: &dyn Read, node: NodeId) -> Result<Option<Watermark>, Fault> {
     tables::WATERMARKS.get(state, node)
 }
 
@@ -162,7 +162,7 @@ pub(crate) fn watermark(state: &impl Read, node: NodeId) -> Result<Option<Waterm
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn is_answered(
-    state: &impl Read,
+    state: &dyn Read,
     actor: &Actor,
     node: NodeId,
     request: &RequestId,
@@ -177,7 +177,7 @@ pub fn is_answered(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn answered_command(
-    state: &impl Read,
+    state: &dyn Read,
     actor: &Actor,
     node: NodeId,
     request: &RequestId,
@@ -189,7 +189,7 @@ pub fn answered_command(
 
 /// Returns the record of a request.
 fn record(
-    state: &impl Read,
+    state: &dyn Read,
     actor: &Actor,
     node: NodeId,
     request: &RequestId,
@@ -207,7 +207,7 @@ fn record(
 
 /// Looks up a request: first its record, then the watermark.
 pub(crate) fn look_up(
-    state: &impl Read,
+    state: &dyn Read,
     entry: &Entry,
     hash: [u8; 16],
     watermark: Option<&Watermark>,
@@ -239,7 +239,7 @@ fn is_forgotten(request: &RequestId, watermark: Option<&Watermark>) -> bool {
 
 /// Returns the refusal of a request whose answer could not be recorded.
 pub(crate) fn check_capacity(
-    state: &impl Read,
+    state: &dyn Read,
     entry: &Entry,
     watermark: Option<&Watermark>,
 ) -> Result<Option<Rejection>, Fault> {
@@ -258,7 +258,7 @@ pub(crate) fn check_capacity(
 
 /// Records the answer to a request.
 pub(crate) fn remember(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     entry: &Entry,
     now: Clock,
     record: &Record,
@@ -284,7 +284,7 @@ pub(crate) fn remember(
 }
 
 /// Sets the timer for the client ids of an hour, unless it is already set.
-fn arm_hour_timer(state: &mut impl Store, hour: u64, events: &mut Vec<Event>) -> Result<(), Fault> {
+fn arm_hour_timer(state: &mut dyn Store, hour: u64, events: &mut Vec<Event>) -> Result<(), Fault> {
     // A later generation exists only long after the last id of the hour, so checking this one is
     // enough.
     let due = hour
@@ -298,7 +298,7 @@ fn arm_hour_timer(state: &mut impl Store, hour: u64, events: &mut Vec<Event>) ->
 /// Advances a node's watermark over its answered requests, and deletes a bounded number of their
 /// records.
 pub(crate) fn advance_watermark(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     node: NodeId,
     answered: Answered,
     watermark: &mut Watermark,
@@ -319,7 +319,7 @@ pub(crate) fn advance_watermark(
 
 /// Deletes answered records by key. This is the usual case, in which an iterator would cost more.
 fn sweep_points(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     node: NodeId,
     watermark: &mut Watermark,
 ) -> Result<(), Fault> {
@@ -339,7 +339,7 @@ fn sweep_points(
 
 /// Deletes answered records by a scan: after a new boot, or if there is a wide gap.
 fn sweep_range(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     node: NodeId,
     watermark: &mut Watermark,
 ) -> Result<(), Fault> {
@@ -366,12 +366,12 @@ fn sweep_range(
 }
 
 /// Prepares the request records of a new member.
-pub(crate) fn admit(state: &mut impl Store, node: NodeId) -> Result<(), Fault> {
+pub(crate) fn admit(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
     tables::WATERMARKS.put(state, node, &Watermark::default())
 }
 
 /// Records a node's new boot: requests of earlier boots without a record will never run.
-pub(crate) fn start(state: &mut impl Store, node: NodeId, boot: u64) -> Result<(), Fault> {
+pub(crate) fn start(state: &mut dyn Store, node: NodeId, boot: u64) -> Result<(), Fault> {
     let mut watermark = watermark(state, node)?.unwrap_or_default();
     if boot > watermark.boot {
         watermark.boot = boot;
@@ -383,7 +383,7 @@ pub(crate) fn start(state: &mut impl Store, node: NodeId, boot: u64) -> Result<(
 
 /// Retires the request records of a removed member: no new ones are added, and the old ones are
 /// deleted in bounded steps.
-pub(crate) fn retire(state: &mut impl Store, node: NodeId) -> Result<(), Fault> {
+pub(crate) fn retire(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
     let mut watermark = watermark(state, node)?.unwrap_or_default();
     watermark.retired = true;
     tables::WATERMARKS.put(state, node, &watermark)
@@ -391,7 +391,7 @@ pub(crate) fn retire(state: &mut impl Store, node: NodeId) -> Result<(), Fault> 
 
 /// Deletes the client ids of an hour, and schedules another step if any are left.
 pub(crate) fn fire(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     due: &Due,
     events: &mut Vec<Event>,
 ) -> Result<Reply, CommandError> {
@@ -406,7 +406,7 @@ pub(crate) fn fire(
     Ok(Reply::fired(changed))
 }
 
-fn forget_hour(state: &mut impl Store, hour: u64) -> Result<(usize, bool), Fault> {
+fn forget_hour(state: &mut dyn Store, hour: u64) -> Result<(usize, bool), Fault> {
     let range = tables::CLIENT_HOURS.prefix_range::<u64>(hour);
     let mut keys: Vec<_> = tables::CLIENT_HOURS
         .keys(state, range, Direction::Forward)
@@ -427,7 +427,7 @@ fn forget_hour(state: &mut impl Store, hour: u64) -> Result<(usize, bool), Fault
 }
 
 /// Deletes records of a removed member; returns how many, or 0 once all are gone.
-pub(crate) fn forget_node(state: &mut impl Store, node: NodeId) -> Result<usize, Fault> {
+pub(crate) fn forget_node(state: &mut dyn Store, node: NodeId) -> Result<usize, Fault> {
     let range = tables::NODE_RECORDS.prefix_range::<u64>(node);
     let keys: Vec<_> = tables::NODE_RECORDS
         .keys(state, range, Direction::Forward)

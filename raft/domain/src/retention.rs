@@ -19,7 +19,7 @@ use crate::due::{self, Due};
 use crate::meetings::{self, Meeting};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, KeyRange, Read, Store};
+use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tasks::{self, Task};
 use crate::{conversations, events, limits, people, rooms, tables};
 
@@ -76,7 +76,7 @@ pub struct Expired {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn periods(state: &impl Read) -> Result<Periods, Fault> {
+pub fn periods(state: &dyn Read) -> Result<Periods, Fault> {
     Ok(tables::RETENTION.get(state, ())?.map(|schedule| schedule.periods).unwrap_or_default())
 }
 
@@ -84,7 +84,7 @@ pub fn periods(state: &impl Read) -> Result<Periods, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn expired(state: &impl Read, periods: Periods, now: Clock) -> Result<Expired, Fault> {
+pub fn expired(state: &dyn Read, periods: Periods, now: Clock) -> Result<Expired, Fault> {
     let mut found = Expired::default();
     if let Some(tick) = cutoff(now.tick, periods.days) {
         for row in tables::TASKS.rows(state, tables::TASKS.all(), Direction::Forward) {
@@ -111,7 +111,7 @@ fn cutoff(now: u64, days: u32) -> Option<u64> {
     now.checked_sub(u64::from(days).saturating_mul(limits::DAY_TICKS)).filter(|_| days > 0)
 }
 
-fn is_expired_task(state: &impl Read, task: &Task, cutoff: u64) -> Result<bool, Fault> {
+fn is_expired_task(state: &dyn Read, task: &Task, cutoff: u64) -> Result<bool, Fault> {
     let has_code = task.work.as_ref().is_some_and(|work| work.code.is_some());
     if task.finished_tick.is_none_or(|tick| tick > cutoff)
         || (has_code && task.status != TaskStatus::Completed)
@@ -138,7 +138,7 @@ fn is_expired_meeting(meeting: &Meeting, days: u32, now: Clock) -> bool {
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &RetentionCommand,
 ) -> Result<Reply, CommandError> {
     people::check_person(context)?;
@@ -148,7 +148,7 @@ pub(crate) fn run(
     }
 }
 
-fn set(context: &mut Context<'_, impl Store>, periods: Periods) -> Result<Reply, CommandError> {
+fn set(context: &mut Context<'_>, periods: Periods) -> Result<Reply, CommandError> {
     if periods.days > limits::RETENTION_DAYS_MAX {
         return Err(Rejection::invalid("retentionDays", "must be at most 90").into());
     }
@@ -167,7 +167,7 @@ fn set(context: &mut Context<'_, impl Store>, periods: Periods) -> Result<Reply,
     Ok(Reply::Done)
 }
 
-fn clean_up(context: &mut Context<'_, impl Store>) -> Result<Reply, CommandError> {
+fn clean_up(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     let Some(before) = tables::RETENTION.get(context.state, ())? else {
         return Err(Rejection::conflict("retention: is off; set it with `nexus retention`").into());
     };
@@ -179,7 +179,7 @@ fn clean_up(context: &mut Context<'_, impl Store>) -> Result<Reply, CommandError
 }
 
 /// Replaces the schedule and its timer, or deletes both if the periods are off.
-fn save(context: &mut Context<'_, impl Store>, schedule: &Schedule) -> Result<(), Fault> {
+fn save(context: &mut Context<'_>, schedule: &Schedule) -> Result<(), Fault> {
     if let Some(before) = tables::RETENTION.get(context.state, ())? {
         due::disarm(context.state, &before.timer())?;
     }
@@ -192,7 +192,7 @@ fn save(context: &mut Context<'_, impl Store>, schedule: &Schedule) -> Result<()
 
 /// Handles the timer: deletes one task, one meeting or a batch of events, and schedules the next
 /// step. After the last step, the next cleanup is a day later.
-pub(crate) fn step(context: &mut Context<'_, impl Store>) -> Result<Reply, CommandError> {
+pub(crate) fn step(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     let Schedule { periods, position, .. } = tables::RETENTION.require(context.state, ())?;
     let tick = context.now.tick;
     let (removed, next) = match (position, cutoff(tick, periods.days)) {
@@ -213,11 +213,7 @@ pub(crate) fn step(context: &mut Context<'_, impl Store>) -> Result<Reply, Comma
 /// The number of things that a step deleted, and the place of the next step, if there is one.
 type Progress = (usize, Option<Position>);
 
-fn remove_task(
-    context: &mut Context<'_, impl Store>,
-    from: u64,
-    cutoff: u64,
-) -> Result<Progress, Fault> {
+fn remove_task(context: &mut Context<'_>, from: u64, cutoff: u64) -> Result<Progress, Fault> {
     let (mut found, mut next) = (None, Position::Meetings(0));
     let state = &*context.state;
     let range = KeyRange { start: tables::TASKS.key(from), ..tables::TASKS.all() };
@@ -236,7 +232,7 @@ fn remove_task(
 }
 
 fn remove_meeting(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     from: u64,
     days: u32,
 ) -> Result<Progress, CommandError> {

@@ -11,7 +11,6 @@ use crate::command::revisions::{Expected, Revise, Revision};
 use crate::context::{CommandError, Context};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::Store;
 use crate::{VERSION_REVISIONS, documents, projects};
 
 /// The last write to a text or file.
@@ -26,10 +25,7 @@ pub(crate) struct Written {
     pub(crate) sha256: Option<[u8; 32]>,
 }
 
-pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
-    command: &Revise,
-) -> Result<Reply, CommandError> {
+pub(crate) fn run(context: &mut Context<'_>, command: &Revise) -> Result<Reply, CommandError> {
     let current = match &command.change {
         Revision::Project(change) => projects::written(context, change)?,
         Revision::Document(change) => documents::written(context.state, change)?,
@@ -62,7 +58,7 @@ fn changed(current: Option<Written>) -> Rejection {
 }
 
 /// Returns the time of a change, which is always later than that of the text that it replaces.
-pub(crate) fn time(context: &Context<'_, impl Store>, replaced: Option<u64>) -> u64 {
+pub(crate) fn time(context: &Context<'_>, replaced: Option<u64>) -> u64 {
     let now = context.now.at;
     match replaced {
         Some(at) if context.version >= VERSION_REVISIONS => now.max(at.saturating_add(1)),
@@ -73,7 +69,7 @@ pub(crate) fn time(context: &Context<'_, impl Store>, replaced: Option<u64>) -> 
 /// Returns the answer to a change by `by`, which names the previous writer if that was another
 /// caller.
 pub(crate) fn answer(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     replaced: Option<Written>,
     by: &str,
     answer: Reply,

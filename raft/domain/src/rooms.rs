@@ -19,7 +19,7 @@ use crate::limits::{NAME_CHARS_MAX, team};
 use crate::meetings::{self, Meeting, Phase};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, KeyRange, Read, Store};
+use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::{people, tables};
 
 /// The name of the global chat.
@@ -50,7 +50,7 @@ pub fn id_of(room: &Room) -> &str {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn list(state: &impl Read) -> Result<Vec<Meeting>, Fault> {
+pub fn list(state: &dyn Read) -> Result<Vec<Meeting>, Fault> {
     let mut open = Vec::new();
     for row in tables::MEETINGS.rows(state, named(), Direction::Forward) {
         open.extend(Some(row?.1).filter(|room| room.phase == Phase::Active));
@@ -62,7 +62,7 @@ pub fn list(state: &impl Read) -> Result<Vec<Meeting>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn members(state: &impl Read, id: &str) -> Result<Vec<String>, Fault> {
+pub fn members(state: &dyn Read, id: &str) -> Result<Vec<String>, Fault> {
     let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
     tables::MEETING_MEMBERS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
 }
@@ -71,10 +71,7 @@ fn named() -> KeyRange {
     KeyRange { start: tables::MEETINGS.key("a"), ..tables::MEETINGS.all() }
 }
 
-pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
-    command: &RoomCommand,
-) -> Result<Reply, CommandError> {
+pub(crate) fn run(context: &mut Context<'_>, command: &RoomCommand) -> Result<Reply, CommandError> {
     match command {
         RoomCommand::Enter { name, topic, mode } => enter(context, name, topic, *mode),
         RoomCommand::Gates { room, on } => gates::set_enabled(context, room, *on),
@@ -82,7 +79,7 @@ pub(crate) fn run(
 }
 
 fn enter(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     name: &str,
     topic: &str,
     mode: Mode,
@@ -93,11 +90,7 @@ fn enter(
 }
 
 /// Opens a named room, unless it is open.
-pub(crate) fn open(
-    context: &mut Context<'_, impl Store>,
-    name: &str,
-    topic: &str,
-) -> Result<(), CommandError> {
+pub(crate) fn open(context: &mut Context<'_>, name: &str, topic: &str) -> Result<(), CommandError> {
     check_name(name)?;
     match meetings::meeting(context.state, name)? {
         Some(room) if room.phase == Phase::Active => Ok(()),
@@ -115,10 +108,7 @@ pub(crate) fn open(
 
 /// Checks that a caller that ends or archives a named room is a person. Any caller may end another
 /// meeting.
-pub(crate) fn check_closer(
-    context: &Context<'_, impl Store>,
-    id: &str,
-) -> Result<(), CommandError> {
+pub(crate) fn check_closer(context: &Context<'_>, id: &str) -> Result<(), CommandError> {
     if is_named(id) && meetings::meeting(context.state, id)?.is_some() {
         people::check_person(context)?;
     }

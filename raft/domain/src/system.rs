@@ -12,7 +12,7 @@ use crate::entry::{Entry, NodeId};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::{
     FIRST_VERSION, SUPPORTED, VERSION_CALLER_INDEXES, agents, alarms, bodies, chat, cluster,
     conversations, decisions, events, limits, mail, meetings, profiles, requests, retention,
@@ -26,7 +26,7 @@ pub(crate) const TIME_MAX: u64 = 253_402_300_799_999;
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn state_version(state: &impl Read) -> Result<u32, Fault> {
+pub fn state_version(state: &dyn Read) -> Result<u32, Fault> {
     Ok(tables::VERSION.get(state, ())?.unwrap_or(FIRST_VERSION))
 }
 
@@ -35,7 +35,7 @@ pub fn state_version(state: &impl Read) -> Result<u32, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn supported_by_all(state: &impl Read, now_tick: u64) -> Result<u32, Fault> {
+pub fn supported_by_all(state: &dyn Read, now_tick: u64) -> Result<u32, Fault> {
     let gone = gone(state, now_tick)?;
     let members = cluster::members(state)?;
     let counted = members.iter().filter(|member| !gone.contains(&member.id));
@@ -47,13 +47,13 @@ pub fn supported_by_all(state: &impl Read, now_tick: u64) -> Result<u32, Fault> 
 /// # Errors
 /// A fault that names the required binary version ([`Fault::is_too_old`]), or a fault if the state
 /// cannot be read.
-pub fn known_version(state: &impl Read) -> Result<u32, Fault> {
+pub fn known_version(state: &dyn Read) -> Result<u32, Fault> {
     let version = state_version(state)?;
     if version > SUPPORTED { Err(too_old(state, version)?) } else { Ok(version) }
 }
 
 /// Returns the fault for a state version that needs a newer binary.
-fn too_old(state: &impl Read, version: u32) -> Result<Fault, Fault> {
+fn too_old(state: &dyn Read, version: u32) -> Result<Fault, Fault> {
     let members = cluster::members(state)?;
     let newest = members.iter().filter(|member| member.supports >= version);
     let program = newest.map(|member| member.software.as_str()).max().unwrap_or_default();
@@ -73,13 +73,13 @@ fn too_old(state: &impl Read, version: u32) -> Result<Fault, Fault> {
 }
 
 /// Returns the nodes for which the others no longer wait.
-fn gone(state: &impl Read, now_tick: u64) -> Result<Vec<NodeId>, Fault> {
+fn gone(state: &dyn Read, now_tick: u64) -> Result<Vec<NodeId>, Fault> {
     let record = conversations::nodes(state)?.into_iter();
     Ok(record.filter(|record| record.is_gone(now_tick)).map(|record| record.node).collect())
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &SystemCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -110,7 +110,7 @@ struct Start<'a> {
 /// This is checked before the request id. An old copy of a folder would reuse request ids, too, and
 /// "expired" would not tell its owner what to do.
 pub(crate) fn refuse_stale_start(
-    state: &impl Read,
+    state: &dyn Read,
     entry: &Entry,
 ) -> Result<Option<Rejection>, Fault> {
     let Command::System(SystemCommand::Started { boot, nonce, .. }) = &entry.proposal.command
@@ -129,10 +129,7 @@ pub(crate) fn refuse_stale_start(
 }
 
 /// Handles a start that [`refuse_stale_start`] did not refuse.
-fn started(
-    context: &mut Context<'_, impl Store>,
-    start: &Start<'_>,
-) -> Result<Reply, CommandError> {
+fn started(context: &mut Context<'_>, start: &Start<'_>) -> Result<Reply, CommandError> {
     if start.software.len() > limits::SOFTWARE_BYTES_MAX {
         return Err(Rejection::invalid("software", "must have at most 100 bytes").into());
     }
@@ -158,7 +155,7 @@ fn started(
     Ok(Reply::Done)
 }
 
-fn clock_step(context: &mut Context<'_, impl Store>, at: u64) -> Result<Reply, CommandError> {
+fn clock_step(context: &mut Context<'_>, at: u64) -> Result<Reply, CommandError> {
     if at > TIME_MAX {
         return Err(Rejection::invalid("at", "must be before the year 10000").into());
     }
@@ -172,7 +169,7 @@ fn clock_step(context: &mut Context<'_, impl Store>, at: u64) -> Result<Reply, C
     Ok(Reply::Done)
 }
 
-fn upgrade(context: &mut Context<'_, impl Store>, to: u32) -> Result<Reply, CommandError> {
+fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
     let has = state_version(context.state)?;
     if has.checked_add(1) != Some(to) {
         let what = format!("state version: is {has} and can only increase by one, not to {to}");
@@ -205,7 +202,7 @@ fn upgrade(context: &mut Context<'_, impl Store>, to: u32) -> Result<Reply, Comm
     Ok(Reply::Done)
 }
 
-fn fire(context: &mut Context<'_, impl Store>, due: &Due) -> Result<Reply, CommandError> {
+fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     due::take(context.state, context.now, due)?;
     context.events.push(Event::Due);
     match due.kind {

@@ -340,19 +340,19 @@ impl<K: Key, V> Table<K, V> {
     }
 
     /// Returns whether a row exists.
-    pub(crate) fn has(&self, state: &impl Read, key: K::Ref<'_>) -> Result<bool, Fault> {
+    pub(crate) fn has(&self, state: &dyn Read, key: K::Ref<'_>) -> Result<bool, Fault> {
         Ok(state.get(&self.key(key))?.is_some())
     }
 
     /// Deletes a row.
-    pub(crate) fn delete(&self, state: &mut impl Store, key: K::Ref<'_>) -> Result<(), Fault> {
+    pub(crate) fn delete(&self, state: &mut dyn Store, key: K::Ref<'_>) -> Result<(), Fault> {
         state.delete(&self.key(key))
     }
 
     /// Deletes a row if it exists, and otherwise records no change.
     pub(crate) fn delete_if_present(
         &self,
-        state: &mut impl Store,
+        state: &mut dyn Store,
         key: K::Ref<'_>,
     ) -> Result<(), Fault> {
         if self.has(state, key)? { self.delete(state, key) } else { Ok(()) }
@@ -361,7 +361,7 @@ impl<K: Key, V> Table<K, V> {
     /// Counts the rows of a range, up to a limit.
     pub(crate) fn count(
         &self,
-        state: &impl Read,
+        state: &dyn Read,
         range: KeyRange,
         most: usize,
     ) -> Result<usize, Fault> {
@@ -381,9 +381,9 @@ impl<K: Key, V> Table<K, V> {
     }
 
     /// Scans the keys of a range.
-    pub(crate) fn keys<'a, R: Read>(
+    pub(crate) fn keys<'a>(
         &'a self,
-        state: &'a R,
+        state: &'a dyn Read,
         range: KeyRange,
         direction: Direction,
     ) -> impl Iterator<Item = Result<K, Fault>> + 'a {
@@ -393,13 +393,13 @@ impl<K: Key, V> Table<K, V> {
 
 impl<K: Key, V: Encode<()> + for<'b> Decode<'b, ()>> Table<K, V> {
     /// Returns a row.
-    pub(crate) fn get(&self, state: &impl Read, key: K::Ref<'_>) -> Result<Option<V>, Fault> {
+    pub(crate) fn get(&self, state: &dyn Read, key: K::Ref<'_>) -> Result<Option<V>, Fault> {
         let key = self.key(key);
         state.get(&key)?.map(|value| codec::decode_value(&key, &value)).transpose()
     }
 
     /// Returns a row that another one refers to; a fault if it is missing.
-    pub(crate) fn require(&self, state: &impl Read, key: K::Ref<'_>) -> Result<V, Fault> {
+    pub(crate) fn require(&self, state: &dyn Read, key: K::Ref<'_>) -> Result<V, Fault> {
         let key = self.key(key);
         let lost = || Fault::at(&key, "an index refers to a missing row");
         codec::decode_value(&key, &state.get(&key)?.ok_or_else(lost)?)
@@ -408,7 +408,7 @@ impl<K: Key, V: Encode<()> + for<'b> Decode<'b, ()>> Table<K, V> {
     /// Writes a row.
     pub(crate) fn put(
         &self,
-        state: &mut impl Store,
+        state: &mut dyn Store,
         key: K::Ref<'_>,
         value: &V,
     ) -> Result<(), Fault> {
@@ -416,9 +416,9 @@ impl<K: Key, V: Encode<()> + for<'b> Decode<'b, ()>> Table<K, V> {
     }
 
     /// Scans the rows of a range.
-    pub(crate) fn rows<'a, R: Read>(
+    pub(crate) fn rows<'a>(
         &'a self,
-        state: &'a R,
+        state: &'a dyn Read,
         range: KeyRange,
         direction: Direction,
     ) -> impl Iterator<Item = Result<(K, V), Fault>> + 'a {

@@ -10,12 +10,12 @@ use crate::tables::TALLY;
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn all(state: &impl Read) -> Result<BTreeMap<String, u64>, Fault> {
+pub fn all(state: &dyn Read) -> Result<BTreeMap<String, u64>, Fault> {
     TALLY.rows(state, TALLY.all(), Direction::Forward).collect()
 }
 
 /// Increments a counter, and returns its new value.
-pub(crate) fn count(state: &mut impl Store, name: &'static str) -> Result<u64, Fault> {
+pub(crate) fn count(state: &mut dyn Store, name: &'static str) -> Result<u64, Fault> {
     let count = TALLY.get(state, name)?.unwrap_or_default().saturating_add(1);
     TALLY.put(state, name, &count)?;
     Ok(count)

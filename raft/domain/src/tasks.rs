@@ -75,7 +75,7 @@ use crate::command::tasks::TaskStatus;
 use crate::context::{CommandError, Context};
 use crate::limits;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, KeyRange, Read, Store};
+use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::card::index_keys;
@@ -245,7 +245,7 @@ pub struct Page {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn task(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
+pub fn task(state: &dyn Read, id: u64) -> Result<Option<Task>, Fault> {
     tables::TASKS.get(state, id)
 }
 
@@ -253,7 +253,7 @@ pub fn task(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn text(state: &impl Read, id: u64) -> Result<Option<String>, Fault> {
+pub fn text(state: &dyn Read, id: u64) -> Result<Option<String>, Fault> {
     tables::TASK_TEXTS.get(state, id)
 }
 
@@ -265,7 +265,7 @@ pub fn text(state: &impl Read, id: u64) -> Result<Option<String>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
 pub fn list(
-    state: &impl Read,
+    state: &dyn Read,
     status: Option<TaskStatus>,
     before: Option<u64>,
     limit: usize,
@@ -288,7 +288,7 @@ pub fn list(
 
 /// Applies a command about tasks with criteria, or about worker machines.
 pub(crate) fn run_board(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &BoardCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -312,7 +312,7 @@ pub(crate) fn run_board(
 }
 
 /// Returns the tasks with criteria in a stage, in scheduling order; finished ones newest first.
-pub fn in_stage(state: &impl Read, stage: Stage) -> impl Iterator<Item = Result<Task, Fault>> {
+pub fn in_stage(state: &dyn Read, stage: Stage) -> impl Iterator<Item = Result<Task, Fault>> {
     let range = tables::STAGES.prefix_range::<u8>(stage.number());
     let direction =
         if stage.status().is_finished() { Direction::Reverse } else { Direction::Forward };
@@ -327,7 +327,7 @@ pub fn in_stage(state: &impl Read, stage: Stage) -> impl Iterator<Item = Result<
 ///
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn list_stage(state: &impl Read, stage: Stage, limit: usize) -> Result<Page, Fault> {
+pub fn list_stage(state: &dyn Read, stage: Stage, limit: usize) -> Result<Page, Fault> {
     let mut indexed = in_stage(state, stage);
     let mut tasks = indexed.by_ref().take(limit).collect::<Result<Vec<_>, _>>()?;
     let mut more = indexed.next().is_some();
@@ -350,7 +350,7 @@ pub fn list_stage(state: &impl Read, stage: Stage, limit: usize) -> Result<Page,
 }
 
 /// Returns a task's history, newest first.
-pub fn steps(state: &impl Read, task: u64) -> impl Iterator<Item = Result<Step, Fault>> {
+pub fn steps(state: &dyn Read, task: u64) -> impl Iterator<Item = Result<Step, Fault>> {
     let range = tables::STEPS.prefix_range::<u64>(task);
     tables::STEPS.rows(state, range, Direction::Reverse).map(|row| Ok(row?.1))
 }
@@ -359,7 +359,7 @@ pub fn steps(state: &impl Read, task: u64) -> impl Iterator<Item = Result<Step, 
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn last_submission(state: &impl Read, task: u64) -> Result<Option<Step>, Fault> {
+pub fn last_submission(state: &dyn Read, task: u64) -> Result<Option<Step>, Fault> {
     steps(state, task)
         .find(|step| !step.as_ref().is_ok_and(|it| it.kind != StepKind::Submitted))
         .transpose()
@@ -369,24 +369,24 @@ pub fn last_submission(state: &impl Read, task: u64) -> Result<Option<Step>, Fau
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn has_task_in_progress(state: &impl Read, conversation: &str) -> Result<bool, Fault> {
+pub fn has_task_in_progress(state: &dyn Read, conversation: &str) -> Result<bool, Fault> {
     Ok(load(state, conversation)? > 0)
 }
 
 /// Returns the number of tasks that a worker has in progress.
-fn load(state: &impl Read, worker: &str) -> Result<usize, Fault> {
+fn load(state: &dyn Read, worker: &str) -> Result<usize, Fault> {
     let range = tables::IN_PROGRESS.prefix_range::<String>(worker);
     tables::IN_PROGRESS.count(state, range, limits::team::IN_PROGRESS_MAX)
 }
 
 /// Returns a task's dependents.
-fn dependents(state: &impl Read, task: u64) -> Result<Vec<u64>, Fault> {
+fn dependents(state: &dyn Read, task: u64) -> Result<Vec<u64>, Fault> {
     let range = tables::DEPENDENTS.prefix_range::<u64>(task);
     tables::DEPENDENTS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
 }
 
 /// Returns the newest unfinished task with this target, other than `but`.
-pub(crate) fn with_target(state: &impl Read, target: &str, but: u64) -> Result<Option<u64>, Fault> {
+pub(crate) fn with_target(state: &dyn Read, target: &str, but: u64) -> Result<Option<u64>, Fault> {
     let range = tables::TASK_TARGETS.prefix_range::<String>(target);
     let mut found = None;
     for key in tables::TASK_TARGETS.keys(state, range, Direction::Reverse) {
@@ -399,8 +399,8 @@ pub(crate) fn with_target(state: &impl Read, target: &str, but: u64) -> Result<O
     Ok(found)
 }
 
-fn newest<'a, R: Read>(
-    state: &'a R,
+fn newest<'a>(
+    state: &'a dyn Read,
     status: Option<TaskStatus>,
     before: Option<u64>,
 ) -> impl Iterator<Item = Result<Task, Fault>> + 'a {

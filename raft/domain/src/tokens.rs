@@ -75,7 +75,7 @@ impl Token {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn by_hash(state: &impl Read, hash: &str) -> Result<Option<Token>, Fault> {
+pub fn by_hash(state: &dyn Read, hash: &str) -> Result<Option<Token>, Fault> {
     TOKENS.get(state, hash)
 }
 
@@ -83,7 +83,7 @@ pub fn by_hash(state: &impl Read, hash: &str) -> Result<Option<Token>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn all(state: &impl Read) -> Result<Vec<Token>, Fault> {
+pub fn all(state: &dyn Read) -> Result<Vec<Token>, Fault> {
     let rows = TOKENS.rows(state, TOKENS.all(), Direction::Forward);
     let mut all = rows.map(|row| Ok(row?.1)).collect::<Result<Vec<Token>, Fault>>()?;
     all.sort_by_key(|token| token.number);
@@ -94,34 +94,34 @@ pub fn all(state: &impl Read) -> Result<Vec<Token>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn listener(state: &impl Read, node: NodeId) -> Result<Option<Vec<String>>, Fault> {
+pub fn listener(state: &dyn Read, node: NodeId) -> Result<Option<Vec<String>>, Fault> {
     TOKEN_LISTENERS.get(state, node)
 }
 
 /// Returns the token that holds a name. It may have ended since, until its alarm closes it.
-fn by_name(state: &impl Read, name: &str) -> Result<Option<Token>, Fault> {
+fn by_name(state: &dyn Read, name: &str) -> Result<Option<Token>, Fault> {
     TOKEN_NAMES.get(state, name)?.map(|hash| TOKENS.require(state, &hash)).transpose()
 }
 
 /// Returns whether a token holds a name.
-pub(crate) fn has_name(state: &impl Read, name: &str) -> Result<bool, Fault> {
+pub(crate) fn has_name(state: &dyn Read, name: &str) -> Result<bool, Fault> {
     TOKEN_NAMES.has(state, name)
 }
 
 /// Returns whether a token holds a name, and the caller `id` does not belong to that token. Before
 /// state version 11, there are no tokens.
-pub(crate) fn withholds_name(state: &impl Read, name: &str, id: &str) -> Result<bool, Fault> {
+pub(crate) fn withholds_name(state: &dyn Read, name: &str, id: &str) -> Result<bool, Fault> {
     Ok(token_of(id) != Some(name) && has_name(state, name)?)
 }
 
 /// Returns the tokens that hold a name.
-pub(crate) fn open(state: &impl Read) -> Result<Vec<Token>, Fault> {
+pub(crate) fn open(state: &dyn Read) -> Result<Vec<Token>, Fault> {
     let rows = TOKEN_NAMES.rows(state, TOKEN_NAMES.all(), Direction::Forward);
     rows.map(|row| TOKENS.require(state, &row?.1)).collect()
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &TokenCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -147,7 +147,7 @@ fn check_name(name: &str) -> Result<(), Rejection> {
     if is_name(name) { Ok(()) } else { Err(Rejection::invalid("name", rule)) }
 }
 
-fn check_spec(context: &Context<'_, impl Store>, spec: &TokenSpec) -> Result<(), CommandError> {
+fn check_spec(context: &Context<'_>, spec: &TokenSpec) -> Result<(), CommandError> {
     let TokenSpec { name, hash, expires_at, .. } = spec;
     check_name(name)?;
     if RESERVED_NAMES.contains(&name.as_str()) {
@@ -178,7 +178,7 @@ fn check_spec(context: &Context<'_, impl Store>, spec: &TokenSpec) -> Result<(),
     Ok(())
 }
 
-fn create(context: &mut Context<'_, impl Store>, spec: &TokenSpec) -> Result<(), CommandError> {
+fn create(context: &mut Context<'_>, spec: &TokenSpec) -> Result<(), CommandError> {
     check_spec(context, spec)?;
     let count = TOKEN_NAMES.count(context.state, TOKEN_NAMES.all(), limits::TOKENS_MAX)?;
     match by_name(context.state, &spec.name)? {
@@ -209,7 +209,7 @@ fn create(context: &mut Context<'_, impl Store>, spec: &TokenSpec) -> Result<(),
 }
 
 /// Deletes the oldest closed token, if the table is full.
-fn make_room(state: &mut impl Store) -> Result<(), Fault> {
+fn make_room(state: &mut dyn Store) -> Result<(), Fault> {
     let stored = all(state)?;
     if stored.len() < limits::STORED_MAX {
         return Ok(());
@@ -222,7 +222,7 @@ fn make_room(state: &mut impl Store) -> Result<(), Fault> {
     Ok(())
 }
 
-fn revoke(context: &mut Context<'_, impl Store>, name: &str) -> Result<(), CommandError> {
+fn revoke(context: &mut Context<'_>, name: &str) -> Result<(), CommandError> {
     check_name(name)?;
     let missing = || Rejection::not_found(EntityKind::Token, name);
     let before = by_name(context.state, name)?.ok_or_else(missing)?;
@@ -234,11 +234,7 @@ fn revoke(context: &mut Context<'_, impl Store>, name: &str) -> Result<(), Comma
 
 /// Frees the name of a token that has ended, and takes its agents offline. `alarm` is the time of
 /// the alarm that is set for it.
-fn close(
-    context: &mut Context<'_, impl Store>,
-    token: &Token,
-    alarm: Option<u64>,
-) -> Result<(), Fault> {
+fn close(context: &mut Context<'_>, token: &Token, alarm: Option<u64>) -> Result<(), Fault> {
     let name = &token.spec.name;
     TOKEN_NAMES.delete(context.state, name)?;
     TOKEN_PROCESSES.delete_if_present(context.state, name)?;
@@ -252,17 +248,14 @@ fn close(
 }
 
 /// Handles the alarm of a token that has expired, or whose machine was removed.
-pub(crate) fn fire_alarm(context: &mut Context<'_, impl Store>, number: u64) -> Result<(), Fault> {
+pub(crate) fn fire_alarm(context: &mut Context<'_>, number: u64) -> Result<(), Fault> {
     let ended = open(context.state)?.into_iter().find(|token| token.number == number);
     ended.map_or(Ok(()), |token| close(context, &token, None))
 }
 
 /// Revokes the tokens that were created on a removed machine, which may have kept their secrets.
 /// Their alarms take the agents offline, one token at a time.
-pub(crate) fn forget_member(
-    context: &mut Context<'_, impl Store>,
-    node: NodeId,
-) -> Result<(), Fault> {
+pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     TOKEN_LISTENERS.delete_if_present(context.state, node)?;
     let at = context.now.at;
     for before in open(context.state)? {
@@ -275,10 +268,7 @@ pub(crate) fn forget_member(
     Ok(())
 }
 
-fn record_listener(
-    context: &mut Context<'_, impl Store>,
-    addresses: &[String],
-) -> Result<(), CommandError> {
+fn record_listener(context: &mut Context<'_>, addresses: &[String]) -> Result<(), CommandError> {
     let is_address = |address: &String| {
         (1..=crate::limits::ADDRESS_BYTES_MAX).contains(&address.len())
             && address.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".:-[]".contains(&byte))

@@ -240,7 +240,7 @@ async fn send(host: &Host, meeting: &str, text: &str) -> Option<Answer> {
 }
 
 /// Returns the numbers under which each text is in a meeting.
-fn numbers_by_text(state: &impl Read, meeting: &str) -> Result<BTreeMap<String, Vec<u64>>, Fault> {
+fn numbers_by_text(state: &dyn Read, meeting: &str) -> Result<BTreeMap<String, Vec<u64>>, Fault> {
     let room = Room::Meeting(meeting.to_owned());
     let (mut numbers, mut last) = (BTreeMap::<String, Vec<u64>>::new(), 0);
     loop {

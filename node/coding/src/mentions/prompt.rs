@@ -25,7 +25,7 @@ const ANSWER: &str = "nexus posts your final answer in the room, where every mac
 /// Builds the prompt for a session that has seen the room up to a message. Returns `None` if the
 /// mention's message is gone.
 pub(super) fn build(
-    state: &impl Read,
+    state: &dyn Read,
     mention: &Mention,
     seen: u64,
 ) -> Result<Option<String>, Fault> {

@@ -48,7 +48,7 @@ impl Assignment {
     }
 
     /// Returns whether the task is still in progress under this assignment.
-    pub(crate) fn is_current(&self, state: &impl Read) -> Result<bool, Fault> {
+    pub(crate) fn is_current(&self, state: &dyn Read) -> Result<bool, Fault> {
         let now = tasks::task(state, self.task.id)?.and_then(|task| task.work);
         Ok(now.is_some_and(|now| (now.stage, now.epoch) == (Stage::InProgress, self.work.epoch)))
     }
@@ -69,7 +69,7 @@ impl Assignments {
     /// Returns a task's assignment, if an agent works on it on this machine.
     pub(crate) fn assignment_of(
         &self,
-        state: &impl Read,
+        state: &dyn Read,
         task: Task,
     ) -> Result<Option<Assignment>, Fault> {
         let Some(work) = task.work.clone().filter(|work| work.stage == Stage::InProgress) else {

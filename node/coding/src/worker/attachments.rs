@@ -51,7 +51,7 @@ pub(super) fn write_ignored(files: &[Attachment], tree: &Path) -> io::Result<Str
 }
 
 /// Reads a file. It gets its stored name, because the name in a description may be a path.
-fn read(state: &impl Read, name: &str) -> Result<Option<Attachment>, Fault> {
+fn read(state: &dyn Read, name: &str) -> Result<Option<Attachment>, Fault> {
     let asset = projects::asset(state, attachments::PROJECT, name)?;
     let Some(projects::Asset { name, body, .. }) =
         asset.filter(|it| it.body.size <= attachments::BYTES_MAX)

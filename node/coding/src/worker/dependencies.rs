@@ -51,14 +51,14 @@ impl Dependency {
 }
 
 /// Returns the direct and indirect dependencies of a task, in the order of their approval.
-pub(crate) fn of(state: &impl Read, work: &Work) -> Result<Vec<Dependency>, Fault> {
+pub(crate) fn of(state: &dyn Read, work: &Work) -> Result<Vec<Dependency>, Fault> {
     Ok(with_gaps(state, work, None)?.0)
 }
 
 /// Like [`of`]. Also returns the dependencies that have expired or are beyond the limit, unless the
 /// commit of a later one in `repo` contains them.
 pub(crate) fn with_gaps(
-    state: &impl Read,
+    state: &dyn Read,
     work: &Work,
     repo: Option<&str>,
 ) -> Result<(Vec<Dependency>, Vec<u64>), Fault> {
@@ -94,7 +94,7 @@ pub(crate) fn with_gaps(
 }
 
 /// Returns a paragraph with the final answer of each direct dependency.
-pub(crate) fn answers(state: &impl Read, work: &Work) -> Result<String, Fault> {
+pub(crate) fn answers(state: &dyn Read, work: &Work) -> Result<String, Fault> {
     let mut text = String::new();
     for id in &work.needs {
         let title = tasks::task(state, *id)?.and_then(|task| task.title).unwrap_or_default();

@@ -73,7 +73,7 @@ struct Job {
 }
 
 impl Job {
-    fn all_of(state: &impl Read, node: NodeId) -> Result<Vec<Self>, Fault> {
+    fn all_of(state: &dyn Read, node: NodeId) -> Result<Vec<Self>, Fault> {
         let mut jobs = Vec::new();
         if !profiles::all(state)?.is_empty() {
             for task in tasks::in_stage(state, Stage::Review).take(SCAN_MAX) {
@@ -83,7 +83,7 @@ impl Job {
         Ok(jobs)
     }
 
-    fn of(state: &impl Read, task: Task, node: NodeId) -> Result<Option<Self>, Fault> {
+    fn of(state: &dyn Read, task: Task, node: NodeId) -> Result<Option<Self>, Fault> {
         let Some(work) = task.work else { return Ok(None) };
         if tasks::first_review_machine(state, &work)? != Some(node) {
             return Ok(None);
@@ -269,7 +269,7 @@ impl FirstReviews {
 }
 
 /// Returns whether a machine still has to make this review.
-fn is_current(state: &impl Read, job: &Job, node: NodeId) -> Result<bool, Fault> {
+fn is_current(state: &dyn Read, job: &Job, node: NodeId) -> Result<bool, Fault> {
     let work = tasks::task(state, job.task)?.and_then(|task| task.work);
     let Some(work) = work.filter(|work| work.epoch == job.epoch) else { return Ok(false) };
     Ok(tasks::first_review_machine(state, &work)? == Some(node))

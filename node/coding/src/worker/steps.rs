@@ -127,7 +127,7 @@ impl Steps {
     }
 }
 
-fn has_other_worker(state: &impl Read, repo: &str, here: NodeId) -> Result<bool, Fault> {
+fn has_other_worker(state: &dyn Read, repo: &str, here: NodeId) -> Result<bool, Fault> {
     for node in repos::workers(state, repo)? {
         if node != here && node_state(state, node)? == NodeState::Up {
             return Ok(true);

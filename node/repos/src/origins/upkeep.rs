@@ -135,7 +135,7 @@ pub(crate) fn is_push_due(target: &Target) -> bool {
 
 /// Returns a worker's position, if a push or a retry is due. Workers that had the head when it
 /// moved come first, because they were online then.
-fn turn(state: &impl Read, repo: &str, node: NodeId) -> Result<Option<u32>, Fault> {
+fn turn(state: &dyn Read, repo: &str, node: NodeId) -> Result<Option<u32>, Fault> {
     let Some(Repository { target: Some(target), .. }) = repos::repository(state, repo)? else {
         return Ok(None);
     };

@@ -38,7 +38,7 @@ pub(super) struct Job {
 
 impl Job {
     /// Returns the merges that are assigned to a node.
-    pub(super) fn all_of(state: &impl Read, node: NodeId) -> Result<Vec<Self>, Fault> {
+    pub(super) fn all_of(state: &dyn Read, node: NodeId) -> Result<Vec<Self>, Fault> {
         let mut jobs = Vec::new();
         for target in repos::all(state)?.into_iter().filter_map(|repo| repo.target) {
             if let Some(first) = target.queue.first() {
@@ -61,7 +61,7 @@ impl Job {
     }
 
     /// Returns whether a node still has this merge.
-    pub(super) fn is_current(&self, state: &impl Read, node: NodeId) -> Result<bool, Fault> {
+    pub(super) fn is_current(&self, state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
         let now = tasks::task(state, self.task)?.and_then(|task| Self::of(task, node));
         Ok(now.is_some_and(|now| now.epoch == self.epoch))
     }

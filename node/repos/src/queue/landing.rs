@@ -188,7 +188,7 @@ impl<'a> Lander<'a> {
 }
 
 /// Returns the approved changes of a task in the queue, and of the tasks that it builds on.
-fn reviews(state: &impl Read, task: u64) -> Result<Vec<Commits>, Fault> {
+fn reviews(state: &dyn Read, task: u64) -> Result<Vec<Commits>, Fault> {
     let (mut pending, mut seen, mut found) = (vec![task], BTreeSet::new(), Vec::new());
     while let Some(id) = pending.pop() {
         let Some(work) = tasks::task(state, id)?.and_then(|task| task.work) else { continue };

@@ -160,7 +160,7 @@ fn holders_problem(holders: &[Holder], temporary: &BTreeSet<NodeId>) -> Option<P
 }
 
 /// Returns the errors after which tasks are being retried.
-fn blocked_tasks(state: &impl Read, repo: &str) -> Result<Vec<Problem>, Fault> {
+fn blocked_tasks(state: &dyn Read, repo: &str) -> Result<Vec<Problem>, Fault> {
     let mut problems = Vec::new();
     for task in repos::tasks_of(state, repo) {
         let task = task?;
@@ -174,7 +174,7 @@ fn blocked_tasks(state: &impl Read, repo: &str) -> Result<Vec<Problem>, Fault> {
 }
 
 /// Describes a repository from the log alone.
-fn logged_view(state: &impl Read, entry: &Entry, own: NodeId) -> Result<RepoView, Fault> {
+fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView, Fault> {
     let (names, configs) = (Machines::load(state)?, tasks::worker_configs(state)?);
     let machine = |holder: &Holder| {
         let offer = configs.get(&holder.node).and_then(|config| config.offer_in(&entry.id));

@@ -89,7 +89,7 @@ fn allow(is_allowed: bool, why_not: &str) -> Result<(), RepoError> {
 }
 
 /// Returns whether a task of a repository has this base, and this commit as its work.
-fn is_task_diff(state: &impl Read, repo: &str, base: &str, commit: &str) -> Result<bool, Fault> {
+fn is_task_diff(state: &dyn Read, repo: &str, base: &str, commit: &str) -> Result<bool, Fault> {
     for task in repos::tasks_of(state, repo) {
         let Some(code) = task?.work.and_then(|work| work.code) else { continue };
         let refs = task_refs(&code, false);
@@ -102,7 +102,7 @@ fn is_task_diff(state: &impl Read, repo: &str, base: &str, commit: &str) -> Resu
 }
 
 /// Returns whether a task of a repository has submitted this diff, or both commits on one base.
-fn is_submitted_diff(state: &impl Read, repo: &str, from: &str, to: &str) -> Result<bool, Fault> {
+fn is_submitted_diff(state: &dyn Read, repo: &str, from: &str, to: &str) -> Result<bool, Fault> {
     for task in repos::tasks_of(state, repo) {
         let mut submitted = Vec::new();
         for step in tasks::steps(state, task?.id) {
@@ -124,7 +124,7 @@ fn has_diff(submitted: &[tasks::Commits], from: &str, to: &str) -> bool {
 }
 
 /// Returns the commits that the log records for a repository, without the sessions.
-fn logged_code(state: &impl Read, row: &Repository) -> Result<BTreeSet<String>, Fault> {
+fn logged_code(state: &dyn Read, row: &Repository) -> Result<BTreeSet<String>, Fault> {
     let mut commits = BTreeSet::from_iter(row.target.as_ref().map(|it| it.head.commit.clone()));
     for task in repos::tasks_of(state, &row.id) {
         if let Some(code) = task?.work.and_then(|work| work.code) {

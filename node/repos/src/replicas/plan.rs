@@ -36,7 +36,7 @@ pub(super) struct Plan {
 impl Plan {
     /// Reads the plan of one machine; `None` if the cluster does not have the repository.
     pub(super) fn read(
-        state: &impl Read,
+        state: &dyn Read,
         repo: &str,
         node: NodeId,
         scope: &Scope,

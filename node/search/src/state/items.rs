@@ -27,7 +27,7 @@ pub(super) struct Item {
 
 /// Returns an item; `None` if it does not exist.
 pub(super) fn load(
-    state: &impl Read,
+    state: &dyn Read,
     kind: Kind,
     id: &str,
     place: Option<u64>,
@@ -47,7 +47,7 @@ pub(super) fn room(id: &str) -> Room {
     if id == rooms::id_of(&Room::Global) { Room::Global } else { Room::Meeting(id.to_owned()) }
 }
 
-fn task(state: &impl Read, id: u64) -> Result<Option<Item>, Fault> {
+fn task(state: &dyn Read, id: u64) -> Result<Option<Item>, Fault> {
     let Some(task) = tasks::task(state, id)? else { return Ok(None) };
     let mut texts: Vec<String> = tasks::text(state, id)?.into_iter().collect();
     texts.extend(task.work.into_iter().flat_map(|work| work.criteria));
@@ -65,7 +65,7 @@ fn task(state: &impl Read, id: u64) -> Result<Option<Item>, Fault> {
     Ok(Some(Item { title, text: texts.join("\n"), author: None, at: task.updated_at }))
 }
 
-fn message(state: &impl Read, id: &str, number: u64) -> Result<Option<Item>, Fault> {
+fn message(state: &dyn Read, id: &str, number: u64) -> Result<Option<Item>, Fault> {
     let next = chat::after(state, &room(id), number.saturating_sub(1), 1)?.pop();
     let Some(message) = next.filter(|message| message.id == number) else { return Ok(None) };
     let title = meeting(state, id)?.map_or_else(|| id.to_owned(), |meeting| meeting.title);
@@ -74,7 +74,7 @@ fn message(state: &impl Read, id: &str, number: u64) -> Result<Option<Item>, Fau
     Ok(Some(Item { title, text: message.text, author, at: message.at }))
 }
 
-fn meeting(state: &impl Read, id: &str) -> Result<Option<Item>, Fault> {
+fn meeting(state: &dyn Read, id: &str) -> Result<Option<Item>, Fault> {
     Ok(meetings::meeting(state, id)?.map(|meeting| {
         let (title, mut text) = if rooms::is_named(id) {
             (meeting.id, format!("{}\n", meeting.topic))
@@ -86,13 +86,13 @@ fn meeting(state: &impl Read, id: &str) -> Result<Option<Item>, Fault> {
     }))
 }
 
-fn document(state: &impl Read, id: &str) -> Result<Option<Item>, Fault> {
+fn document(state: &dyn Read, id: &str) -> Result<Option<Item>, Fault> {
     let Some(document) = documents::document(state, id)? else { return Ok(None) };
     let text = documents::content(state, document.body)?;
     Ok(Some(Item { title: document.title, text, author: None, at: document.updated_at }))
 }
 
-fn project(state: &impl Read, id: &str) -> Result<Option<Item>, Fault> {
+fn project(state: &dyn Read, id: &str) -> Result<Option<Item>, Fault> {
     let Some(project) = projects::project(state, id)? else { return Ok(None) };
     let notes = projects::internal_docs(state, id)?.unwrap_or_default();
     let manifest = project.manifest;

@@ -69,7 +69,7 @@ async fn export(context: &Context, call: &Call<'_>, id: &str) -> ToolResult {
 }
 
 /// Returns a meeting as Markdown, or an error if it is too long; `None` if it does not exist.
-fn markdown(state: &impl Read, id: &str) -> Result<Option<Result<String, ApiError>>, Fault> {
+fn markdown(state: &dyn Read, id: &str) -> Result<Option<Result<String, ApiError>>, Fault> {
     let Some(found) = meetings::view(state, id)? else { return Ok(None) };
     let room = found.meeting.room();
     let (mut last, mut bytes) = (0, 0_usize);
@@ -163,7 +163,7 @@ pub async fn set_retention(
 }
 
 /// Returns what these periods would delete at a tick.
-fn preview(state: &impl Read, tick: u64, periods: Periods) -> Result<RetentionView, Fault> {
+fn preview(state: &dyn Read, tick: u64, periods: Periods) -> Result<RetentionView, Fault> {
     // The stored clock stands still while the cluster is idle.
     let stored = clock::clock(state)?;
     let tick = tick.max(stored.tick);

@@ -76,7 +76,7 @@ pub(crate) fn unknown_mention_note(
     Some(format!(" The name @{name:.60} is unknown, so the mention notified nobody.{suggestion}"))
 }
 
-fn list(state: &impl Read) -> Result<Vec<RoomView>, Fault> {
+fn list(state: &dyn Read) -> Result<Vec<RoomView>, Fault> {
     let named = rooms::list(state)?.into_iter().map(|room| room.room());
     let view = |room: Room| {
         let name = rooms::id_of(&room).to_owned();

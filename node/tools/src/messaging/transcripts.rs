@@ -70,7 +70,7 @@ pub fn meeting_transcript(meeting: &Meeting, messages: &[ExportedMessage]) -> St
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn room_messages(state: &impl Read, room: &Room) -> Result<Vec<ExportedMessage>, Fault> {
+pub fn room_messages(state: &dyn Read, room: &Room) -> Result<Vec<ExportedMessage>, Fault> {
     let mut messages = Vec::new();
     let mut last = 0;
     loop {

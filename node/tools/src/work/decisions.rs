@@ -72,7 +72,7 @@ fn command(call: &Call<'_>, input: DecideInput) -> Result<Option<DecisionCommand
     }))
 }
 
-fn list(state: &impl Read, room: Option<&Room>) -> Result<Vec<Decision>, Fault> {
+fn list(state: &dyn Read, room: Option<&Room>) -> Result<Vec<Decision>, Fault> {
     type Found = Result<decisions::Decision, Fault>;
     let is_in_room =
         |it: &Found| !it.as_ref().is_ok_and(|it| room.is_some_and(|room| *room != it.motion.room));
@@ -115,7 +115,7 @@ fn describe(decision: &Decision) -> String {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn to_decision(state: &impl Read, row: &decisions::Decision) -> Result<Decision, Fault> {
+pub fn to_decision(state: &dyn Read, row: &decisions::Decision) -> Result<Decision, Fault> {
     let Motion { room, question, options, default, ticks, criterion, .. } = row.motion.clone();
     let (standing, decided, decided_by) = match &row.phase {
         Phase::Voting => (State::Voting, None, None),

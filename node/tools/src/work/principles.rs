@@ -63,7 +63,7 @@ fn describe(lesson: &Lesson) -> String {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn list(state: &impl Read) -> Result<Vec<Lesson>, Fault> {
+pub fn list(state: &dyn Read) -> Result<Vec<Lesson>, Fault> {
     let shown = |row: principles::Lesson| Lesson {
         id: row.id,
         text: row.text,

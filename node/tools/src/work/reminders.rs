@@ -42,7 +42,7 @@ pub(crate) async fn remind(context: &Context, call: &Call<'_>, input: RemindInpu
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn list(state: &impl Read, of: Option<&String>) -> Result<Vec<Reminder>, Fault> {
+pub fn list(state: &dyn Read, of: Option<&String>) -> Result<Vec<Reminder>, Fault> {
     let all = reminders::list(state)?.into_iter();
     let own = all.filter(|row| of.is_none_or(|id| row.by == *id || row.to == *id));
     own.map(|row| {

@@ -109,7 +109,7 @@ pub(crate) fn duplicate_note(other: u64) -> String {
 }
 
 /// Returns a task with its text and its latest check.
-pub(crate) fn task_with_text(state: &impl Read, id: u64) -> Result<Option<Task>, Fault> {
+pub(crate) fn task_with_text(state: &dyn Read, id: u64) -> Result<Option<Task>, Fault> {
     let Some(row) = tasks::task(state, id)? else { return Ok(None) };
     let mut task = Task { text: tasks::text(state, id)?, ..to_task(state, &row)? };
     if let Some(commits) = task.board.as_mut().and_then(|work| work.code.as_mut()) {
@@ -299,7 +299,7 @@ fn apply_change(
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn to_task(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
+pub fn to_task(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
     let metadata = row.metadata.as_deref().map(from_metadata).transpose().map_err(|error| {
         Fault::at(&[], format!("metadata of task {} is not a JSON object: {error}", row.id))
     })?;

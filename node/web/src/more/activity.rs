@@ -94,7 +94,7 @@ pub(super) struct Summary {
 
 impl Summary {
     /// Counts from a time on. It reads at most the 10,000 events that are kept.
-    pub(super) fn load(state: &impl Read, since: u64) -> Result<Self, Fault> {
+    pub(super) fn load(state: &dyn Read, since: u64) -> Result<Self, Fault> {
         let (mut done, mut left, mut failed_checks) = (BTreeSet::new(), BTreeSet::new(), 0);
         for row in events_since(state, since) {
             let (_, EventRow { action, target, .. }) = row?;
@@ -130,7 +130,7 @@ impl Summary {
 
 /// Returns the events from a time on with their numbers, newest first.
 fn events_since(
-    state: &impl Read,
+    state: &dyn Read,
     since: u64,
 ) -> impl Iterator<Item = Result<(u64, EventRow), Fault>> {
     events::newest(state).take_while(move |row| !row.as_ref().is_ok_and(|(_, it)| it.at < since))
@@ -153,7 +153,7 @@ fn is_shown(address: &Address, event: &EventRow) -> bool {
 }
 
 /// Returns the entries of a page, and one more if there is another page.
-fn load_feed(state: &impl Read, address: &Address, since: u64) -> Result<Vec<Entry>, Fault> {
+fn load_feed(state: &dyn Read, address: &Address, since: u64) -> Result<Vec<Entry>, Fault> {
     let (before, mut entries) = (address.number("before").unwrap_or(u64::MAX), Vec::new());
     for row in events_since(state, since) {
         let (number, event) = row?;

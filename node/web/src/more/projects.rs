@@ -35,7 +35,7 @@ struct WorkName {
 
 /// Returns the names of repositories, of workers' folders and of the newest tasks' projects, each
 /// under its lower case. Tasks have no index by project, so older ones are not read.
-fn work_names(state: &impl Read) -> Result<BTreeMap<String, WorkName>, Fault> {
+fn work_names(state: &dyn Read) -> Result<BTreeMap<String, WorkName>, Fault> {
     let newest = nexus_domain::tasks::list(state, None, None, TASKS_LIST_MAX)?.tasks;
     let of_tasks = newest.into_iter().filter_map(|task| Some(task.work?.project));
     let configs = nexus_domain::tasks::worker_configs(state)?;
@@ -77,7 +77,7 @@ pub(super) struct Listing {
 
 impl Listing {
     /// Lists each project once, by title.
-    pub(super) fn load(state: &impl Read, query: &str) -> Result<Self, Fault> {
+    pub(super) fn load(state: &dyn Read, query: &str) -> Result<Self, Fault> {
         let (names, stored) =
             (work_names(state)?, projects::search(state, query, SEARCH_LIST_MAX)?);
         let (is_full, mut merged) = (stored.len() >= SEARCH_LIST_MAX, BTreeSet::new());
@@ -162,7 +162,7 @@ fn row(project: &Row) -> Markup {
 }
 
 /// Returns the id of the stored project that a name means.
-fn stored_id(state: &impl Read, name: &str) -> Result<Option<String>, Fault> {
+fn stored_id(state: &dyn Read, name: &str) -> Result<Option<String>, Fault> {
     if projects::project(state, name)?.is_some() {
         return Ok(Some(name.to_owned()));
     }

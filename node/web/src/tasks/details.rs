@@ -210,7 +210,7 @@ fn properties(task: &Task, work: &Work, container: Option<&str>) -> Markup {
 
 /// Returns the image in which nexus starts a task's agent, or the file that describes it. The log
 /// has only the current settings, which say nothing about a task that has ended.
-fn container(state: &impl Read, work: &Work) -> Result<Option<String>, Fault> {
+fn container(state: &dyn Read, work: &Work) -> Result<Option<String>, Fault> {
     let has_ended = matches!(work.stage, Stage::Done | Stage::Cancelled | Stage::Failed);
     let is_claimed = work.owner.is_some() && work.started_on.is_none();
     if has_ended || is_claimed {

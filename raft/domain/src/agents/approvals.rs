@@ -19,7 +19,7 @@ use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::{calendar, cluster, events, limits, tables};
 
 /// An agent's pending or answered request for approval.
@@ -69,7 +69,7 @@ pub struct Answer {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn waiting(state: &impl Read) -> Result<Vec<Approval>, Fault> {
+pub fn waiting(state: &dyn Read) -> Result<Vec<Approval>, Fault> {
     let rows = tables::APPROVALS.rows(state, tables::APPROVALS.all(), Direction::Forward);
     let approvals = rows.map(|row| Ok(row?.1));
     let open = approvals.filter(|row: &Result<Approval, Fault>| {
@@ -82,7 +82,7 @@ pub fn waiting(state: &impl Read) -> Result<Vec<Approval>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn approvals(state: &impl Read, node: NodeId) -> Result<Vec<Approval>, Fault> {
+pub fn approvals(state: &dyn Read, node: NodeId) -> Result<Vec<Approval>, Fault> {
     let range = tables::APPROVALS.prefix_range::<u64>(node);
     let rows = tables::APPROVALS.rows(state, range, Direction::Forward);
     rows.map(|row| Ok(row?.1)).collect()
@@ -92,7 +92,7 @@ pub fn approvals(state: &impl Read, node: NodeId) -> Result<Vec<Approval>, Fault
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn approval(state: &impl Read, node: NodeId, id: &str) -> Result<Option<Approval>, Fault> {
+pub fn approval(state: &dyn Read, node: NodeId, id: &str) -> Result<Option<Approval>, Fault> {
     tables::APPROVALS.get(state, (node, id))
 }
 
@@ -111,7 +111,7 @@ impl NewApproval<'_> {
 }
 
 pub(super) fn ask(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     wanted: &NewApproval<'_>,
 ) -> Result<Reply, CommandError> {
     let NewApproval { id, agent, session, tool } = *wanted;
@@ -152,7 +152,7 @@ pub(super) fn ask(
 }
 
 pub(super) fn answer(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     node: NodeId,
     id: &str,
     verdict: Verdict,
@@ -188,11 +188,7 @@ pub(super) fn answer(
     Ok(Reply::Done)
 }
 
-pub(super) fn close(
-    context: &mut Context<'_, impl Store>,
-    id: &str,
-    end: End,
-) -> Result<Reply, CommandError> {
+pub(super) fn close(context: &mut Context<'_>, id: &str, end: End) -> Result<Reply, CommandError> {
     let Some(approval) = approval(context.state, context.node, id)? else {
         // The approval has expired, or is already closed.
         return Ok(Reply::Done);
@@ -209,7 +205,7 @@ pub(super) fn close(
 
 /// Records why an unanswered question has disappeared from the web UI.
 fn record_unanswered(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     approval: Approval,
     why: &str,
 ) -> Result<(), Fault> {
@@ -222,7 +218,7 @@ fn record_unanswered(
 }
 
 /// Closes all approvals of a machine, because its agents are gone.
-pub(crate) fn close_all(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<(), Fault> {
+pub(crate) fn close_all(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     for approval in approvals(context.state, node)? {
         forget(context, &approval)?;
     }
@@ -230,10 +226,7 @@ pub(crate) fn close_all(context: &mut Context<'_, impl Store>, node: NodeId) -> 
 }
 
 /// Closes an approval that is a day old.
-pub(crate) fn expire(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let name = due.id.split_once('/').and_then(|(node, id)| Some((node.parse().ok()?, id)));
     let Some((node, id)) = name else {
         return Err(due.misnamed("an approval").into());
@@ -251,7 +244,7 @@ pub(crate) fn timer(approval: &Approval) -> Due {
     Due { due, kind: DueKind::Approval, id, generation: 1 }
 }
 
-fn forget(context: &mut Context<'_, impl Store>, approval: &Approval) -> Result<(), Fault> {
+fn forget(context: &mut Context<'_>, approval: &Approval) -> Result<(), Fault> {
     tables::APPROVALS.delete(context.state, (approval.node, &approval.id))?;
     due::disarm(context.state, &timer(approval))?;
     context.events.push(Event::Agents { node: approval.node });

@@ -35,10 +35,7 @@ pub struct Grant {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn access_levels(
-    state: &impl Read,
-    machine: NodeId,
-) -> Result<BTreeMap<Grantee, Level>, Fault> {
+pub fn access_levels(state: &dyn Read, machine: NodeId) -> Result<BTreeMap<Grantee, Level>, Fault> {
     Ok(tables::ACCESS_LEVELS.get(state, machine)?.unwrap_or_default())
 }
 
@@ -47,7 +44,7 @@ pub fn access_levels(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn permanent_grants(
-    state: &impl Read,
+    state: &dyn Read,
     machine: NodeId,
 ) -> Result<BTreeMap<Grantee, Terms>, Fault> {
     let mut all = tables::FINE_GRAINED_GRANTS.get(state, machine)?.unwrap_or_default();
@@ -61,7 +58,7 @@ pub fn permanent_grants(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn grants(
-    state: &impl Read,
+    state: &dyn Read,
     machine: NodeId,
     wall_millis: u64,
 ) -> Result<BTreeMap<Grantee, Grant>, Fault> {
@@ -83,7 +80,7 @@ pub fn grants(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn level(
-    state: &impl Read,
+    state: &dyn Read,
     machine: NodeId,
     through: NodeId,
     person: Option<&str>,
@@ -96,7 +93,7 @@ pub fn level(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn level_at(
-    state: &impl Read,
+    state: &dyn Read,
     machine: NodeId,
     through: NodeId,
     person: Option<&str>,
@@ -111,7 +108,7 @@ pub fn level_at(
 }
 
 pub(super) fn allow(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     who: &Grantee,
     level: Level,
 ) -> Result<Reply, CommandError> {
@@ -131,7 +128,7 @@ pub(super) fn allow(
 }
 
 pub(super) fn permit(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     who: &Grantee,
     terms: &Terms,
 ) -> Result<Reply, CommandError> {
@@ -152,10 +149,7 @@ pub(super) fn permit(
     record(context, "agents.allow", who, format!("may {}", terms.describe()))
 }
 
-pub(super) fn deny(
-    context: &mut Context<'_, impl Store>,
-    who: &Grantee,
-) -> Result<Reply, CommandError> {
+pub(super) fn deny(context: &mut Context<'_>, who: &Grantee) -> Result<Reply, CommandError> {
     check_person(context)?;
     check_person_id(who)?;
     let level = take(context, &tables::ACCESS_LEVELS, who)?.map(Terms::from);
@@ -168,7 +162,7 @@ pub(super) fn deny(
 
 /// Replaces a permanent grant, as a level where possible. Terms without rights revoke it.
 pub(super) fn replace(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     who: &Grantee,
     terms: &Terms,
 ) -> Result<Reply, CommandError> {
@@ -180,7 +174,7 @@ pub(super) fn replace(
 }
 
 /// Deletes the grants that a removed member gave and received.
-pub(super) fn forget(context: &mut Context<'_, impl Store>, member: NodeId) -> Result<(), Fault> {
+pub(super) fn forget(context: &mut Context<'_>, member: NodeId) -> Result<(), Fault> {
     forget_in(context, &tables::ACCESS_LEVELS, member)?;
     forget_in(context, &tables::FINE_GRAINED_GRANTS, member)
 }
@@ -189,7 +183,7 @@ pub(super) fn forget(context: &mut Context<'_, impl Store>, member: NodeId) -> R
 type GrantTable<T> = Table<u64, BTreeMap<Grantee, T>>;
 
 fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     table: &GrantTable<T>,
     member: NodeId,
 ) -> Result<(), Fault> {
@@ -207,7 +201,7 @@ fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
 
 /// Removes a grantee from this machine's row, and returns the removed grant.
 fn take<T: Encode<()> + for<'a> Decode<'a, ()>>(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     table: &GrantTable<T>,
     who: &Grantee,
 ) -> Result<Option<T>, Fault> {
@@ -221,7 +215,7 @@ fn take<T: Encode<()> + for<'a> Decode<'a, ()>>(
 
 /// Writes a machine's grants, or deletes its row if there are none.
 pub(super) fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     table: &GrantTable<T>,
     machine: NodeId,
     allowed: &BTreeMap<Grantee, T>,
@@ -234,10 +228,7 @@ pub(super) fn put<T: Encode<()> + for<'a> Decode<'a, ()>>(
 }
 
 /// Checks that the caller is a person, and that the grantee is valid.
-pub(super) fn check_grantee(
-    context: &Context<'_, impl Store>,
-    who: &Grantee,
-) -> Result<(), CommandError> {
+pub(super) fn check_grantee(context: &Context<'_>, who: &Grantee) -> Result<(), CommandError> {
     check_person(context)?;
     check_person_id(who)?;
     if let Some(member) = who.member()
@@ -264,7 +255,7 @@ fn check_person_id(who: &Grantee) -> Result<(), Rejection> {
 
 /// Records a change as an event, and notifies the web UI.
 pub(super) fn record(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     action: &str,
     who: &Grantee,
     detail: String,
@@ -276,7 +267,7 @@ pub(super) fn record(
 }
 
 /// Returns a grantee's name for the list of events.
-pub(super) fn grantee_name(state: &impl Read, who: &Grantee) -> Result<String, Fault> {
+pub(super) fn grantee_name(state: &dyn Read, who: &Grantee) -> Result<String, Fault> {
     Ok(match who {
         Grantee::Everybody => "everybody".into(),
         Grantee::Member(member) => {

@@ -10,10 +10,9 @@ use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::events;
 use crate::reply::Reply;
-use crate::store::Store;
 
 pub(super) fn begin(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     run: &str,
     agent: &str,
     session: &str,
@@ -30,7 +29,7 @@ pub(super) fn begin(
 }
 
 pub(super) fn end(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     run: &str,
     agent: &str,
     outcome: Outcome,
@@ -46,7 +45,7 @@ pub(super) fn end(
 }
 
 fn record(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     action: &str,
     run: &str,
     detail: String,

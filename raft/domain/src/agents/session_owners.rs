@@ -37,7 +37,7 @@ pub struct SessionOwner {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn session_owner(
-    state: &impl Read,
+    state: &dyn Read,
     agent: &str,
     session: &str,
 ) -> Result<Option<SessionOwner>, Fault> {
@@ -46,7 +46,7 @@ pub fn session_owner(
 }
 
 pub(super) fn move_session(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     (agent, session): (&str, &str),
     from: NodeId,
     to: NodeId,
@@ -100,7 +100,7 @@ pub(super) fn move_session(
 
 /// Gives a moved session to the machine that resumes its task, which would otherwise refuse it.
 pub(crate) fn follow_task(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     (agent, session): (&str, &str),
     to: NodeId,
 ) -> Result<(), Fault> {
@@ -112,7 +112,7 @@ pub(crate) fn follow_task(
 }
 
 /// Evicts the session that was moved longest ago, if there are too many.
-fn make_room(state: &mut impl Store) -> Result<(), Fault> {
+fn make_room(state: &mut dyn Store) -> Result<(), Fault> {
     let all = tables::SESSION_OWNERS.all();
     if tables::SESSION_OWNERS.count(state, all.clone(), limits::SESSION_OWNERS_MAX)?
         < limits::SESSION_OWNERS_MAX

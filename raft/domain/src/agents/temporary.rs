@@ -18,7 +18,7 @@ use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::{calendar, cluster, limits, tables};
 
 /// A grant that expires as soon as either of two clocks reaches its limit.
@@ -42,7 +42,7 @@ type Grants = BTreeMap<Grantee, TemporaryGrant>;
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn temporary_grants(
-    state: &impl Read,
+    state: &dyn Read,
     machine: NodeId,
 ) -> Result<BTreeMap<Grantee, TemporaryGrant>, Fault> {
     Ok(tables::TEMPORARY_GRANTS.get(state, machine)?.unwrap_or_default())
@@ -54,7 +54,7 @@ pub(crate) fn first_expiry(grants: &Grants) -> Option<u64> {
 }
 
 pub(super) fn grant(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     who: &Grantee,
     terms: &Terms,
     (millis, deadline): (u64, u64),
@@ -81,19 +81,13 @@ pub(super) fn grant(
 }
 
 /// Removes a grantee's temporary grant on the proposing machine, and returns its permissions.
-pub(super) fn take(
-    context: &mut Context<'_, impl Store>,
-    who: &Grantee,
-) -> Result<Option<Terms>, Fault> {
+pub(super) fn take(context: &mut Context<'_>, who: &Grantee) -> Result<Option<Terms>, Fault> {
     let taken = change(context, context.node, |grants| grants.remove(who))?;
     Ok(taken.map(|grant| grant.terms))
 }
 
 /// Removes the grant of a machine that expires first. The alarm fires again for the next one.
-pub(crate) fn expire_grant(
-    context: &mut Context<'_, impl Store>,
-    machine: NodeId,
-) -> Result<(), Fault> {
+pub(crate) fn expire_grant(context: &mut Context<'_>, machine: NodeId) -> Result<(), Fault> {
     let expired = change(context, machine, |grants| {
         let first = grants.iter().min_by_key(|(_, grant)| grant.expires_at)?.0.clone();
         grants.remove_entry(&first)
@@ -112,7 +106,7 @@ pub(crate) fn expire_grant(
 }
 
 /// Removes the temporary grants that a removed member gave or received.
-pub(super) fn forget(context: &mut Context<'_, impl Store>, member: NodeId) -> Result<(), Fault> {
+pub(super) fn forget(context: &mut Context<'_>, member: NodeId) -> Result<(), Fault> {
     let table = &tables::TEMPORARY_GRANTS;
     let machines = table.keys(context.state, table.all(), Direction::Forward);
     for machine in machines.collect::<Result<Vec<_>, Fault>>()? {
@@ -130,7 +124,7 @@ pub(super) fn forget(context: &mut Context<'_, impl Store>, member: NodeId) -> R
 
 /// Edits a machine's row and moves its alarm. Writes nothing if the row stays the same.
 fn change<T>(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     machine: NodeId,
     edit: impl FnOnce(&mut Grants) -> T,
 ) -> Result<T, Fault> {

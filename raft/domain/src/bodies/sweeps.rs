@@ -55,7 +55,7 @@ impl Sweep {
 }
 
 /// Deletes the chunks of a body that nothing refers to any more: a few at once, many by timers.
-pub(crate) fn discard(context: &mut Context<'_, impl Store>, body: Body) -> Result<(), Fault> {
+pub(crate) fn discard(context: &mut Context<'_>, body: Body) -> Result<(), Fault> {
     let chunks = body.chunks();
     if chunks > limits::DISCARD_CHUNKS_MAX {
         let sweep = Sweep::Body { number: body.number, left: chunks };
@@ -65,14 +65,11 @@ pub(crate) fn discard(context: &mut Context<'_, impl Store>, body: Body) -> Resu
 }
 
 /// Starts deleting the assets of a deleted project.
-pub(crate) fn sweep_project(
-    context: &mut Context<'_, impl Store>,
-    number: u64,
-) -> Result<(), Fault> {
+pub(crate) fn sweep_project(context: &mut Context<'_>, number: u64) -> Result<(), Fault> {
     context.arm(&Sweep::Project(number).timer(context.now.tick, 1))
 }
 
-fn remove(state: &mut impl Store, number: u64, from: u64, to: u64) -> Result<(), Fault> {
+fn remove(state: &mut dyn Store, number: u64, from: u64, to: u64) -> Result<(), Fault> {
     for index in from..to {
         tables::CHUNKS.delete(state, (number, index))?;
     }
@@ -83,10 +80,7 @@ fn remove(state: &mut impl Store, number: u64, from: u64, to: u64) -> Result<(),
 ///
 /// The next step comes after everything that is due now, so a long sweep does not delay anything
 /// else.
-pub(crate) fn sweep(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let (changed, next) = match Sweep::parse(&due.id) {
         Some(Sweep::Body { number, left }) => {
             let from = left.saturating_sub(limits::SWEEP_CHUNKS_MAX);
@@ -110,7 +104,7 @@ pub(crate) fn sweep(
 
 /// Deletes some assets of a deleted project, together with their chunks or with timers for those.
 /// Returns how many rows it changed, and whether there are more assets.
-fn sweep_assets(context: &mut Context<'_, impl Store>, project: u64) -> Result<(u64, bool), Fault> {
+fn sweep_assets(context: &mut Context<'_>, project: u64) -> Result<(u64, bool), Fault> {
     let few = usize::try_from(limits::SWEEP_CHUNKS_MAX).unwrap_or(usize::MAX);
     let range = tables::ASSETS.prefix_range::<u64>(project);
     let mut assets: Vec<_> = tables::ASSETS

@@ -114,7 +114,7 @@ impl Upload {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn uploads(state: &impl Read) -> Result<Vec<(u64, Upload)>, Fault> {
+pub fn uploads(state: &dyn Read) -> Result<Vec<(u64, Upload)>, Fault> {
     tables::UPLOADS.rows(state, tables::UPLOADS.all(), Direction::Forward).collect()
 }
 
@@ -122,7 +122,7 @@ pub fn uploads(state: &impl Read) -> Result<Vec<(u64, Upload)>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn upload(state: &impl Read, number: u64) -> Result<Option<Upload>, Fault> {
+pub fn upload(state: &dyn Read, number: u64) -> Result<Option<Upload>, Fault> {
     tables::UPLOADS.get(state, number)
 }
 
@@ -138,7 +138,7 @@ pub(crate) struct NewUpload<'a> {
 }
 
 pub(crate) fn begin(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     wanted: NewUpload<'_>,
 ) -> Result<Reply, CommandError> {
     let NewUpload { target, size, sha256 } = wanted;
@@ -199,7 +199,7 @@ pub(crate) fn asset_full(field: &str, room: u64, quota: u64) -> Rejection {
 
 /// Checks the limits on open uploads. Returns the idle upload that must be evicted, if any.
 fn make_room(
-    state: &impl Read,
+    state: &dyn Read,
     now: Clock,
     text: bool,
 ) -> Result<Option<(u64, Upload)>, CommandError> {
@@ -218,7 +218,7 @@ fn make_room(
 }
 
 /// Checks that at most one other asset upload is active.
-fn check_active_limit(state: &impl Read, now: Clock, own: u64) -> Result<(), CommandError> {
+fn check_active_limit(state: &dyn Read, now: Clock, own: u64) -> Result<(), CommandError> {
     let open = uploads(state)?;
     let others = open.iter().filter(|(number, upload)| *number != own && upload.is_active(now));
     if others.count() >= limits::UPLOADS_ACTIVE_MAX {
@@ -229,7 +229,7 @@ fn check_active_limit(state: &impl Read, now: Clock, own: u64) -> Result<(), Com
 }
 
 /// Returns an upload that belongs to the actor.
-fn own_upload(context: &Context<'_, impl Store>, number: u64) -> Result<Upload, CommandError> {
+fn own_upload(context: &Context<'_>, number: u64) -> Result<Upload, CommandError> {
     let Some(found) = upload(context.state, number)? else {
         return Err(Rejection::not_found(EntityKind::Upload, number).into());
     };
@@ -244,7 +244,7 @@ fn own_upload(context: &Context<'_, impl Store>, number: u64) -> Result<Upload, 
 }
 
 pub(crate) fn chunk(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     number: u64,
     index: u64,
     bytes: &[u8],
@@ -305,10 +305,7 @@ fn continue_utf8(partial_char: &[u8], part: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Returns an upload that belongs to the actor, has all its bytes, and has the right hash.
-pub(crate) fn complete(
-    context: &Context<'_, impl Store>,
-    number: u64,
-) -> Result<Upload, CommandError> {
+pub(crate) fn complete(context: &Context<'_>, number: u64) -> Result<Upload, CommandError> {
     let upload = own_upload(context, number)?;
     if !upload.is_complete() {
         let (received, size) = (upload.received, upload.size);
@@ -325,15 +322,12 @@ pub(crate) fn complete(
 }
 
 /// Closes an upload whose body is now used.
-pub(crate) fn close(state: &mut impl Store, number: u64, upload: &Upload) -> Result<(), Fault> {
+pub(crate) fn close(state: &mut dyn Store, number: u64, upload: &Upload) -> Result<(), Fault> {
     tables::UPLOADS.delete(state, number)?;
     due::disarm(state, &upload.timer(number))
 }
 
-pub(crate) fn abandon(
-    context: &mut Context<'_, impl Store>,
-    number: u64,
-) -> Result<Reply, CommandError> {
+pub(crate) fn abandon(context: &mut Context<'_>, number: u64) -> Result<Reply, CommandError> {
     let upload = own_upload(context, number)?;
     conversations::mark_active(context)?;
     drop_upload(context, number, &upload)?;
@@ -341,10 +335,7 @@ pub(crate) fn abandon(
 }
 
 /// Drops an upload that was not finished in time.
-pub(crate) fn expire_upload(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn expire_upload(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let Ok(number) = due.id.parse() else {
         return Err(due.misnamed("an upload").into());
     };
@@ -356,11 +347,7 @@ pub(crate) fn expire_upload(
 }
 
 /// Deletes an upload with everything that has arrived.
-fn drop_upload(
-    context: &mut Context<'_, impl Store>,
-    number: u64,
-    upload: &Upload,
-) -> Result<(), Fault> {
+fn drop_upload(context: &mut Context<'_>, number: u64, upload: &Upload) -> Result<(), Fault> {
     close(context.state, number, upload)?;
     let mut storage = storage(context.state)?;
     let reserved = match upload.target {

@@ -18,10 +18,7 @@ use crate::rooms::{gates, mentions};
 use crate::store::{Direction, Fault, Read, Store};
 use crate::{codec, limits, meetings, tables, texts};
 
-pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
-    command: &ChatCommand,
-) -> Result<Reply, CommandError> {
+pub(crate) fn run(context: &mut Context<'_>, command: &ChatCommand) -> Result<Reply, CommandError> {
     match command {
         ChatCommand::Send { room, text, category } => Ok(send(context, room, text, *category)?
             .map_or_else(|held| held, |id| Reply::Posted { id })),
@@ -33,7 +30,7 @@ pub(crate) fn run(
 
 /// Posts a message of the caller; returns its number, or the `Held` reply if a gate blocks it.
 pub(crate) fn send(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     room: &Room,
     text: &str,
     category: Category,
@@ -80,7 +77,7 @@ impl<'a> Post<'a> {
 }
 
 /// Returns the number of a room's next message.
-fn next_id(state: &impl Read, room: &Room) -> Result<u64, CommandError> {
+fn next_id(state: &dyn Read, room: &Room) -> Result<u64, CommandError> {
     let last = last_id(state, room)?;
     let lost = || Rejection::Impossible { what: format!("message {last}, the last one") };
     Ok(last.checked_add(1).ok_or_else(lost)?)
@@ -88,7 +85,7 @@ fn next_id(state: &impl Read, room: &Room) -> Result<u64, CommandError> {
 
 /// Writes a message; returns its number.
 pub(crate) fn append(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     room: &Room,
     post: Post<'_>,
 ) -> Result<u64, CommandError> {
@@ -126,7 +123,7 @@ fn after_sending(before: Cursor, incarnation: u64, id: u64) -> Cursor {
 /// Moves a reader to a message, as if it had read everything up to there. Later messages that it
 /// was already given come as `again`.
 pub(crate) fn move_reader(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     room: &Room,
     reader: &CallerRow,
     id: u64,
@@ -139,7 +136,7 @@ pub(crate) fn move_reader(
 
 /// Writes a reader's cursor. In a meeting, a new reader is counted.
 fn move_cursor(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     room: &Room,
     reader: &str,
     before: Option<Cursor>,
@@ -160,11 +157,7 @@ pub(crate) fn resume_point(cursor: &Cursor, incarnation: u64) -> u64 {
     if cursor.incarnation == incarnation { cursor.taken } else { cursor.seen }
 }
 
-fn take(
-    context: &mut Context<'_, impl Store>,
-    room: &Room,
-    limit: u32,
-) -> Result<Reply, CommandError> {
+fn take(context: &mut Context<'_>, room: &Room, limit: u32) -> Result<Reply, CommandError> {
     if !(1..=limits::READ_MESSAGES_MAX).contains(&limit) {
         return Err(Rejection::invalid("limit", "must be 1 to 500").into());
     }
@@ -215,7 +208,7 @@ fn take(
 /// Returns the number of the last message that a reader takes: `limit` messages of others, and the
 /// reader's own between and after them, as far as one call scans.
 pub(super) fn last_to_take(
-    state: &impl Read,
+    state: &dyn Read,
     room: &Room,
     from: u64,
     reader: &str,

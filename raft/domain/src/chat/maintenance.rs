@@ -11,7 +11,7 @@ use crate::due::Due;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Direction, Store};
+use crate::store::Direction;
 use crate::{VERSION_REVISIONS, conversations, events, limits, tables};
 
 /// The only room that can be pruned.
@@ -20,25 +20,18 @@ const ROOM: Room = Room::Global;
 /// The room's id in timers.
 const TIMER_ID: &str = "global";
 
-pub(super) fn prune(
-    context: &mut Context<'_, impl Store>,
-    count: u64,
-) -> Result<Reply, CommandError> {
+pub(super) fn prune(context: &mut Context<'_>, count: u64) -> Result<Reply, CommandError> {
     if count == 0 {
         return Err(Rejection::invalid("count", "must be at least 1").into());
     }
     remove(context, "maintenance.prune", count)
 }
 
-pub(super) fn clear(context: &mut Context<'_, impl Store>) -> Result<Reply, CommandError> {
+pub(super) fn clear(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     remove(context, "maintenance.clear", u64::MAX)
 }
 
-fn remove(
-    context: &mut Context<'_, impl Store>,
-    action: &str,
-    count: u64,
-) -> Result<Reply, CommandError> {
+fn remove(context: &mut Context<'_>, action: &str, count: u64) -> Result<Reply, CommandError> {
     let before = room_state(context.state, &ROOM)?;
     let pruned = before.pruned.unwrap_or_default();
     let by = conversations::mark_active(context)?.id.clone();
@@ -64,10 +57,7 @@ fn remove(
 }
 
 /// Deletes rows of pruned messages, and schedules another step if any are left.
-pub(crate) fn sweep(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     if due.id != TIMER_ID {
         return Err(due.misnamed("the chat").into());
     }

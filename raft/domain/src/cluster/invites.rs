@@ -125,7 +125,7 @@ pub(crate) fn timers(invite: &Invite) -> [Due; 2] {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn invites(state: &impl Read) -> Result<Vec<Invite>, Fault> {
+pub fn invites(state: &dyn Read) -> Result<Vec<Invite>, Fault> {
     let rows = tables::INVITES.rows(state, tables::INVITES.all(), Direction::Forward);
     rows.map(|row| Ok(row?.1)).collect()
 }
@@ -134,7 +134,7 @@ pub fn invites(state: &impl Read) -> Result<Vec<Invite>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn invite(state: &impl Read, id: &str) -> Result<Option<Invite>, Fault> {
+pub fn invite(state: &dyn Read, id: &str) -> Result<Option<Invite>, Fault> {
     tables::INVITES.get(state, id)
 }
 
@@ -147,7 +147,7 @@ pub(super) struct NewInvite<'a> {
 }
 
 pub(super) fn open(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     wanted: &NewInvite<'_>,
     reuse: Option<Reuse>,
 ) -> Result<Reply, CommandError> {
@@ -203,24 +203,17 @@ pub(super) fn open(
     Ok(Reply::Done)
 }
 
-pub(super) fn withdraw(
-    context: &mut Context<'_, impl Store>,
-    id: &str,
-) -> Result<Reply, CommandError> {
+pub(super) fn withdraw(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     close(context, id, InviteState::Withdrawn)
 }
 
-pub(super) fn burn(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, CommandError> {
+pub(super) fn burn(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     close(context, id, InviteState::Burned)
 }
 
 /// Closes an open invite before it expires. It is kept until expiry, so that the holder of the code
 /// is told the reason.
-fn close(
-    context: &mut Context<'_, impl Store>,
-    id: &str,
-    to: InviteState,
-) -> Result<Reply, CommandError> {
+fn close(context: &mut Context<'_>, id: &str, to: InviteState) -> Result<Reply, CommandError> {
     let mut invite = existing(context.state, id)?;
     if invite.state != InviteState::Open {
         return Err(state_refusal(&invite));
@@ -237,7 +230,7 @@ fn close(
 }
 
 /// Withdraws the open invites of a node that is removed, so that it cannot invite itself back.
-pub(super) fn withdraw_all(state: &mut impl Store, node: NodeId) -> Result<(), Fault> {
+pub(super) fn withdraw_all(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
     for mut invite in invites(state)? {
         if invite.by == node && invite.state == InviteState::Open {
             invite.state = InviteState::Withdrawn;
@@ -248,7 +241,7 @@ pub(super) fn withdraw_all(state: &mut impl Store, node: NodeId) -> Result<(), F
 }
 
 /// Returns an invite that a machine may use: open, or used but not expired.
-pub(super) fn usable(context: &Context<'_, impl Store>, id: &str) -> Result<Invite, CommandError> {
+pub(super) fn usable(context: &Context<'_>, id: &str) -> Result<Invite, CommandError> {
     let invite = existing(context.state, id)?;
     if invite.is_expired(context.now) {
         return Err(expired_refusal(&invite));
@@ -259,7 +252,7 @@ pub(super) fn usable(context: &Context<'_, impl Store>, id: &str) -> Result<Invi
     }
 }
 
-fn existing(state: &impl Read, id: &str) -> Result<Invite, CommandError> {
+fn existing(state: &dyn Read, id: &str) -> Result<Invite, CommandError> {
     match invite(state, id)? {
         Some(invite) => Ok(invite),
         None => Err(Rejection::not_found(EntityKind::Invite, id).into()),
@@ -294,7 +287,7 @@ fn state_refusal(invite: &Invite) -> CommandError {
 }
 
 /// Deletes an invite, whichever of its timers is set.
-fn forget(state: &mut impl Store, invite: &Invite) -> Result<(), Fault> {
+fn forget(state: &mut dyn Store, invite: &Invite) -> Result<(), Fault> {
     for timer in timers(invite) {
         due::disarm(state, &timer)?;
     }
@@ -302,10 +295,7 @@ fn forget(state: &mut impl Store, invite: &Invite) -> Result<(), Fault> {
 }
 
 /// Handles the expiry of an invite, and its deletion a day later.
-pub(crate) fn expire_invite(
-    context: &mut Context<'_, impl Store>,
-    fired: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn expire_invite(context: &mut Context<'_>, fired: &Due) -> Result<Reply, CommandError> {
     let Some(invite) = invite(context.state, &fired.id)? else {
         return Ok(Reply::Fired { changed: 0 });
     };

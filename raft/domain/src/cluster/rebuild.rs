@@ -46,7 +46,7 @@ pub struct NewCluster<'a> {
 /// # Errors
 /// A fault if the state cannot be read or written.
 pub fn rebuild(
-    store: &mut impl Store,
+    store: &mut dyn Store,
     node: NodeId,
     new: &NewCluster<'_>,
 ) -> Result<Result<(), Rejection>, Fault> {
@@ -73,10 +73,7 @@ pub fn rebuild(
     }
 }
 
-fn replace_members(
-    context: &mut Context<'_, impl Store>,
-    new: &NewCluster<'_>,
-) -> Result<(), CommandError> {
+fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<(), CommandError> {
     let Some(before) = tables::CLUSTER.get(context.state, ())? else {
         return Err(Rejection::conflict("state: does not belong to a cluster").into());
     };

@@ -14,12 +14,12 @@ use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Fault, Store};
+use crate::store::Fault;
 use crate::{agents, conversations, events, repos, requests, tables, tasks, tokens};
 
 /// Removes a member, and records that as the event `action`.
 pub(super) fn remove(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     node: NodeId,
     action: &str,
 ) -> Result<Reply, CommandError> {
@@ -43,7 +43,7 @@ pub(super) fn remove(
 }
 
 /// Revokes a member's access, and sets the timer that deletes its remaining data.
-pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<(), Fault> {
+pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     invites::withdraw_all(context.state, node)?;
     voters::forget(context.state, node)?;
     signers::forget(context, node)?;
@@ -68,7 +68,7 @@ pub(crate) fn removed_node(name: &str) -> Option<NodeId> {
 
 /// Takes the next step, and schedules another one until everything is gone.
 pub(crate) fn continue_removal(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     due: &Due,
 ) -> Result<Reply, CommandError> {
     let Some(mut walk) = Walk::parse(&due.id) else {
@@ -81,7 +81,7 @@ pub(crate) fn continue_removal(
     Ok(Reply::fired(changed))
 }
 
-fn take_step(context: &mut Context<'_, impl Store>, walk: &mut Walk) -> Result<usize, Fault> {
+fn take_step(context: &mut Context<'_>, walk: &mut Walk) -> Result<usize, Fault> {
     let (last, changed) = conversations::take_offline(context, walk.node, &walk.after)?;
     if let Some(last) = last {
         walk.after = last;

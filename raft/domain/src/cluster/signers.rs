@@ -17,7 +17,7 @@ use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::{VERSION_SIGNERS, events, limits, tables};
 
 /// The signers of the cluster, and its former authorities.
@@ -56,7 +56,7 @@ pub struct FormerAuthority {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn signers(state: &impl Read) -> Result<Signers, Fault> {
+pub fn signers(state: &dyn Read) -> Result<Signers, Fault> {
     if let Some(row) = tables::SIGNERS.get(state, ())? {
         return Ok(row);
     }
@@ -65,10 +65,7 @@ pub fn signers(state: &impl Read) -> Result<Signers, Fault> {
     Ok(Signers { appointed: founder.clone(), holders: founder, exposed, ..Signers::default() })
 }
 
-pub(super) fn appoint(
-    context: &mut Context<'_, impl Store>,
-    node: NodeId,
-) -> Result<Reply, CommandError> {
+pub(super) fn appoint(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {
     temporary::check_may_sign(&existing(context.state, node)?)?;
     let mut signers = signers(context.state)?;
     if add(&mut signers.appointed, node)? {
@@ -80,7 +77,7 @@ pub(super) fn appoint(
 
 /// Records that the node has the current authority's key, even if it was copied there by hand.
 pub(super) fn record_key(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     generation: u32,
 ) -> Result<Reply, CommandError> {
     let node = context.node;
@@ -101,7 +98,7 @@ pub(super) fn record_key(
 
 /// Replaces the authority with one whose key only the proposing node has.
 pub(super) fn replace(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     generation: u32,
     authority: &[u8],
     link: &[u8],
@@ -134,7 +131,7 @@ pub(super) fn replace(
 }
 
 /// Removes a former member from the signers, and marks the key as exposed.
-pub(super) fn forget(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<(), Fault> {
+pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     if context.version < VERSION_SIGNERS {
         return Ok(());
     }

@@ -19,7 +19,7 @@ use crate::entry::NodeId;
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 
 /// The terms of a temporary membership. They outlast the invite.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -36,7 +36,7 @@ pub struct Temporary {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn expired_members(state: &impl Read, tick: u64) -> Result<Vec<NodeId>, Fault> {
+pub fn expired_members(state: &dyn Read, tick: u64) -> Result<Vec<NodeId>, Fault> {
     let mut expired = Vec::new();
     for member in members(state)? {
         if is_expired(state, &member, tick)? {
@@ -46,7 +46,7 @@ pub fn expired_members(state: &impl Read, tick: u64) -> Result<Vec<NodeId>, Faul
     Ok(expired)
 }
 
-fn is_expired(state: &impl Read, member: &Member, tick: u64) -> Result<bool, Fault> {
+fn is_expired(state: &dyn Read, member: &Member, tick: u64) -> Result<bool, Fault> {
     let Some(temporary) = &member.temporary else { return Ok(false) };
     let row = nodes::row(state, member.id)?;
     let away_since = match row.state {
@@ -59,10 +59,7 @@ fn is_expired(state: &impl Read, member: &Member, tick: u64) -> Result<bool, Fau
 }
 
 /// Removes a temporary member, unless it came back after the leader proposed this.
-pub(super) fn expire(
-    context: &mut Context<'_, impl Store>,
-    node: NodeId,
-) -> Result<Reply, CommandError> {
+pub(super) fn expire(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {
     let member = existing(context.state, node)?;
     if !is_expired(context.state, &member, context.now.tick)? {
         let what = format!("node {node}: its membership has not expired");
@@ -84,7 +81,7 @@ pub(super) fn check_limits(reuse: Reuse) -> Result<(), Rejection> {
 }
 
 /// Refuses an invite that a temporary member proposes.
-pub(super) fn check_may_invite(context: &Context<'_, impl Store>) -> Result<(), CommandError> {
+pub(super) fn check_may_invite(context: &Context<'_>) -> Result<(), CommandError> {
     if member(context.state, context.node)?.is_some_and(|member| member.temporary.is_some()) {
         let what = "this machine joined with a reusable invite, so it cannot invite others; run \
                     `nexus invite` on a permanent machine";

@@ -19,14 +19,14 @@ fn is_instance(id: &str) -> bool {
 }
 
 /// Adds a caller to the index.
-pub(super) fn add(state: &mut impl Store, row: &CallerRow) -> Result<(), Fault> {
+pub(super) fn add(state: &mut dyn Store, row: &CallerRow) -> Result<(), Fault> {
     let is_apart = is_instance(&row.id) && system::state_version(state)? >= VERSION_CALLER_INDEXES;
     let table = if is_apart { INSTANCE_ACTIVITY } else { ACTIVITY };
     table.put(state, (row.last_active_tick, &row.id), &())
 }
 
 /// Removes a caller from the index; `row` is the one that it was added with.
-pub(super) fn remove(state: &mut impl Store, row: &CallerRow) -> Result<(), Fault> {
+pub(super) fn remove(state: &mut dyn Store, row: &CallerRow) -> Result<(), Fault> {
     let key = (row.last_active_tick, row.id.as_str());
     let is_apart = is_instance(&row.id) && INSTANCE_ACTIVITY.has(state, key)?;
     let table = if is_apart { INSTANCE_ACTIVITY } else { ACTIVITY };
@@ -34,7 +34,7 @@ pub(super) fn remove(state: &mut impl Store, row: &CallerRow) -> Result<(), Faul
 }
 
 /// Returns at most `limit` callers, most recently active first.
-pub(super) fn newest(state: &impl Read, limit: usize) -> Result<Vec<Position>, Fault> {
+pub(super) fn newest(state: &dyn Read, limit: usize) -> Result<Vec<Position>, Fault> {
     let mut found = Vec::new();
     for table in [ACTIVITY, INSTANCE_ACTIVITY] {
         for key in table.keys(state, table.all(), Direction::Reverse).take(limit) {
@@ -48,7 +48,7 @@ pub(super) fn newest(state: &impl Read, limit: usize) -> Result<Vec<Position>, F
 
 /// Returns the next callers after `last` that were inactive for 30 days at `tick`, oldest first.
 pub(super) fn inactive(
-    state: &impl Read,
+    state: &dyn Read,
     last: Option<&Position>,
     tick: u64,
 ) -> Result<Vec<Position>, Fault> {
@@ -74,7 +74,7 @@ pub(super) fn inactive(
 /// Returns at most `limit` conversations that match `wanted` and were active since a time, most
 /// recently active first.
 pub(super) fn recent_conversations(
-    state: &impl Read,
+    state: &dyn Read,
     since: u64,
     limit: usize,
     wanted: impl Fn(&CallerRow) -> bool,

@@ -19,19 +19,19 @@ use crate::store::{Fault, Read, Store};
 use crate::{chat, clock, limits, mail, notices, reminders, tables, tokens};
 
 /// Schedules a check for when today's conversations have been inactive for 30 days.
-pub(super) fn check_in_a_month(state: &mut impl Store) -> Result<(), Fault> {
+pub(super) fn check_in_a_month(state: &mut dyn Store) -> Result<(), Fault> {
     let now = clock::clock(state)?;
     let month = limits::CLOSED_TICKS.saturating_add(limits::DAY_TICKS);
     check_on(state, now.tick.saturating_add(month))
 }
 
 /// Schedules a check for the next day, because a conversation that had to wait may now be removed.
-pub(crate) fn check_tomorrow(state: &mut impl Store, tick: u64) -> Result<(), Fault> {
+pub(crate) fn check_tomorrow(state: &mut dyn Store, tick: u64) -> Result<(), Fault> {
     check_on(state, tick.saturating_add(limits::DAY_TICKS))
 }
 
 /// Sets the timer for the beginning of the day of a tick, unless it is already set.
-fn check_on(state: &mut impl Store, tick: u64) -> Result<(), Fault> {
+fn check_on(state: &mut dyn Store, tick: u64) -> Result<(), Fault> {
     let day = tick.checked_div(limits::DAY_TICKS).unwrap_or_default();
     let due = day.saturating_mul(limits::DAY_TICKS);
     let due = Due { due, kind: DueKind::Closed, id: day.to_string(), generation: 1 };
@@ -67,10 +67,7 @@ impl Walk {
 
 /// Takes the next step of a walk: removes the expired conversations, and schedules another step
 /// until all inactive conversations were looked at.
-pub(crate) fn remove_inactive(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn remove_inactive(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let Some(mut walk) = Walk::parse(&due.id) else {
         return Err(due.misnamed("closed conversations").into());
     };
@@ -102,7 +99,7 @@ pub(crate) fn remove_inactive(
 }
 
 /// Returns an upper bound for the number of rows that a removal changes.
-fn rows_of(state: &impl Read, id: &str) -> Result<usize, Fault> {
+fn rows_of(state: &dyn Read, id: &str) -> Result<usize, Fault> {
     let range = tables::NOTICES.prefix_range::<String>(id);
     let notices = tables::NOTICES.count(state, range, limits::NOTICES_MAX.saturating_add(1))?;
     let range = tables::WATCHES.prefix_range::<String>(id);
@@ -116,7 +113,7 @@ fn rows_of(state: &impl Read, id: &str) -> Result<usize, Fault> {
 
 /// Returns the number of a conversation's rows in the tables of gates, the board, the bus and
 /// tokens.
-fn team_rows(state: &impl Read, id: &str) -> Result<usize, Fault> {
+fn team_rows(state: &dyn Read, id: &str) -> Result<usize, Fault> {
     let has_speaker_state =
         tables::SPEAKER_STATES.has(state, (chat::room_key(&Room::Global), id))?;
     let rows = [
@@ -129,7 +126,7 @@ fn team_rows(state: &impl Read, id: &str) -> Result<usize, Fault> {
 }
 
 /// Removes a conversation with everything that belongs to it; returns how many rows were deleted.
-fn forget(state: &mut impl Store, row: &CallerRow) -> Result<usize, Fault> {
+fn forget(state: &mut dyn Store, row: &CallerRow) -> Result<usize, Fault> {
     let id = &row.id;
     if let Some(name) = row.held_name() {
         tables::NAMES.delete(state, name)?;

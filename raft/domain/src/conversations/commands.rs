@@ -14,11 +14,11 @@ use crate::entry::Actor;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Read, Store};
+use crate::store::Read;
 use crate::{chat, cluster, events, limits, mail, names, tables, tasks, texts, tokens};
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &ConversationCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -71,7 +71,7 @@ fn has_prefix(id: &str, prefix: &str) -> bool {
 }
 
 fn register(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     registration: &Registration<'_>,
 ) -> Result<Reply, CommandError> {
     let Actor::Caller(id) = context.actor else {
@@ -124,7 +124,7 @@ fn is_visible_change(before: &CallerRow, after: &CallerRow) -> bool {
 
 /// Creates the row of a caller that registers for the first time.
 fn new_row(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     registration: &Registration<'_>,
 ) -> Result<CallerRow, CommandError> {
@@ -163,7 +163,7 @@ fn new_row(
 /// Updates the row of a known caller: home, process and directory; brings it back if it was
 /// offline.
 fn updated_row(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     before: &CallerRow,
     registration: &Registration<'_>,
 ) -> Result<CallerRow, CommandError> {
@@ -182,10 +182,7 @@ fn updated_row(
     Ok(after)
 }
 
-fn transition(
-    context: &mut Context<'_, impl Store>,
-    changes: &[Change],
-) -> Result<Reply, CommandError> {
+fn transition(context: &mut Context<'_>, changes: &[Change]) -> Result<Reply, CommandError> {
     if changes.len() > limits::TRANSITION_CHANGES_MAX {
         return Err(Rejection::invalid("changes", "must be at most 240").into());
     }
@@ -254,7 +251,7 @@ impl Profile<'_> {
 }
 
 /// Checks that the caller `id` may take a name.
-fn check_name_is_free(state: &impl Read, name: &str, id: &str) -> Result<(), CommandError> {
+fn check_name_is_free(state: &dyn Read, name: &str, id: &str) -> Result<(), CommandError> {
     let holder = if crate::profiles::profile(state, name)?.is_some() {
         "a profile"
     } else if tokens::withholds_name(state, name, id)? {
@@ -268,10 +265,7 @@ fn check_name_is_free(state: &impl Read, name: &str, id: &str) -> Result<(), Com
     Err(Rejection::conflict(what).into())
 }
 
-fn set_profile(
-    context: &mut Context<'_, impl Store>,
-    wanted: &Profile<'_>,
-) -> Result<Reply, CommandError> {
+fn set_profile(context: &mut Context<'_>, wanted: &Profile<'_>) -> Result<Reply, CommandError> {
     let before = context.caller()?;
     if before.client == Client::Instance {
         let what = "caller: has no session, so it has no profile; that needs an agent with nexus \

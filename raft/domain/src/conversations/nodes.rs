@@ -84,7 +84,7 @@ impl NodeRecord {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn nodes(state: &impl Read) -> Result<Vec<NodeRecord>, Fault> {
+pub fn nodes(state: &dyn Read) -> Result<Vec<NodeRecord>, Fault> {
     let rows = tables::NODES.rows(state, tables::NODES.all(), Direction::Forward);
     let record =
         |(node, row): (NodeId, NodeRow)| NodeRecord { node, state: row.state, since: row.since };
@@ -95,7 +95,7 @@ pub fn nodes(state: &impl Read) -> Result<Vec<NodeRecord>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn node_state(state: &impl Read, node: NodeId) -> Result<NodeState, Fault> {
+pub fn node_state(state: &dyn Read, node: NodeId) -> Result<NodeState, Fault> {
     Ok(row(state, node)?.state)
 }
 
@@ -128,18 +128,18 @@ impl Walk {
     }
 }
 
-pub(crate) fn row(state: &impl Read, node: NodeId) -> Result<NodeRow, Fault> {
+pub(crate) fn row(state: &dyn Read, node: NodeId) -> Result<NodeRow, Fault> {
     Ok(tables::NODES.get(state, node)?.unwrap_or_default())
 }
 
 /// Writes a node's row, or deletes it if it only has default values.
-pub(crate) fn put(state: &mut impl Store, node: NodeId, row: &NodeRow) -> Result<(), Fault> {
+pub(crate) fn put(state: &mut dyn Store, node: NodeId, row: &NodeRow) -> Result<(), Fault> {
     let nothing = row.state == NodeState::Up && row.away == 0 && row.due.is_none();
     if nothing { tables::NODES.delete(state, node) } else { tables::NODES.put(state, node, row) }
 }
 
 pub(super) fn record_changes(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     changes: &[NodeChange],
 ) -> Result<Reply, CommandError> {
     if changes.len() > limits::MEMBERS_MAX {
@@ -156,11 +156,11 @@ pub(super) fn record_changes(
 }
 
 /// Records that a node is up because it has just started.
-pub(crate) fn mark_up(context: &mut Context<'_, impl Store>, node: NodeId) -> Result<(), Fault> {
+pub(crate) fn mark_up(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     set(context, NodeChange { node, state: NodeState::Up })
 }
 
-fn set(context: &mut Context<'_, impl Store>, change: NodeChange) -> Result<(), Fault> {
+fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), Fault> {
     let NodeChange { node, state: now } = change;
     let before = row(context.state, node)?;
     if before.state == now {
@@ -195,10 +195,7 @@ fn set(context: &mut Context<'_, impl Store>, change: NodeChange) -> Result<(), 
 }
 
 /// Deletes a removed node's record. It will not return, so it counts as having always been up.
-pub(crate) fn forget_node(
-    context: &mut Context<'_, impl Store>,
-    node: NodeId,
-) -> Result<(), Fault> {
+pub(crate) fn forget_node(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     let before = row(context.state, node)?;
     put(context.state, node, &NodeRow { due: before.due, ..NodeRow::default() })?;
     mail::arm_unread_timer(context, node)

@@ -16,7 +16,7 @@ use crate::{limits, mail, names, tables, tokens};
 
 /// Writes a caller's row with its index rows; `before` is the present row.
 pub(super) fn save(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     before: Option<&CallerRow>,
     after: &CallerRow,
 ) -> Result<(), Fault> {
@@ -60,7 +60,7 @@ fn is_stale(conversation: &CallerRow, now: Clock) -> bool {
 /// Records that the caller is active: the messages that it took have arrived, and it is online
 /// again. Returns its updated row.
 pub(crate) fn mark_active<'a>(
-    context: &mut Context<'a, impl Store>,
+    context: &mut Context<'a>,
 ) -> Result<Cow<'a, CallerRow>, CommandError> {
     let before = context.caller()?;
     mail::mark_arrived(context, before)?;
@@ -81,7 +81,7 @@ pub(crate) fn mark_active<'a>(
 /// Takes the conversations of a removed node offline, scanning a bounded number after `after`.
 /// Returns the last one scanned (`None` if there are no more), and the number taken offline.
 pub(crate) fn take_offline(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     node: NodeId,
     after: &str,
 ) -> Result<(Option<String>, usize), Fault> {
@@ -103,7 +103,7 @@ pub(crate) fn take_offline(
 
 /// Takes conversations offline, and ends their turns. An entry may call this only once.
 pub(crate) fn set_offline(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     conversations: &[CallerRow],
 ) -> Result<(), Fault> {
     let mut ended = Vec::new();
@@ -118,7 +118,7 @@ pub(crate) fn set_offline(
 
 /// Brings a caller back online. It gets its name back, with a numeric suffix if the name is taken.
 pub(super) fn bring_online(
-    state: &impl Read,
+    state: &dyn Read,
     conversation: &mut CallerRow,
     status: Status,
 ) -> Result<(), CommandError> {
@@ -130,7 +130,7 @@ pub(super) fn bring_online(
 }
 
 /// Returns the name that the caller `id` wants, with a number appended if it is taken.
-pub(super) fn free_name(state: &impl Read, id: &str, wanted: &str) -> Result<String, CommandError> {
+pub(super) fn free_name(state: &dyn Read, id: &str, wanted: &str) -> Result<String, CommandError> {
     let base = names::base(wanted, '#');
     let free = names::free(wanted, base, '#', limits::NAME_CHARS_MAX, |name| {
         Ok(tables::NAMES.has(state, name)? || tokens::withholds_name(state, name, id)?)

@@ -10,13 +10,9 @@ use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::Store;
 use crate::{limits, mail, notices, tasks, tokens};
 
-pub(super) fn report(
-    context: &mut Context<'_, impl Store>,
-    reports: &[Report],
-) -> Result<Reply, CommandError> {
+pub(super) fn report(context: &mut Context<'_>, reports: &[Report]) -> Result<Reply, CommandError> {
     if reports.len() > limits::REPORTS_MAX {
         return Err(Rejection::invalid("reports", "must be at most 120").into());
     }
@@ -53,7 +49,7 @@ pub(super) fn report(
 /// Sets a conversation's status. A report of inactivity is ignored if it was active in the
 /// meantime.
 fn set_status(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     report: &Report,
     conversation: &mut CallerRow,
 ) -> Result<(), CommandError> {
@@ -72,10 +68,7 @@ fn set_status(
     Ok(())
 }
 
-pub(super) fn listen(
-    context: &mut Context<'_, impl Store>,
-    on: bool,
-) -> Result<Reply, CommandError> {
+pub(super) fn listen(context: &mut Context<'_>, on: bool) -> Result<Reply, CommandError> {
     if matches!(context.caller()?.client, Client::Instance | Client::Other) {
         let what = "caller: cannot listen; that needs an agent with nexus hooks installed";
         return Err(Rejection::forbidden(what).into());

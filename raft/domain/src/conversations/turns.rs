@@ -70,14 +70,14 @@ fn ends_turn(before: Status, after: Status) -> bool {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn is_awaited(state: &impl Read, conversation: &str) -> Result<bool, Fault> {
+pub fn is_awaited(state: &dyn Read, conversation: &str) -> Result<bool, Fault> {
     let range = tables::WATCHES.prefix_range::<String>(conversation);
     Ok(state.scan(range, Direction::Forward).next().transpose()?.is_some())
 }
 
 /// Adds the end of a turn to `turns`, if it has watchers.
 pub(super) fn collect_end(
-    state: &impl Read,
+    state: &dyn Read,
     before: &CallerRow,
     after: &CallerRow,
     turns: &mut Vec<Turn>,
@@ -89,10 +89,7 @@ pub(super) fn collect_end(
 }
 
 /// Stores the turns that an entry ended, and sets the timer that notifies their watchers: two rows.
-pub(super) fn announce_ends(
-    context: &mut Context<'_, impl Store>,
-    turns: Vec<Turn>,
-) -> Result<(), Fault> {
+pub(super) fn announce_ends(context: &mut Context<'_>, turns: Vec<Turn>) -> Result<(), Fault> {
     if turns.is_empty() {
         return Ok(());
     }
@@ -108,10 +105,7 @@ pub(super) fn announce_ends(
 
 /// Sets the timer that notifies the watchers of conversations on a node that went down, if there
 /// are any watchers.
-pub(super) fn begin_node_down(
-    context: &mut Context<'_, impl Store>,
-    node: NodeId,
-) -> Result<(), Fault> {
+pub(super) fn begin_node_down(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     if watched(context.state, "")?.is_none() {
         return Ok(());
     }
@@ -122,7 +116,7 @@ pub(super) fn begin_node_down(
 /// Ends the watched turns on a node that is down. Scans a bounded number of conversations, and
 /// schedules another step until all watched ones are done.
 pub(crate) fn end_turns_of_node(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     due: &Due,
 ) -> Result<Reply, CommandError> {
     let Some(mut walk) = Walk::parse(&due.id) else {
@@ -155,7 +149,7 @@ pub(crate) fn end_turns_of_node(
 }
 
 /// Returns the first watched conversation after `after`.
-fn watched(state: &impl Read, after: &str) -> Result<Option<String>, Fault> {
+fn watched(state: &dyn Read, after: &str) -> Result<Option<String>, Fault> {
     let mut range = tables::WATCHES.all();
     if !after.is_empty()
         && let Some(following) = tables::WATCHES.prefix_range::<String>(after).end
@@ -168,10 +162,7 @@ fn watched(state: &impl Read, after: &str) -> Result<Option<String>, Fault> {
 
 /// Notifies the watchers of the turns that an entry ended, and schedules another step if any are
 /// left.
-pub(crate) fn notify_watchers(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn notify_watchers(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let Ok(index) = due.id.parse() else {
         return Err(due.misnamed("turns").into());
     };
@@ -203,7 +194,7 @@ pub(crate) fn notify_watchers(
 
 /// Returns the watchers that a conversation already had before an entry.
 fn waiting(
-    state: &impl Read,
+    state: &dyn Read,
     conversation: &str,
     index: u64,
     most: usize,
@@ -221,7 +212,7 @@ pub(crate) fn expiry(conversation: &str, subscriber: &str, watch: &Watch) -> Due
 }
 
 fn unwatch(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     conversation: &str,
     subscriber: &str,
     watch: &Watch,
@@ -232,7 +223,7 @@ fn unwatch(
 
 /// Returns the refusal of another watch if a conversation already has the maximum number.
 pub(crate) fn check_capacity(
-    state: &impl Read,
+    state: &dyn Read,
     conversation: &str,
     subscriber: &str,
 ) -> Result<Option<Rejection>, Fault> {
@@ -250,7 +241,7 @@ pub(crate) fn check_capacity(
 /// Subscribes a watcher to the next end of a conversation's turn, replacing an earlier
 /// subscription.
 pub(crate) fn watch(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     conversation: &str,
     subscriber: &str,
 ) -> Result<(), Fault> {
@@ -264,7 +255,7 @@ pub(crate) fn watch(
 }
 
 /// Deletes a watch for which no turn ended within a day.
-pub(crate) fn expire_watch(state: &mut impl Store, due: &Due) -> Result<Reply, CommandError> {
+pub(crate) fn expire_watch(state: &mut dyn Store, due: &Due) -> Result<Reply, CommandError> {
     let Some((conversation, subscriber)) = due.id.split_once('/') else {
         return Err(due.misnamed("a watch").into());
     };
@@ -277,7 +268,7 @@ pub(crate) fn expire_watch(state: &mut impl Store, due: &Due) -> Result<Reply, C
 }
 
 /// Deletes all watches for a conversation that is removed; returns how many rows were deleted.
-pub(crate) fn forget(state: &mut impl Store, conversation: &str) -> Result<usize, Fault> {
+pub(crate) fn forget(state: &mut dyn Store, conversation: &str) -> Result<usize, Fault> {
     let range = tables::WATCHES.prefix_range::<String>(conversation);
     let rows: Vec<_> = tables::WATCHES
         .rows(state, range, Direction::Forward)

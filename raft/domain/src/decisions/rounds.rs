@@ -17,14 +17,14 @@ use crate::mail::{self, Subject};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::rooms::{self, gates};
-use crate::store::{Direction, Read, Store};
+use crate::store::{Direction, Read};
 use crate::tables::{self, OPEN_DECISIONS};
 use crate::wording::{Refusal, VoteText};
 use crate::{meetings, people, tally, tasks};
 
 /// Begins a round, and asks the members that are present.
 pub(super) fn begin(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     decision: &mut Decision,
 ) -> Result<(), CommandError> {
     check_capacity(context.state, &decision.by)?;
@@ -47,7 +47,7 @@ pub(super) fn begin(
     Ok(())
 }
 
-fn check_capacity(state: &impl Read, by: &str) -> Result<(), CommandError> {
+fn check_capacity(state: &dyn Read, by: &str) -> Result<(), CommandError> {
     let rows = OPEN_DECISIONS.rows(state, OPEN_DECISIONS.all(), Direction::Forward);
     let open: Vec<_> = rows.collect::<Result<_, _>>()?;
     let own = open.iter().filter(|(_, opener)| opener == by && !people::is_person(by)).count();
@@ -63,7 +63,7 @@ fn check_capacity(state: &impl Read, by: &str) -> Result<(), CommandError> {
 /// web UI open, and members that were active recently. A person who asks is excluded, and so is an
 /// agent started for a task, which does not wait for mail.
 fn present_members(
-    state: &impl Read,
+    state: &dyn Read,
     tick: u64,
     room: &Room,
     asker: &str,
@@ -104,7 +104,7 @@ fn present_members(
 }
 
 pub(super) fn vote(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     decision: &mut Decision,
     round: u32,
     vote: Vote,
@@ -139,7 +139,7 @@ pub(super) fn vote(
 
 /// Ends a round, and notifies the room and the caller that asked.
 pub(super) fn decide(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     decision: &mut Decision,
     option: String,
     by: &str,
@@ -157,10 +157,7 @@ pub(super) fn decide(
 }
 
 /// Handles the timer of a decision.
-pub(crate) fn expire(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let id = due.id.parse().map_err(|_words| due.misnamed("a decision"))?;
     let mut decision = existing(context.state, id)?;
     match decision.phase {
@@ -181,10 +178,7 @@ pub(crate) fn expire(
 
 /// Sends people a summary, and gives them as much time as the members had. If there are
 /// many people, it goes to the asker and the most recently active ones.
-fn escalate(
-    context: &mut Context<'_, impl Store>,
-    decision: &mut Decision,
-) -> Result<(), CommandError> {
+fn escalate(context: &mut Context<'_>, decision: &mut Decision) -> Result<(), CommandError> {
     set_phase(context, decision, Phase::Escalated);
     tally::count(context.state, "decisions_escalated")?;
     let Decision { id, round, .. } = &*decision;
@@ -199,7 +193,7 @@ fn escalate(
     Ok(())
 }
 
-fn set_phase(context: &Context<'_, impl Store>, decision: &mut Decision, phase: Phase) {
+fn set_phase(context: &Context<'_>, decision: &mut Decision, phase: Phase) {
     let is_made = matches!(phase, Phase::Decided { .. });
     let ticks = if is_made { team::KEPT_TICKS } else { decision.motion.ticks };
     (decision.phase, decision.at) = (phase, context.now.at);
@@ -208,7 +202,7 @@ fn set_phase(context: &Context<'_, impl Store>, decision: &mut Decision, phase: 
 
 /// Posts to a decision's room, unless the room has ended or is full.
 fn announce(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     decision: &Decision,
     text: &str,
     category: Category,

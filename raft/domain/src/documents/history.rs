@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 
 use crate::bodies::{self, Body};
 use crate::context::Context;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::{VERSION_NOTIFICATIONS, limits, tables};
 
 /// The id under which the strategy's revisions are kept. No document has it.
@@ -34,13 +34,13 @@ pub struct Revision {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn list(state: &impl Read, id: &str) -> Result<Vec<Revision>, Fault> {
+pub fn list(state: &dyn Read, id: &str) -> Result<Vec<Revision>, Fault> {
     Ok(tables::REVISIONS.get(state, id)?.unwrap_or_default())
 }
 
 /// Keeps a revision that is about to be replaced.
 pub(super) fn keep(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     body: Body,
     at: u64,

@@ -12,7 +12,7 @@ use crate::store::{Fault, Read};
 
 /// Returns the description of an event's details; `None` if they say nothing to people.
 pub(super) fn describe(
-    state: &impl Read,
+    state: &dyn Read,
     action: &str,
     detail: String,
 ) -> Result<Option<String>, Fault> {
@@ -60,7 +60,7 @@ fn reword(action: &str, detail: &str) -> Option<String> {
 }
 
 /// Rewords "AGENT, for ID, in SESSION".
-fn run_start(state: &impl Read, detail: &str) -> Result<Option<String>, Fault> {
+fn run_start(state: &dyn Read, detail: &str) -> Result<Option<String>, Fault> {
     let Some((agent, rest)) = detail.split_once(", for ") else { return Ok(None) };
     let Some((by, session)) = rest.split_once(", in ") else { return Ok(None) };
     let by = people::name_of(state, by)?;

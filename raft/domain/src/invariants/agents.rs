@@ -12,7 +12,7 @@ use crate::command::agents::Grantee;
 use crate::store::{Direction, Fault, Read};
 use crate::{clock, due, limits, tables};
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     access_levels(state, found)?;
     fine_grained_grants(state, found)?;
     temporary_grants(state, found)?;
@@ -20,7 +20,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
     session_owners(state, found)
 }
 
-fn session_owners(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn session_owners(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let number = rows!(tables::SESSION_OWNERS, state).count();
     if number > limits::SESSION_OWNERS_MAX {
         found.push(format!("sessions: {number} were moved"));
@@ -28,7 +28,7 @@ fn session_owners(state: &impl Read, found: &mut Vec<String>) -> Result<(), Faul
     Ok(())
 }
 
-fn access_levels(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn access_levels(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for row in rows!(tables::ACCESS_LEVELS, state) {
         let (machine, allowed) = row?;
         if !tables::MEMBERS.has(state, machine)? {
@@ -48,7 +48,7 @@ fn access_levels(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault
     Ok(())
 }
 
-fn fine_grained_grants(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn fine_grained_grants(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for row in rows!(tables::FINE_GRAINED_GRANTS, state) {
         let (machine, allowed) = row?;
         let number = allowed.len();
@@ -68,7 +68,7 @@ fn fine_grained_grants(state: &impl Read, found: &mut Vec<String>) -> Result<(),
 }
 
 /// Checks the rows; their alarms are checked with all other alarms.
-fn temporary_grants(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn temporary_grants(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for row in rows!(tables::TEMPORARY_GRANTS, state) {
         let (machine, grants) = row?;
         let number = grants.len();
@@ -87,11 +87,11 @@ fn temporary_grants(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
 }
 
 /// Returns whether a grantee is bound to a machine that is not a member.
-fn is_gone(state: &impl Read, who: &Grantee) -> Result<bool, Fault> {
+fn is_gone(state: &dyn Read, who: &Grantee) -> Result<bool, Fault> {
     who.member().map_or(Ok(false), |member| Ok(!tables::MEMBERS.has(state, member)?))
 }
 
-fn approvals(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn approvals(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut open: BTreeMap<u64, usize> = BTreeMap::new();
     for row in rows!(tables::APPROVALS, state) {
         let ((node, id), approval) = row?;

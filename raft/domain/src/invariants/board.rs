@@ -12,7 +12,7 @@ use crate::store::{Direction, Fault, Read};
 use crate::tasks::{self, PromiseStatus, Stage, Work};
 use crate::{people, tables};
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut all, mut wanted) = (BTreeMap::new(), BTreeSet::new());
     for row in rows!(tables::TASKS, state) {
         let (id, task) = row?;
@@ -122,7 +122,7 @@ fn dependencies(all: &BTreeMap<u64, Work>, found: &mut Vec<String>) {
     }
 }
 
-fn assignments(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn assignments(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     if timers(state, DueKind::AssignTasks)?.len() > 1 {
         found.push("board: several timers assign tasks".into());
     }

@@ -13,7 +13,7 @@ use crate::mail::{Inbox, expected_timer, expected_unread_entry};
 use crate::store::{Direction, Fault, Read};
 use crate::{clock, conversations, limits, tables};
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     inboxes(state, found)?;
     messages(state, found)?;
     nodes(state, found)?;
@@ -21,7 +21,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
     watches(state, found)
 }
 
-fn inboxes(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn inboxes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut waiting, mut kept, mut texts, mut bytes): (u64, u64, u64, u64) = (0, 0, 0, 0);
     let mut armed = BTreeMap::new();
     for Due { due, id, .. } in timers(state, DueKind::Mail)? {
@@ -101,7 +101,7 @@ fn check_marks(id: &str, inbox: &Inbox, found: &mut Vec<String>) {
     }
 }
 
-fn messages(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut bytes: BTreeMap<String, u64> = BTreeMap::new();
     for row in rows!(tables::ENVELOPES, state) {
         let ((owner, number), envelope) = row?;
@@ -139,7 +139,7 @@ fn messages(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn nodes(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn nodes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let tick = clock::clock(state)?.tick;
     for row in rows!(tables::NODES, state) {
         let (node, record) = row?;
@@ -165,7 +165,7 @@ fn nodes(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn notices(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn notices(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut kept: u64 = 0;
     for row in rows!(tables::NOTICE_WINDOWS, state) {
         let (id, window) = row?;
@@ -193,7 +193,7 @@ fn notices(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn watches(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn watches(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut waiting: BTreeMap<String, usize> = BTreeMap::new();
     for row in rows!(tables::WATCHES, state) {
         let ((conversation, subscriber), watch) = row?;

@@ -15,7 +15,7 @@ use crate::rooms;
 use crate::store::{Direction, Fault, Read};
 use crate::tables;
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut all, mut active): (u64, u64) = (0, 0);
     for row in rows!(tables::MEETINGS, state) {
         let (id, meeting) = row?;
@@ -57,7 +57,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
 }
 
 /// Checks that a meeting's phase is consistent with its ending.
-fn lifecycle(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
+fn lifecycle(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
     let id = &meeting.id;
     let open = meeting.phase == Phase::Active;
     let ends =
@@ -83,7 +83,7 @@ fn lifecycle(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> R
     Ok(())
 }
 
-fn draft(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
+fn draft(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
     let Some(draft) = &meeting.draft else { return Ok(()) };
     let id = &meeting.id;
     let message = chat::message(state, &meeting.room(), draft.number)?;
@@ -108,7 +108,7 @@ fn draft(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Resul
     Ok(())
 }
 
-fn members(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
+fn members(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
     let id = &meeting.id;
     let last = chat::last_id(state, &meeting.room())?;
     let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
@@ -153,7 +153,7 @@ fn members(state: &impl Read, meeting: &Meeting, found: &mut Vec<String>) -> Res
 }
 
 /// The index of joined meetings has exactly the members of the indexed meetings.
-fn joined_index(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn joined_index(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut expected = BTreeMap::new();
     for meeting in meetings::rows(state) {
         let meeting = meeting?;
@@ -171,7 +171,7 @@ fn joined_index(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault>
 }
 
 /// Every timer of a meeting must belong to an existing one.
-fn check_timers(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn check_timers(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for kind in [DueKind::Reminder, DueKind::Meeting, DueKind::MeetingCleanup] {
         for timer in timers(state, kind)? {
             let meeting = meetings::meeting(state, &timer.id)?;
@@ -193,7 +193,7 @@ fn check_timers(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault>
 }
 
 /// Rows of a meeting must belong to an existing one, or to one whose rows are being deleted.
-fn orphaned_rows(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn orphaned_rows(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut named = BTreeSet::new();
     for key in
         tables::MEETING_MEMBERS.keys(state, tables::MEETING_MEMBERS.all(), Direction::Forward)

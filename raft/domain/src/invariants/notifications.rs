@@ -9,7 +9,7 @@ use crate::limits::notifications::MARKS_MAX;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     if count(state, &NOTIFICATION_TARGETS)? != count(state, &SENT_ITEMS)? {
         found.push("the numbers of webhooks and of their deliveries differ".into());
     }

@@ -12,7 +12,7 @@ use crate::profiles::{self, Mention};
 use crate::repos;
 use crate::store::{Fault, Read};
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (all, mentions) = (profiles::all(state)?, profiles::unanswered(state)?);
     for profile in &all {
         let queued = mentions.iter().filter(|mention| mention.profile == profile.name).count();

@@ -14,7 +14,7 @@ use crate::projects::{Label, ProjectTotals};
 use crate::store::{Direction, Fault, Read};
 use crate::tables;
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut bodies = Bodies::default();
     projects(state, &mut bodies, found)?;
     labels(state, found)?;
@@ -46,7 +46,7 @@ impl Bodies {
         self.storage.text_bytes = self.storage.text_bytes.saturating_add(body.size);
     }
 
-    fn check(mut self, state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    fn check(mut self, state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         let stored = crate::bodies::storage(state)?;
         let mut next: BTreeMap<u64, u64> = BTreeMap::new();
         for row in rows!(tables::CHUNKS, state) {
@@ -76,7 +76,7 @@ impl Bodies {
     }
 }
 
-fn projects(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
+fn projects(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;
     for row in rows!(tables::PROJECTS, state) {
         let (id, head) = row?;
@@ -116,7 +116,7 @@ fn projects(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> 
 }
 
 /// Counts all references from scratch, and compares the result with labels, index and totals.
-fn labels(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn labels(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut counted: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     let mut referring: u64 = 0;
     let mut totals = ProjectTotals::default();
@@ -169,7 +169,7 @@ fn labels(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn assets(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
+fn assets(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
     for timer in timers(state, DueKind::Sweep)? {
         match Sweep::parse(&timer.id) {
             Some(Sweep::Project(number)) => drop(bodies.swept.insert(number)),
@@ -194,7 +194,7 @@ fn assets(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Re
     Ok(())
 }
 
-fn documents(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
+fn documents(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;
     for row in rows!(tables::DOCUMENTS, state) {
         let (id, document) = row?;
@@ -220,7 +220,7 @@ fn documents(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) ->
     Ok(())
 }
 
-fn uploads(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
+fn uploads(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: usize = 0;
     for row in rows!(tables::UPLOADS, state) {
         let (number, upload) = row?;
@@ -249,7 +249,7 @@ fn uploads(state: &impl Read, bodies: &mut Bodies, found: &mut Vec<String>) -> R
 /// Timers of uploads must belong to existing ones; timers of bodies, to chunks that nothing refers
 /// to.
 fn check_timers(
-    state: &impl Read,
+    state: &dyn Read,
     bodies: &mut Bodies,
     found: &mut Vec<String>,
 ) -> Result<(), Fault> {

@@ -13,7 +13,7 @@ use crate::store::{Direction, Fault, Read};
 use crate::tables;
 use crate::tasks::{self, Stage, Work};
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all = BTreeMap::new();
     let mut names = BTreeSet::new();
     for row in rows!(tables::REPOS, state) {
@@ -50,7 +50,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
     Ok(())
 }
 
-fn holders(state: &impl Read, repo: &Repository, found: &mut Vec<String>) -> Result<(), Fault> {
+fn holders(state: &dyn Read, repo: &Repository, found: &mut Vec<String>) -> Result<(), Fault> {
     let is_added = repo.holders.iter().any(|holder| holder.is_added);
     let needs_target = is_added || repo.holders.is_empty();
     let is_ordered = repo.holders.is_sorted_by(|one, other| one.node < other.node);
@@ -65,7 +65,7 @@ fn holders(state: &impl Read, repo: &Repository, found: &mut Vec<String>) -> Res
     Ok(())
 }
 
-fn queue(state: &impl Read, repo: &Repository, found: &mut Vec<String>) -> Result<(), Fault> {
+fn queue(state: &dyn Read, repo: &Repository, found: &mut Vec<String>) -> Result<(), Fault> {
     let Some(target) = &repo.target else { return Ok(()) };
     let mut merging = Vec::new();
     for task in repos::tasks_of(state, &repo.id) {

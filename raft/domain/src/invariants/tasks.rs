@@ -10,7 +10,7 @@ use crate::store::{Direction, Fault, Read};
 use crate::tasks::{number, timer};
 use crate::{due, limits, tables};
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut all, mut targets, mut timers): (u64, u64, u64) = (0, 0, 0);
     let totals = tables::TASK_TOTALS.get(state, ())?.unwrap_or_default();
     for row in rows!(tables::TASKS, state) {

@@ -14,7 +14,7 @@ use crate::principles::{self, Rank};
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::{VERSION_TEAMS, reminders, system, tables};
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let all = KeyRange { start: tables::TALLY.all().start, ..tables::BROADCAST_ORDER.all() };
     if system::state_version(state)? < VERSION_TEAMS
         && state.scan(all, Direction::Forward).next().is_some()
@@ -28,7 +28,7 @@ pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fa
     lessons(state, found)
 }
 
-fn bus(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn bus(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for (id, _) in crate::bus::agents(state)? {
         if !tables::CALLERS.has(state, &id)? {
             found.push(format!("agent {id}: there is no such conversation"));
@@ -40,7 +40,7 @@ fn bus(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn gates(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn gates(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for row in rows!(tables::ROUNDS, state) {
         let ((_, room), round) = row?;
         if !round.is_bounded() || !(room.is_empty() || tables::MEETINGS.has(state, &room)?) {
@@ -62,7 +62,7 @@ fn gates(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn decisions(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn decisions(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut open, mut wanted) = (BTreeMap::new(), BTreeSet::new());
     for decision in decisions::newest(state) {
         let decision = decision?;
@@ -102,7 +102,7 @@ fn follows_votes(decision: &Decision) -> bool {
         && u32::try_from(reopenings.len()).ok() == decision.round.checked_sub(1)
 }
 
-fn alarms(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn alarms(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut wanted = BTreeSet::new();
     for reminder in reminders::list(state)? {
         wanted.insert((reminder.at, Alarm::Reminder.number(), reminder.id));
@@ -136,7 +136,7 @@ fn alarms(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn lessons(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+fn lessons(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let all = principles::list(state)?;
     let mut held: BTreeMap<&str, usize> = BTreeMap::new();
     for lesson in &all {

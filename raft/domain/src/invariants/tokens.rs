@@ -10,7 +10,7 @@ use crate::store::{Direction, Fault, Read};
 use crate::tables::{MEMBERS, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES};
 use crate::tokens;
 
-pub(super) fn check(state: &impl Read, found: &mut Vec<String>) -> Result<(), Fault> {
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (all, open) = (tokens::all(state)?, tokens::open(state)?);
     if all.len() > limits::STORED_MAX || open.len() > limits::TOKENS_MAX {
         found.push(format!("tokens: {} are stored, and {} are open", all.len(), open.len()));

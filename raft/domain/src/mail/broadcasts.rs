@@ -10,7 +10,7 @@ use crate::{limits, people};
 
 /// Returns the other online agents that work in or below `folder`; all of them if it is empty.
 pub(super) fn recipients(
-    state: &impl Read,
+    state: &dyn Read,
     sender: &str,
     folder: &str,
     text_bytes: usize,

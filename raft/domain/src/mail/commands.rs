@@ -16,14 +16,11 @@ use crate::conversations::{self, CallerRow, nodes, turns};
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::{IdRange, Reply};
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::wording::Refusal;
 use crate::{limits, tables, texts};
 
-pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
-    command: &MailCommand,
-) -> Result<Reply, CommandError> {
+pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
     if context.caller()?.client == Client::Instance {
         return Err(Rejection::forbidden(context.render(&Refusal::NoInbox)).into());
     }
@@ -64,7 +61,7 @@ impl<'a> Outgoing<'a> {
 }
 
 fn send(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     to: &str,
     notify_when_idle: bool,
     outgoing: &Outgoing<'_>,
@@ -98,7 +95,7 @@ fn send(
 /// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has a
 /// full one is skipped, and the command still succeeds.
 pub(crate) fn notify(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     to: &str,
     subject: &Subject,
     text: &str,
@@ -114,7 +111,7 @@ pub(crate) fn notify(
 /// Sends a copy of a message to each recipient whose inbox has room. A copy wakes only an agent
 /// that is waiting for messages.
 fn broadcast(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     folder: &str,
     outgoing: &Outgoing<'_>,
 ) -> Result<Reply, CommandError> {
@@ -135,7 +132,7 @@ fn broadcast(
 
 /// Delivers one of an entry's many messages; returns whether the inbox had room.
 fn deliver_unless_full(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     from: (&str, &str),
     recipient: &CallerRow,
     outgoing: &Outgoing<'_>,
@@ -151,7 +148,7 @@ fn deliver_unless_full(
 }
 
 /// Returns the conversation with an id, offline or not, or the one that holds a name.
-fn find_recipient(state: &impl Read, to: &str) -> Result<CallerRow, CommandError> {
+fn find_recipient(state: &dyn Read, to: &str) -> Result<CallerRow, CommandError> {
     // Names have no colon, and the ids of all conversations have one.
     if to.contains(':') {
         let found = conversations::caller_row(state, to)?;
@@ -168,7 +165,7 @@ fn find_recipient(state: &impl Read, to: &str) -> Result<CallerRow, CommandError
 }
 
 fn reply(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     message: u64,
     outgoing: &Outgoing<'_>,
 ) -> Result<Reply, CommandError> {
@@ -210,7 +207,7 @@ struct Capacity {
 /// Checks that there is room for a message. If the inbox is full, texts that were seen are deleted
 /// early.
 fn capacity(
-    state: &impl Read,
+    state: &dyn Read,
     recipient: &CallerRow,
     outgoing: &Outgoing<'_>,
 ) -> Result<Capacity, CommandError> {
@@ -252,7 +249,7 @@ fn capacity(
 
 /// Delivers a message to an inbox that has room; returns its id.
 fn deliver(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     (from, from_name): (&str, &str),
     recipient: &CallerRow,
     outgoing: &Outgoing<'_>,
@@ -299,7 +296,7 @@ fn deliver(
     Ok(id)
 }
 
-fn take(context: &mut Context<'_, impl Store>, limit: u32) -> Result<Reply, CommandError> {
+fn take(context: &mut Context<'_>, limit: u32) -> Result<Reply, CommandError> {
     if !(1..=limits::MAIL_READ_MAX).contains(&limit) {
         return Err(Rejection::invalid("limit", "must be 1 to 50").into());
     }
@@ -322,7 +319,7 @@ fn take(context: &mut Context<'_, impl Store>, limit: u32) -> Result<Reply, Comm
 
 /// Returns the messages that a reader's process gets next, without moving the cursor.
 pub(super) fn next_messages(
-    state: &impl Read,
+    state: &dyn Read,
     reader: &str,
     incarnation: u64,
     inbox: &Inbox,
@@ -339,7 +336,7 @@ pub(super) fn next_messages(
 
 /// Returns the number of the last message that a reader takes, within the limits on count and size.
 /// The reader always gets at least one message.
-fn last_to_take(state: &impl Read, reader: &str, range: IdRange, limit: u32) -> Result<u64, Fault> {
+fn last_to_take(state: &dyn Read, reader: &str, range: IdRange, limit: u32) -> Result<u64, Fault> {
     let (mut upto, mut bytes) = (range.after, 0u64);
     let most = usize::try_from(limit).unwrap_or(usize::MAX);
     let rows = numbers(&tables::ENVELOPES, reader, range);

@@ -14,10 +14,7 @@ use crate::{limits, tables};
 
 /// A node's timer: notifies the senders of messages that stayed unread there for a day, one inbox
 /// at a time.
-pub(crate) fn report_unread(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn report_unread(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let Ok(node) = due.id.parse() else {
         return Err(due.misnamed("unread mail").into());
     };
@@ -42,11 +39,7 @@ pub(crate) fn report_unread(
 }
 
 /// Notifies the senders of messages in one inbox; returns the number of messages.
-fn notify_senders(
-    context: &mut Context<'_, impl Store>,
-    owner: &str,
-    awake: u64,
-) -> Result<usize, Fault> {
+fn notify_senders(context: &mut Context<'_>, owner: &str, awake: u64) -> Result<usize, Fault> {
     let now = context.now;
     let (before, home) = stored(context.state, owner)?;
     let mut after = before;
@@ -71,17 +64,14 @@ fn notify_senders(
 }
 
 /// Returns an inbox that an index or a timer refers to, and its reader's home.
-fn stored(state: &impl Store, owner: &str) -> Result<(Inbox, u64), Fault> {
+fn stored(state: &dyn Store, owner: &str) -> Result<(Inbox, u64), Fault> {
     let inbox = tables::INBOXES.require(state, owner)?;
     Ok((inbox, tables::CALLERS.require(state, owner)?.home))
 }
 
 /// An inbox's timer: deletes texts that were seen a day ago, or else messages that are 30 days old.
 /// The timer is set again for what is left.
-pub(crate) fn sweep_inbox(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn sweep_inbox(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let owner = due.id.as_str();
     if !tables::INBOXES.has(context.state, owner)? {
         return Ok(Reply::fired(0));
@@ -115,7 +105,7 @@ pub(crate) fn sweep_inbox(
 /// Deletes texts up to a number. If more than a thousand messages without text are kept, it also
 /// deletes as many of the oldest envelopes. Returns how many texts it deleted.
 pub(super) fn sweep(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     owner: &str,
     inbox: &mut Inbox,
     totals: &mut MailTotals,
@@ -144,7 +134,7 @@ pub(super) fn sweep(
 
 /// Deletes messages that are 30 days old, and collects the senders of the unread ones.
 fn expire(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     owner: &str,
     tick: u64,
     inbox: &mut Inbox,
@@ -174,7 +164,7 @@ fn expire(
 }
 
 fn delete_text(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     owner: &str,
     inbox: &mut Inbox,
     totals: &mut MailTotals,
@@ -188,7 +178,7 @@ fn delete_text(
 }
 
 fn delete_envelope(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     owner: &str,
     totals: &mut MailTotals,
     number: u64,

@@ -156,7 +156,7 @@ impl<'a> From<&'a CallerRow> for Owner<'a> {
 /// Returns the entry that an inbox must have in the index of unread mail: for its first message
 /// that nobody took and whose sender was not notified.
 pub(crate) fn expected_unread_entry(
-    state: &impl Read,
+    state: &dyn Read,
     id: &str,
     home: NodeId,
     inbox: &Inbox,
@@ -172,7 +172,7 @@ pub(crate) fn expected_unread_entry(
 /// Returns the tick at which something in an inbox is due: texts that were seen, or the first
 /// message's 30 days.
 pub(crate) fn expected_timer(
-    state: &impl Read,
+    state: &dyn Read,
     id: &str,
     inbox: &Inbox,
 ) -> Result<Option<u64>, Fault> {
@@ -193,7 +193,7 @@ fn timer(id: &str, due: u64) -> Due {
 /// Writes an inbox with the rows that depend on it; `before` is the present one. A timer that comes
 /// too early may stay: it finds nothing to do, and is set again.
 pub(super) fn save(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     owner: Owner<'_>,
     before: Option<&Inbox>,
     mut after: Inbox,
@@ -229,10 +229,7 @@ pub(super) fn save(
 
 /// Sets a node's timer for unread mail, unless one is set that comes in time. A node that is away
 /// needs none.
-pub(crate) fn arm_unread_timer(
-    context: &mut Context<'_, impl Store>,
-    node: NodeId,
-) -> Result<(), Fault> {
+pub(crate) fn arm_unread_timer(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     let mut row = nodes::row(context.state, node)?;
     if row.state != NodeState::Up {
         return Ok(());
@@ -258,17 +255,14 @@ fn node_timer(node: NodeId, due: u64) -> Due {
 }
 
 /// Records that the reader is active, so the messages that its current process took have arrived.
-pub(crate) fn mark_arrived(
-    context: &mut Context<'_, impl Store>,
-    reader: &CallerRow,
-) -> Result<(), Fault> {
+pub(crate) fn mark_arrived(context: &mut Context<'_>, reader: &CallerRow) -> Result<(), Fault> {
     report(context, reader, 0, u64::MAX)
 }
 
 /// Applies a hook report to an inbox: the last message announced, and the last one that had been
 /// taken when a hook event arrived.
 pub(crate) fn report(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     reader: &CallerRow,
     announced: u64,
     arrived: u64,
@@ -288,7 +282,7 @@ pub(crate) fn report(
 
 /// Adapts an inbox when its reader moves to another node.
 pub(crate) fn follow_reader(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     reader: &CallerRow,
     from: NodeId,
 ) -> Result<(), Fault> {
@@ -300,12 +294,12 @@ pub(crate) fn follow_reader(
 }
 
 /// Returns whether no message to a conversation is kept.
-pub(crate) fn is_empty(state: &impl Read, reader: &str) -> Result<bool, Fault> {
+pub(crate) fn is_empty(state: &dyn Read, reader: &str) -> Result<bool, Fault> {
     Ok(tables::INBOXES.get(state, reader)?.is_none_or(|inbox| inbox.deleted >= inbox.last))
 }
 
 /// Deletes the empty inbox of a conversation that is removed.
-pub(crate) fn forget(state: &mut impl Store, reader: &str) -> Result<(), Fault> {
+pub(crate) fn forget(state: &mut dyn Store, reader: &str) -> Result<(), Fault> {
     let Some(inbox) = tables::INBOXES.get(state, reader)? else { return Ok(()) };
     if let Some(due) = inbox.due {
         due::disarm(state, &timer(reader, due))?;

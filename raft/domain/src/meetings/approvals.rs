@@ -71,7 +71,7 @@ pub struct StanceNote {
 }
 
 /// Returns the members of a meeting.
-pub(super) fn members_of(state: &impl Read, meeting: &str) -> Result<Vec<Member>, Fault> {
+pub(super) fn members_of(state: &dyn Read, meeting: &str) -> Result<Vec<Member>, Fault> {
     let range = tables::MEETING_MEMBERS.prefix_range::<String>(meeting);
     let rows = tables::MEETING_MEMBERS.rows(state, range, Direction::Forward);
     rows.take(limits::MEETING_MEMBERS_MAX).map(|row| Ok(row?.1)).collect()
@@ -79,7 +79,7 @@ pub(super) fn members_of(state: &impl Read, meeting: &str) -> Result<Vec<Member>
 
 /// Returns the stances on a proposal, including withdrawn ones.
 pub(crate) fn stances_on(
-    state: &impl Read,
+    state: &dyn Read,
     meeting: &str,
     proposal: u64,
 ) -> Result<Vec<Stance>, Fault> {
@@ -96,7 +96,7 @@ pub(super) fn is_required_approver(member: &Member, meeting: &Meeting) -> bool {
 }
 
 /// Returns the status of a meeting's current draft; `None` if it has none.
-pub(super) fn of_draft(state: &impl Read, meeting: &Meeting) -> Result<Option<Approvals>, Fault> {
+pub(super) fn of_draft(state: &dyn Read, meeting: &Meeting) -> Result<Option<Approvals>, Fault> {
     let Some(draft) = &meeting.draft else { return Ok(None) };
     let asked = |member: &Member| is_required_approver(member, meeting);
     let mut found = tally(state, meeting, draft.number, asked)?;
@@ -107,7 +107,7 @@ pub(super) fn of_draft(state: &impl Read, meeting: &Meeting) -> Result<Option<Ap
 
 /// Returns the status of a proposal that is not the current draft, for information.
 pub(super) fn of_proposal(
-    state: &impl Read,
+    state: &dyn Read,
     meeting: &Meeting,
     proposal: &Message,
 ) -> Result<Approvals, Fault> {
@@ -121,7 +121,7 @@ pub(super) fn of_proposal(
 }
 
 fn tally(
-    state: &impl Read,
+    state: &dyn Read,
     meeting: &Meeting,
     proposal: u64,
     asked: impl Fn(&Member) -> bool,

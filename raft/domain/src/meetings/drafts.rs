@@ -46,7 +46,7 @@ use crate::{VERSION_REVISIONS, limits, rooms, tables, texts};
 /// Posts a message to the caller's own meeting, or to the global chat if it has joined none. State
 /// version 1 uses the default meeting, regardless of its members.
 pub(super) fn post(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     text: &str,
     category: Category,
 ) -> Result<Reply, CommandError> {
@@ -63,7 +63,7 @@ pub(super) fn post(
 
 /// Publishes a draft. Its approvers are determined by the members at this moment.
 pub(super) fn publish(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     given: &str,
     text: &str,
     reminder_minutes: u32,
@@ -138,7 +138,7 @@ impl NewStance<'_> {
 
 /// Takes a stance. If it was the last one missing, the reply includes the decision.
 pub(super) fn stance(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     wanted: &NewStance<'_>,
 ) -> Result<Reply, CommandError> {
@@ -179,7 +179,7 @@ pub(super) fn stance(
 /// Checks the limit on a proposal's stances. It is lower for non-members, so that members can
 /// always add theirs.
 fn check_capacity(
-    state: &impl Read,
+    state: &dyn Read,
     id: &str,
     proposal: u64,
     caller: &str,
@@ -212,7 +212,7 @@ fn is_same(before: Option<&Stance>, after: &Stance) -> bool {
 /// Follows up on a new stance: posts an objection, and closes the meeting if its draft is now
 /// agreed. Returns the decision's number, or 0.
 fn after_stance(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     mut meeting: Meeting,
     proposal: &Message,
     caller: &CallerRow,
@@ -242,7 +242,7 @@ fn after_stance(
 /// Closes the meeting if its draft is agreed; returns the decision's number. If the user's seat is
 /// taken, its holder decides instead, and the meeting continues.
 fn close_if_agreed(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     meeting: &mut Meeting,
     by: &str,
 ) -> Result<Option<u64>, CommandError> {
@@ -264,7 +264,7 @@ fn close_if_agreed(
 /// meeting if the remaining approvers agree. Returns the decision's number, or 0. Writes the
 /// meeting.
 pub(super) fn approvers_changed(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     meeting: &mut Meeting,
     caller: &CallerRow,
     change: ApproverChange,
@@ -292,7 +292,7 @@ pub(super) fn approvers_changed(
 
 /// Returns a message of the meeting, or the refusal if it is not a proposal.
 pub(super) fn proposal(
-    state: &impl Read,
+    state: &dyn Read,
     meeting: &Meeting,
     number: u64,
 ) -> Result<Message, CommandError> {
@@ -310,7 +310,7 @@ pub(super) fn named(caller: &CallerRow) -> Named {
 }
 
 /// Returns the approvers that a post names.
-fn first_approvers(state: &impl Read, ids: &[String]) -> Result<Vec<Named>, Fault> {
+fn first_approvers(state: &dyn Read, ids: &[String]) -> Result<Vec<Named>, Fault> {
     let mut approvers = Vec::new();
     for id in ids.iter().take(limits::APPROVERS_NAMED_MAX) {
         let name = conversations::caller_row(state, id)?.map(|row| row.name);
@@ -320,10 +320,7 @@ fn first_approvers(state: &impl Read, ids: &[String]) -> Result<Vec<Named>, Faul
 }
 
 /// Records a new message, if a reminder is waiting for the meeting to be quiet.
-pub(super) fn record_activity(
-    context: &mut Context<'_, impl Store>,
-    meeting: &Meeting,
-) -> Result<(), Fault> {
+pub(super) fn record_activity(context: &mut Context<'_>, meeting: &Meeting) -> Result<(), Fault> {
     let waits = |draft: &Draft| draft.quiet_ticks > 0 && draft.reminded_at.is_none();
     if meeting.draft.as_ref().is_some_and(waits) {
         tables::MEETING_ACTIVITY.put(context.state, &meeting.id, &context.now.tick)?;
@@ -338,10 +335,7 @@ fn timer(meeting: &Meeting, due: u64) -> Due {
 
 /// Sets the timer of the reminder, if stances are missing and it is not set yet. The caller writes
 /// the meeting.
-fn schedule_reminder(
-    context: &mut Context<'_, impl Store>,
-    meeting: &mut Meeting,
-) -> Result<(), CommandError> {
+fn schedule_reminder(context: &mut Context<'_>, meeting: &mut Meeting) -> Result<(), CommandError> {
     let Some(draft) = &meeting.draft else { return Ok(()) };
     if draft.quiet_ticks == 0 || draft.reminded_at.is_some() || draft.timer != 0 {
         return Ok(());
@@ -356,17 +350,13 @@ fn schedule_reminder(
 }
 
 /// Returns the tick at which the meeting will have been quiet for long enough.
-fn quiet_at(state: &impl Read, meeting: &Meeting) -> Result<u64, Fault> {
+fn quiet_at(state: &dyn Read, meeting: &Meeting) -> Result<u64, Fault> {
     let last = tables::MEETING_ACTIVITY.get(state, &meeting.id)?.unwrap_or_default();
     let ticks = meeting.draft.as_ref().map_or(0, |draft| draft.quiet_ticks);
     Ok(last.saturating_add(ticks))
 }
 
-fn set_timer(
-    context: &mut Context<'_, impl Store>,
-    meeting: &mut Meeting,
-    tick: u64,
-) -> Result<(), Fault> {
+fn set_timer(context: &mut Context<'_>, meeting: &mut Meeting, tick: u64) -> Result<(), Fault> {
     context.arm(&timer(meeting, tick))?;
     if let Some(draft) = &mut meeting.draft {
         draft.timer = tick;
@@ -375,7 +365,7 @@ fn set_timer(
 }
 
 /// Cancels the reminder of a draft.
-pub(super) fn cancel_reminder(state: &mut impl Store, meeting: &Meeting) -> Result<(), Fault> {
+pub(super) fn cancel_reminder(state: &mut dyn Store, meeting: &Meeting) -> Result<(), Fault> {
     let Some(draft) = &meeting.draft else { return Ok(()) };
     if draft.timer != 0 {
         due::disarm(state, &timer(meeting, draft.timer))?;
@@ -385,10 +375,7 @@ pub(super) fn cancel_reminder(state: &mut impl Store, meeting: &Meeting) -> Resu
 
 /// Handles the timer of a draft's reminder. If the meeting was quiet, it reminds every approver
 /// whose stance is missing, once for each draft; otherwise it sets the timer again.
-pub(crate) fn remind(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn remind(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let lost = || Rejection::Impossible { what: format!("a reminder of meeting {}", due.id) };
     let mut meeting = super::meeting(context.state, &due.id)?.ok_or_else(lost)?;
     let quiet = quiet_at(context.state, &meeting)?;

@@ -17,7 +17,7 @@ use crate::{limits, rooms};
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn own_meeting(state: &impl Read, caller: &str) -> Result<Option<String>, Fault> {
+pub fn own_meeting(state: &dyn Read, caller: &str) -> Result<Option<String>, Fault> {
     let totals = MEETING_TOTALS.get(state, ())?.unwrap_or_default();
     // Every message that names no room gets here, so a cluster without meetings is spared the scan.
     if totals.kept == 0 {
@@ -36,7 +36,7 @@ pub fn own_meeting(state: &impl Read, caller: &str) -> Result<Option<String>, Fa
 }
 
 /// Returns the newest meeting in a range of the active ones that a caller has joined.
-fn search(state: &impl Read, range: KeyRange, caller: &str) -> Result<Option<String>, Fault> {
+fn search(state: &dyn Read, range: KeyRange, caller: &str) -> Result<Option<String>, Fault> {
     let rows = MEETINGS_ACTIVE.rows(state, range, Direction::Reverse);
     for row in rows.take(limits::OWN_MEETING_ROWS_MAX) {
         let (_, id) = row?;
@@ -48,14 +48,14 @@ fn search(state: &impl Read, range: KeyRange, caller: &str) -> Result<Option<Str
 }
 
 /// Indexes the meetings that are started or reopened from now on.
-pub(crate) fn begin_index(state: &mut impl Store) -> Result<(), Fault> {
+pub(crate) fn begin_index(state: &mut dyn Store) -> Result<(), Fault> {
     let mut totals = MEETING_TOTALS.get(state, ())?.unwrap_or_default();
     totals.indexed_after = Some(totals.turns);
     MEETING_TOTALS.put(state, (), &totals)
 }
 
 /// Returns whether a meeting's members are in the index.
-pub(crate) fn is_indexed(state: &impl Read, meeting: &Meeting) -> Result<bool, Fault> {
+pub(crate) fn is_indexed(state: &dyn Read, meeting: &Meeting) -> Result<bool, Fault> {
     if !meeting.may_be_default() {
         return Ok(false);
     }
@@ -64,7 +64,7 @@ pub(crate) fn is_indexed(state: &impl Read, meeting: &Meeting) -> Result<bool, F
 }
 
 /// Records that a caller has joined a meeting.
-pub(super) fn add(state: &mut impl Store, meeting: &Meeting, member: &str) -> Result<(), Fault> {
+pub(super) fn add(state: &mut dyn Store, meeting: &Meeting, member: &str) -> Result<(), Fault> {
     if is_indexed(state, meeting)? {
         JOINED_MEETINGS.put(state, (member, meeting.activated), &meeting.id)?;
     }
@@ -72,7 +72,7 @@ pub(super) fn add(state: &mut impl Store, meeting: &Meeting, member: &str) -> Re
 }
 
 /// Records that a caller has left a meeting.
-pub(super) fn remove(state: &mut impl Store, meeting: &Meeting, member: &str) -> Result<(), Fault> {
+pub(super) fn remove(state: &mut dyn Store, meeting: &Meeting, member: &str) -> Result<(), Fault> {
     if is_indexed(state, meeting)? {
         JOINED_MEETINGS.delete(state, (member, meeting.activated))?;
     }
@@ -81,7 +81,7 @@ pub(super) fn remove(state: &mut impl Store, meeting: &Meeting, member: &str) ->
 
 /// Updates the rows of all members for a meeting whose phase changes.
 pub(super) fn update(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     before: &Meeting,
     after: &Meeting,
 ) -> Result<(), Fault> {

@@ -17,10 +17,7 @@ use crate::store::{Fault, Store};
 use crate::{VERSION_CONTAINERS, conversations, events, limits, tables, texts};
 
 /// Starts a meeting; returns its id.
-pub(super) fn start(
-    context: &mut Context<'_, impl Store>,
-    topic: &str,
-) -> Result<String, CommandError> {
+pub(super) fn start(context: &mut Context<'_>, topic: &str) -> Result<String, CommandError> {
     check_topic(topic)?;
     let id = ids::make(context.now.at, topic, context.index);
     if super::exists(context.state, &id)? {
@@ -38,7 +35,7 @@ pub(super) fn start(
 
 /// Creates the meeting behind a named room, without members.
 pub(crate) fn create(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     name: &str,
     topic: &str,
 ) -> Result<(), CommandError> {
@@ -54,7 +51,7 @@ pub(crate) fn create(
 
 /// Writes a new meeting, and evicts `oldest` if it is given.
 fn begin(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     topic: &str,
     oldest: Option<Meeting>,
@@ -89,7 +86,7 @@ fn begin(
 }
 
 /// Counts a start or reopening, and returns its position in their order.
-fn next_position(state: &mut impl Store, more: u64) -> Result<u64, Fault> {
+fn next_position(state: &mut dyn Store, more: u64) -> Result<u64, Fault> {
     let mut totals = tables::MEETING_TOTALS.get(state, ())?.unwrap_or_default();
     totals.kept = totals.kept.saturating_add(more);
     totals.turns = totals.turns.saturating_add(1);
@@ -108,7 +105,7 @@ fn check_topic(topic: &str) -> Result<(), Rejection> {
 }
 
 pub(crate) fn end(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     given: &str,
     summary: &str,
 ) -> Result<Reply, CommandError> {
@@ -127,7 +124,7 @@ pub(crate) fn end(
 
 /// Closes an active meeting and writes it. Its members are told, except the caller that ended it.
 pub(super) fn close(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     meeting: &mut Meeting,
     ending: Ending,
 ) -> Result<(), CommandError> {
@@ -154,10 +151,7 @@ pub(super) fn close(
     record(context, "meeting.end", meeting, detail)
 }
 
-pub(super) fn archive(
-    context: &mut Context<'_, impl Store>,
-    id: &str,
-) -> Result<Reply, CommandError> {
+pub(super) fn archive(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     let before = existing(context.state, id)?;
     let against = match before.phase {
         Phase::Active => Some(MeetingConflict::StillActive),
@@ -175,10 +169,7 @@ pub(super) fn archive(
     Ok(Reply::Meeting { id: id.to_owned() })
 }
 
-pub(super) fn reopen(
-    context: &mut Context<'_, impl Store>,
-    id: &str,
-) -> Result<Reply, CommandError> {
+pub(super) fn reopen(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     let before = existing(context.state, id)?;
     let against = (before.phase == Phase::Active).then_some(MeetingConflict::ActiveAlready);
     refuse(id, against)?;
@@ -188,10 +179,7 @@ pub(super) fn reopen(
 }
 
 /// Reactivates an ended meeting.
-pub(crate) fn activate(
-    context: &mut Context<'_, impl Store>,
-    before: &Meeting,
-) -> Result<(), CommandError> {
+pub(crate) fn activate(context: &mut Context<'_>, before: &Meeting) -> Result<(), CommandError> {
     let id = before.id.as_str();
     let all = members_of(context.state, id)?;
     let displaced = members::plan_reopen(context.state, id, &all)?;
@@ -229,7 +217,7 @@ fn refuse(id: &str, against: Option<MeetingConflict>) -> Result<(), Rejection> {
 
 /// Writes a meeting with its index rows; `before` is the present one.
 pub(super) fn write(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     before: Option<&Meeting>,
     after: &Meeting,
 ) -> Result<(), Fault> {
@@ -251,7 +239,7 @@ pub(super) fn write(
 
 /// Records an event about a meeting, and wakes its watchers.
 pub(super) fn record(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     action: &str,
     meeting: &Meeting,
     detail: Option<String>,

@@ -33,7 +33,7 @@ pub(super) struct Participation {
 }
 
 pub(super) fn join(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     part: &Participation,
 ) -> Result<Reply, CommandError> {
@@ -88,10 +88,7 @@ pub(super) fn join(
     Ok(Reply::Joined { mode: part.mode, approver: part.approver, again, decision })
 }
 
-pub(super) fn leave(
-    context: &mut Context<'_, impl Store>,
-    id: &str,
-) -> Result<Reply, CommandError> {
+pub(super) fn leave(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     let mut meeting = existing(context.state, id)?;
     let key = (id, context.caller()?.id.as_str());
     let Some(member) = tables::MEETING_MEMBERS.get(context.state, key)? else {
@@ -128,7 +125,7 @@ fn approver_label(approver: Approver) -> &'static str {
 }
 
 /// Checks that there is room for another member.
-fn check_capacity(state: &impl Read, id: &str) -> Result<(), CommandError> {
+fn check_capacity(state: &dyn Read, id: &str) -> Result<(), CommandError> {
     let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
     let most = limits::MEETING_MEMBERS_MAX;
     if tables::MEETING_MEMBERS.count(state, range, most)? < most {
@@ -142,7 +139,7 @@ fn check_capacity(state: &impl Read, id: &str) -> Result<(), CommandError> {
 /// Checks that a conversation may take part in one more meeting. Returns the ended meetings to drop
 /// for that ([`drop_news`]): ending a meeting must not block its members from joining another.
 pub(super) fn plan_join(
-    state: &impl Read,
+    state: &dyn Read,
     id: &str,
     conversation: &str,
 ) -> Result<Vec<String>, CommandError> {
@@ -158,7 +155,7 @@ pub(super) fn plan_join(
 /// Checks that a meeting may be reopened, since it may then have news for all its members again.
 /// Returns, for each member, the ended meetings to drop for that.
 pub(super) fn plan_reopen(
-    state: &impl Read,
+    state: &dyn Read,
     id: &str,
     members: &[Member],
 ) -> Result<Vec<(String, Vec<String>)>, CommandError> {
@@ -187,7 +184,7 @@ pub(super) fn plan_reopen(
 /// meetings with news after the next one; `None` if that many are active. Reads the meetings only
 /// when the limit is reached.
 fn meetings_to_drop(
-    state: &impl Read,
+    state: &dyn Read,
     conversation: &str,
     most: usize,
 ) -> Result<Option<Vec<String>>, Fault> {
@@ -216,7 +213,7 @@ fn meetings_to_drop(
 
 /// Drops a conversation's pending news of ended meetings.
 pub(super) fn drop_news(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     conversation: &str,
     meetings: &[String],
 ) -> Result<(), Fault> {
@@ -228,7 +225,7 @@ pub(super) fn drop_news(
 
 /// Returns the row of a new member.
 pub(super) fn new(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     caller: &CallerRow,
     mode: Mode,
     approver: Approver,
@@ -252,7 +249,7 @@ pub(super) fn new(
 }
 
 /// Writes a member.
-pub(super) fn add(state: &mut impl Store, meeting: &Meeting, member: &Member) -> Result<(), Fault> {
+pub(super) fn add(state: &mut dyn Store, meeting: &Meeting, member: &Member) -> Result<(), Fault> {
     let id = meeting.id.as_str();
     tables::MEETING_MEMBERS.put(state, (id, &member.id), member)?;
     joined::add(state, meeting, &member.id)?;
@@ -262,7 +259,7 @@ pub(super) fn add(state: &mut impl Store, meeting: &Meeting, member: &Member) ->
 
 /// Records that a meeting may have news for a conversation.
 pub(super) fn add_to_news_index(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     id: &str,
     conversation: &str,
 ) -> Result<(), Fault> {
@@ -274,7 +271,7 @@ pub(super) fn add_to_news_index(
 
 /// Releases the author of a draft that is no longer current, unless it is a member.
 pub(super) fn release_non_member(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     id: &str,
     author: &str,
 ) -> Result<(), Fault> {
@@ -291,7 +288,7 @@ fn is_author(meeting: &Meeting, conversation: &str) -> bool {
 /// Releases the conversations for which a meeting that just ended may have no news: the caller that
 /// ended it, and the author of its draft.
 pub(super) fn release_after_end(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     meeting: &Meeting,
     by: &str,
 ) -> Result<(), Fault> {
@@ -304,7 +301,7 @@ pub(super) fn release_after_end(
 
 /// Removes a meeting from a conversation's news index, if it has ended and has no pending news.
 pub(crate) fn release(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     meeting: &Meeting,
     conversation: &str,
 ) -> Result<(), Fault> {
@@ -320,7 +317,7 @@ pub(crate) fn release(
 
 /// Returns whether an ended meeting still has news for a conversation: its end, earlier messages of
 /// others, or stances on its draft.
-fn has_news(state: &impl Read, meeting: &Meeting, conversation: &str) -> Result<bool, Fault> {
+fn has_news(state: &dyn Read, meeting: &Meeting, conversation: &str) -> Result<bool, Fault> {
     if has_stance_news(state, meeting, conversation)? {
         return Ok(true);
     }
@@ -336,11 +333,7 @@ fn has_news(state: &impl Read, meeting: &Meeting, conversation: &str) -> Result<
 }
 
 /// Returns whether a conversation is the draft's author and was not told about a stance on it.
-fn has_stance_news(
-    state: &impl Read,
-    meeting: &Meeting,
-    conversation: &str,
-) -> Result<bool, Fault> {
+fn has_stance_news(state: &dyn Read, meeting: &Meeting, conversation: &str) -> Result<bool, Fault> {
     let Some(draft) = meeting.draft.as_ref().filter(|draft| draft.author == conversation) else {
         return Ok(false);
     };
@@ -352,7 +345,7 @@ fn has_stance_news(
 
 /// Records the news that the node delivered to its conversations.
 pub(super) fn mark_delivered(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     marks: &[DeliveredNews],
 ) -> Result<Reply, CommandError> {
     if marks.len() > limits::DELIVERED_NEWS_MAX {
@@ -371,7 +364,7 @@ pub(super) fn mark_delivered(
 }
 
 fn apply_mark(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     before: &Meeting,
     mark: &DeliveredNews,
 ) -> Result<(), Fault> {

@@ -44,7 +44,7 @@ pub struct News {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn news(
-    state: &impl Read,
+    state: &dyn Read,
     conversation: &str,
     shown: &[DeliveredNews],
 ) -> Result<Vec<News>, Fault> {
@@ -69,7 +69,7 @@ pub fn news(
 }
 
 fn of_meeting(
-    state: &impl Read,
+    state: &dyn Read,
     conversation: &str,
     mut meeting: Meeting,
     shown: &[DeliveredNews],
@@ -130,11 +130,7 @@ fn apply_delivered(meeting: &mut Meeting, member: Option<&mut Member>, told: &De
 }
 
 /// Returns messages of others that a member was not told about and has not read.
-fn messages(
-    state: &impl Read,
-    meeting: &Meeting,
-    member: &Member,
-) -> Result<MessageSummary, Fault> {
+fn messages(state: &dyn Read, meeting: &Meeting, member: &Member) -> Result<MessageSummary, Fault> {
     let room = meeting.room();
     let read = chat::read_up_to(state, &room, &member.id)?;
     chat::news(state, &room, member.delivered_messages.max(read), &member.id)
@@ -155,7 +151,7 @@ fn is_reminded(
 
 /// Returns the news for the draft's author: the stances of others, and the missing ones.
 fn of_author(
-    state: &impl Read,
+    state: &dyn Read,
     conversation: &str,
     meeting: &Meeting,
     approval_status: Option<&Approvals>,

@@ -21,20 +21,17 @@ fn expiry(meeting: &Meeting) -> Due {
 }
 
 /// Sets the timer at which an archived meeting expires.
-pub(super) fn arm_expiry(
-    context: &mut Context<'_, impl Store>,
-    meeting: &Meeting,
-) -> Result<(), Fault> {
+pub(super) fn arm_expiry(context: &mut Context<'_>, meeting: &Meeting) -> Result<(), Fault> {
     context.arm(&expiry(meeting))
 }
 
 /// Cancels the expiry timer, if the meeting is archived.
-pub(super) fn disarm_expiry(state: &mut impl Store, meeting: &Meeting) -> Result<(), Fault> {
+pub(super) fn disarm_expiry(state: &mut dyn Store, meeting: &Meeting) -> Result<(), Fault> {
     if meeting.phase == Phase::Archived { due::disarm(state, &expiry(meeting)) } else { Ok(()) }
 }
 
 /// Returns the meeting that has to be removed for a new one, if any.
-pub(super) fn oldest_to_remove(state: &impl Read) -> Result<Option<Meeting>, CommandError> {
+pub(super) fn oldest_to_remove(state: &dyn Read) -> Result<Option<Meeting>, CommandError> {
     let totals = tables::MEETING_TOTALS.get(state, ())?.unwrap_or_default();
     if totals.kept < limits::MEETINGS_MAX {
         return Ok(None);
@@ -51,10 +48,7 @@ pub(super) fn oldest_to_remove(state: &impl Read) -> Result<Option<Meeting>, Com
 }
 
 /// Removes an ended meeting from all queries, and schedules the deletion of its rows.
-pub(crate) fn remove(
-    context: &mut Context<'_, impl Store>,
-    meeting: Meeting,
-) -> Result<(), CommandError> {
+pub(crate) fn remove(context: &mut Context<'_>, meeting: Meeting) -> Result<(), CommandError> {
     disarm_expiry(context.state, &meeting)?;
     if let Some(draft) = &meeting.draft {
         members::release_non_member(context.state, &meeting.id, &draft.author)?;
@@ -77,10 +71,7 @@ pub(crate) fn remove(
 }
 
 /// Handles the timer of an archived meeting that was kept for long enough: removes it.
-pub(crate) fn expire(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let meeting = super::meeting(context.state, &due.id)?;
     let Some(meeting) = meeting.filter(|meeting| meeting.kept_until == due.due) else {
         let what = format!("a timer of meeting {}", due.id);
@@ -91,10 +82,7 @@ pub(crate) fn expire(
 }
 
 /// Deletes a batch of an expired meeting's rows, and schedules another step if any are left.
-pub(crate) fn sweep(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     // The name of a room that left nothing behind may be in use again.
     if super::exists(context.state, &due.id)? {
         return Ok(Reply::fired(0));
@@ -111,7 +99,7 @@ pub(crate) fn sweep(
 }
 
 /// Returns whether rows of an expired meeting are left.
-pub(super) fn has_leftover_rows(state: &impl Read, id: &str) -> Result<bool, Fault> {
+pub(super) fn has_leftover_rows(state: &dyn Read, id: &str) -> Result<bool, Fault> {
     Ok(!leftover_keys(state, id, 1)?.0.is_empty())
 }
 
@@ -119,7 +107,7 @@ pub(super) fn has_leftover_rows(state: &impl Read, id: &str) -> Result<bool, Fau
 /// all. The rows in `NEWS_INDEX` come before the members that lead to them, and messages from the
 /// newest to the oldest.
 fn leftover_keys(
-    state: &impl Read,
+    state: &dyn Read,
     id: &str,
     rows_max: usize,
 ) -> Result<(Vec<Vec<u8>>, bool), Fault> {

@@ -22,12 +22,12 @@ use crate::conversations::CallerRow;
 use crate::event::Event;
 use crate::people::{self, is_person};
 use crate::rejection::Rejection;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::wording::{Named, RoomText, SeatNews};
 use crate::{rooms, tables};
 
 /// Gives the seat to the caller, who is a member or joins in the same entry.
-pub(super) fn take(context: &mut Context<'_, impl Store>, id: &str) -> Result<(), CommandError> {
+pub(super) fn take(context: &mut Context<'_>, id: &str) -> Result<(), CommandError> {
     let mut meeting = active_with_capacity(context.state, id)?;
     let caller = context.caller()?;
     if rooms::is_named(id) {
@@ -56,7 +56,7 @@ pub(super) fn take(context: &mut Context<'_, impl Store>, id: &str) -> Result<()
 
 /// Frees the seat if a member that leaves holds it, and writes the meeting; returns whether it did.
 pub(super) fn release(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     meeting: &mut Meeting,
     caller: &CallerRow,
 ) -> Result<bool, CommandError> {
@@ -85,7 +85,7 @@ pub(super) fn check_closer(meeting: &Meeting, caller: &str) -> Result<(), Reject
 /// Follows up on a change of stances or approvers that `by` made. If that adopts the draft, it
 /// writes the meeting and returns the decision's number; otherwise the caller writes the meeting.
 pub(super) fn settle(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     meeting: &mut Meeting,
     by: &str,
 ) -> Result<Option<u64>, CommandError> {
@@ -119,7 +119,7 @@ fn needs_person(found: &Approvals) -> bool {
 
 /// Returns whether a caller's objection drops a proposal.
 pub(super) fn may_veto(
-    state: &impl Read,
+    state: &dyn Read,
     meeting: &Meeting,
     proposal: &Message,
     caller: &str,
@@ -135,7 +135,7 @@ pub(super) fn may_veto(
 
 /// Drops the current draft because the holder objects, and writes the meeting.
 pub(super) fn veto(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     meeting: &mut Meeting,
     by: &Named,
     note: &str,
@@ -146,10 +146,7 @@ pub(super) fn veto(
 }
 
 /// Leaves the meeting without a current draft, and writes it.
-fn drop_draft(
-    context: &mut Context<'_, impl Store>,
-    meeting: &mut Meeting,
-) -> Result<(), CommandError> {
+fn drop_draft(context: &mut Context<'_>, meeting: &mut Meeting) -> Result<(), CommandError> {
     drafts::cancel_reminder(context.state, meeting)?;
     if let Some(draft) = meeting.draft.take() {
         members::release_non_member(context.state, &meeting.id, &draft.author)?;
@@ -160,7 +157,7 @@ fn drop_draft(
 }
 
 fn post(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     meeting: &Meeting,
     news: SeatNews<'_>,
     about: &str,

@@ -59,7 +59,7 @@ pub struct MemberView {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn view(state: &impl Read, id: &str) -> Result<Option<View>, Fault> {
+pub fn view(state: &dyn Read, id: &str) -> Result<Option<View>, Fault> {
     match super::meeting(state, id)? {
         Some(meeting) => full(state, meeting).map(Some),
         None => Ok(None),
@@ -72,7 +72,7 @@ pub fn view(state: &impl Read, id: &str) -> Result<Option<View>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
 pub fn list(
-    state: &impl Read,
+    state: &dyn Read,
     phase: Option<Phase>,
     before: Option<&str>,
     limit: usize,
@@ -85,8 +85,8 @@ pub fn list(
 /// # Errors
 /// A fault if the state cannot be read. Each item may also be one, for instance if an index refers
 /// to a missing row.
-pub fn newest<'a, R: Read>(
-    state: &'a R,
+pub fn newest<'a>(
+    state: &'a dyn Read,
     phase: Option<Phase>,
     before: Option<&str>,
 ) -> Result<impl Iterator<Item = Result<View, Fault>> + 'a, Fault> {
@@ -119,7 +119,7 @@ pub fn newest<'a, R: Read>(
     Ok(ids.map(view))
 }
 
-fn full(state: &impl Read, meeting: Meeting) -> Result<View, Fault> {
+fn full(state: &dyn Read, meeting: Meeting) -> Result<View, Fault> {
     let range = tables::MEETING_SPEAKERS.prefix_range::<String>(&meeting.id);
     let speakers = tables::MEETING_SPEAKERS.keys(state, range, Direction::Forward);
     let participants = speakers
@@ -136,7 +136,7 @@ fn full(state: &impl Read, meeting: Meeting) -> Result<View, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn members(state: &impl Read, id: &str) -> Result<Vec<MemberView>, Fault> {
+pub fn members(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
     if !super::exists(state, id)? {
         return Ok(Vec::new());
     }
@@ -144,7 +144,7 @@ pub fn members(state: &impl Read, id: &str) -> Result<Vec<MemberView>, Fault> {
 }
 
 /// Returns the members of an existing meeting.
-fn member_views(state: &impl Read, id: &str) -> Result<Vec<MemberView>, Fault> {
+fn member_views(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
     let mut found = Vec::new();
     for member in members_of(state, id)? {
         let row = conversations::caller_row(state, &member.id)?;
@@ -177,7 +177,7 @@ fn member_views(state: &impl Read, id: &str) -> Result<Vec<MemberView>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn approvals(state: &impl Read, id: &str, proposal: u64) -> Result<Option<Approvals>, Fault> {
+pub fn approvals(state: &dyn Read, id: &str, proposal: u64) -> Result<Option<Approvals>, Fault> {
     let Some(meeting) = super::meeting(state, id)? else { return Ok(None) };
     if meeting.draft_number() == proposal {
         return approvals::of_draft(state, &meeting);

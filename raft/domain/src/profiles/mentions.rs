@@ -28,7 +28,7 @@ use crate::limits::profiles as limits;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::rooms::gates::{self, Gate};
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::{BUS_AGENTS, MEMBERS, MENTIONS};
 use crate::{cluster, meetings, people, rooms, tally, texts, tokens};
 
@@ -98,7 +98,7 @@ impl Sender<'_> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn mention(state: &impl Read, id: u64) -> Result<Option<Mention>, Fault> {
+pub fn mention(state: &dyn Read, id: u64) -> Result<Option<Mention>, Fault> {
     MENTIONS.get(state, id)
 }
 
@@ -106,14 +106,14 @@ pub fn mention(state: &impl Read, id: u64) -> Result<Option<Mention>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn unanswered(state: &impl Read) -> Result<Vec<Mention>, Fault> {
+pub fn unanswered(state: &dyn Read) -> Result<Vec<Mention>, Fault> {
     MENTIONS.rows(state, MENTIONS.all(), Direction::Forward).map(|row| Ok(row?.1)).collect()
 }
 
 /// Queues a mention for the profile's machine, or says in the room why that is not possible.
 /// `may_wake` is false once agents have used up the room's mentions.
 pub(crate) fn enqueue(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     profile: &Profile,
     (room, message): (&Room, u64),
     sender: &Sender<'_>,
@@ -154,7 +154,7 @@ pub(crate) fn enqueue(
 }
 
 /// Returns why a sender may never start a profile.
-fn refusal(state: &impl Read, profile: &Profile, sender: &str) -> Result<Option<String>, Fault> {
+fn refusal(state: &dyn Read, profile: &Profile, sender: &str) -> Result<Option<String>, Fault> {
     if people::is_person(sender) {
         return Ok(None);
     }
@@ -168,7 +168,7 @@ fn refusal(state: &impl Read, profile: &Profile, sender: &str) -> Result<Option<
 }
 
 /// Returns the profile's machine, or the reason why it cannot take a mention now.
-fn available_host(state: &impl Read, profile: &Profile) -> Result<Result<NodeId, String>, Fault> {
+fn available_host(state: &dyn Read, profile: &Profile) -> Result<Result<NodeId, String>, Fault> {
     let name = &profile.name;
     let node = match &profile.settings.host {
         Some(host) if MEMBERS.has(state, host.node)? => host.node,
@@ -189,7 +189,7 @@ fn available_host(state: &impl Read, profile: &Profile) -> Result<Result<NodeId,
     })
 }
 
-pub(super) fn admit(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), CommandError> {
+pub(super) fn admit(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
     let mention = existing(context.state, id)?;
     if mention.machines.first() != Some(&context.node) {
         return Err(conflict(id, "was not posted on this machine"));
@@ -198,11 +198,7 @@ pub(super) fn admit(context: &mut Context<'_, impl Store>, id: u64) -> Result<()
 }
 
 /// Claims a mention. The same process may repeat this.
-pub(super) fn claim(
-    context: &mut Context<'_, impl Store>,
-    id: u64,
-    process: u64,
-) -> Result<(), CommandError> {
+pub(super) fn claim(context: &mut Context<'_>, id: u64, process: u64) -> Result<(), CommandError> {
     let mention = existing(context.state, id)?;
     if mention.host != context.node || !mention.is_admitted {
         return Err(conflict(id, "is not ready for this machine"));
@@ -214,11 +210,7 @@ pub(super) fn claim(
 }
 
 /// Posts a profile's answer, unless a gate holds it or the room has been closed.
-pub(super) fn answer(
-    context: &mut Context<'_, impl Store>,
-    id: u64,
-    text: &str,
-) -> Result<(), CommandError> {
+pub(super) fn answer(context: &mut Context<'_>, id: u64, text: &str) -> Result<(), CommandError> {
     let text = texts::truncate(text.trim_matches(texts::is_blank), limits::ANSWER_CHARS_MAX);
     let mention = existing(context.state, id)?;
     if mention.host != context.node || mention.claimed_by.is_none() {
@@ -252,11 +244,7 @@ pub(super) fn answer(
 }
 
 /// Gives a mention up for its host, or for the machine that has to admit it.
-pub(super) fn fail(
-    context: &mut Context<'_, impl Store>,
-    id: u64,
-    why: &str,
-) -> Result<(), CommandError> {
+pub(super) fn fail(context: &mut Context<'_>, id: u64, why: &str) -> Result<(), CommandError> {
     let mention = existing(context.state, id)?;
     let responsible =
         if mention.is_admitted { Some(mention.host) } else { mention.machines.first().copied() };
@@ -270,7 +258,7 @@ pub(super) fn fail(
 
 /// Gives up all mentions of a profile.
 pub(super) fn cancel_all(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     name: &str,
     why: &str,
 ) -> Result<(), CommandError> {
@@ -281,10 +269,7 @@ pub(super) fn cancel_all(
 }
 
 /// Handles the timer of a mention.
-pub(crate) fn expire(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let id = due.id.parse().ok().ok_or_else(|| due.misnamed("a mention"))?;
     let Some(mention) = MENTIONS.get(context.state, id)? else { return Ok(Reply::fired(0)) };
     let machine = cluster::display_name(context.state, mention.host)?;
@@ -292,18 +277,14 @@ pub(crate) fn expire(
     Ok(Reply::fired(1))
 }
 
-fn give_up(
-    context: &mut Context<'_, impl Store>,
-    mention: &Mention,
-    why: &str,
-) -> Result<(), CommandError> {
+fn give_up(context: &mut Context<'_>, mention: &Mention, why: &str) -> Result<(), CommandError> {
     end(context, mention)?;
     report(context, &mention.room, &mention.profile, mention.message, why)
 }
 
 /// Says in a room why a profile does not answer a message.
 fn report(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     room: &Room,
     name: &str,
     message: u64,
@@ -318,7 +299,7 @@ fn report(
 }
 
 /// Returns whether a room takes another message.
-fn is_open(state: &impl Read, room: &Room) -> Result<bool, Fault> {
+fn is_open(state: &dyn Read, room: &Room) -> Result<bool, Fault> {
     let Room::Meeting(id) = room else { return Ok(true) };
     match meetings::active_with_capacity(state, id) {
         Ok(_) => Ok(true),
@@ -327,7 +308,7 @@ fn is_open(state: &impl Read, room: &Room) -> Result<bool, Fault> {
     }
 }
 
-fn existing(state: &impl Read, id: u64) -> Result<Mention, CommandError> {
+fn existing(state: &dyn Read, id: u64) -> Result<Mention, CommandError> {
     mention(state, id)?.ok_or_else(|| conflict(id, "has ended"))
 }
 
@@ -335,12 +316,12 @@ fn conflict(id: u64, why: &str) -> CommandError {
     Rejection::conflict(format!("mention {id}: {why}")).into()
 }
 
-fn save(context: &mut Context<'_, impl Store>, mention: &Mention) -> Result<(), Fault> {
+fn save(context: &mut Context<'_>, mention: &Mention) -> Result<(), Fault> {
     context.events.push(Event::Team);
     MENTIONS.put(context.state, mention.id, mention)
 }
 
-fn end(context: &mut Context<'_, impl Store>, mention: &Mention) -> Result<(), Fault> {
+fn end(context: &mut Context<'_>, mention: &Mention) -> Result<(), Fault> {
     context.events.push(Event::Team);
     due::disarm(context.state, &mention.timer())?;
     MENTIONS.delete(context.state, mention.id)

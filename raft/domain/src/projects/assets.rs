@@ -17,7 +17,7 @@ use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::{VERSION_REVISIONS, conversations, events, limits, tables};
 
 /// An asset.
@@ -74,7 +74,7 @@ impl Asset {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn asset(state: &impl Read, project: &str, name: &str) -> Result<Option<Asset>, Fault> {
+pub fn asset(state: &dyn Read, project: &str, name: &str) -> Result<Option<Asset>, Fault> {
     match (tables::PROJECTS.get(state, project)?, clean_name(name)) {
         (Some(head), Some(clean)) => {
             let found = tables::ASSETS.get(state, (head.number, &clean))?;
@@ -90,7 +90,7 @@ pub fn asset(state: &impl Read, project: &str, name: &str) -> Result<Option<Asse
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn name_collision(
-    state: &impl Read,
+    state: &dyn Read,
     project: &str,
     name: &str,
 ) -> Result<Option<Rejection>, Fault> {
@@ -99,7 +99,7 @@ pub fn name_collision(
 
 /// Like [`name_collision`], for a complete chunked upload.
 pub(super) fn upload_collision(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     upload: u64,
 ) -> Result<Option<Rejection>, CommandError> {
     let upload = bodies::complete(context, upload)?;
@@ -113,7 +113,7 @@ pub(super) fn upload_collision(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn assets(state: &impl Read, project: &str) -> Result<Option<Vec<Asset>>, Fault> {
+pub fn assets(state: &dyn Read, project: &str) -> Result<Option<Vec<Asset>>, Fault> {
     let Some(head) = tables::PROJECTS.get(state, project)? else { return Ok(None) };
     let range = tables::ASSETS.prefix_range::<u64>(head.number);
     let rows = tables::ASSETS.rows(state, range, Direction::Forward);
@@ -143,14 +143,14 @@ fn check_name(name: &str) -> Result<String, Rejection> {
 }
 
 /// Returns a project, or a `NotFound` refusal.
-fn existing(state: &impl Read, project: &str) -> Result<Head, CommandError> {
+fn existing(state: &dyn Read, project: &str) -> Result<Head, CommandError> {
     let head = tables::PROJECTS.get(state, project)?;
     Ok(head.ok_or_else(|| Rejection::not_found(EntityKind::Project, project))?)
 }
 
 /// Returns the last write of the asset that a command would replace or delete, if there is one.
 pub(super) fn written(
-    state: &impl Read,
+    state: &dyn Read,
     project: &str,
     name: &str,
 ) -> Result<Option<Written>, CommandError> {
@@ -160,7 +160,7 @@ pub(super) fn written(
 
 /// Like [`written`], for the asset that an upload would replace.
 pub(super) fn written_before(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     upload: u64,
 ) -> Result<Option<Written>, CommandError> {
     let upload = bodies::complete(context, upload)?;
@@ -188,7 +188,7 @@ impl Names<'_> {
 /// Returns the present asset with a name; if there is none, checks that there is room for a new
 /// one.
 fn check_slot(
-    state: &impl Read,
+    state: &dyn Read,
     head: &Head,
     names: &Names<'_>,
 ) -> Result<Option<Asset>, CommandError> {
@@ -215,7 +215,7 @@ fn check_slot(
 
 /// Checks the target of an asset upload.
 pub(super) fn target(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     project: &str,
     given: &str,
 ) -> Result<UploadFor, CommandError> {
@@ -227,12 +227,12 @@ pub(super) fn target(
 }
 
 /// Returns a file's original name, if this state version records it.
-fn recorded_name<'a>(context: &Context<'_, impl Store>, given: &'a str) -> Option<&'a str> {
+fn recorded_name<'a>(context: &Context<'_>, given: &'a str) -> Option<&'a str> {
     (context.version >= VERSION_REVISIONS).then_some(given)
 }
 
 pub(super) fn put(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     project: &str,
     given: &str,
     bytes: &[u8],
@@ -261,10 +261,7 @@ pub(super) fn put(
     store_asset(context, head, before, asset, storage)
 }
 
-pub(super) fn commit(
-    context: &mut Context<'_, impl Store>,
-    number: u64,
-) -> Result<Reply, CommandError> {
+pub(super) fn commit(context: &mut Context<'_>, number: u64) -> Result<Reply, CommandError> {
     let upload = bodies::complete(context, number)?;
     let UploadFor::Asset { project, name, given } = &upload.target else {
         let rule = format!("must be an asset upload, but upload {number} is a text");
@@ -295,7 +292,7 @@ pub(super) fn commit(
 
 /// Stores an asset, and deletes the one that it replaces.
 fn store_asset(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     mut head: Head,
     before: Option<Asset>,
     asset: Asset,
@@ -326,7 +323,7 @@ fn subtract(head: &mut Head, storage: &mut Storage, asset: &Asset) {
 
 /// Writes everything that follows from a change of a project's assets.
 fn save(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     head: &Head,
     storage: &Storage,
     action: &str,
@@ -341,7 +338,7 @@ fn save(
 }
 
 pub(super) fn delete(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     project: &str,
     given: &str,
 ) -> Result<Reply, CommandError> {
@@ -364,7 +361,7 @@ pub(super) fn delete(
 }
 
 /// Removes the assets of a deleted project. They disappear at once, and timers delete their rows.
-pub(super) fn delete_all(context: &mut Context<'_, impl Store>, head: &Head) -> Result<(), Fault> {
+pub(super) fn delete_all(context: &mut Context<'_>, head: &Head) -> Result<(), Fault> {
     if head.assets == 0 {
         return Ok(());
     }
@@ -375,10 +372,7 @@ pub(super) fn delete_all(context: &mut Context<'_, impl Store>, head: &Head) -> 
     bodies::sweep_project(context, head.number)
 }
 
-pub(super) fn set_quota(
-    context: &mut Context<'_, impl Store>,
-    bytes: u64,
-) -> Result<Reply, CommandError> {
+pub(super) fn set_quota(context: &mut Context<'_>, bytes: u64) -> Result<Reply, CommandError> {
     if bytes > limits::ASSETS_QUOTA_MAX {
         let rule =
             "must be at most 64 GiB (68719476736 bytes), because every machine stores all assets";

@@ -18,7 +18,7 @@ use crate::{VERSION_ASSET_NAMES, VERSION_REVISIONS, conversations, events, limit
 
 /// Runs a command that does not say which revision it expects to replace.
 pub(crate) fn run_unconditional(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &ProjectCommand,
 ) -> Result<Reply, CommandError> {
     if context.version >= VERSION_ASSET_NAMES {
@@ -35,7 +35,7 @@ pub(crate) fn run_unconditional(
 }
 
 pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     command: &ProjectCommand,
 ) -> Result<Reply, CommandError> {
     match command {
@@ -66,7 +66,7 @@ pub(crate) fn run(
 
 /// Returns the last write of the content that a command would replace or delete, if any.
 pub(crate) fn written(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     command: &ProjectCommand,
 ) -> Result<Option<Written>, CommandError> {
     match command {
@@ -92,17 +92,17 @@ pub(crate) fn written(
     }
 }
 
-fn totals(state: &impl Read) -> Result<ProjectTotals, Fault> {
+fn totals(state: &dyn Read) -> Result<ProjectTotals, Fault> {
     Ok(tables::PROJECT_TOTALS.get(state, ())?.unwrap_or_default())
 }
 
 /// Returns a project, or a `NotFound` refusal.
-fn existing(state: &impl Read, id: &str) -> Result<Stored, CommandError> {
+fn existing(state: &dyn Read, id: &str) -> Result<Stored, CommandError> {
     Ok(stored(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Project, id))?)
 }
 
 fn sync(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     manifest: &Manifest,
     docs: &Content,
 ) -> Result<Reply, CommandError> {
@@ -127,7 +127,7 @@ fn sync(
 
 /// Writes a project's rows; `before` is the present project.
 fn write(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     before: Option<&Stored>,
     manifest: &Manifest,
     docs: Body,
@@ -156,7 +156,7 @@ fn write(
 }
 
 /// Gives a new project its number and its label.
-fn new_head(state: &mut impl Store, totals: &mut ProjectTotals, id: &str) -> Result<Head, Fault> {
+fn new_head(state: &mut dyn Store, totals: &mut ProjectTotals, id: &str) -> Result<Head, Fault> {
     totals.last_number = totals.last_number.saturating_add(1);
     totals.projects = totals.projects.saturating_add(1);
     let label = references::add_project(state, totals, id)?;
@@ -174,11 +174,7 @@ fn new_head(state: &mut impl Store, totals: &mut ProjectTotals, id: &str) -> Res
     })
 }
 
-fn update(
-    context: &mut Context<'_, impl Store>,
-    id: &str,
-    patch: &Patch,
-) -> Result<Reply, CommandError> {
+fn update(context: &mut Context<'_>, id: &str, patch: &Patch) -> Result<Reply, CommandError> {
     if *patch == Patch::default() {
         let rule = "must give at least one manifest field other than id";
         return Err(Rejection::invalid("patch", rule).into());
@@ -195,11 +191,7 @@ fn update(
     Ok(Reply::Done)
 }
 
-fn rename(
-    context: &mut Context<'_, impl Store>,
-    from: &str,
-    to: &str,
-) -> Result<Reply, CommandError> {
+fn rename(context: &mut Context<'_>, from: &str, to: &str) -> Result<Reply, CommandError> {
     let mut head = existing(context.state, from)?.head;
     check_id("newId", to)?;
     if from == to {
@@ -233,7 +225,7 @@ fn rename(
     Ok(Reply::Done)
 }
 
-fn delete(context: &mut Context<'_, impl Store>, id: &str) -> Result<Reply, CommandError> {
+fn delete(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     let Stored { head, details } = existing(context.state, id)?;
     conversations::mark_active(context)?;
     let mut totals = totals(context.state)?;

@@ -21,7 +21,7 @@ pub(super) struct Stored {
 }
 
 /// Returns a stored project.
-pub(super) fn stored(state: &impl Read, id: &str) -> Result<Option<Stored>, Fault> {
+pub(super) fn stored(state: &dyn Read, id: &str) -> Result<Option<Stored>, Fault> {
     let Some(head) = tables::PROJECTS.get(state, id)? else { return Ok(None) };
     let details = tables::MANIFESTS.require(state, head.number)?;
     Ok(Some(Stored { head, details }))
@@ -29,7 +29,7 @@ pub(super) fn stored(state: &impl Read, id: &str) -> Result<Option<Stored>, Faul
 
 impl Stored {
     /// Returns the manifest as it was given.
-    pub(super) fn manifest(self, state: &impl Read, id: &str) -> Result<Manifest, Fault> {
+    pub(super) fn manifest(self, state: &dyn Read, id: &str) -> Result<Manifest, Fault> {
         let Self { head, details } = self;
         let mut manifest = Manifest {
             id: id.into(),

@@ -34,7 +34,7 @@ pub struct Project {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn project(state: &impl Read, id: &str) -> Result<Option<Project>, Fault> {
+pub fn project(state: &dyn Read, id: &str) -> Result<Option<Project>, Fault> {
     let Some(stored) = stored(state, id)? else { return Ok(None) };
     let written = stored.written();
     let Stored { head, details } = stored;
@@ -53,7 +53,7 @@ pub fn project(state: &impl Read, id: &str) -> Result<Option<Project>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn internal_docs(state: &impl Read, id: &str) -> Result<Option<String>, Fault> {
+pub fn internal_docs(state: &dyn Read, id: &str) -> Result<Option<String>, Fault> {
     match stored(state, id)? {
         Some(stored) => bodies::text(state, stored.details.docs).map(Some),
         None => Ok(None),
@@ -72,7 +72,7 @@ pub struct Found {
 }
 
 /// Returns the ids of all projects, in order.
-pub fn ids(state: &impl Read) -> impl Iterator<Item = Result<String, Fault>> {
+pub fn ids(state: &dyn Read) -> impl Iterator<Item = Result<String, Fault>> {
     tables::PROJECTS.keys(state, tables::PROJECTS.all(), Direction::Forward)
 }
 
@@ -83,7 +83,7 @@ pub fn ids(state: &impl Read) -> impl Iterator<Item = Result<String, Fault>> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn search(state: &impl Read, query: &str, limit: usize) -> Result<Vec<Found>, Fault> {
+pub fn search(state: &dyn Read, query: &str, limit: usize) -> Result<Vec<Found>, Fault> {
     let wanted = query.to_lowercase();
     let limit = limit.min(limits::SEARCH_LIST_MAX);
     let mut found = Vec::new();

@@ -107,7 +107,7 @@ impl References {
 }
 
 /// Returns the label of an id, if it has one.
-pub(crate) fn find(state: &impl Read, id: &str) -> Result<Option<(u64, Label)>, Fault> {
+pub(crate) fn find(state: &dyn Read, id: &str) -> Result<Option<(u64, Label)>, Fault> {
     match tables::LABEL_NUMBERS.get(state, id)? {
         Some(number) => Ok(Some((number, tables::LABELS.require(state, number)?))),
         None => Ok(None),
@@ -115,12 +115,12 @@ pub(crate) fn find(state: &impl Read, id: &str) -> Result<Option<(u64, Label)>, 
 }
 
 /// Returns a project's outgoing references.
-pub(crate) fn of(state: &impl Read, source: u64) -> Result<References, Fault> {
+pub(crate) fn of(state: &dyn Read, source: u64) -> Result<References, Fault> {
     Ok(tables::REFERENCES.get(state, source)?.unwrap_or_default())
 }
 
 /// Restores the ids of a manifest's references.
-pub(super) fn fill(state: &impl Read, source: u64, manifest: &mut Manifest) -> Result<(), Fault> {
+pub(super) fn fill(state: &dyn Read, source: u64, manifest: &mut Manifest) -> Result<(), Fault> {
     let references = of(state, source)?;
     for link in references.relations {
         let target = tables::LABELS.require(state, link.target)?.id;
@@ -137,7 +137,7 @@ pub(super) fn fill(state: &impl Read, source: u64, manifest: &mut Manifest) -> R
 
 /// Gives a new project its label: that of its id, or a new one.
 pub(super) fn add_project(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     totals: &mut ProjectTotals,
     id: &str,
 ) -> Result<u64, Fault> {
@@ -151,7 +151,7 @@ pub(super) fn add_project(
 
 /// Removes a project's references and its label; the label stays while others refer to it.
 pub(super) fn remove_project(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     totals: &mut ProjectTotals,
     source: u64,
 ) -> Result<(), Fault> {
@@ -166,7 +166,7 @@ pub(super) fn remove_project(
 
 /// Stores the references of a manifest.
 pub(super) fn save(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     totals: &mut ProjectTotals,
     source: u64,
     manifest: &Manifest,
@@ -191,7 +191,7 @@ pub(super) fn save(
 
 /// Returns the label of an id, and creates it if necessary.
 fn get_or_create(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     totals: &mut ProjectTotals,
     id: &str,
 ) -> Result<u64, Fault> {
@@ -206,7 +206,7 @@ fn get_or_create(
 }
 
 /// Writes a label, or deletes it if it has no project and nothing refers to it.
-fn save_label(state: &mut impl Store, number: u64, label: &Label) -> Result<(), Fault> {
+fn save_label(state: &mut dyn Store, number: u64, label: &Label) -> Result<(), Fault> {
     if label.project || label.referrers > 0 {
         return tables::LABELS.put(state, number, label);
     }
@@ -216,7 +216,7 @@ fn save_label(state: &mut impl Store, number: u64, label: &Label) -> Result<(), 
 
 /// Updates labels, index and totals when a project's references change.
 fn replace(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     totals: &mut ProjectTotals,
     source: u64,
     before: &References,
@@ -255,7 +255,7 @@ fn replace(
 /// now point to the project. A project that referred to both keeps one relation of each kind, and
 /// the version that it gave for the new id.
 pub(super) fn rename(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     totals: &mut ProjectTotals,
     number: u64,
     to: &str,
@@ -272,7 +272,7 @@ pub(super) fn rename(
 
 /// Moves all references from one label, which has no project, to another, which has one.
 fn merge(
-    state: &mut impl Store,
+    state: &mut dyn Store,
     totals: &mut ProjectTotals,
     from: u64,
     to: u64,

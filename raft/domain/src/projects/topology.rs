@@ -66,7 +66,7 @@ pub struct ProjectGraph {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn topology(state: &impl Read) -> Result<Topology, Fault> {
+pub fn topology(state: &dyn Read) -> Result<Topology, Fault> {
     let totals = tables::PROJECT_TOTALS.get(state, ())?.unwrap_or_default();
     let mut projects = Vec::new();
     for row in state.scan(tables::PROJECTS.all(), Direction::Forward) {
@@ -87,7 +87,7 @@ fn summary(id: String, view: HeadView<'_>) -> Summary {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn project_graph(state: &impl Read, id: &str) -> Result<Option<ProjectGraph>, Fault> {
+pub fn project_graph(state: &dyn Read, id: &str) -> Result<Option<ProjectGraph>, Fault> {
     let Some((start, label)) = references::find(state, id)? else { return Ok(None) };
     if !label.project {
         return Ok(None);
@@ -124,7 +124,7 @@ pub fn project_graph(state: &impl Read, id: &str) -> Result<Option<ProjectGraph>
 
 /// Returns a label, and caches it.
 fn cached_label(
-    state: &impl Read,
+    state: &dyn Read,
     known: &mut BTreeMap<u64, Label>,
     number: u64,
 ) -> Result<Label, Fault> {
@@ -137,7 +137,7 @@ fn cached_label(
 }
 
 /// Returns the summary of a project that an index refers to.
-fn head(state: &impl Read, id: &str) -> Result<Summary, Fault> {
+fn head(state: &dyn Read, id: &str) -> Result<Summary, Fault> {
     let key = tables::PROJECTS.key(id);
     let lost = || Fault::at(&key, "an index refers to a missing row");
     let value = state.get(&key)?.ok_or_else(lost)?;

@@ -18,13 +18,10 @@ use crate::limits::repos::{CHECK_SECONDS_MAX, COMMAND_CHARS_MAX, REPOS_MAX};
 use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::{VERSION_NOTIFICATIONS, cluster, events, people, tables, tasks, texts};
 
-pub(super) fn add(
-    context: &mut Context<'_, impl Store>,
-    add: &AddRepo,
-) -> Result<Reply, CommandError> {
+pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
     let name = tasks::project_name("name", &add.name)?;
     // The name becomes a workspace's folder, beside the hidden ones of the node.
@@ -134,10 +131,7 @@ fn set_target(
     Ok(())
 }
 
-pub(super) fn remove(
-    context: &mut Context<'_, impl Store>,
-    id: &str,
-) -> Result<Reply, CommandError> {
+pub(super) fn remove(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
     let mut repo = existing(context.state, id)?;
     let node = context.node;
@@ -162,7 +156,7 @@ pub(super) fn remove(
 }
 
 pub(super) fn attach(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     name: &str,
     folder: &str,
@@ -191,7 +185,7 @@ pub(super) fn attach(
 
 /// Records this machine's problem. Tasks in progress are not affected.
 pub(super) fn set_problem(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     problem: Option<WorkerProblem>,
 ) -> Result<Reply, CommandError> {
@@ -206,7 +200,7 @@ pub(super) fn set_problem(
     Ok(Reply::Done)
 }
 
-fn load_or_create(state: &impl Read, id: &str, name: &str) -> Result<Repository, CommandError> {
+fn load_or_create(state: &dyn Read, id: &str, name: &str) -> Result<Repository, CommandError> {
     check_commit("repo", id)?;
     if let Some(repo) = repository(state, id)? {
         return Ok(repo);
@@ -219,7 +213,7 @@ fn load_or_create(state: &impl Read, id: &str, name: &str) -> Result<Repository,
 }
 
 /// Checks that no added repository with another history has a name.
-fn check_name_is_free(state: &impl Read, id: &str, name: &str) -> Result<(), CommandError> {
+fn check_name_is_free(state: &dyn Read, id: &str, name: &str) -> Result<(), CommandError> {
     if super::by_name(state, name)?.is_none_or(|repo| repo.id == id) {
         return Ok(());
     }
@@ -228,7 +222,7 @@ fn check_name_is_free(state: &impl Read, id: &str, name: &str) -> Result<(), Com
 }
 
 /// Checks that no machine offers another history under a name.
-fn check_no_other_offer(state: &impl Read, id: &str, name: &str) -> Result<(), CommandError> {
+fn check_no_other_offer(state: &dyn Read, id: &str, name: &str) -> Result<(), CommandError> {
     let others = all(state)?.into_iter().filter(|repo| repo.id != id);
     let mut holders = others.flat_map(|repo| repo.holders);
     let Some(holder) = holders.find(|holder| holder.offers.iter().any(|it| it == name)) else {
@@ -252,10 +246,7 @@ fn update_holder(repo: &mut Repository, node: NodeId, update: impl FnOnce(&mut H
 }
 
 /// Forgets the history of this machine's offer of a project.
-pub(crate) fn detach_offer(
-    context: &mut Context<'_, impl Store>,
-    project: &str,
-) -> Result<(), Fault> {
+pub(crate) fn detach_offer(context: &mut Context<'_>, project: &str) -> Result<(), Fault> {
     let node = context.node;
     let is_attached = |holder: &Holder| holder.offers.iter().any(|it| it == project);
     for mut repo in all(context.state)? {
@@ -269,7 +260,7 @@ pub(crate) fn detach_offer(
 }
 
 /// Removes the holders whose offers were withdrawn, once no kept task needs their commits.
-pub(crate) fn release_unused(context: &mut Context<'_, impl Store>, id: &str) -> Result<(), Fault> {
+pub(crate) fn release_unused(context: &mut Context<'_>, id: &str) -> Result<(), Fault> {
     let has_tasks = tasks_of(context.state, id).next().transpose()?.is_some();
     let Some(mut repo) = repository(context.state, id)?.filter(|_| !has_tasks) else {
         return Ok(());
@@ -280,10 +271,7 @@ pub(crate) fn release_unused(context: &mut Context<'_, impl Store>, id: &str) ->
 
 /// Removes a former member from the holders. Heads and queues stay, even without any holder,
 /// because the commits may come back from a clone or a backup.
-pub(crate) fn forget_member(
-    context: &mut Context<'_, impl Store>,
-    node: NodeId,
-) -> Result<(), Fault> {
+pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     for mut repo in all(context.state)? {
         repo.holders.retain(|holder| holder.node != node);
         save(context, &repo)?;

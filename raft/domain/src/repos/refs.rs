@@ -14,7 +14,7 @@ use crate::limits::MEMBERS_MAX;
 use crate::limits::repos::BRANCH_BYTES_MAX;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Read, Store};
+use crate::store::Read;
 use crate::{cluster, texts};
 
 /// Checks the id of a commit: SHA-1 or SHA-256, in lower-case hexadecimal digits.
@@ -64,7 +64,7 @@ pub(crate) fn check_holder(repo: &Repository, node: NodeId) -> Result<(), Reject
 ///
 /// A commit that the head or one of the `known` refs already names has passed this check.
 pub(crate) fn check_stored(
-    state: &impl Read,
+    state: &dyn Read,
     repo: &Repository,
     stored: &Stored,
     known: &[&str],
@@ -95,7 +95,7 @@ pub(crate) fn check_stored(
 
 /// Moves the head of a repository by compare-and-set.
 pub(crate) fn move_head(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     from: &str,
     to: &Stored,
@@ -116,7 +116,7 @@ pub(crate) fn move_head(
 }
 
 pub(super) fn set_origin(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: &str,
     tip: Option<String>,
     problem: Option<String>,

@@ -18,7 +18,7 @@ use crate::event::Event;
 use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::reply::{IdRange, Reply};
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::{VERSION_TEAMS, conversations, events, meetings, people, tables, tally};
 
 /// The reason why a message is held, in the order of the checks.
@@ -135,7 +135,7 @@ pub struct Held {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn is_on(state: &impl Read, room: &Room) -> Result<bool, Fault> {
+pub fn is_on(state: &dyn Read, room: &Room) -> Result<bool, Fault> {
     is_gated(state, room, &round(state, room)?)
 }
 
@@ -144,7 +144,7 @@ pub fn is_on(state: &impl Read, room: &Room) -> Result<bool, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn held(state: &impl Read, room: &Room, most: usize) -> Result<Vec<(String, Held)>, Fault> {
+pub fn held(state: &dyn Read, room: &Room, most: usize) -> Result<Vec<(String, Held)>, Fault> {
     let range = tables::SPEAKER_STATES.prefix_range::<tables::RoomKey>(room_key(room));
     let mut found = Vec::new();
     for row in tables::SPEAKER_STATES.rows(state, range, Direction::Forward).take(team::SCAN_MAX) {
@@ -177,11 +177,11 @@ pub fn cap(earlier: &[u32]) -> u32 {
     (team::ROUND_MIN..team::ROUND_MAX).find(is_enough).unwrap_or(team::ROUND_MAX)
 }
 
-pub(super) fn round(state: &impl Read, room: &Room) -> Result<Round, Fault> {
+pub(super) fn round(state: &dyn Read, room: &Room) -> Result<Round, Fault> {
     Ok(tables::ROUNDS.get(state, room_key(room))?.unwrap_or_default())
 }
 
-fn is_gated(state: &impl Read, room: &Room, round: &Round) -> Result<bool, Fault> {
+fn is_gated(state: &dyn Read, room: &Room, round: &Round) -> Result<bool, Fault> {
     match (round.is_gated, room) {
         (Some(is_on), _) => Ok(is_on),
         (None, Room::Global) => Ok(false),
@@ -190,7 +190,7 @@ fn is_gated(state: &impl Read, room: &Room, round: &Round) -> Result<bool, Fault
 }
 
 pub(super) fn set_enabled(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     room: &Room,
     on: bool,
 ) -> Result<Reply, CommandError> {
@@ -210,7 +210,7 @@ pub(super) fn set_enabled(
 /// Checks the caller's message against the gates; `id` is the number that it would get. Returns the
 /// `Held` reply if a gate blocks it.
 pub(crate) fn check_message(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     room: &Room,
     id: u64,
     text: &str,
@@ -227,7 +227,7 @@ pub(crate) fn check_message(
 /// Checks a profile's answer against the gates, and returns the one that blocks it. A profile
 /// cannot read the room while it answers, so unread messages do not count.
 pub(crate) fn check_answer(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     room: &Room,
     from: &str,
     text: &str,
@@ -239,7 +239,7 @@ pub(crate) fn check_answer(
 
 /// Returns whether loop protection would hold a message of this sender now.
 pub(crate) fn would_hold(
-    state: &impl Read,
+    state: &dyn Read,
     room: &Room,
     from: &str,
     tick: u64,
@@ -251,7 +251,7 @@ pub(crate) fn would_hold(
 /// Counts the message of a sender that has read the room up to `read`. Returns the gate that holds
 /// it, and the unread messages if they are the cause.
 fn check(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     room: &Room,
     (from, read): (&str, u64),
     id: u64,
@@ -300,10 +300,7 @@ fn check(
 
 /// Counts a vote that an agent starts, or refuses it. Each vote wakes the whole room, so agents
 /// could otherwise use votes to bypass the gates.
-pub(crate) fn check_motion(
-    context: &mut Context<'_, impl Store>,
-    room: &Room,
-) -> Result<(), CommandError> {
+pub(crate) fn check_motion(context: &mut Context<'_>, room: &Room) -> Result<(), CommandError> {
     let (mut round, tick) = (round(context.state, room)?, context.now.tick);
     if tick.saturating_sub(round.motion_tick) >= team::PRESENT_TICKS {
         round.motions = 0;
@@ -317,7 +314,7 @@ pub(crate) fn check_motion(
     Ok(tables::ROUNDS.put(context.state, room_key(room), &round)?)
 }
 
-fn is_repeated(state: &impl Read, room: &Room, ids: [u64; 2], text: &str) -> Result<bool, Fault> {
+fn is_repeated(state: &dyn Read, room: &Room, ids: [u64; 2], text: &str) -> Result<bool, Fault> {
     let is_same = |posted: &str| posted.trim().lines().eq(text.trim().lines());
     for id in ids {
         if chat::message(state, room, id)?.is_some_and(|posted| is_same(&posted.text)) {

@@ -11,13 +11,13 @@ use crate::limits::profiles::MENTIONED_MAX;
 use crate::limits::team;
 use crate::mail::{self, Subject};
 use crate::profiles::{self, Sender};
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::wording::RoomText;
 use crate::{VERSION_TEAMS, names, people, tables, texts};
 
 /// Notifies the callers that a message mentions, and starts the profiles.
 pub(crate) fn notify(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     sender: &Sender<'_>,
     room: &Room,
     id: u64,
@@ -64,7 +64,7 @@ pub(crate) fn notify(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn first_unknown<'a>(state: &impl Read, text: &'a str) -> Result<Option<&'a str>, Fault> {
+pub fn first_unknown<'a>(state: &dyn Read, text: &'a str) -> Result<Option<&'a str>, Fault> {
     for name in names_in(text).take(team::MENTIONS_MAX) {
         if people::find(state, name)?.is_none() && profiles::profile(state, name)?.is_none() {
             return Ok(Some(name));
@@ -75,7 +75,7 @@ pub fn first_unknown<'a>(state: &impl Read, text: &'a str) -> Result<Option<&'a 
 
 /// Counts a mention by an agent, and returns how many there have been in a row. Where gates are
 /// off, two agents that mention each other would otherwise loop forever.
-fn count_mention(context: &mut Context<'_, impl Store>, room: &Room) -> Result<u32, Fault> {
+fn count_mention(context: &mut Context<'_>, room: &Room) -> Result<u32, Fault> {
     let mut round = gates::round(context.state, room)?;
     if context.now.tick.saturating_sub(round.mention_tick) >= team::PRESENT_TICKS {
         round.mentions = 0;

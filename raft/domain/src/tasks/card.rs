@@ -34,7 +34,7 @@ pub(super) struct Card {
 
 impl Card {
     /// Loads a task, or returns the refusal if it has no criteria.
-    pub(super) fn load(context: &Context<'_, impl Store>, id: u64) -> Result<Self, CommandError> {
+    pub(super) fn load(context: &Context<'_>, id: u64) -> Result<Self, CommandError> {
         let task = tasks::task(context.state, id)?;
         let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
         let what = || {
@@ -78,7 +78,7 @@ impl Card {
     /// Adds a step to the task's history.
     pub(super) fn add_step(
         &mut self,
-        context: &mut Context<'_, impl Store>,
+        context: &mut Context<'_>,
         kind: StepKind,
         text: &str,
         evidence: Option<&Evidence>,
@@ -90,7 +90,7 @@ impl Card {
     /// Adds a step for which nexus may have run a check.
     pub(super) fn add_check_step(
         &mut self,
-        context: &mut Context<'_, impl Store>,
+        context: &mut Context<'_>,
         kind: StepKind,
         text: &str,
         check: Option<&Check>,
@@ -116,7 +116,7 @@ impl Card {
     }
 
     /// Appends a step to the history, and deletes the oldest one if there are too many.
-    pub(super) fn push_step(&mut self, state: &mut impl Store, step: &Step) -> Result<(), Fault> {
+    pub(super) fn push_step(&mut self, state: &mut dyn Store, step: &Step) -> Result<(), Fault> {
         self.work.steps = self.work.steps.saturating_add(1);
         if let Some(oldest) = self.work.steps.checked_sub(team::STEPS_MAX) {
             tables::STEPS.delete_if_present(state, (self.task.id, oldest))?;
@@ -148,7 +148,7 @@ impl Card {
 
     /// Begins an assignment, and notifies the owner unless it is the caller or a machine runs the
     /// task.
-    pub(super) fn begin(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+    pub(super) fn begin(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
         self.enter(Stage::InProgress, context.now.tick);
         let work = &mut self.work;
         (work.earlier_tokens, work.latest_tokens) = (work.tokens(), None);
@@ -162,11 +162,7 @@ impl Card {
     }
 
     /// Assigns the task to a conversation or person.
-    pub(super) fn assign_to(
-        &mut self,
-        context: &mut Context<'_, impl Store>,
-        to: &str,
-    ) -> Result<(), Fault> {
+    pub(super) fn assign_to(&mut self, context: &mut Context<'_>, to: &str) -> Result<(), Fault> {
         (self.work.owner, self.work.started, self.work.refusals) = (Some(to.into()), None, 0);
         if context.version >= crate::VERSION_NOTIFICATIONS {
             self.work.check_failures = None;
@@ -182,7 +178,7 @@ impl Card {
     }
 
     /// Moves a task without a worker to the stage that its dependencies allow.
-    pub(super) fn enqueue(&mut self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+    pub(super) fn enqueue(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
         self.enter(Stage::Ready, context.now.tick);
         for needed in self.work.needs.clone() {
             match stage_of(context.state, needed)? {
@@ -209,10 +205,7 @@ impl Card {
     }
 
     /// Queues the task, and begins it immediately if it is ready and has an owner.
-    pub(super) fn enqueue_and_begin(
-        &mut self,
-        context: &mut Context<'_, impl Store>,
-    ) -> Result<(), Fault> {
+    pub(super) fn enqueue_and_begin(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
         self.enqueue(context)?;
         let may_begin = self.work.stage == Stage::Ready && self.work.started.is_none();
         match self.work.owner.clone().filter(|_| may_begin) {
@@ -224,21 +217,13 @@ impl Card {
     }
 
     /// Escalates the task to a person, and notifies its author.
-    pub(super) fn escalate(
-        &mut self,
-        context: &mut Context<'_, impl Store>,
-        why: &str,
-    ) -> Result<(), Fault> {
+    pub(super) fn escalate(&mut self, context: &mut Context<'_>, why: &str) -> Result<(), Fault> {
         self.escalate_silently(context, why)?;
         notifications::notify_escalated(context, self, why)
     }
 
     /// Escalates the task without a notification.
-    fn escalate_silently(
-        &mut self,
-        context: &mut Context<'_, impl Store>,
-        why: &str,
-    ) -> Result<(), Fault> {
+    fn escalate_silently(&mut self, context: &mut Context<'_>, why: &str) -> Result<(), Fault> {
         self.enter(Stage::Escalated, context.now.tick);
         self.work.attention_reason = Some(why.into());
         tally::count(context.state, "tasks_escalated")?;
@@ -246,11 +231,7 @@ impl Card {
     }
 
     /// Records a success or failure in the owner's history.
-    pub(super) fn record_outcome(
-        &self,
-        state: &mut impl Store,
-        is_done: bool,
-    ) -> Result<(), Fault> {
+    pub(super) fn record_outcome(&self, state: &mut dyn Store, is_done: bool) -> Result<(), Fault> {
         let Some(owner) = &self.work.owner else { return Ok(()) };
         if self.work.epoch == 0 || !tables::CALLERS.has(state, owner)? {
             return Ok(());
@@ -262,10 +243,7 @@ impl Card {
     }
 
     /// Writes the task, and requeues its dependents if it became finished or was reopened.
-    pub(super) fn save(
-        mut self,
-        context: &mut Context<'_, impl Store>,
-    ) -> Result<Reply, CommandError> {
+    pub(super) fn save(mut self, context: &mut Context<'_>) -> Result<Reply, CommandError> {
         promises::settle(context, &mut self)?;
         code::forget_old_session(&mut self);
         let next_to_merge = queue::update(context, &mut self)?;
@@ -279,10 +257,7 @@ impl Card {
         Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
     }
 
-    fn enqueue_dependents(
-        &self,
-        context: &mut Context<'_, impl Store>,
-    ) -> Result<(), CommandError> {
+    fn enqueue_dependents(&self, context: &mut Context<'_>) -> Result<(), CommandError> {
         let mut notifications_left = 0..team::ALERTED_MAX;
         for id in dependents(context.state, self.task.id)? {
             let mut other = Self { by: chat::CLUSTER.into(), ..Self::load(context, id)? };
@@ -299,7 +274,7 @@ impl Card {
         Ok(())
     }
 
-    fn write(&self, context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+    fn write(&self, context: &mut Context<'_>) -> Result<(), Fault> {
         let mut after = Task { work: Some(self.work.clone()), ..self.task.clone() };
         after.set_stage(self.work.stage, context.now);
         if self.work.stage == Stage::Done {
@@ -334,7 +309,7 @@ impl Card {
 }
 
 /// Returns the stage of a task; `None` if it is gone, or has no criteria.
-pub(super) fn stage_of(state: &impl Read, id: u64) -> Result<Option<Stage>, Fault> {
+pub(super) fn stage_of(state: &dyn Read, id: u64) -> Result<Option<Stage>, Fault> {
     Ok(tasks::task(state, id)?.and_then(|task| task.work).map(|work| work.stage))
 }
 
@@ -359,7 +334,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
 }
 
 /// Deletes the board's rows of a deleted task.
-pub(super) fn forget(state: &mut impl Store, task: &Task) -> Result<(), Fault> {
+pub(super) fn forget(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
     let mut keys = index_keys(task);
     for row in state.scan(tables::STEPS.prefix_range::<u64>(task.id), Direction::Forward) {
         keys.push(row?.0);

@@ -15,7 +15,7 @@ use crate::limits::repos::RESCUED_MAX;
 use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::wording::RepoText;
 use crate::{VERSION_NOTIFICATIONS, cluster, repos, tables, tasks};
 
@@ -159,7 +159,7 @@ impl Work {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn last_check(state: &impl Read, task: u64) -> Result<Option<Check>, Fault> {
+pub fn last_check(state: &dyn Read, task: u64) -> Result<Option<Check>, Fault> {
     steps(state, task).find_map(|step| step.map(|step| step.check).transpose()).transpose()
 }
 
@@ -168,7 +168,7 @@ pub fn last_check(state: &impl Read, task: u64) -> Result<Option<Check>, Fault> 
 ///
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn overlaps(state: &impl Read, task: &Task) -> Result<Vec<(u64, Vec<String>)>, Fault> {
+pub fn overlaps(state: &dyn Read, task: &Task) -> Result<Vec<(u64, Vec<String>)>, Fault> {
     let mut found = Vec::new();
     let own = changed_files(task);
     let repo = task.work.as_ref().and_then(Work::repo);
@@ -193,7 +193,7 @@ fn changed_files(task: &Task) -> &[String] {
 
 /// Links a task that a person or open agent takes to the added repository of its project. The
 /// commits of an offer's agent are dropped, because they are not the new owner's work.
-pub(super) fn bind_by_project(state: &impl Read, work: &mut Work) -> Result<(), Fault> {
+pub(super) fn bind_by_project(state: &dyn Read, work: &mut Work) -> Result<(), Fault> {
     if work.repo().is_some() {
         return Ok(());
     }
@@ -208,7 +208,7 @@ pub(super) fn bind_by_project(state: &impl Read, work: &mut Work) -> Result<(), 
 
 /// Returns the project for a task without one: that of its first dependency in a repository, from
 /// whose work it has to start.
-pub(super) fn inherited_project(state: &impl Read, work: &Work) -> Result<Option<String>, Fault> {
+pub(super) fn inherited_project(state: &dyn Read, work: &Work) -> Result<Option<String>, Fault> {
     if !work.project.is_empty() || work.started.is_some() {
         return Ok(None);
     }
@@ -222,7 +222,7 @@ pub(super) fn inherited_project(state: &impl Read, work: &Work) -> Result<Option
 }
 
 /// Prepares a finished task for more work. A result that has landed never lands again.
-pub(super) fn reopen(state: &impl Read, work: &mut Work) -> Result<(), Fault> {
+pub(super) fn reopen(state: &dyn Read, work: &mut Work) -> Result<(), Fault> {
     let Some(code) = work.code.as_mut().filter(|code| !code.is_offered) else { return Ok(()) };
     if repos::repository(state, &code.repo)?.is_none_or(|repo| repo.target.is_none()) {
         (work.code, work.base) = (None, None);
@@ -256,7 +256,7 @@ pub(super) fn of(card: &mut Card) -> Result<&mut Code, Rejection> {
 
 /// Checks that one of a task's refs may move to a commit.
 pub(super) fn check_stored(
-    state: &impl Read,
+    state: &dyn Read,
     code: &Code,
     stored: &Stored,
 ) -> Result<(), CommandError> {
@@ -268,7 +268,7 @@ pub(super) fn check_stored(
 
 /// Sets the result of a task that a person or open agent has in progress.
 pub(crate) fn push_result(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: u64,
     from: Option<&str>,
     base: &str,
@@ -300,7 +300,7 @@ pub(crate) fn push_result(
 
 /// Keeps work that no checkpoint has under a branch. Repeating this changes nothing.
 pub(crate) fn keep_rescued(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: u64,
     branch: String,
     commit: Stored,

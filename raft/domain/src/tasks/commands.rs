@@ -15,10 +15,7 @@ use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::{limits, meetings, tables, texts};
 
-pub(crate) fn run(
-    context: &mut Context<'_, impl Store>,
-    command: &TaskCommand,
-) -> Result<Reply, CommandError> {
+pub(crate) fn run(context: &mut Context<'_>, command: &TaskCommand) -> Result<Reply, CommandError> {
     match command {
         TaskCommand::Create { source_meeting, metadata, ttl, title, text } => {
             let wanted = NewTask {
@@ -56,7 +53,7 @@ fn check_title_and_text(title: Option<&str>, text: Option<&str>) -> Result<(), R
 }
 
 /// Writes a task's text; an empty one deletes it.
-pub(super) fn save_text(state: &mut impl Store, id: u64, text: Option<&str>) -> Result<(), Fault> {
+pub(super) fn save_text(state: &mut dyn Store, id: u64, text: Option<&str>) -> Result<(), Fault> {
     match text {
         None => Ok(()),
         Some("") => tables::TASK_TEXTS.delete(state, id),
@@ -77,7 +74,7 @@ fn check_metadata(metadata: &Metadata) -> Result<(), Rejection> {
 }
 
 /// Checks that a task's source meeting exists; the task may outlive it.
-fn check_meeting(state: &impl Read, meeting: Option<&str>) -> Result<(), CommandError> {
+fn check_meeting(state: &dyn Read, meeting: Option<&str>) -> Result<(), CommandError> {
     match meeting {
         Some(id) if !meetings::exists(state, id)? => {
             Err(Rejection::not_found(EntityKind::Meeting, id).into())
@@ -87,10 +84,7 @@ fn check_meeting(state: &impl Read, meeting: Option<&str>) -> Result<(), Command
 }
 
 /// Creates a pending task.
-pub(crate) fn new(
-    context: &mut Context<'_, impl Store>,
-    wanted: &NewTask<'_>,
-) -> Result<Task, CommandError> {
+pub(crate) fn new(context: &mut Context<'_>, wanted: &NewTask<'_>) -> Result<Task, CommandError> {
     check_title_and_text(wanted.title, wanted.text)?;
     wanted.metadata.map_or(Ok(()), check_metadata)?;
     if let Some(ttl) = wanted.ttl
@@ -161,7 +155,7 @@ fn check_change(change: &TaskChange) -> Result<(), Rejection> {
 }
 
 fn update(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     id: u64,
     expected: &Expected,
     change: &TaskChange,
@@ -197,11 +191,7 @@ fn update(
     Ok(answer(context.state, &after)?)
 }
 
-fn cancel(
-    context: &mut Context<'_, impl Store>,
-    id: u64,
-    expected: &Expected,
-) -> Result<Reply, CommandError> {
+fn cancel(context: &mut Context<'_>, id: u64, expected: &Expected) -> Result<Reply, CommandError> {
     let before = as_expected(context.state, id, expected)?;
     if before.status.is_finished() {
         return Err(changed(&before).into());
@@ -220,7 +210,7 @@ fn cancel(
 }
 
 /// Returns a task, or a refusal if it does not have the expected state.
-fn as_expected(state: &impl Read, id: u64, expected: &Expected) -> Result<Task, CommandError> {
+fn as_expected(state: &dyn Read, id: u64, expected: &Expected) -> Result<Task, CommandError> {
     let Some(task) = task(state, id)? else {
         return Err(Rejection::not_found(EntityKind::Task, id).into());
     };
@@ -257,7 +247,7 @@ fn shown_name(caller: &CallerRow) -> String {
     if caller.client == Client::Instance { String::new() } else { caller.name.clone() }
 }
 
-pub(crate) fn answer(state: &impl Read, task: &Task) -> Result<Reply, Fault> {
+pub(crate) fn answer(state: &dyn Read, task: &Task) -> Result<Reply, Fault> {
     let same_target = match task.open_target() {
         Some(target) => with_target(state, target, task.id)?,
         None => None,

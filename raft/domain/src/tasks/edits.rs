@@ -13,12 +13,12 @@ use crate::context::{CommandError, Context};
 use crate::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::{conversations, people, tasks, texts, wording};
 
 /// Changes the given fields. If they already have these values, nothing is recorded.
 pub(super) fn edit(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: u64,
     epoch: Option<u64>,
     given: &Edit,
@@ -93,7 +93,7 @@ fn set_project(card: &mut Card, given: Option<String>) -> Result<Option<&'static
 
 /// Sets the given parts of the placement, and returns the names of those that changed.
 fn set_placement(
-    state: &impl Read,
+    state: &dyn Read,
     card: &mut Card,
     given: Placement,
 ) -> Result<Vec<&'static str>, CommandError> {
@@ -142,11 +142,7 @@ fn changed_names<const N: usize>(
     fields.into_iter().filter_map(|(name, is_changed)| is_changed.then_some(name))
 }
 
-fn check_editor(
-    context: &Context<'_, impl Store>,
-    card: &Card,
-    edit: &Edit,
-) -> Result<(), Rejection> {
+fn check_editor(context: &Context<'_>, card: &Card, edit: &Edit) -> Result<(), Rejection> {
     card.check_can_manage()?;
     if card.work.stage.status().is_finished() {
         return Err(card.conflict("a finished task cannot be edited"));
@@ -173,7 +169,7 @@ fn replace<T: PartialEq>(field: &mut T, value: Option<T>) -> bool {
 
 /// Adds a comment to the history.
 pub(super) fn comment(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: u64,
     epoch: Option<u64>,
     comment: &Comment,
@@ -210,7 +206,7 @@ pub(super) fn comment(
 }
 
 /// Returns how many more comments a task takes before its next submission.
-pub(super) fn comments_left(state: &impl Read, task: u64) -> Result<usize, Fault> {
+pub(super) fn comments_left(state: &dyn Read, task: u64) -> Result<usize, Fault> {
     Ok(team::COMMENTS_MAX.saturating_sub(recent_comments(state, task)?.steps.len()))
 }
 
@@ -234,7 +230,7 @@ struct RecentComments {
     follow_submission: bool,
 }
 
-fn recent_comments(state: &impl Read, task: u64) -> Result<RecentComments, Fault> {
+fn recent_comments(state: &dyn Read, task: u64) -> Result<RecentComments, Fault> {
     let mut comments = RecentComments { steps: Vec::new(), follow_submission: false };
     for step in steps(state, task) {
         let step = step?;
@@ -257,7 +253,7 @@ fn recent_comments(state: &impl Read, task: u64) -> Result<RecentComments, Fault
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn comments_for_owner(state: &impl Read, task: u64) -> Result<Option<String>, Fault> {
+pub fn comments_for_owner(state: &dyn Read, task: u64) -> Result<Option<String>, Fault> {
     let comments = recent_comments(state, task)?;
     let mut named = Vec::new();
     for step in comments.steps {

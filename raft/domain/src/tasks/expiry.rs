@@ -9,7 +9,7 @@ use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::event::Event;
 use crate::reply::Reply;
-use crate::store::{Fault, Store};
+use crate::store::Fault;
 use crate::{chat, limits, repos, tables};
 
 /// Returns the timer that a task must have: for the end of its time to live or of its lease, or for
@@ -28,7 +28,7 @@ pub(crate) fn timer(task: &Task) -> Option<Due> {
 
 /// Writes a task with its index rows and its timer; `before` is the present one.
 pub(crate) fn save(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     before: Option<&Task>,
     after: &Task,
 ) -> Result<(), Fault> {
@@ -62,10 +62,7 @@ pub(crate) fn save(
 }
 
 /// Handles a task's timer: an open task fails, a finished one is deleted.
-pub(crate) fn expire(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let Ok(id) = due.id.parse() else {
         return Err(due.misnamed("a task").into());
     };
@@ -89,7 +86,7 @@ pub(crate) fn expire(
 }
 
 /// Deletes a finished task before its timer is due.
-pub(crate) fn remove(context: &mut Context<'_, impl Store>, task: &Task) -> Result<(), Fault> {
+pub(crate) fn remove(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
     if let Some(timer) = timer(task) {
         due::disarm(context.state, &timer)?;
     }
@@ -97,7 +94,7 @@ pub(crate) fn remove(context: &mut Context<'_, impl Store>, task: &Task) -> Resu
 }
 
 /// Deletes a finished task, which has no timer.
-fn forget(context: &mut Context<'_, impl Store>, task: &Task) -> Result<(), Fault> {
+fn forget(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
     card::forget(context.state, task)?;
     tables::TASKS.delete(context.state, task.id)?;
     tables::TASK_TEXTS.delete(context.state, task.id)?;

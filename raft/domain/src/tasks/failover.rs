@@ -18,13 +18,13 @@ use crate::due::Due;
 use crate::entry::NodeId;
 use crate::limits::team;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::{IN_PROGRESS, TASKS, WORKER_CONFIGS};
 use crate::wording::{Absence, RepoText};
 use crate::{agents, cluster, repos, tally};
 
 /// Schedules a search for stranded tasks, if any repository is added.
-pub(crate) fn schedule_failover(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+pub(crate) fn schedule_failover(context: &mut Context<'_>) -> Result<(), Fault> {
     if repos::all(context.state)?.iter().all(|repo| repo.target.is_none()) {
         return Ok(());
     }
@@ -32,7 +32,7 @@ pub(crate) fn schedule_failover(context: &mut Context<'_, impl Store>) -> Result
 }
 
 /// Moves a batch of stranded tasks, and sets the timer again if there are more.
-pub(crate) fn fail_over(context: &mut Context<'_, impl Store>) -> Result<Reply, CommandError> {
+pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     let mut stranded = stranded(context.state)?;
     if stranded.len() > team::ASSIGNED_MAX {
         stranded.truncate(team::ASSIGNED_MAX);
@@ -52,7 +52,7 @@ pub(crate) fn fail_over(context: &mut Context<'_, impl Store>) -> Result<Reply, 
 }
 
 /// Returns the tasks whose worker is absent, and those whose merger has to change.
-pub(crate) fn stranded(state: &impl Read) -> Result<Vec<u64>, Fault> {
+pub(crate) fn stranded(state: &dyn Read) -> Result<Vec<u64>, Fault> {
     let mut stranded = queue::needing_merger(state)?;
     for key in IN_PROGRESS.keys(state, IN_PROGRESS.text_prefix_range("node/"), Direction::Forward) {
         let task = TASKS.require(state, key?.1)?;
@@ -66,7 +66,7 @@ pub(crate) fn stranded(state: &impl Read) -> Result<Vec<u64>, Fault> {
 }
 
 /// Returns the machine of a repository's task in progress, if it cannot continue the task.
-fn absence(state: &impl Read, work: &Work) -> Result<Option<(NodeId, Absence)>, Fault> {
+fn absence(state: &dyn Read, work: &Work) -> Result<Option<(NodeId, Absence)>, Fault> {
     let (Stage::InProgress, Some(repo), Some(started)) = (work.stage, work.repo(), &work.started)
     else {
         return Ok(None);
@@ -82,7 +82,7 @@ fn absence(state: &impl Read, work: &Work) -> Result<Option<(NodeId, Absence)>, 
 
 /// Makes a task ready again. It keeps its session, its checkpoint and its previous machine.
 pub(super) fn interrupt(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     why: String,
 ) -> Result<(), Fault> {
@@ -98,7 +98,7 @@ pub(super) fn interrupt(
 /// Continues the started agent of a repository's task on the best worker. Returns `false` if none
 /// can take the task now.
 pub(super) fn resume(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     machines: &Machines,
 ) -> Result<bool, Fault> {

@@ -16,7 +16,7 @@ use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::limits::{profiles as limits, team};
 use crate::reply::Reply;
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::{chat, profiles, repos, tally, texts, tokens};
 
 /// Returns the machine that has to make a task's first review now, if there is one: a worker that
@@ -24,7 +24,7 @@ use crate::{chat, profiles, repos, tally, texts, tokens};
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn first_review_machine(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+pub fn first_review_machine(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
     let (Some(name), Some(repo)) = (&work.first_reviewer, work.repo()) else { return Ok(None) };
     let Some(profile) = profiles::profile(state, name)? else { return Ok(None) };
     let placement = Placement { agent: Some(profile.settings.agent), ..Placement::default() };
@@ -38,10 +38,7 @@ pub fn first_review_machine(state: &impl Read, work: &Work) -> Result<Option<Nod
 }
 
 /// Requests the first review of a task that was just submitted. Returns `false` if there is none.
-pub(super) fn request(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-) -> Result<bool, Fault> {
+pub(super) fn request(context: &mut Context<'_>, card: &mut Card) -> Result<bool, Fault> {
     let has_changes = card.work.code.as_ref().is_some_and(Code::has_changes);
     let Some(repo) = card.work.repo().filter(|_| has_changes) else { return Ok(false) };
     let target = repos::repository(context.state, repo)?.and_then(|repo| repo.target);
@@ -64,7 +61,7 @@ pub(super) fn request(
 
 /// Applies the result of a first review.
 pub(crate) fn report_first_review(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: u64,
     epoch: u64,
     result: &FirstReview,
@@ -110,7 +107,7 @@ pub(crate) fn report_first_review(
 }
 
 /// Handles the deadline of a first review.
-pub(super) fn expire(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Fault> {
+pub(super) fn expire(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
     let name = card.work.first_reviewer.clone().unwrap_or_default();
     record_failure(context, card, &name, "it did not finish within 20 minutes")?;
     ask_approver(context, card)
@@ -118,7 +115,7 @@ pub(super) fn expire(context: &mut Context<'_, impl Store>, card: &mut Card) -> 
 
 /// Adds the valid comments for which the history has room. Returns whether it added any.
 fn add_comments(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     comments: &[Comment],
 ) -> Result<bool, Fault> {
@@ -134,7 +131,7 @@ fn add_comments(
 }
 
 fn record_failure(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     name: &str,
     why: &str,
@@ -145,7 +142,7 @@ fn record_failure(
 }
 
 /// Ends the first review, and does what a submission without one does at once.
-fn ask_approver(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Fault> {
+fn ask_approver(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
     let work = &mut card.work;
     (work.first_reviewer, work.until_tick, work.is_deadline_extended) = (None, None, false);
     card.by = work.owner.clone().unwrap_or_else(|| chat::CLUSTER.into());

@@ -11,7 +11,7 @@ use crate::due::Due;
 use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Fault, Store};
+use crate::store::Fault;
 use crate::wording::Reason;
 use crate::{conversations, tally, texts};
 
@@ -37,11 +37,7 @@ pub(super) fn renew(card: &mut Card, tick: u64) {
 }
 
 /// Takes the task from its owner and requeues it. A second release escalates it.
-pub(super) fn release(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-    why: &str,
-) -> Result<(), Fault> {
+pub(super) fn release(context: &mut Context<'_>, card: &mut Card, why: &str) -> Result<(), Fault> {
     let is_second = !card.work.former.is_empty();
     card.add_step(context, StepKind::Released, why, None)?;
     if is_second {
@@ -63,11 +59,7 @@ pub(super) fn over_limit(work: &Work) -> Option<String> {
 }
 
 /// Handles the timer of a task that is not finished.
-pub(super) fn expire(
-    context: &mut Context<'_, impl Store>,
-    id: u64,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(super) fn expire(context: &mut Context<'_>, id: u64, due: &Due) -> Result<Reply, CommandError> {
     let (mut card, tick) = (Card::load(context, id)?, context.now.tick);
     if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !card.work.is_deadline_extended {
         // The cluster was stalled, so no lease could have been renewed.
@@ -96,7 +88,7 @@ pub(super) fn expire(
 
 /// Applies an observation from the node on which a task is worked on.
 pub(super) fn observe(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: u64,
     epoch: u64,
     tokens: Option<u64>,
@@ -151,7 +143,7 @@ pub(super) fn observe(
 
 /// Checks that a node is in a position to make the observation.
 fn check_observer(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     card: &Card,
     what: &Observation,
 ) -> Result<(), CommandError> {

@@ -106,7 +106,7 @@ pub(super) struct Machines {
 }
 
 impl Machines {
-    pub(super) fn load(state: &impl Read) -> Result<Self, Fault> {
+    pub(super) fn load(state: &dyn Read) -> Result<Self, Fault> {
         let (mut all, repos) = (Vec::new(), repos::all(state)?);
         for (node, config) in worker_configs(state)? {
             let problems = repos

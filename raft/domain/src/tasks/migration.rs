@@ -10,7 +10,7 @@ use super::{Stage, StepKind, Work, failover, leases, scheduler};
 use crate::context::{CommandError, Context};
 use crate::entry::NodeId;
 use crate::limits::team;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tasks::Task;
 use crate::{agents, cluster, tables};
 
@@ -18,7 +18,7 @@ use crate::{agents, cluster, tables};
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn started_for(state: &impl Read, agent: &str, session: &str) -> Result<Option<Task>, Fault> {
+pub fn started_for(state: &dyn Read, agent: &str, session: &str) -> Result<Option<Task>, Fault> {
     let range = tables::IN_PROGRESS.prefix_range::<String>(&format!("{agent}:{session}"));
     for key in tables::IN_PROGRESS.keys(state, range, Direction::Forward).take(team::SCAN_MAX) {
         let task = tables::TASKS.require(state, key?.1)?;
@@ -33,7 +33,7 @@ pub fn started_for(state: &impl Read, agent: &str, session: &str) -> Result<Opti
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn moved_to(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+pub fn moved_to(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
     let Some((agent, session)) = work.owner.as_ref().and_then(|owner| owner.split_once(':')) else {
         return Ok(None);
     };
@@ -43,7 +43,7 @@ pub fn moved_to(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault>
 /// Continues a session's task on the machine to which the session has just moved, or queues it
 /// until that machine has capacity. The task of a repository may then go to any of its workers.
 pub(crate) fn follow_session(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     (agent, session): (&str, &str),
     to: NodeId,
 ) -> Result<(), CommandError> {

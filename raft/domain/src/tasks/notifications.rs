@@ -10,7 +10,7 @@ use crate::command::repos::Check;
 use crate::context::Context;
 use crate::limits::team;
 use crate::mail::{self, Subject};
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::tasks::{self, Task};
 use crate::wording::{self, Brief, TaskNews, TaskNotification};
 use crate::{people, system, texts};
@@ -20,12 +20,12 @@ use crate::{people, system, texts};
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn brief(state: &impl Read, task: &Task, work: &Work) -> Result<String, Fault> {
+pub fn brief(state: &dyn Read, task: &Task, work: &Work) -> Result<String, Fault> {
     brief_with(state, task, work, tasks::text(state, task.id)?)
 }
 
 /// Like [`brief`], with as much of the description as fits into a message.
-fn short_brief(context: &Context<'_, impl Store>, card: &Card) -> Result<String, Fault> {
+fn short_brief(context: &Context<'_>, card: &Card) -> Result<String, Fault> {
     let shorten = |text: String| {
         let mut start = texts::truncate(&text, team::OUTPUT_CHARS_MAX);
         if start != text && context.version >= crate::VERSION_OUTCOMES {
@@ -38,7 +38,7 @@ fn short_brief(context: &Context<'_, impl Store>, card: &Card) -> Result<String,
 }
 
 fn brief_with(
-    state: &impl Read,
+    state: &dyn Read,
     task: &Task,
     work: &Work,
     description: Option<String>,
@@ -58,7 +58,7 @@ fn brief_with(
 
 /// Sends a notification about a task.
 pub(super) fn send(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &Card,
     to: &str,
     news: TaskNews<'_>,
@@ -87,7 +87,7 @@ fn owner(card: &Card) -> Option<&str> {
     card.work.owner.as_deref().filter(|owner| *owner != card.by && card.work.started.is_none())
 }
 
-pub(super) fn assigned(context: &mut Context<'_, impl Store>, card: &Card) -> Result<(), Fault> {
+pub(super) fn assigned(context: &mut Context<'_>, card: &Card) -> Result<(), Fault> {
     let Some(to) = owner(card) else { return Ok(()) };
     let author = people::name_of(context.state, &card.task.created_by)?;
     let brief = short_brief(context, card)?;
@@ -96,7 +96,7 @@ pub(super) fn assigned(context: &mut Context<'_, impl Store>, card: &Card) -> Re
 
 /// Tells a working owner to stop. An owner that has already stopped is not woken.
 pub(super) fn notify_unassigned(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &Card,
     why: &str,
 ) -> Result<(), Fault> {
@@ -107,7 +107,7 @@ pub(super) fn notify_unassigned(
 }
 
 pub(super) fn notify_submitted(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &Card,
     comment: &str,
     evidence: &Evidence,
@@ -118,14 +118,14 @@ pub(super) fn notify_submitted(
     send(context, card, to, TaskNews::Submitted { by: &by, comment, evidence, check })
 }
 
-pub(super) fn accepted(context: &mut Context<'_, impl Store>, card: &Card) -> Result<(), Fault> {
+pub(super) fn accepted(context: &mut Context<'_>, card: &Card) -> Result<(), Fault> {
     let Some(to) = owner(card) else { return Ok(()) };
     send(context, card, to, TaskNews::Approved)
 }
 
 /// Sends the new brief to a working owner. That includes a started agent, whose prompt is fixed.
 pub(super) fn notify_edited(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &Card,
     summary: &str,
 ) -> Result<(), Fault> {
@@ -139,7 +139,7 @@ pub(super) fn notify_edited(
 }
 
 pub(super) fn notify_commented(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &Card,
     comment: &Step,
 ) -> Result<(), Fault> {
@@ -153,7 +153,7 @@ pub(super) fn notify_commented(
 /// Tells the task's author that it needs a person's attention. The web UI shows this to every
 /// person.
 pub(super) fn notify_escalated(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &Card,
     why: &str,
 ) -> Result<(), Fault> {

@@ -12,14 +12,11 @@ use crate::context::{CommandError, Context};
 use crate::limits::{AGENT_NAME_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::store::{Read, Store};
+use crate::store::Read;
 use crate::tasks::{self, NewTask};
 use crate::{people, tables, texts, tokens};
 
-pub(super) fn create(
-    context: &mut Context<'_, impl Store>,
-    plan: &Plan,
-) -> Result<Reply, CommandError> {
+pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();
     let title = texts::trimmed_line("title", &plan.title, TASK_TITLE_CHARS_MAX)?;
     let named = |part, name: &Option<String>| {
@@ -63,7 +60,7 @@ pub(super) fn create(
 
 /// Replaces a task's dependencies.
 pub(super) fn depend(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     given: &[u64],
 ) -> Result<(), CommandError> {
@@ -92,7 +89,7 @@ pub(crate) fn project_name(field: &str, given: &str) -> Result<String, Rejection
 /// Checks a placement, and returns it trimmed and with its profile's agent; `None` if it requires
 /// nothing.
 pub(super) fn placement(
-    state: &impl Read,
+    state: &dyn Read,
     given: Option<&Placement>,
 ) -> Result<Option<Placement>, CommandError> {
     let Some(Placement { agent, model, machine, profile }) = given else { return Ok(None) };
@@ -139,7 +136,7 @@ pub(super) fn criteria(given: &[String]) -> Result<Vec<String>, Rejection> {
     given.iter().enumerate().map(checked).collect()
 }
 
-fn needs(state: &impl Read, task: u64, given: &[u64]) -> Result<Vec<u64>, CommandError> {
+fn needs(state: &dyn Read, task: u64, given: &[u64]) -> Result<Vec<u64>, CommandError> {
     let refuse = |rule: String| Err(Rejection::invalid("depends_on", rule).into());
     let needs: BTreeSet<u64> = given.iter().copied().collect();
     if needs.len() > team::DEPENDENCIES_MAX {

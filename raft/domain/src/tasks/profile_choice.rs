@@ -12,20 +12,20 @@ use crate::context::{CommandError, Context};
 use crate::limits::profiles::FOLLOWING_TASKS_MAX;
 use crate::profiles;
 use crate::rejection::Rejection;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::PROFILE_TASKS;
 
 /// Returns the oldest unfinished tasks that name a profile, at most `limit`.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn with_profile(state: &impl Read, name: &str, limit: usize) -> Result<Vec<u64>, Fault> {
+pub fn with_profile(state: &dyn Read, name: &str, limit: usize) -> Result<Vec<u64>, Fault> {
     let range = PROFILE_TASKS.prefix_range::<String>(name);
     PROFILE_TASKS.keys(state, range, Direction::Forward).take(limit).map(|key| Ok(key?.1)).collect()
 }
 
 /// Gives a placement the agent of its profile, if it has one.
-pub(super) fn resolve(state: &impl Read, placement: &mut Placement) -> Result<(), CommandError> {
+pub(super) fn resolve(state: &dyn Read, placement: &mut Placement) -> Result<(), CommandError> {
     let Some(name) = &placement.profile else { return Ok(()) };
     let profile = profiles::existing(state, name)?;
     let (name, agent) = (profile.name, profile.settings.agent);
@@ -39,7 +39,7 @@ pub(super) fn resolve(state: &impl Read, placement: &mut Placement) -> Result<()
 
 /// Gives the unfinished tasks of a profile its new agent. Refuses if one has started another.
 pub(crate) fn follow_profile(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     name: &str,
     agent: &str,
 ) -> Result<(), CommandError> {

@@ -11,13 +11,13 @@ use crate::command::board::TimeSpec;
 use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
-use crate::store::{Fault, Store};
+use crate::store::Fault;
 use crate::wording::TaskNews;
 use crate::{calendar, people, tally};
 
 /// Promises a date, requests a promise, or confirms one that was requested from the caller.
 pub(super) fn make(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     by: Option<&str>,
     at: Option<TimeSpec>,
@@ -61,10 +61,7 @@ pub(super) fn make(
     Ok(())
 }
 
-pub(super) fn decline(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-) -> Result<(), CommandError> {
+pub(super) fn decline(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
     card.work.promise =
         Some(Promise { status: PromiseStatus::Void, alarm_at: None, ..asked(card)? });
     Ok(card.add_step(context, StepKind::Promised, "declined", None)?)
@@ -78,7 +75,7 @@ fn asked(card: &Card) -> Result<Promise, Rejection> {
 }
 
 /// Ends the promise of a task that is being saved, if it is kept or broken now, and sets its alarm.
-pub(super) fn settle(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Fault> {
+pub(super) fn settle(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
     let Some(mut promise) = card.work.promise.clone() else { return Ok(()) };
     let (is_over, stage) = (context.now.at >= promise.at, card.work.stage);
     let was_submitted = card.task.work.as_ref().is_some_and(|work| work.stage.is_submitted());
@@ -111,10 +108,7 @@ pub(super) fn settle(context: &mut Context<'_, impl Store>, card: &mut Card) -> 
 }
 
 /// Handles the alarm of a promise: before its date, at it, or after it while others wait.
-pub(crate) fn fire_promise_alarm(
-    context: &mut Context<'_, impl Store>,
-    task: u64,
-) -> Result<(), CommandError> {
+pub(crate) fn fire_promise_alarm(context: &mut Context<'_>, task: u64) -> Result<(), CommandError> {
     let mut card = Card::load(context, task)?;
     let Some(mut promise) = card.work.promise.take() else { return Ok(()) };
     promise.alarm_at = (context.now.at < promise.at).then_some(promise.at);
@@ -132,7 +126,7 @@ pub(crate) fn fire_promise_alarm(
 
 /// Reports a broken promise, and repeats that later if other tasks are waiting.
 fn notify_broken(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &Card,
     promise: &mut Promise,
 ) -> Result<(), Fault> {

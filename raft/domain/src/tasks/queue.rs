@@ -19,12 +19,12 @@ use crate::limits::TASK_URI_BYTES_MAX;
 use crate::limits::repos::{MERGE_TIMEOUTS_MAX, QUEUE_MAX, QUEUE_RETURNS_MAX};
 use crate::rejection::Rejection;
 use crate::repos::{self, Repository, Target};
-use crate::store::{Fault, Read, Store};
+use crate::store::{Fault, Read};
 use crate::wording::RepoText;
 use crate::{chat, tables, tally, texts};
 
 /// Returns the target on which a task has to land before it is done, if there is one.
-pub(super) fn target_to_land_on(state: &impl Read, card: &Card) -> Result<Option<Target>, Fault> {
+pub(super) fn target_to_land_on(state: &dyn Read, card: &Card) -> Result<Option<Target>, Fault> {
     let has_changes = card.work.code.as_ref().is_some_and(Code::has_changes);
     let Some(repo) = card.work.repo().filter(|_| has_changes) else { return Ok(None) };
     let target = repos::repository(state, repo)?.and_then(|repo| repo.target);
@@ -33,7 +33,7 @@ pub(super) fn target_to_land_on(state: &impl Read, card: &Card) -> Result<Option
 
 /// Moves an accepted task to the end of the queue.
 pub(super) fn enqueue(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     target: &Target,
     approval: String,
@@ -51,10 +51,7 @@ pub(super) fn enqueue(
 
 /// Makes the queue follow the stage of a task that is being saved, and corrects the task's merger.
 /// Returns the task that has become first because this one left.
-pub(super) fn update(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-) -> Result<Option<u64>, Fault> {
+pub(super) fn update(context: &mut Context<'_>, card: &mut Card) -> Result<Option<u64>, Fault> {
     let was_queued = card.task.stage() == Stage::Merging;
     let is_queued = card.work.stage == Stage::Merging;
     let Some(id) = card.work.repo().filter(|_| was_queued || is_queued) else { return Ok(None) };
@@ -78,12 +75,12 @@ pub(super) fn update(
 }
 
 /// Gives a merger to the task that has become first.
-pub(super) fn advance(context: &mut Context<'_, impl Store>, id: u64) -> Result<(), CommandError> {
+pub(super) fn advance(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
     Card { by: chat::CLUSTER.into(), ..Card::load(context, id)? }.save(context).map(drop)
 }
 
 /// Returns the first task of each queue whose merger is absent, or which lacks one needlessly.
-pub(super) fn needing_merger(state: &impl Read) -> Result<Vec<u64>, Fault> {
+pub(super) fn needing_merger(state: &dyn Read) -> Result<Vec<u64>, Fault> {
     let mut found = Vec::new();
     for repo in repos::all(state)? {
         let Some(first) = repo.target.as_ref().and_then(|it| it.queue.first().copied()) else {
@@ -107,7 +104,7 @@ fn is_fitting(merger: Option<NodeId>, candidates: &[NodeId]) -> bool {
 
 /// Returns the machines that may merge now: the workers that are up, or in a repository without
 /// workers, the machines that have added it.
-fn mergers(state: &impl Read, repo: &Repository) -> Result<Vec<NodeId>, Fault> {
+fn mergers(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>, Fault> {
     let mut nodes = repos::workers(state, &repo.id)?;
     if nodes.is_empty() {
         nodes.extend(repo.holders.iter().filter(|it| it.is_added).map(|holder| holder.node));
@@ -141,7 +138,7 @@ fn choose_merger(card: &mut Card, candidates: &[NodeId], tick: u64) {
 
 /// Takes the merge from its machine. The task keeps its place in the queue.
 fn replace_merger(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     why: &str,
 ) -> Result<(), CommandError> {
@@ -151,10 +148,7 @@ fn replace_merger(
 }
 
 /// Handles the end of a merger's lease.
-pub(super) fn expire(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-) -> Result<(), CommandError> {
+pub(super) fn expire(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
     let code = code::of(card)?;
     code.merge_timeouts = code.merge_timeouts.saturating_add(1);
     if code.merge_timeouts > MERGE_TIMEOUTS_MAX {
@@ -167,7 +161,7 @@ pub(super) fn expire(
 
 /// Applies a report from the merger.
 pub(super) fn report(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     report: &Report,
 ) -> Result<(), CommandError> {
@@ -215,7 +209,7 @@ pub(super) fn report(
 
 /// Moves the head or records the pull request, and returns the text for the task's history.
 fn land(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     (branch, mode): (&str, LandMode),
     landing: &Landing,
@@ -248,7 +242,7 @@ fn land(
 }
 
 /// Returns a task to its owner, who has to merge the head, or else asks a person.
-fn send_back(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), CommandError> {
+fn send_back(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
     let code = code::of(card)?;
     code.must_merge_head = true;
     code.queue_returns = code.queue_returns.saturating_add(1);

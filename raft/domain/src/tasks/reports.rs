@@ -7,12 +7,11 @@ use crate::command::repos::{Checkpoint, Report, Stored, Submission};
 use crate::context::{CommandError, Context};
 use crate::reply::Reply;
 use crate::repos;
-use crate::store::Store;
 use crate::wording::RepoText;
 
 /// Applies a report from a task's worker, checker or merger.
 pub(crate) fn report(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: u64,
     epoch: u64,
     tokens: Option<u64>,
@@ -42,7 +41,7 @@ pub(crate) fn report(
 }
 
 fn from_worker(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     report: &Report,
 ) -> Result<(), CommandError> {
@@ -83,11 +82,7 @@ fn from_worker(
 }
 
 /// Returns a task to the machine in whose workspace the work has resumed. An approval ends.
-fn follow_up(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-    text: &str,
-) -> Result<(), CommandError> {
+fn follow_up(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(), CommandError> {
     if !matches!(card.work.stage, Stage::Review | Stage::Merging | Stage::Escalated) {
         return Err(card.conflict("it takes no follow-up now").into());
     }
@@ -105,7 +100,7 @@ fn follow_up(
 
 /// Records the base of a task's workspace, and returns whether that has changed.
 fn prepare(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     card: &mut Card,
     repo: &str,
     base: &Stored,
@@ -129,7 +124,7 @@ fn prepare(
 }
 
 fn save_checkpoint(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     card: &mut Card,
     checkpoint: &Checkpoint,
 ) -> Result<(), CommandError> {
@@ -145,7 +140,7 @@ fn save_checkpoint(
 
 /// Records a result. It goes to review if its check has passed, and otherwise back to the agent.
 fn submit(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     submission: &Submission,
 ) -> Result<(), CommandError> {

@@ -32,7 +32,7 @@ impl Work {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn checker(state: &impl Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+pub fn checker(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
     let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(None) };
     let Some(repo) = repos::repository(state, &code.repo)? else { return Ok(None) };
     let mut nodes = if work.is_confirmed { repos::workers(state, &repo.id)? } else { Vec::new() };
@@ -61,7 +61,7 @@ pub(super) fn request(work: &mut Work, version: u32) {
 
 /// Applies a report on a task that awaits its check.
 pub(super) fn report(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     report: &Report,
 ) -> Result<(), CommandError> {
@@ -89,7 +89,7 @@ pub(super) fn report(
 }
 
 /// Stores a check with the latest submission, where a worker's check is too.
-fn add_to_submission(state: &mut impl Store, task: u64, check: &Check) -> Result<(), Fault> {
+fn add_to_submission(state: &mut dyn Store, task: u64, check: &Check) -> Result<(), Fault> {
     let range = tables::STEPS.prefix_range::<u64>(task);
     let latest = tables::STEPS
         .rows(&*state, range, Direction::Reverse)
@@ -102,7 +102,7 @@ fn add_to_submission(state: &mut impl Store, task: u64, check: &Check) -> Result
 
 /// Records a failed check, and returns the task to its owner.
 pub(super) fn fail(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     check: &Check,
 ) -> Result<(), CommandError> {
@@ -113,10 +113,7 @@ pub(super) fn fail(
 }
 
 /// Gives the owner another turn after a failed check or commit, or else asks a person.
-pub(super) fn try_again(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-) -> Result<(), CommandError> {
+pub(super) fn try_again(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
     let failures = card.work.check_failures.unwrap_or_default().saturating_add(1);
     card.work.check_failures = Some(failures);
     if failures > CHECK_FAILURES_MAX {

@@ -14,14 +14,14 @@ use crate::command::repos::Check;
 use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::rejection::Rejection;
-use crate::store::{Fault, Store};
+use crate::store::Fault;
 use crate::wording::{Approval, Reason};
 use crate::{VERSION_NOTIFICATIONS, people, tally, tokens};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
 pub(super) fn submit(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     text: &str,
     evidence: &Evidence,
@@ -65,7 +65,7 @@ pub(super) fn submit(
 
 /// Asks the approver, or else the author, to review the caller's submission.
 pub(super) fn ask_approver(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     text: &str,
     evidence: &Evidence,
@@ -82,7 +82,7 @@ pub(super) fn ask_approver(
 
 /// Opens the review to any person.
 pub(super) fn open_review_to_people(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     why: &str,
 ) -> Result<(), Fault> {
@@ -110,7 +110,7 @@ fn check_reviewer(card: &Card, action: Action) -> Result<(), Rejection> {
 }
 
 pub(super) fn accept(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     why: &str,
 ) -> Result<(), CommandError> {
@@ -135,7 +135,7 @@ pub(super) fn accept(
 
 /// Finishes a task that was accepted and, if it has to, has landed.
 pub(super) fn finish(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     approval: String,
 ) -> Result<(), Fault> {
@@ -147,7 +147,7 @@ pub(super) fn finish(
 }
 
 /// Returns the acceptance summary that is stored with the task.
-fn reason(context: &Context<'_, impl Store>, card: &Card, why: &str) -> Result<String, Fault> {
+fn reason(context: &Context<'_>, card: &Card, why: &str) -> Result<String, Fault> {
     let shown = last_submission(context.state, card.task.id)?
         .and_then(|step| step.evidence)
         .unwrap_or_default();
@@ -163,7 +163,7 @@ fn reason(context: &Context<'_, impl Store>, card: &Card, why: &str) -> Result<S
 }
 
 pub(super) fn request_changes(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     why: &str,
 ) -> Result<(), CommandError> {
@@ -176,7 +176,7 @@ pub(super) fn request_changes(
 }
 
 pub(super) fn reopen(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     why: &str,
 ) -> Result<(), CommandError> {
@@ -194,7 +194,7 @@ pub(super) fn reopen(
     Ok(rework(context, card)?)
 }
 
-fn rework(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), Fault> {
+fn rework(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
     tally::count(context.state, "tasks_returned")?;
     card.work.returns = card.work.returns.saturating_add(1);
     if card.is_by_person() {
@@ -210,10 +210,7 @@ fn rework(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), 
 }
 
 /// Gives a submitted task back to its owner, or makes it wait for a machine that can resume it.
-pub(super) fn give_back(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-) -> Result<(), Fault> {
+pub(super) fn give_back(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
     if let Some(why) = leases::over_limit(&card.work) {
         return card.escalate(context, &why);
     }

@@ -21,7 +21,7 @@ use crate::conversations::{self, CallerRow, node_state};
 use crate::due::{self, Due};
 use crate::limits::team;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, KeyRange, Read, Store};
+use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::wording::Reason;
 use crate::{VERSION_TEAMS, cluster, people, tables, tally};
 
@@ -41,15 +41,12 @@ pub fn is_in_project(path: &str, project: &str) -> bool {
 }
 
 /// Schedules a scheduler run, if any task is ready.
-pub(crate) fn schedule_assignment(context: &mut Context<'_, impl Store>) -> Result<(), Fault> {
+pub(crate) fn schedule_assignment(context: &mut Context<'_>) -> Result<(), Fault> {
     schedule_assignment_from(context, 0)
 }
 
 /// Schedules a scheduler run that starts at the task `first`.
-pub(super) fn schedule_assignment_from(
-    context: &mut Context<'_, impl Store>,
-    first: u64,
-) -> Result<(), Fault> {
+pub(super) fn schedule_assignment_from(context: &mut Context<'_>, first: u64) -> Result<(), Fault> {
     if context.version < VERSION_TEAMS
         || next(context.state, Stage::Ready.number(), first)?.is_none()
     {
@@ -74,7 +71,7 @@ pub(super) fn has_priority(work: &Work) -> bool {
 /// Gives a task back to its previous owner. Returns `false` if that needs an agent for which no
 /// machine has capacity now.
 pub(super) fn resume(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     machines: &Machines,
 ) -> Result<bool, Fault> {
@@ -96,7 +93,7 @@ pub(super) fn resume(
 /// capacity; `None` if the machine does not offer the project. A task without a started agent needs
 /// no capacity.
 pub(super) fn find_capacity(
-    state: &impl Read,
+    state: &dyn Read,
     machines: &Machines,
     work: &mut Work,
 ) -> Result<Option<bool>, Fault> {
@@ -109,11 +106,7 @@ pub(super) fn find_capacity(
 }
 
 /// Starts a new agent for a task. Returns `false` if no machine can do that now.
-fn start(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-    machines: &Machines,
-) -> Result<bool, Fault> {
+fn start(context: &mut Context<'_>, card: &mut Card, machines: &Machines) -> Result<bool, Fault> {
     if !card.work.is_confirmed || card.work.owner.is_some() {
         return Ok(false);
     }
@@ -132,7 +125,7 @@ fn start(
 
 /// Schedules a run if a conversation has begun to wait for messages, or now waits in another place.
 pub(crate) fn on_status_change(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     before: &CallerRow,
     after: &CallerRow,
 ) -> Result<(), Fault> {
@@ -146,7 +139,7 @@ fn timer(first: u64) -> Due {
 }
 
 /// Returns the oldest task under a number in the index of stages, from this one on.
-fn next(state: &impl Read, stage: u8, first: u64) -> Result<Option<u64>, Fault> {
+fn next(state: &dyn Read, stage: u8, first: u64) -> Result<Option<u64>, Fault> {
     let start = tables::STAGES.key((stage, first));
     let range = KeyRange { start, ..tables::STAGES.prefix_range::<u8>(stage) };
     tables::STAGES.keys(state, range, Direction::Forward).next().map(|key| Ok(key?.1)).transpose()
@@ -159,10 +152,7 @@ fn is_idle(row: &CallerRow) -> bool {
 }
 
 /// Assigns a batch of tasks, oldest first, and sets the timer again if more are ready.
-pub(crate) fn assign_ready(
-    context: &mut Context<'_, impl Store>,
-    due: &Due,
-) -> Result<Reply, CommandError> {
+pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let mut candidates = Candidates::load(context.state)?;
     let (mut first, mut assigned) = (due.generation, 0_usize);
     for scanned in 0..=team::SCAN_MAX {
@@ -201,7 +191,7 @@ struct Candidates {
 }
 
 impl Candidates {
-    fn load(state: &impl Read) -> Result<Self, Fault> {
+    fn load(state: &dyn Read) -> Result<Self, Fault> {
         let machines = Machines::load(state)?;
         let is_open = |node| {
             let is_over_budget = machines.get(node).is_some_and(|it| it.config.is_over_budget);
@@ -226,7 +216,7 @@ impl Candidates {
 
     /// Returns the conversation that gets a task. A task that was given up does not wait for an
     /// idle one.
-    fn conversation_for(&self, state: &impl Read, card: &Card) -> Result<Option<String>, Fault> {
+    fn conversation_for(&self, state: &dyn Read, card: &Card) -> Result<Option<String>, Fault> {
         let Card { task, work, .. } = card;
         if let Some(owner) = &work.owner {
             return Ok((!is_machine_over_budget(state, owner)?).then(|| owner.clone()));

@@ -13,13 +13,13 @@ use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::store::{Read, Store};
+use crate::store::Read;
 use crate::tasks::Task;
 use crate::wording::Reason;
 use crate::{VERSION_OUTCOMES, conversations, people, repos, tables, texts};
 
 pub(super) fn run(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: u64,
     epoch: Option<u64>,
     text: &str,
@@ -61,7 +61,7 @@ pub(super) fn run(
 /// Applies `update_task` to a task with criteria, and returns the updated task: `running` claims
 /// it, and progress renews its lease.
 pub(super) fn follow_update(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     task: Task,
     change: &TaskChange,
 ) -> Result<Task, CommandError> {
@@ -91,7 +91,7 @@ pub(super) fn follow_update(
 }
 
 /// Checks that the caller is currently working on the task.
-fn check_own(state: &impl Read, card: &Card) -> Result<(), CommandError> {
+fn check_own(state: &dyn Read, card: &Card) -> Result<(), CommandError> {
     if card.work.workers().contains(&card.by) {
         return Ok(());
     }
@@ -105,11 +105,7 @@ fn check_own(state: &impl Read, card: &Card) -> Result<(), CommandError> {
     Err(card.conflict(&why).into())
 }
 
-fn confirm(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-    text: &str,
-) -> Result<(), CommandError> {
+fn confirm(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(), CommandError> {
     people::check_person(context)?;
     let why = "there is nothing to confirm";
     card.check_stage(Action::Confirm, why)?;
@@ -132,7 +128,7 @@ fn confirm(
     Ok(scheduler::schedule_assignment(context)?)
 }
 
-fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), CommandError> {
+fn claim(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
     let by = card.by.clone();
     if let Some(owner) = card.work.owner.as_ref().filter(|owner| **owner != by) {
         let why = format!(
@@ -158,7 +154,7 @@ fn claim(context: &mut Context<'_, impl Store>, card: &mut Card) -> Result<(), C
 }
 
 fn assign(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     card: &mut Card,
     owner: Option<&str>,
     tokens_max: Option<u64>,
@@ -193,11 +189,7 @@ fn assign(
     Ok(scheduler::schedule_assignment(context)?)
 }
 
-fn cancel(
-    context: &mut Context<'_, impl Store>,
-    card: &mut Card,
-    why: &str,
-) -> Result<(), CommandError> {
+fn cancel(context: &mut Context<'_>, card: &mut Card, why: &str) -> Result<(), CommandError> {
     card.check_can_manage()?;
     card.check_stage(Action::Cancel, "it can no longer be cancelled")?;
     if why.chars().count() < team::REASON_CHARS_MIN {

@@ -71,7 +71,7 @@ pub enum Waiting {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn waiting_for(state: &impl Read, task: &Task) -> Result<Option<Waiting>, Fault> {
+pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fault> {
     let Some(work) = &task.work else { return Ok(None) };
     let blocked = work.code.as_ref().and_then(|code| code.blocked.clone()).map(Waiting::Blocked);
     Ok(match work.stage {
@@ -91,7 +91,7 @@ pub fn waiting_for(state: &impl Read, task: &Task) -> Result<Option<Waiting>, Fa
     })
 }
 
-fn dependencies(state: &impl Read, work: &Work) -> Result<Waiting, Fault> {
+fn dependencies(state: &dyn Read, work: &Work) -> Result<Waiting, Fault> {
     let mut open = Vec::new();
     for needed in &work.needs {
         if stage_of(state, *needed)?.is_some_and(|stage| stage != Stage::Done) {
@@ -101,7 +101,7 @@ fn dependencies(state: &impl Read, work: &Work) -> Result<Waiting, Fault> {
     Ok(Waiting::Dependencies(open))
 }
 
-fn queue(state: &impl Read, task: u64, work: &Work) -> Result<Option<Waiting>, Fault> {
+fn queue(state: &dyn Read, task: u64, work: &Work) -> Result<Option<Waiting>, Fault> {
     let Some(code) = work.code.as_ref().filter(|code| code.merger.is_none()) else {
         return Ok(None);
     };
@@ -115,7 +115,7 @@ fn queue(state: &impl Read, task: u64, work: &Work) -> Result<Option<Waiting>, F
 /// A machine that cannot take a task, with its offer for the task.
 type Refusing<'a> = (&'a Machine, &'a Offer, Obstacle);
 
-fn assignment(state: &impl Read, work: &Work) -> Result<Option<Waiting>, Fault> {
+fn assignment(state: &dyn Read, work: &Work) -> Result<Option<Waiting>, Fault> {
     let machines = Machines::load(state)?;
     let mut verdicts = Vec::new();
     if let Some(started) = work.started.as_ref().filter(|_| work.repo().is_none()) {
@@ -145,7 +145,7 @@ fn assignment(state: &impl Read, work: &Work) -> Result<Option<Waiting>, Fault> 
 }
 
 /// Explains a task for whose project no machine is a worker.
-fn without_worker(state: &impl Read, machines: &Machines, work: &Work) -> Result<Waiting, Fault> {
+fn without_worker(state: &dyn Read, machines: &Machines, work: &Work) -> Result<Waiting, Fault> {
     let needs_worker = work.started.is_some() || machines.needs_worker(work);
     let peers = conversations::peers(state, None, usize::MAX)?;
     let is_known = work.project.is_empty()
@@ -162,7 +162,7 @@ fn without_worker(state: &impl Read, machines: &Machines, work: &Work) -> Result
 
 /// Explains a task by the machines that are closest to taking it.
 fn briefest(
-    state: &impl Read,
+    state: &dyn Read,
     work: &Work,
     mut refusing: Vec<Refusing<'_>>,
 ) -> Result<Option<Waiting>, Fault> {

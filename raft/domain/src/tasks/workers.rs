@@ -18,7 +18,7 @@ use crate::limits::repos::AGENTS_MAX;
 use crate::limits::{self, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::WORKER_CONFIGS;
 use crate::{VERSION_REPOSITORIES, conversations, events, people, repos, texts};
 
@@ -77,14 +77,11 @@ impl WorkerConfig {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn worker_configs(state: &impl Read) -> Result<BTreeMap<NodeId, WorkerConfig>, Fault> {
+pub fn worker_configs(state: &dyn Read) -> Result<BTreeMap<NodeId, WorkerConfig>, Fault> {
     WORKER_CONFIGS.rows(state, WORKER_CONFIGS.all(), Direction::Forward).collect()
 }
 
-pub(super) fn offer(
-    context: &mut Context<'_, impl Store>,
-    offer: &Offer,
-) -> Result<Reply, CommandError> {
+pub(super) fn offer(context: &mut Context<'_>, offer: &Offer) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
     let project = plans::project_name("project", &offer.project)?;
     if offer.max_agents > 0 && offer.repo.is_some() {
@@ -103,7 +100,7 @@ pub(super) fn offer(
 
 /// Replaces this machine's offer of a project; one for no agents withdraws it.
 pub(crate) fn replace_offer(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     by: &str,
     offer: Offer,
 ) -> Result<Reply, CommandError> {
@@ -155,7 +152,7 @@ fn check_offer(offer: &Offer) -> Result<(), Rejection> {
 
 /// Withdraws this machine's offer for a repository that it has stopped holding.
 pub(crate) fn withdraw_offer_in(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     by: &str,
     repo: &str,
 ) -> Result<Reply, CommandError> {
@@ -168,7 +165,7 @@ pub(crate) fn withdraw_offer_in(
 
 /// Replaces the other agents of this machine's offer for a repository, if it has one.
 pub(crate) fn set_other_agents(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     repo: &str,
     agents: Vec<String>,
 ) -> Result<Reply, CommandError> {
@@ -183,10 +180,7 @@ pub(crate) fn set_other_agents(
 }
 
 /// Pauses an agent on this machine, or replaces its pause. Tasks in progress are not affected.
-pub(crate) fn pause(
-    context: &mut Context<'_, impl Store>,
-    pause: Pause,
-) -> Result<Reply, CommandError> {
+pub(crate) fn pause(context: &mut Context<'_>, pause: Pause) -> Result<Reply, CommandError> {
     texts::check_line("agent", &pause.agent, limits::AGENT_NAME_CHARS_MAX)?;
     let mut config = own_config(context)?;
     let mut pauses = config.take_other_pauses(&pause.agent);
@@ -199,10 +193,7 @@ pub(crate) fn pause(
     save(context, &config)
 }
 
-pub(crate) fn unpause(
-    context: &mut Context<'_, impl Store>,
-    agent: &str,
-) -> Result<Reply, CommandError> {
+pub(crate) fn unpause(context: &mut Context<'_>, agent: &str) -> Result<Reply, CommandError> {
     let mut config = own_config(context)?;
     let pauses = config.take_other_pauses(agent);
     config.pauses = (!pauses.is_empty()).then_some(pauses);
@@ -210,7 +201,7 @@ pub(crate) fn unpause(
 }
 
 pub(super) fn set_token_limit(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     tokens_a_day: Option<u64>,
 ) -> Result<Reply, CommandError> {
     people::check_person(context)?;
@@ -226,14 +217,14 @@ pub(super) fn set_token_limit(
 }
 
 /// Returns whether the id belongs to a conversation whose machine has used up its daily tokens.
-pub(super) fn is_machine_over_budget(state: &impl Read, id: &str) -> Result<bool, Fault> {
+pub(super) fn is_machine_over_budget(state: &dyn Read, id: &str) -> Result<bool, Fault> {
     let row = conversations::caller_row(state, id)?.filter(|_| !people::is_person(id));
     let config = row.map(|row| WORKER_CONFIGS.get(state, row.home)).transpose()?.flatten();
     Ok(config.is_some_and(|config| config.is_over_budget))
 }
 
 pub(super) fn set_over_budget(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     is_over_budget: bool,
 ) -> Result<Reply, CommandError> {
     let before = own_config(context)?;
@@ -245,23 +236,17 @@ pub(super) fn set_over_budget(
 
 /// Deletes a removed member's configuration. Its tasks of repositories fail over, and the leases of
 /// the others expire by themselves.
-pub(crate) fn forget_member(
-    context: &mut Context<'_, impl Store>,
-    node: NodeId,
-) -> Result<(), Fault> {
+pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     WORKER_CONFIGS.delete_if_present(context.state, node)?;
     failover::schedule_failover(context)?;
     scheduler::schedule_assignment(context)
 }
 
-fn own_config(context: &Context<'_, impl Store>) -> Result<WorkerConfig, Fault> {
+fn own_config(context: &Context<'_>) -> Result<WorkerConfig, Fault> {
     Ok(WORKER_CONFIGS.get(context.state, context.node)?.unwrap_or_default())
 }
 
-fn save(
-    context: &mut Context<'_, impl Store>,
-    config: &WorkerConfig,
-) -> Result<Reply, CommandError> {
+fn save(context: &mut Context<'_>, config: &WorkerConfig) -> Result<Reply, CommandError> {
     if config.offers.is_empty() && config.tokens_a_day.is_none() {
         WORKER_CONFIGS.delete_if_present(context.state, context.node)?;
     } else {

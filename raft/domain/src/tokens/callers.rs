@@ -42,7 +42,7 @@ pub(crate) fn token_at_version(version: u32, id: &str) -> Option<&str> {
 ///
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn online_agents(state: &impl Read, token: &str) -> Result<Vec<CallerRow>, Fault> {
+pub fn online_agents(state: &dyn Read, token: &str) -> Result<Vec<CallerRow>, Fault> {
     let mut ids = Vec::from_iter(NAMES.get(state, token)?);
     let numbered = NAMES.text_prefix_range(&format!("{token}#"));
     for row in NAMES.rows(state, numbered, Direction::Forward).take(crate::limits::PEERS_SCAN_MAX) {
@@ -57,7 +57,7 @@ pub fn online_agents(state: &impl Read, token: &str) -> Result<Vec<CallerRow>, F
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn conversation_of_process(
-    state: &impl Read,
+    state: &dyn Read,
     token: &str,
     process: &str,
 ) -> Result<Option<String>, Fault> {
@@ -66,7 +66,7 @@ pub fn conversation_of_process(
 }
 
 pub(super) fn bind_process(
-    context: &mut Context<'_, impl Store>,
+    context: &mut Context<'_>,
     process: &str,
     conversation: &str,
 ) -> Result<(), CommandError> {
@@ -85,21 +85,18 @@ pub(super) fn bind_process(
 }
 
 /// Returns the refusal of any command whose actor belongs to a token and may not act.
-pub(crate) fn refuse_actor(context: &Context<'_, impl Store>) -> Result<Option<Rejection>, Fault> {
+pub(crate) fn refuse_actor(context: &Context<'_>) -> Result<Option<Rejection>, Fault> {
     let Actor::Caller(id) = context.actor else { return Ok(None) };
     refusal(context, id, context.caller)
 }
 
 /// Returns whether a node's report may keep or bring a caller online.
-pub(crate) fn may_be_online(
-    context: &Context<'_, impl Store>,
-    caller: &CallerRow,
-) -> Result<bool, Fault> {
+pub(crate) fn may_be_online(context: &Context<'_>, caller: &CallerRow) -> Result<bool, Fault> {
     Ok(refusal(context, &caller.id, Some(caller))?.is_none())
 }
 
 fn refusal(
-    context: &Context<'_, impl Store>,
+    context: &Context<'_>,
     id: &str,
     row: Option<&CallerRow>,
 ) -> Result<Option<Rejection>, Fault> {
@@ -126,7 +123,7 @@ fn refusal(
     Ok(None)
 }
 
-fn is_valid(context: &Context<'_, impl Store>, name: &str) -> Result<bool, Fault> {
+fn is_valid(context: &Context<'_>, name: &str) -> Result<bool, Fault> {
     Ok(by_name(context.state, name)?.is_some_and(|token| token.is_valid(context.now.at)))
 }
 
@@ -137,23 +134,23 @@ fn ended(token: &str) -> Rejection {
     ))
 }
 
-fn caller_count(state: &impl Read, token: &str) -> Result<u64, Fault> {
+fn caller_count(state: &dyn Read, token: &str) -> Result<u64, Fault> {
     Ok(TOKEN_CALLERS.get(state, token)?.unwrap_or_default())
 }
 
 /// Counts a new conversation or instance of a token.
-pub(crate) fn count_caller(state: &mut impl Store, token: &str) -> Result<(), Fault> {
+pub(crate) fn count_caller(state: &mut dyn Store, token: &str) -> Result<(), Fault> {
     let count = caller_count(state, token)?.saturating_add(1);
     TOKEN_CALLERS.put(state, token, &count)
 }
 
 /// Returns whether removing a caller changes the count of a token.
-pub(crate) fn is_counted(state: &impl Read, id: &str) -> Result<bool, Fault> {
+pub(crate) fn is_counted(state: &dyn Read, id: &str) -> Result<bool, Fault> {
     token_of(id).map_or(Ok(false), |token| TOKEN_CALLERS.has(state, token))
 }
 
 /// Stops counting a caller that is removed.
-pub(crate) fn forget_caller(state: &mut impl Store, id: &str) -> Result<(), Fault> {
+pub(crate) fn forget_caller(state: &mut dyn Store, id: &str) -> Result<(), Fault> {
     let Some(token) = token_of(id) else { return Ok(()) };
     match caller_count(state, token)?.checked_sub(1) {
         None => Ok(()),

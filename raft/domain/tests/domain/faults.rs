@@ -103,7 +103,7 @@ fn damaged_rows_are_faults_or_harmless() {
 }
 
 /// Runs every query.
-fn run_queries(state: &impl Read) -> Result<(), Fault> {
+fn run_queries(state: &dyn Read) -> Result<(), Fault> {
     let room = Room::Global;
     invariants::check(state)?;
     cluster::info(state)?;

@@ -17,7 +17,7 @@ fn writes() -> impl Strategy<Value = Vec<Write>> {
     proptest::collection::vec((key(), value), 0..30)
 }
 
-fn write(store: &mut impl Store, model: &mut BTreeMap<Vec<u8>, Vec<u8>>, writes: &[Write]) {
+fn write(store: &mut dyn Store, model: &mut BTreeMap<Vec<u8>, Vec<u8>>, writes: &[Write]) {
     for (key, value) in writes {
         match value {
             Some(value) => {
@@ -32,11 +32,11 @@ fn write(store: &mut impl Store, model: &mut BTreeMap<Vec<u8>, Vec<u8>>, writes:
     }
 }
 
-fn rows(state: &impl Read, range: &KeyRange, direction: Direction) -> Vec<(Vec<u8>, Vec<u8>)> {
+fn rows(state: &dyn Read, range: &KeyRange, direction: Direction) -> Vec<(Vec<u8>, Vec<u8>)> {
     state.scan(range.clone(), direction).map(Result::unwrap).collect()
 }
 
-fn compare(state: &impl Read, model: &BTreeMap<Vec<u8>, Vec<u8>>, range: &KeyRange) {
+fn compare(state: &dyn Read, model: &BTreeMap<Vec<u8>, Vec<u8>>, range: &KeyRange) {
     let mut expected: Vec<_> = model
         .iter()
         .filter(|(key, _)| **key >= range.start)

@@ -44,7 +44,7 @@ impl Client {
     }
 }
 
-fn value_of(state: &impl Read, key: Option<&str>) -> Result<Value, Fault> {
+fn value_of(state: &dyn Read, key: Option<&str>) -> Result<Value, Fault> {
     if let Some(key) = key {
         let document = documents::document(state, key)?;
         return Ok(Value::Register(document.map(|document| document.title.parse().unwrap())));

@@ -36,7 +36,7 @@ pub(super) struct Board {
 }
 
 impl Board {
-    pub(super) fn read(state: &impl Read) -> Result<Self, Fault> {
+    pub(super) fn read(state: &dyn Read) -> Result<Self, Fault> {
         let mut board = Self { repo: repos::repository(state, ROOT)?, tasks: BTreeMap::new() };
         for id in 1..u64::MAX {
             let Some(task) = tasks::task(state, id)? else { break };

@@ -165,7 +165,7 @@ async fn show(context: &Context, call: &Call<'_>, id: u64) -> ToolResult {
 }
 
 /// Returns a task with its text, its history and its latest submission.
-fn details(state: &impl Read, id: u64) -> Result<Option<BoardOutput>, Fault> {
+fn details(state: &dyn Read, id: u64) -> Result<Option<BoardOutput>, Fault> {
     let Some(task) = task_with_text(state, id)? else { return Ok(None) };
     let message = view::describe(&task);
     let (steps, evidence) = view::history(state, id)?;
@@ -174,7 +174,7 @@ fn details(state: &impl Read, id: u64) -> Result<Option<BoardOutput>, Fault> {
 
 /// Returns the result of an action. Only a claim returns the details, which its caller needs next.
 fn outcome(
-    state: &impl Read,
+    state: &dyn Read,
     call: &Call<'_>,
     request: &Request,
 ) -> Result<Option<BoardOutput>, Fault> {
@@ -201,7 +201,7 @@ fn outcome(
 }
 
 /// Returns the tasks with criteria that wait for a person.
-pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::Task>, Fault> {
+pub(crate) fn waiting_for(state: &dyn Read, person: &str) -> Result<Vec<tasks::Task>, Fault> {
     let is_with_first_reviewer =
         |work: &tasks::Work| matches!(tasks::first_review_machine(state, work), Ok(Some(_)));
     let waits = |work: &tasks::Work| {
@@ -234,7 +234,7 @@ pub(crate) fn waiting_for(state: &impl Read, person: &str) -> Result<Vec<tasks::
     Ok(found)
 }
 
-fn list(state: &impl Read) -> Result<BoardOutput, Fault> {
+fn list(state: &dyn Read) -> Result<BoardOutput, Fault> {
     let (mut tasks, mut more_in) = (Vec::new(), Vec::new());
     for stage in LISTED {
         let limit = if stage == Stage::Done { DONE_MAX } else { STAGE_MAX };

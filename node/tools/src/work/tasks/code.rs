@@ -18,7 +18,7 @@ pub(super) fn permits(task: &Task, action: tasks::Action) -> bool {
 }
 
 /// Returns a task's commits, without its check.
-pub(super) fn code(state: &impl Read, task: &Task, work: &Work) -> Result<Option<Code>, Fault> {
+pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<Code>, Fault> {
     let Some(row) = &work.code else { return Ok(None) };
     let repo = repos::repository(state, &row.repo)?.unwrap_or_default();
     // The task of an offer does not land, even if its history is that of an added repository.
@@ -56,7 +56,7 @@ pub(super) fn code(state: &impl Read, task: &Task, work: &Work) -> Result<Option
 }
 
 /// Returns a task's latest check. Finding it reads the task's history, so lists leave it out.
-pub(super) fn last_check(state: &impl Read, task: u64) -> Result<Option<Check>, Fault> {
+pub(super) fn last_check(state: &dyn Read, task: u64) -> Result<Option<Check>, Fault> {
     // The check of an earlier result says nothing about a question.
     let work = tasks::task(state, task)?.and_then(|task| task.work);
     if work.is_some_and(|work| work.outcome() != tasks::Outcome::Result) {

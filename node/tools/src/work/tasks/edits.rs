@@ -50,7 +50,7 @@ pub(super) async fn run(
 }
 
 /// Returns whether a task's latest submission lists all of its files, and not this one.
-fn is_unsubmitted(state: &impl Read, task: u64, file: &str) -> Result<bool, Fault> {
+fn is_unsubmitted(state: &dyn Read, task: u64, file: &str) -> Result<bool, Fault> {
     let evidence = tasks::last_submission(state, task)?.and_then(|step| step.evidence);
     let files = evidence.unwrap_or_default().files;
     let is_complete = (1..limits::team::FILES_MAX).contains(&files.len());

@@ -35,7 +35,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    fn matches(&self, state: &impl Read, row: &tasks::Task) -> Result<bool, Fault> {
+    fn matches(&self, state: &dyn Read, row: &tasks::Task) -> Result<bool, Fault> {
         let project = row.work.as_ref().map_or("", |work| &work.project);
         let is_in_project = |wanted: &String| wanted.to_lowercase() == project.to_lowercase();
         let is_match = (self.stages.is_empty() || self.stages.contains(&view::stage(row.stage())))
@@ -80,7 +80,7 @@ pub struct Board {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn board(state: &impl Read, filter: &Filter) -> Result<Board, Fault> {
+pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
     let mut board = Board::default();
     for stage in LISTED {
         let limit = if stage == tasks::Stage::Done { DONE_MAX } else { STAGE_MAX };
@@ -119,7 +119,7 @@ pub struct Page {
 /// # Errors
 /// If the local state cannot be read.
 pub fn list(
-    state: &impl Read,
+    state: &dyn Read,
     filter: &Filter,
     mut before: Option<u64>,
     limit: usize,
@@ -143,7 +143,7 @@ pub fn list(
     Ok(Page { tasks: found, next: before })
 }
 
-fn with_check(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
+fn with_check(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
     let mut task = to_task(state, row)?;
     let commits = task.board.as_mut().and_then(|work| work.code.as_mut());
     if let Some(commits) = commits.filter(|commits| commits.commit.is_some()) {
@@ -156,7 +156,7 @@ fn with_check(state: &impl Read, row: &tasks::Task) -> Result<Task, Fault> {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn last_check(state: &impl Read, task: u64) -> Result<Option<Check>, Fault> {
+pub fn last_check(state: &dyn Read, task: u64) -> Result<Option<Check>, Fault> {
     code::last_check(state, task)
 }
 
@@ -179,7 +179,7 @@ pub struct Choices {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn choices(state: &impl Read) -> Result<Choices, Fault> {
+pub fn choices(state: &dyn Read) -> Result<Choices, Fault> {
     let peers = conversations::peers(state, None, NAMES_MAX)?.into_iter();
     let peers = peers.filter(|peer| peer.id.contains(':') && !peer.name.is_empty());
     let added = repos::all(state)?.into_iter().filter(|repo| repo.target.is_some());

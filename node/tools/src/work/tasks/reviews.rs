@@ -99,7 +99,7 @@ pub async fn load(
     Ok(Fresh { value: value.ok_or_else(|| task_not_found("id", given))?, applied, stale })
 }
 
-fn review(state: &impl Read, id: u64, number: Option<u32>) -> Result<Option<Review>, Fault> {
+fn review(state: &dyn Read, id: u64, number: Option<u32>) -> Result<Option<Review>, Fault> {
     let (Some(row), Some(task)) = (tasks::task(state, id)?, task_with_text(state, id)?) else {
         return Ok(None);
     };
@@ -136,7 +136,7 @@ fn git(work: &Work, Commits { base, result }: Commits) -> Option<Changes> {
 }
 
 /// Returns the submissions that a task's history still has, newest first.
-fn submissions(state: &impl Read, id: u64, work: &Work) -> Result<Vec<Submission>, Fault> {
+fn submissions(state: &dyn Read, id: u64, work: &Work) -> Result<Vec<Submission>, Fault> {
     let (converted, _evidence) = view::history(state, id)?;
     let (mut all, mut next) = (Vec::new(), Submission::default());
     let mut number = work.submissions;

@@ -21,11 +21,7 @@ const DIGEST_CHARS_MAX: usize = 200;
 const FAILURE_CHARS_MAX: usize = 300;
 
 /// Converts the criteria, assignment and review of a task.
-pub(crate) fn work(
-    state: &impl Read,
-    task: &tasks::Task,
-    row: &tasks::Work,
-) -> Result<Work, Fault> {
+pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> Result<Work, Fault> {
     let named = |id: &Option<String>| id.as_ref().map(|id| participant(state, id)).transpose();
     let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
     let moment = |tick: u64| {
@@ -66,7 +62,7 @@ pub(crate) fn work(
 }
 
 /// Returns why a task needs a person, with the failure that led to it.
-fn trouble(state: &impl Read, task: u64, row: &tasks::Work) -> Result<Option<String>, Fault> {
+fn trouble(state: &dyn Read, task: u64, row: &tasks::Work) -> Result<Option<String>, Fault> {
     let Some(reason) = &row.attention_reason else { return Ok(None) };
     if row.stage != tasks::Stage::Escalated {
         return Ok(Some(reason.clone()));
@@ -173,7 +169,7 @@ fn describe_due_date(Promise { by, at, state }: &Promise) -> String {
 }
 
 /// Names the machines that have reached their daily limit, if one of these tasks is ready.
-pub(super) fn token_limit_note(state: &impl Read, tasks: &[Task]) -> Result<String, Fault> {
+pub(super) fn token_limit_note(state: &dyn Read, tasks: &[Task]) -> Result<String, Fault> {
     let mut names = Vec::new();
     if tasks.iter().flat_map(|task| &task.board).any(|work| work.stage == Stage::Ready) {
         for (node, _) in
@@ -197,7 +193,7 @@ pub(super) fn token_limit_note(state: &impl Read, tasks: &[Task]) -> Result<Stri
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
+pub fn history(state: &dyn Read, task: u64) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
     let (mut steps, mut last) = (Vec::new(), None);
     for step in tasks::steps(state, task) {
         let step = step?;
@@ -226,7 +222,7 @@ pub fn history(state: &impl Read, task: u64) -> Result<(Vec<Step>, Option<Eviden
 }
 
 /// Returns the newest 50 messages in the reader's rooms since its work on a task began.
-pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<String>, Fault> {
+pub(super) fn digest(state: &dyn Read, reader: &str, task: u64) -> Result<Vec<String>, Fault> {
     let began =
         tasks::task(state, task)?.and_then(|task| task.work).map_or(0, |work| work.began_at);
     let joined = meetings::news(state, reader, &[])?.into_iter().map(|news| news.meeting.room());
@@ -250,7 +246,7 @@ pub(super) fn digest(state: &impl Read, reader: &str, task: u64) -> Result<Vec<S
     Ok(more.into_iter().chain(lines.into_iter().map(|(_, line)| line)).collect())
 }
 
-fn promise(state: &impl Read, row: &tasks::Promise) -> Result<Promise, Fault> {
+fn promise(state: &dyn Read, row: &tasks::Promise) -> Result<Promise, Fault> {
     let word = match row.status {
         PromiseStatus::Asked => "asked",
         PromiseStatus::Confirmed => "confirmed",

@@ -8,7 +8,7 @@ use nexus_domain::{Fault, NodeId, Read, agents, cluster, conversations, repos};
 use nexus_node_format::{join_names, time};
 
 /// Returns why a task waits, and what to do about it.
-pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
+pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
     let Some(waiting) = tasks::waiting_for(state, task)? else { return approval(state, work) };
     let (id, placement) = (task.id, work.placement.clone().unwrap_or_default());
     Ok(Some(match waiting {
@@ -69,7 +69,7 @@ pub(super) fn reason(state: &impl Read, task: &Task, work: &Work) -> Result<Opti
 
 /// Returns a sentence if the task's agent waits for an approval. It leaves out the request, which
 /// only those who may answer it can see.
-fn approval(state: &impl Read, work: &Work) -> Result<Option<String>, Fault> {
+fn approval(state: &dyn Read, work: &Work) -> Result<Option<String>, Fault> {
     let owner = work.owner.as_deref().filter(|_| work.stage == Stage::InProgress);
     let Some((agent, session)) = owner.and_then(|id| id.split_once(':')) else { return Ok(None) };
     let is_asking =
@@ -83,7 +83,7 @@ pub(super) fn retry(id: &str) -> String {
 }
 
 fn unknown_project(
-    state: &impl Read,
+    state: &dyn Read,
     id: u64,
     work: &Work,
     mut known: Vec<String>,
@@ -130,7 +130,7 @@ fn missing_agent(id: u64, placement: &Placement, known: &[String]) -> String {
     )
 }
 
-fn pending_review(state: &impl Read, work: &Work, node: Option<NodeId>) -> Result<String, Fault> {
+fn pending_review(state: &dyn Read, work: &Work, node: Option<NodeId>) -> Result<String, Fault> {
     let profile = work.first_reviewer.as_deref().unwrap_or_default();
     let progress = match node {
         Some(node) => format!("is reviewing it on {}", names(state, &[node], "or")?),
@@ -139,7 +139,7 @@ fn pending_review(state: &impl Read, work: &Work, node: Option<NodeId>) -> Resul
     Ok(format!("Its first reviewer {profile} {progress}. A person need not wait for that."))
 }
 
-fn pending_check(state: &impl Read, checker: Option<NodeId>) -> Result<String, Fault> {
+fn pending_check(state: &dyn Read, checker: Option<NodeId>) -> Result<String, Fault> {
     let Some(node) = checker else {
         return Ok(
             "Its commit is not checked yet: no machine that may check it is available.".into()
@@ -148,7 +148,7 @@ fn pending_check(state: &impl Read, checker: Option<NodeId>) -> Result<String, F
     Ok(format!("Its commit is being checked on {}.", names(state, &[node], "or")?))
 }
 
-fn broken_workers(state: &impl Read, problems: &[(NodeId, String)]) -> Result<String, Fault> {
+fn broken_workers(state: &dyn Read, problems: &[(NodeId, String)]) -> Result<String, Fault> {
     let mut sentences = Vec::new();
     for (node, why) in problems {
         let name = names(state, &[*node], "or")?;
@@ -177,7 +177,7 @@ fn alternatives(name: &str, known: &[String]) -> String {
     suggestion(name, known).unwrap_or_else(|| format!(" (known: {}).", known.join(", ")))
 }
 
-fn names(state: &impl Read, nodes: &[NodeId], last: &str) -> Result<String, Fault> {
+fn names(state: &dyn Read, nodes: &[NodeId], last: &str) -> Result<String, Fault> {
     let mut names = Vec::new();
     for node in nodes {
         names.extend(cluster::member(state, *node)?.map(|member| member.name));
@@ -186,7 +186,7 @@ fn names(state: &impl Read, nodes: &[NodeId], last: &str) -> Result<String, Faul
 }
 
 /// Returns the sentence about who gets a new task that is ready and waits for nothing.
-pub(super) fn next_step(state: &impl Read, work: &Work) -> Result<String, Fault> {
+pub(super) fn next_step(state: &dyn Read, work: &Work) -> Result<String, Fault> {
     let mut workers = tasks::worker_configs(state)?;
     workers.retain(|_, config| config.offer_for(&work.project).is_some());
     let nodes: Vec<NodeId> = workers.into_keys().collect();
@@ -206,7 +206,7 @@ pub(super) fn next_step(state: &impl Read, work: &Work) -> Result<String, Fault>
 
 /// Returns a sentence for each dependency of a new task that is already done, which suggests a
 /// wrong id.
-pub(super) fn finished_dependencies(state: &impl Read, work: &Work) -> Result<String, Fault> {
+pub(super) fn finished_dependencies(state: &dyn Read, work: &Work) -> Result<String, Fault> {
     let mut sentences = String::new();
     for needed in &work.needs {
         if tasks::task(state, *needed)?.is_some_and(|task| task.stage() == Stage::Done) {

@@ -94,7 +94,7 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Looks up an event's target.
-    pub(super) fn load(state: &impl Read, number: u64, event: EventRow) -> Result<Self, Fault> {
+    pub(super) fn load(state: &dyn Read, number: u64, event: EventRow) -> Result<Self, Fault> {
         let event = events::for_display(state, event)?;
         let (id, mut title) = (event.target.as_deref().unwrap_or_default(), None);
         let link = match event.action.split('.').next().unwrap_or_default() {

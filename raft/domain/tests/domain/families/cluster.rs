@@ -128,10 +128,7 @@ impl Cluster {
     }
 
     /// Returns how many rows a query reads.
-    pub(crate) fn rows_read<'a, T>(
-        &'a self,
-        ask: impl FnOnce(&Counting<'a>) -> Result<T, Fault>,
-    ) -> usize {
+    pub(crate) fn rows_read<T>(&self, ask: impl FnOnce(&dyn Read) -> Result<T, Fault>) -> usize {
         let counting = Counting { store: &self.store, rows: Cell::new(0) };
         ask(&counting).unwrap();
         counting.rows.get()

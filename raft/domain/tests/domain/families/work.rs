@@ -10,9 +10,12 @@ use nexus_domain::command::{
 };
 use nexus_domain::{Fault, conversations, events, limits, mail, tasks};
 
-use super::cluster::{Cluster, Cost, Counting};
+use super::cluster::{Cluster, Cost};
 
-fn rows_read<T>(cluster: &Cluster, ask: impl FnOnce(&Counting<'_>) -> Result<T, Fault>) -> Cost {
+fn rows_read<T>(
+    cluster: &Cluster,
+    ask: impl FnOnce(&dyn nexus_domain::Read) -> Result<T, Fault>,
+) -> Cost {
     Cost { read: cluster.rows_read(ask), changed: 0 }
 }
 
