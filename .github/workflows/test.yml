@@ -32,7 +32,13 @@ jobs:
           tool: cargo-nextest
       - name: Allow user namespaces, for the agents' sandboxes and the network tests
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run
+      - name: Free disk space for the build, the real agents and the container images
+        run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+      - name: Test as root, because CI skips no test of containers or network namespaces
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - name: Return the build to the user who saves the cache
+        if: always()
+        run: sudo chown -R "$USER" "$CARGO_TARGET_DIR" ~/.cargo
 
   macos:
     runs-on: macos-15
