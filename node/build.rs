@@ -1,4 +1,4 @@
-//! Linker options of the two binaries.
+//! Linker options of the two binaries, and a check of how RocksDB was compiled.
 //!
 //! `nexus` listens on the network and contains C++, so it keeps Rust's defaults: PIE and full
 //! RELRO. `nexus-hook` runs at every step of an agent's turn, so it is linked to start quickly.
@@ -14,9 +14,28 @@ const STATIC_LIBRARIES: [(&str, &str); 2] =
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     match var_os("CARGO_CFG_TARGET_OS").unwrap_or_default().to_str() {
-        Some("macos") => embed_info_plist(),
+        Some("macos") => {
+            require_durable_rocksdb();
+            embed_info_plist();
+        }
         Some("linux") => configure_elf_linker(),
         _ => {}
+    }
+}
+
+/// Without this flag, RocksDB's writes on macOS stop in the drive's cache. `ops/cxx` adds it, but
+/// `cargo install --git` ignores the configuration that names that script.
+fn require_durable_rocksdb() {
+    const FLAG: &str = "-DHAVE_FULLFSYNC";
+    let has = |name: &str, part: &str| {
+        println!("cargo::rerun-if-env-changed={name}");
+        var_os(name).unwrap_or_default().to_string_lossy().contains(part)
+    };
+    if !has("CXX", "NEXUS_CXX") && !has("CXXFLAGS", FLAG) {
+        println!(
+            "cargo::error=this build could lose acknowledged writes in a power cut: run `ops/up` \
+             in a clone, or repeat the command with CXXFLAGS={FLAG}"
+        );
     }
 }
 

@@ -28,8 +28,9 @@ const VARIABLES: [(&str, &str); 14] = [
 ];
 
 /// The variables that only nexus itself or its tests set.
-const INTERNAL_VARIABLES: [&str; 11] = [
+const INTERNAL_VARIABLES: [&str; 12] = [
     "NEXUS_CONVERSATION_FILE",
+    "NEXUS_CXX",
     "NEXUS_GATE",
     "NEXUS_NOTIFY_FROM",
     "NEXUS_NOTIFY_KIND",
