@@ -379,6 +379,11 @@ impl Node {
         self.command_of(&binary, arguments)
     }
 
+    /// Makes the next start use the binary under test.
+    pub fn install_current_release(&mut self) {
+        self.setup.binary = None;
+    }
+
     /// Returns whether the node has the binary under test.
     pub(crate) fn is_current_release(&self) -> bool {
         self.setup.binary.as_ref().is_none_or(|binary| *binary == command::binary())

@@ -1,14 +1,21 @@
 //! An earlier release and this one share a cluster, and this one opens the earlier data folder.
 //!
-//! `ops/test --releases` builds the earlier releases, and runs these tests.
+//! `ops/test --upgrade` builds the last release, and runs its tests. `--releases` runs them all.
 
+use std::cell::Cell;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use nexus_tests::call::Caller;
 use nexus_tests::process::{Node, Setup, TIMEOUT, converge, start_voters, wait_upgraded};
-use nexus_tests::repos::{Link, PROJECT, TeamSetup};
+use nexus_tests::repos::{Link, PROJECT, Team, TeamSetup};
 use nexus_tests::wait;
 use serde_json::json;
+
+use crate::repos::assert_no_failure;
+
+/// The pause that keeps a writer below its rate limit.
+const WRITE_INTERVAL: Duration = Duration::from_millis(20);
 
 fn old_binary() -> PathBuf {
     std::env::var_os("NEXUS_TEST_OLD_BINARY").expect("NEXUS_TEST_OLD_BINARY is set").into()
@@ -79,5 +86,82 @@ async fn older_node_prevents_repositories_but_not_offers() {
         old.nexus(&["task", "accept", &id]).await;
         worker.nexus(&["task", "offer", PROJECT, "--most", "0"]).await;
         earlier.push(id);
+    }
+}
+
+/// Writes numbered documents through a node until `is_done`, and returns their ids.
+async fn write_documents(node: &Node, is_done: &Cell<bool>) -> Vec<String> {
+    let (agent, mut written) = (Caller::Codex(node.name().to_owned()), Vec::new());
+    while !is_done.get() {
+        let id = format!("{}-{}", node.name(), written.len());
+        let document = json!({"docId": id, "title": "Notes", "content": id});
+        node.http().call_as(&agent, "sync_global_doc", document, None).await.unwrap();
+        written.push(id);
+        tokio::time::sleep(WRITE_INTERVAL).await;
+    }
+    written
+}
+
+/// Upgrades one machine while the next one takes writes, and returns the acknowledged ones.
+async fn upgrade_under_writes(team: &mut Team, at: usize) -> Vec<String> {
+    let [upgraded, other] = team.machines.get_disjoint_mut([at, (at + 1) % 3]).unwrap();
+    let is_done = Cell::new(false);
+    let upgrade = async {
+        upgraded.node.terminate().await;
+        upgraded.node.install_current_release();
+        upgraded.node.start(&[]).await;
+        is_done.set(true);
+    };
+    let (written, ()) = tokio::join!(write_documents(&other.node, &is_done), upgrade);
+    let nodes: Vec<_> = team.machines.iter().map(|machine| &machine.node).collect();
+    converge(&nodes, TIMEOUT).await;
+    written
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of an earlier release"]
+async fn rolling_upgrade_keeps_writes_and_tasks_in_every_stage() {
+    let mut setup = TeamSetup::new(Link::Loopback);
+    setup.nodes.iter_mut().for_each(|node| node.binary = Some(old_binary()));
+    let mut team = setup.start_mixed().await;
+    team.create_project(&[]).await;
+    let [hold, upgraded] = ["hold", "upgraded"].map(|name| team.agent.signal_file(name));
+    let check = format!("while [ -e {hold:?} ] && [ ! -e {upgraded:?} ]; do sleep 0.2; done");
+    team.add_repository(&["--check", &check]).await;
+    let in_review = team.add_task("In review", "echo kept > reviewed.txt", &[]).await;
+    let merging = team.add_task("Merging", "echo kept > merging.txt", &[]).await;
+    team.wait_for_stage(&in_review, "review").await;
+    team.wait_for_stage(&merging, "review").await;
+    team.agent.signal("hold");
+    team.approve(&merging).await;
+    let script = "[ $turn != 1 ] || tool sh -c 'echo kept > running.txt'; await upgraded";
+    let running = team.add_task("Running", script, &[]).await;
+    team.wait_for_checkpoint(&running, "running.txt").await;
+    let waiting =
+        team.add_task("Waiting", "cp running.txt waiting.txt", &["--after", &running]).await;
+
+    let mut written = Vec::new();
+    for at in 0..team.machines.len() {
+        written.extend(Box::pin(upgrade_under_writes(&mut team, at)).await);
+    }
+    wait_upgraded(&team.available().node).await;
+    assert_eq!(team.task(&merging).await.stage(), "merging");
+    team.agent.signal("upgraded");
+
+    assert_no_failure(&team.wait_for_stage(&merging, "done").await);
+    for id in [&in_review, &running, &waiting] {
+        assert_no_failure(&team.land(id).await);
+    }
+    for machine in &team.machines {
+        machine.pull().await;
+        for name in ["reviewed.txt", "merging.txt", "running.txt", "waiting.txt"] {
+            assert_eq!(machine.read(name).as_deref(), Some("kept\n"), "{name}");
+        }
+        for id in &written {
+            let read = json!({"docId": id});
+            let found =
+                machine.node.http().call_as(&Caller::Anonymous, "get_global_doc", read, None).await;
+            assert_eq!(found.unwrap()["content"], **id);
+        }
     }
 }

@@ -48,7 +48,7 @@ async fn count_commits(machine: &Machine, subject: &str) -> usize {
 
 /// Asserts that nothing counted as the agent's failure, and that no person was asked.
 #[track_caller]
-fn assert_no_failure(task: &Task) {
+pub(crate) fn assert_no_failure(task: &Task) {
     for did in ["released", "escalated"] {
         assert!(task.steps(did).is_empty(), "{did}: {:?}", task.steps(did));
     }
