@@ -18,19 +18,19 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use connect::ProofLayer;
 use nexus_contract::http::{self, ToolAnswer, ToolCall};
 use nexus_contract::{ApiError, ErrorCode, Hint, catalog};
-use nexus_rt::{Backoff, Clock as _, SystemClock};
+use nexus_rt::{Backoff, Clock as _, SystemClock, boxed};
 use reqwest::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Map, Value};
 use tokio::time::Instant;
+pub use with_token::needs_own_node;
 
 use crate::endpoint::{Endpoint, EndpointSource};
 use crate::proof::ProofError;
-use connect::ProofLayer;
-pub use with_token::needs_own_node;
 
 /// The default timeout for a response. The node itself gives up on a write after ten seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -232,6 +232,7 @@ impl LocalNode {
     ///
     /// # Errors
     /// Fails if the node is not reachable, or refuses the request.
+    #[boxed]
     pub async fn call(&self, call: &ToolCall) -> Result<Map<String, Value>, ClientError> {
         if let Some(remote) = &self.source.remote {
             return Ok(with_token::call(Arc::clone(remote), call, self.timeout).await?);
@@ -258,6 +259,7 @@ impl LocalNode {
     /// # Errors
     /// Fails if the node refuses the call, or is down for longer than `retry_for`. The outcome is
     /// unknown if an attempt may have been executed and no response came from the log.
+    #[boxed]
     pub async fn call_with_retries(
         &self,
         call: &ToolCall,
@@ -319,6 +321,7 @@ impl LocalNode {
     ///
     /// # Errors
     /// Fails if the node is not reachable, or refuses the request.
+    #[boxed]
     pub async fn get_text(&self, path: &str) -> Result<String, ClientError> {
         let (_, bytes) = self.send(Method::GET, path, None).await?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -393,6 +396,7 @@ impl LocalNode {
     ///
     /// # Errors
     /// Fails if the node is not reachable, or refuses the request.
+    #[boxed]
     pub async fn download(&self, path: &str) -> Result<Download, ClientError> {
         let Pool { endpoint: Endpoint { url, token, .. }, http } = self.pool()?;
         let mut request = http.get(format!("{url}{path}"));
@@ -414,6 +418,7 @@ impl LocalNode {
         Err(self.refused(url, status, &bytes))
     }
 
+    #[boxed]
     async fn send(
         &self,
         method: Method,
@@ -502,6 +507,7 @@ impl Download {
     ///
     /// # Errors
     /// Fails if the connection breaks, or no data arrives within the timeout.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         match tokio::time::timeout(RESPONSE_TIMEOUT, self.response.chunk()).await {
             Ok(Ok(part)) => Ok(part),

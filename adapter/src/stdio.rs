@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nexus_contract::catalog::ToolSet;
+use nexus_rt::boxed;
 use nexus_vendors::hooks::Environment;
 use rmcp::serve_server;
 use rmcp::service::{QuitReason, ServerInitializeError};
@@ -78,6 +79,7 @@ pub enum ServeError {
 ///
 /// # Errors
 /// Fails if the client does not speak MCP, or the server's task fails.
+#[boxed]
 pub async fn serve(options: Options) -> Result<(), ServeError> {
     let (input, output) = rmcp::transport::stdio_pipes();
     serve_on(options, input, output).await

@@ -17,6 +17,7 @@ use http_body_util::{BodyExt as _, Full};
 use nexus_contract::catalog::{self, ToolSet};
 use nexus_contract::http::ToolCall;
 use nexus_contract::{ApiError, ids, limits};
+use nexus_rt::boxed;
 use rmcp::model::{ClientJsonRpcMessage, ErrorCode, JsonRpcMessage, ProtocolVersion};
 use rmcp::service::RequestContext;
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
@@ -25,6 +26,7 @@ use rmcp::{RoleServer, ServerHandler};
 use serde_json::{Map, Value, json};
 
 use crate::caller::{self, Process};
+
 #[cfg(feature = "testing")]
 use crate::fixtures::{self, WithFixtures};
 pub use crate::lost_responses::DeliveryGuard;
@@ -103,6 +105,7 @@ impl<N: Node> McpHttpServer<N> {
     ///
     /// The caller keeps the guard until the response is written. Dropping this future or the guard
     /// earlier means that the response was lost.
+    #[boxed]
     pub async fn handle(
         &self,
         mut parts: Parts,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use if_watch::tokio::IfWatcher;
+use nexus_rt::boxed;
 
 /// The wait for further changes, since a new network brings several addresses.
 const DEBOUNCE_DELAY: Duration = Duration::from_millis(50);
@@ -20,6 +21,7 @@ impl AddressChanges {
     }
 
     /// Waits until some addresses have changed.
+    #[boxed]
     pub async fn next(&mut self) {
         self.event().await;
         while tokio::time::timeout(DEBOUNCE_DELAY, self.event()).await.is_ok() {}

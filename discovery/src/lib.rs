@@ -30,17 +30,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_rt::{CancellationToken, Clock, Jobs, error_chain};
-use tokio::sync::watch;
-use tokio::time::Instant;
-
 pub use address_changes::AddressChanges;
 pub use directory::{Directory, Found, Hint, Provenance};
+use nexus_rt::{CancellationToken, Clock, Jobs, boxed, error_chain};
 pub use record::{ClusterHint, InviteId, Record, Role};
 pub use seeds::{Seed, SeedError};
 pub use source::{Activity, Announcement, Status};
-
 use source::{Intent, Sink};
+use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// The interval at which the names of seeds are resolved again during a search.
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(15);
@@ -127,6 +125,7 @@ impl Discovery {
     /// Withdraws the announcement, and waits at most `timeout` until the goodbye has been sent.
     ///
     /// Returns whether that was in time.
+    #[boxed]
     pub async fn withdraw(&self, timeout: Duration) -> bool {
         let mut status = self.sink.status.subscribe();
         self.intent.send_modify(|intent| intent.announce = None);
@@ -160,6 +159,7 @@ impl Discovery {
     ///
     /// A seed always matches. A caller that has seeds and also wants the LAN's answer uses
     /// [`Discovery::search`].
+    #[boxed]
     pub async fn find(&self, hint: Hint, timeout: Duration) -> Vec<Found> {
         let mut search = self.search(hint);
         match search.next(timeout).await {
@@ -217,6 +217,7 @@ impl Search {
     /// address.
     ///
     /// Returns `None` on timeout. Another call continues the search.
+    #[boxed]
     pub async fn next(&mut self, timeout: Duration) -> Option<Found> {
         let deadline = Instant::now() + timeout;
         loop {

@@ -7,6 +7,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::str::FromStr;
 use std::time::Duration;
 
+use nexus_rt::boxed;
+
 use crate::interfaces;
 
 /// The cluster port, for seeds that name none.
@@ -80,6 +82,7 @@ impl Seed {
     /// # Errors
     ///
     /// Fails if the name does not resolve within five seconds, or the interface does not exist.
+    #[boxed]
     pub async fn resolve(&self) -> Result<Vec<SocketAddr>, SeedError> {
         match &self.host {
             Host::Address(ip) => Ok(vec![SocketAddr::new(*ip, self.port)]),

@@ -31,13 +31,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
-
+pub use cluster::{BenchCluster, Placement, Round, Workload};
+pub use failover::{FailoverOptions, FailoverReport, IdleUse, run_failover};
 pub use file::{FileOptions, FileReport, Phase, run_file};
 pub use folder::remove_data;
 pub use http::ToolCalls;
-
-pub use cluster::{BenchCluster, Placement, Round, Workload};
-pub use failover::{FailoverOptions, FailoverReport, IdleUse, run_failover};
+use nexus_rt::boxed;
 pub use node::node_main;
 pub use process::Program;
 pub use report::{Report, StartReport, ToolReport, WriteReport};
@@ -115,6 +114,7 @@ impl Options {
 ///
 /// # Errors
 /// If a node does not start or fails, or the folder cannot be written.
+#[boxed]
 pub async fn run(options: Options) -> anyhow::Result<Report> {
     let mut report = Report::begin();
     if !options.clients.is_empty() {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, Fault, NodeId, digest};
-use nexus_rt::lock;
+use nexus_rt::{boxed, lock};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{broadcast, watch};
 
@@ -32,8 +32,7 @@ use crate::progress::Hint;
 use crate::recovery::backup::{Backup, BackupError};
 use crate::server::Server;
 use crate::start::open::{Config, MemberFile, OpenError, Start, prepare};
-use crate::start::selftest;
-use crate::start::{bind_quic, build_core, build_detours, open_folder, run_raft};
+use crate::start::{bind_quic, build_core, build_detours, open_folder, run_raft, selftest};
 use crate::store::state::View;
 use crate::transport::code;
 use crate::transport::quic::QuicTransport;
@@ -96,6 +95,7 @@ impl Cluster {
     ///
     /// # Errors
     /// See [`OpenError`]; a join that ends with `Unreachable` or `Later` may be tried again.
+    #[boxed]
     pub async fn open(config: Config, start: Start) -> Result<Self, OpenError> {
         let is_founding = matches!(start, Start::Found);
         let (member, identity) = prepare(&config, start).await?;
@@ -155,6 +155,7 @@ impl Cluster {
     ///
     /// # Errors
     /// See [`ProposeError`]. Only after `Unknown` and `DiskFull` may the write have been applied.
+    #[boxed]
     pub async fn propose(&self, request: Request) -> Result<Committed, ProposeError> {
         self.core.propose(request).await
     }
@@ -163,6 +164,7 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Self::propose`]. A command that arrives too late is rejected.
+    #[boxed]
     pub async fn propose_until(
         &self,
         request: Request,
@@ -227,6 +229,7 @@ impl Cluster {
     }
 
     /// Returns the cluster's status: the leader's view, or this node's, marked stale.
+    #[boxed]
     pub async fn status(&self) -> Status {
         self.core.status().await
     }
@@ -247,6 +250,7 @@ impl Cluster {
     }
 
     /// Waits until a quorum has confirmed a read, and returns whether it did so in time.
+    #[boxed]
     pub async fn ready(&self, timeout: Duration) -> bool {
         tokio::time::timeout(timeout, self.core.confirm()).await.unwrap_or(false)
     }
@@ -255,6 +259,7 @@ impl Cluster {
     ///
     /// # Errors
     /// See [`ProposeError`].
+    #[boxed]
     pub async fn remove(&self, node: NodeId) -> Result<(), ProposeError> {
         self.act(ClusterCommand::Remove { node }).await
     }
@@ -263,6 +268,7 @@ impl Cluster {
     ///
     /// # Errors
     /// See [`ProposeError`].
+    #[boxed]
     pub async fn describe(
         &self,
         name: Option<String>,
@@ -292,6 +298,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns a description of why there is no answer.
+    #[boxed]
     pub async fn ask(
         &self,
         node: NodeId,
@@ -305,6 +312,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the address cannot be bound; the old one is then kept.
+    #[boxed]
     pub async fn rebind(&self, bind: SocketAddr) -> Result<SocketAddr, OpenError> {
         if let Some(quic) = &self.quic {
             quic.rebind(bind).await?;
@@ -333,6 +341,7 @@ impl Cluster {
     }
 
     /// Waits until an index is applied here, and returns whether it was in time.
+    #[boxed]
     pub async fn wait_applied(&self, index: u64, timeout: Duration) -> bool {
         self.core.wait_applied(index, timeout).await
     }
@@ -355,17 +364,20 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the state cannot be read, or the snapshot cannot be written.
+    #[boxed]
     pub async fn backup(&self) -> Result<Fresh<Backup>, BackupError> {
         self.core.backup().await
     }
 
     /// Requests a snapshot, and does not wait for it.
+    #[boxed]
     pub async fn snapshot(&self) {
         self.core.snapshot().await;
     }
 
     /// Hands leadership to a voter, by default the most up-to-date one that answers. Returns
     /// whether this node no longer leads.
+    #[boxed]
     pub async fn transfer_leadership(&self, to: Option<NodeId>, timeout: Duration) -> bool {
         if !self.core.leads() {
             return true;
@@ -376,6 +388,7 @@ impl Cluster {
 
     /// Prepares for a sleep: hands this node's duties to the other members, and flushes the log.
     /// The node accepts no writes until it wakes, since their answers might not get out.
+    #[boxed]
     pub async fn prepare_for_sleep(&self, timeout: Duration) {
         let core = &self.core;
         let begun = tokio::time::Instant::now();
@@ -438,6 +451,7 @@ impl Cluster {
 
     /// Stops the node: hands leadership over, with the vote if it is the only one, flushes the log
     /// and closes the connections.
+    #[boxed]
     pub async fn shutdown(&self) {
         let core = &self.core;
         self.hand_over_duties(HAND_OVER_TIMEOUT, false).await;

@@ -26,12 +26,12 @@ mod tests;
 
 use std::time::Duration;
 
+use call::{Call, CallError};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::endpoints::{Api, EndpointRequest, EndpointView, Key};
+use nexus_rt::boxed;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-
-use call::{Call, CallError};
 
 /// The default idle timeout. A model without a GPU can take minutes to read a prompt.
 const IDLE_TIMEOUT_SECONDS: u32 = 300;
@@ -109,6 +109,7 @@ impl Endpoint {
     ///
     /// # Errors
     /// If the request is invalid, or the model does not answer.
+    #[boxed]
     pub async fn probe(request: EndpointRequest) -> Result<Self, EndpointError> {
         // Many servers support both APIs, but only function tools. `chat` converts all tools to
         // functions, so it is tried first.

@@ -12,16 +12,16 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use find::Search;
+use identity::Identities;
 use nexus_contract::agents::{Agent, AgentKind};
+use nexus_rt::boxed;
 use nexus_vendors::{Homes, Info, VendorRef};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
-
-use find::Search;
-use identity::Identities;
 
 /// Cache lifetime of the list of installed agents.
 const INSTALLED_TTL: Duration = Duration::from_secs(60);
@@ -62,6 +62,7 @@ impl Programs {
     }
 
     /// Describes each agent on this machine; `fresh` bypasses the cache.
+    #[boxed]
     pub async fn agents(&self, fresh: bool) -> Vec<Agent> {
         // Held during the search, so that concurrent callers share one.
         let mut cache = self.cache.lock().await;
@@ -98,6 +99,7 @@ impl Programs {
 
     /// Returns the binary of an agent. A binary with an ambiguous name is run once to identify it,
     /// for up to 8 seconds; afterwards [`Self::cli`] knows the result too.
+    #[boxed]
     pub async fn find(&self, kind: AgentKind) -> Option<PathBuf> {
         if let Some(program) = self.cli(kind) {
             return Some(program);

@@ -52,7 +52,7 @@ pub use exchange::{ApprovalHandler, ApprovalPrompt};
 pub use fence::Fence;
 use file::RunsFile;
 use nexus_contract::agents::{AgentKind, Run, RunEvent, RunStatus};
-use nexus_rt::{Clock, Jobs, lock};
+use nexus_rt::{Clock, Jobs, boxed, lock};
 use nexus_vendors::driver::ServerRequest;
 pub use nexus_vendors::driver::{Decision, McpServer};
 use process_tree::ProcessTree;
@@ -246,6 +246,7 @@ impl Runs {
     /// Adds a message to the current turn of a session, and returns that turn's run. `None` if
     /// there is no such run, or the agent takes no messages during a turn; use [`Runs::start`]
     /// then.
+    #[boxed]
     pub async fn add(&self, agent: AgentKind, session: &str, text: &str) -> Option<Run> {
         let (run, inputs) = {
             let table = lock(&self.0.table);
@@ -265,12 +266,14 @@ impl Runs {
     }
 
     /// Returns the sessions that are open in the agent's shared server.
+    #[boxed]
     pub async fn shared(&self, agent: AgentKind) -> BTreeSet<String> {
         shared::sessions(&self.0.programs, agent).await.unwrap_or_default()
     }
 
     /// Interrupts the current turn of a session: a run of this node, a background session, or a
     /// turn in the shared server. Returns true if there was one. A run records the reason.
+    #[boxed]
     pub async fn interrupt(&self, agent: AgentKind, session: &str, reason: Option<&str>) -> bool {
         let run = lock(&self.0.table).active_run(agent, session).map(|(run, _)| run.id.clone());
         match (run, BackgroundSession::find(&self.0, agent, session)) {
@@ -289,12 +292,14 @@ impl Runs {
     }
 
     /// Kills the commands that a session left running in the shared server.
+    #[boxed]
     pub async fn end_commands(&self, agent: AgentKind, session: &str) {
         shared::send_request(&self.0.programs, agent, session, ServerRequest::EndCommands(session))
             .await;
     }
 
     /// Stops a background session; returns true if there was one.
+    #[boxed]
     pub async fn close_background(&self, agent: AgentKind, session: &str) -> bool {
         match BackgroundSession::find(&self.0, agent, session) {
             Some(background) => background.close().await,
@@ -364,6 +369,7 @@ impl Runs {
     ///
     /// Events are numbered from 1. Only the latest are kept: a caller that misses some reads the
     /// run again.
+    #[boxed]
     pub async fn follow(&self, run: &str, after: u64, limit: Duration) -> Option<Vec<RunEvent>> {
         let mut last = lock(&self.0.table).record(run)?.last.subscribe();
         let something = async {
@@ -393,6 +399,7 @@ impl Runs {
     }
 
     /// Stops all runs, refuses new ones, and waits for their processes to exit.
+    #[boxed]
     pub async fn shutdown(&self) {
         let mut changes = self.changes();
         lock(&self.0.table).close(self.0.now());

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use nexus_contract::agents::AgentKind;
+use nexus_rt::boxed;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::programs::processes;
@@ -13,6 +14,7 @@ use crate::sessions::Sessions;
 
 /// Kills the commands of the current turn of a session; returns how many there were. Commands of
 /// earlier turns stay, because they may be servers.
+#[boxed]
 pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) -> usize {
     let Some(shell) = sessions.homes().vendor(agent).info().process.tool_shell else { return 0 };
     // The hook that wakes the session runs in such a shell too.
@@ -32,6 +34,7 @@ pub async fn end_commands(sessions: &Sessions, agent: AgentKind, session: &str) 
 }
 
 /// Terminates the processes that have a session open; returns true if there was one.
+#[boxed]
 pub async fn close(sessions: &Sessions, agent: AgentKind, session: &str) -> bool {
     let programs = programs(sessions, agent, session).await.into_keys().filter_map(Pid::from_raw);
     programs.filter(|program| kill_process(*program, Signal::TERM).is_ok()).count() > 0
@@ -49,6 +52,7 @@ async fn programs(sessions: &Sessions, agent: AgentKind, session: &str) -> BTree
 
 /// Terminates an agent's process that a hook has named; returns whether it got the signal. A server
 /// is left alone, because it hosts other sessions too.
+#[boxed]
 pub async fn close_process(sessions: &Sessions, agent: AgentKind, id: u32) -> bool {
     let homes = sessions.homes();
     let server = homes.vendor(agent).info().process.server_argument;

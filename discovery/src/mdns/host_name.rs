@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mdns_sd::{IfKind, IfPredicate, ServiceDaemon, ServiceInfo};
-use nexus_rt::{Backoff, CancellationToken, Clock};
+use nexus_rt::{Backoff, CancellationToken, Clock, boxed};
 
 use super::{GOODBYE_TIMEOUT, InterfaceFilter, Scope};
 use crate::ClusterHint;
@@ -35,6 +35,7 @@ pub fn host_name(cluster: ClusterHint, node: u64) -> String {
 
 /// Announces a service, and answers for its host with this machine's current addresses on the LAN,
 /// until the token is cancelled. A daemon that fails is restarted with backoff.
+#[boxed]
 pub async fn announce(service: HostService, clock: Arc<dyn Clock>, token: CancellationToken) {
     let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
     while !token.is_cancelled() {

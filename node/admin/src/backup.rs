@@ -8,7 +8,7 @@ use nexus_node_format::time;
 use nexus_node_repos::Replicas;
 use nexus_node_repos::backups::attach_repositories;
 use nexus_raft::{Backup, BackupError, Fresh};
-use nexus_rt::disk;
+use nexus_rt::{boxed, disk};
 use tokio::sync::mpsc;
 
 /// The size of a part.
@@ -34,6 +34,7 @@ pub struct BackupStream {
 ///
 /// # Errors
 /// If the disk is nearly full, or no snapshot can be made.
+#[boxed]
 pub async fn backup(
     context: &Context,
     replicas: Option<&Replicas>,

@@ -15,6 +15,7 @@ use nexus_node_core::Context;
 use nexus_node_repos::Replicas;
 use nexus_node_repos::backups::{attach_repositories, replica_bytes};
 use nexus_raft::{Backup, Fresh, attachment_names, remove_attachments};
+use nexus_rt::boxed;
 use tokio_util::sync::CancellationToken;
 
 /// The interval between backups.
@@ -47,6 +48,7 @@ pub struct DailyBackups {
 
 impl DailyBackups {
     /// Makes a backup whenever one is due, until the node stops.
+    #[boxed]
     pub async fn run(self, token: CancellationToken) {
         let work = async {
             if self.keep == 0 {

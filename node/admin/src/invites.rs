@@ -13,6 +13,7 @@ use nexus_domain::{clock, command, limits};
 use nexus_node_core::errors;
 use nexus_node_format::{time, to_u64};
 use nexus_raft::Cluster;
+use nexus_rt::boxed;
 
 use crate::lan::{Lan, LanError};
 
@@ -29,6 +30,7 @@ const HOW_TO_CHECK: Hint = Hint::CheckList { of: Listing::Invites };
 ///
 /// # Errors
 /// If the request is invalid, the cluster's port cannot be opened, or the log refuses the invite.
+#[boxed]
 pub async fn create(
     handle: &Cluster,
     lan: &Lan,
@@ -48,8 +50,8 @@ pub async fn create(
         None => command::Role::Auto,
     };
     let created = match reuse {
-        Some(reuse) => Box::pin(handle.invite_reusable(reuse, ttl)).await,
-        None => Box::pin(handle.invite(role, ttl)).await,
+        Some(reuse) => handle.invite_reusable(reuse, ttl).await,
+        None => handle.invite(role, ttl).await,
     };
     let created =
         created.map_err(|error| errors::admin_write_failed("invite", error, HOW_TO_CHECK))?;
@@ -127,6 +129,7 @@ fn joined(invite: &Invite, members: &[Member]) -> Option<String> {
 ///
 /// # Errors
 /// If the local state cannot be read.
+#[boxed]
 pub async fn list(handle: &Cluster) -> Result<InviteList, ApiError> {
     let fresh = handle
         .read(|view| {
@@ -180,6 +183,7 @@ fn state(invite: &Invite, now: clock::Clock) -> InviteState {
 ///
 /// # Errors
 /// If there is no such invite, or no quorum answers.
+#[boxed]
 pub async fn withdraw(handle: &Cluster, id: &str) -> Result<Done, ApiError> {
     let withdrawn = handle.withdraw(id).await;
     withdrawn.map_err(|error| errors::admin_write_failed("invite revoke", error, HOW_TO_CHECK))?;
@@ -190,6 +194,7 @@ pub async fn withdraw(handle: &Cluster, id: &str) -> Result<Done, ApiError> {
 ///
 /// # Errors
 /// If the cluster has other members, or its address is set explicitly.
+#[boxed]
 pub async fn close_lan(handle: &Cluster, lan: &Lan) -> Result<Done, ApiError> {
     let members = handle.read_local(|view| cluster::members(view)).map_err(errors::read_failed)?;
     lan.close(members.len()).await.map_err(|error| lan_error(&error))?;

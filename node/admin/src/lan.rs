@@ -17,7 +17,7 @@ use nexus_domain::cluster::{self, InviteState, Member};
 use nexus_domain::limits;
 use nexus_node_config::{Advertised, ClusterBind, Config, GivenSeed, Settings, SettingsError};
 use nexus_raft::{Cluster, MemberRole, OpenError, ProposeError, ReadError};
-use nexus_rt::{Clock, Jobs};
+use nexus_rt::{Clock, Jobs, boxed};
 use serde_json::Value;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -88,6 +88,7 @@ pub fn start_discovery(config: &Config, clock: &Arc<dyn Clock>, jobs: &Jobs) -> 
 
 /// Resolves each seed once, and warns of failures. Otherwise a typo would go unnoticed until the
 /// seed is needed.
+#[boxed]
 pub async fn check_seeds(seeds: Vec<GivenSeed>, token: CancellationToken) {
     let work = async {
         for GivenSeed { seed, field } in seeds {
@@ -226,6 +227,7 @@ impl Lan {
     ///
     /// # Errors
     /// If the port cannot be bound, or the settings cannot be written.
+    #[boxed]
     pub async fn open(&self) -> Result<(), LanError> {
         let _guard = self.changing.lock().await;
         let mut changes = vec![("clusterId", Value::from(self.cluster.cluster_id()))];
@@ -254,6 +256,7 @@ impl Lan {
 
     /// Requests the name that the user gave, if it differs from `name`. Waits briefly, and returns
     /// the current name. Without a leader, the rename happens later.
+    #[boxed]
     pub async fn rename(&self, name: String) -> String {
         let wanted = self.wanted();
         if wanted.as_ref().is_none_or(|wanted| *wanted == name) {
@@ -309,6 +312,7 @@ impl Lan {
     ///
     /// # Errors
     /// If the cluster has other members, or its address is set explicitly.
+    #[boxed]
     pub async fn close(&self, members: usize) -> Result<(), LanError> {
         let _guard = self.changing.lock().await;
         let place = *self.place.borrow();
@@ -339,6 +343,7 @@ impl Lan {
     }
 
     /// Withdraws this node's announcement from the LAN.
+    #[boxed]
     pub async fn withdraw_announcement(&self, timeout: Duration) {
         if !self.discovery.withdraw(timeout).await {
             tracing::debug!("timed out withdrawing the LAN announcement");
@@ -346,6 +351,7 @@ impl Lan {
     }
 
     /// Reconciles discovery and the log after every change, until the process stops.
+    #[boxed]
     pub async fn follow(self: Arc<Self>, token: CancellationToken) {
         let mut members = self.cluster.members_changed();
         let mut place = self.place.subscribe();

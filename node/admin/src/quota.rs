@@ -8,6 +8,7 @@ use nexus_domain::{Actor, bodies, limits};
 use nexus_node_core::errors;
 use nexus_node_format::time;
 use nexus_raft::{Cluster, Request};
+use nexus_rt::boxed;
 
 /// The hint for a quota change with an unknown outcome. Repeating it is harmless.
 const HOW_TO_CHECK: &str = "check `nexus quota`, and repeat the command if needed";
@@ -16,6 +17,7 @@ const HOW_TO_CHECK: &str = "check `nexus quota`, and repeat the command if neede
 ///
 /// # Errors
 /// If the local state cannot be read.
+#[boxed]
 pub async fn view(handle: &Cluster) -> Result<QuotaView, ApiError> {
     let fresh = handle.read(|view| bodies::storage(view)).await;
     let fresh = fresh.map_err(errors::read_failed)?;
@@ -32,6 +34,7 @@ pub async fn view(handle: &Cluster) -> Result<QuotaView, ApiError> {
 ///
 /// # Errors
 /// If the log refuses the command, or no quorum answers.
+#[boxed]
 pub async fn set(handle: &Cluster, request: &QuotaRequest) -> Result<QuotaView, ApiError> {
     let bytes_max = limits::ASSETS_QUOTA_MAX;
     if request.bytes > bytes_max {

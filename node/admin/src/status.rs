@@ -10,6 +10,7 @@ use nexus_node_format::{health, join_names, time, versions};
 use nexus_raft::{
     CertificateStatus, Cluster, Difference, DigestAt, MemberRole, MemberStatus, Status,
 };
+use nexus_rt::boxed;
 
 use crate::{damaged_files, local_network};
 
@@ -18,6 +19,7 @@ use crate::{damaged_files, local_network};
 const CERTIFICATE_WARNING_DAYS: u64 = 90;
 
 /// Returns the cluster as its leader sees it, or as this node sees it if no leader answers.
+#[boxed]
 pub async fn view(context: &Context) -> ClusterView {
     let (handle, outbox) = (&context.cluster, &context.outbox);
     let status = handle.status().await;
@@ -287,6 +289,7 @@ fn only_signer_protected(name: &str) -> ApiError {
 ///
 /// # Errors
 /// If there is no such member, it may not be removed, or no quorum answers.
+#[boxed]
 pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, ApiError> {
     let known = |view: &nexus_raft::View<'_>| {
         Ok((cluster::members(view)?, cluster::signers(view)?.holders))

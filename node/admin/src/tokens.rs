@@ -16,6 +16,7 @@ use nexus_node_core::machines::{Machines, require_permanent};
 use nexus_node_core::{Context, caller, errors};
 use nexus_node_format::time;
 use nexus_raft::View;
+use nexus_rt::boxed;
 
 /// The maximum length of a socket's path. Linux allows 107 bytes, and macOS 103.
 pub const SOCKET_PATH_BYTES_MAX: usize = 103;
@@ -34,6 +35,7 @@ const CREATE: &str = "token create";
 ///
 /// # Errors
 /// If this machine is temporary, the log refuses the token, or its listener cannot be opened.
+#[boxed]
 pub async fn create(context: &Context, request: &TokenRequest) -> Result<NewToken, ApiError> {
     require_permanent(&context.cluster, "create agent tokens")?;
     if let Some(seconds) = request.ttl_seconds.filter(|it| !(1..=TTL_SECONDS_MAX).contains(it)) {
@@ -129,6 +131,7 @@ pub fn needs_lan(context: &Context) -> bool {
 ///
 /// # Errors
 /// If the local state cannot be read.
+#[boxed]
 pub async fn list(context: &Context, all: bool) -> Result<TokenList, ApiError> {
     let query = |view: &View<'_>| {
         let (machines, now) = (Machines::load(view)?, agent_tokens::now(context, view)?);

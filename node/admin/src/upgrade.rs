@@ -13,11 +13,10 @@ use nexus_contract::upgrade::{BinaryOffer, BinaryView};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::NodeId;
 use nexus_node_config::VERSION;
-use nexus_node_core::Context;
-use nexus_node_core::peer;
+use nexus_node_core::{Context, peer};
 use nexus_node_format::{join_names, to_u64, versions};
 use nexus_raft::{Cluster, MemberState, MemberStatus};
-use nexus_rt::Jobs;
+use nexus_rt::{Jobs, boxed};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -146,6 +145,7 @@ fn system() -> String {
 ///
 /// # Errors
 /// If there is no such machine, or its binary cannot be fetched.
+#[boxed]
 pub async fn program(context: &Context, from: Option<&str>) -> Result<BinaryView, ApiError> {
     let path = binaries::own_path().map_err(|error| ApiError::internal(error.to_string()))?;
     Ok(BinaryView {

@@ -15,6 +15,7 @@ use nexus_contract::http::Done;
 use nexus_contract::rights::{GrantList, PATH_GRANTS};
 use nexus_node_format::approval::{UNAVAILABLE, fields, one_line, requester, tool};
 use nexus_node_format::time::local_text;
+use nexus_rt::boxed;
 use serde_json::{Value, json};
 
 use crate::machine::MachineArgs;
@@ -121,6 +122,7 @@ fn parse_yes_no(word: &str) -> Result<bool, String> {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         None => show(&args.machine, out).await,

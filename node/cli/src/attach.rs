@@ -7,6 +7,7 @@ use nexus_contract::agents::{Run, RunStatus, Session};
 use nexus_contract::approvals::{ApprovalList, PATH_APPROVALS};
 use nexus_contract::coding::{PATH_SEND, SendRequest};
 use nexus_contract::mail::{Send, SendInput};
+use nexus_rt::boxed;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use crate::agents::show_approval;
@@ -44,6 +45,7 @@ pub struct AttachArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: AttachArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut session = args.machine.find(&args.session).await?;
     out.note(&format!("{} ({})", session.title, session.agent));

@@ -12,7 +12,7 @@ use nexus_contract::http::{HEADER_AS_OF, HEADER_STALE, HEADER_WARNINGS, PATH_BAC
 use nexus_node_config::folder::{BACKUPS, backup_name};
 use nexus_node_format::to_u64;
 use nexus_rt::disk::CheckedWriter;
-use nexus_rt::{Clock as _, SystemClock};
+use nexus_rt::{Clock as _, SystemClock, boxed};
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -76,6 +76,7 @@ pub enum Contents {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed(?Send)]
 pub async fn run(args: BackupArgs, out: &mut Out) -> Result<Exit, Failure> {
     crate::words::check_output_path("backup", &args.file)?;
     let to_stdout = args.file == Path::new(STDOUT);
@@ -124,6 +125,7 @@ fn data_folder_of(file: &Path) -> Option<PathBuf> {
 ///
 /// # Errors
 /// If the node does not answer, or the file cannot be written.
+#[boxed(?Send)]
 pub async fn fetch(
     local: &LocalArgs,
     file: &Path,

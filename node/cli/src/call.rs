@@ -10,6 +10,7 @@ use nexus_contract::http::{ToolAnswer, ToolCall};
 use nexus_contract::{ApiError, catalog, json};
 use nexus_node_config::value;
 use nexus_node_format::time::stale_notice;
+use nexus_rt::boxed;
 use serde_json::{Map, Value};
 
 use crate::out::Out;
@@ -66,6 +67,7 @@ pub struct CallArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: CallArgs, out: &mut Out) -> Result<Exit, Failure> {
     let Some(tool) = args.tool else {
         tools::list(out);

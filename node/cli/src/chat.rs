@@ -8,6 +8,7 @@ use nexus_contract::chat::{
 use nexus_contract::rooms::{Action, Rooms, RoomsInput};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
+use nexus_rt::boxed;
 
 use crate::meeting::lookup;
 use crate::out::Out;
@@ -49,6 +50,7 @@ pub struct ChatArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
     let may_name_room = args.room.is_none() && args.words.len() > 1 && !out.is_json();
     let first_word = args.words.first().filter(|_| may_name_room).cloned();

@@ -3,6 +3,7 @@
 use nexus_contract::decisions::{Action, Decide, DecideInput, DecideOutput, Decision, State};
 use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_format::time::local_times;
+use nexus_rt::boxed;
 
 use crate::out::{Out, date_cell};
 use crate::person::CallerArgs;
@@ -91,6 +92,7 @@ enum Verb {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
     let of = |action, id| DecideInput { action, id, ..DecideInput::default() };
     let input = match args.verb.unwrap_or(Verb::List) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nexus_node_config::Folder;
 use nexus_node_format::to_u64;
-use nexus_rt::Jobs;
+use nexus_rt::{Jobs, boxed};
 
 use crate::out::Out;
 use crate::{Exit, Failure};
@@ -31,6 +31,7 @@ pub(super) fn log_file(folder: &Folder) -> PathBuf {
 ///
 /// # Errors
 /// If the node cannot be started.
+#[boxed]
 pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
     let path = log_file(folder);
     let (mut child, mut log) = start(&path)?;

@@ -14,6 +14,7 @@ use nexus_contract::documents::{
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, limits, spelling};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time::{self, local_text};
+use nexus_rt::boxed;
 use serde_json::{Map, Value, json};
 
 use crate::out::{Out, age_cell};
@@ -85,6 +86,7 @@ struct WriteArgs {
 /// # Errors
 /// If the text cannot be read, the document has changed, or the node is unreachable or refuses the
 /// request.
+#[boxed]
 pub async fn run(args: DocArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb.unwrap_or(Verb::List) {
         Verb::List => list(&args.caller, out).await,

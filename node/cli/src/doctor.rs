@@ -15,6 +15,7 @@ use nexus_contract::http::{
     ClusterView, Health, MemberState, PATH_CLUSTER, PATH_HEALTH, PATH_HOOK, PATH_PEERS, Role,
 };
 use nexus_node_config::VERSION;
+use nexus_rt::boxed;
 use nexus_vendors::install::{self, ProblemKind, Setup};
 
 use crate::install::{environment, without_discover};
@@ -41,6 +42,7 @@ pub struct DoctorArgs {
 ///
 /// # Errors
 /// If the data folder or the home folder cannot be found.
+#[boxed]
 pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     let local = without_discover(&args.local);
     let node = local.node()?;

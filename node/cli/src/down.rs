@@ -5,6 +5,7 @@ use std::time::Duration;
 use nexus_contract::http::{Done, PATH_STOP};
 use nexus_contract::stop::StopAnswer;
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_rt::boxed;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -32,6 +33,7 @@ pub struct DownArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = args.local.folder()?;
     let node = args.local.node()?;

@@ -11,6 +11,7 @@ use nexus_contract::{ErrorCode, limits};
 use nexus_node_format::inbox::{self, Subject};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
+use nexus_rt::boxed;
 use serde_json::json;
 
 use crate::meeting::lookup::short_id;
@@ -34,6 +35,7 @@ pub struct InboxArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     // First, so that a failure here leaves the messages unread.
     let pending = pending(&args, out).await?;

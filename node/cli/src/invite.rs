@@ -7,6 +7,7 @@ use nexus_contract::http::{
 use nexus_node_config::value::{seconds, whole_number};
 use nexus_node_format::join_names;
 use nexus_node_format::time::local_text;
+use nexus_rt::boxed;
 
 use crate::out::{Out, age_cell, date_cell};
 use crate::{Exit, Failure, LocalArgs, prompt};
@@ -101,6 +102,7 @@ struct RevokeArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         None => create(&args, out).await,

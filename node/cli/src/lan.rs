@@ -1,6 +1,7 @@
 //! `nexus lan off`: closes the LAN that an invite opened, if no other machine has joined.
 
 use nexus_contract::http::{Done, PATH_LAN};
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs};
@@ -39,6 +40,7 @@ impl LanArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: LanArgs, out: &mut Out) -> Result<Exit, Failure> {
     let LanVerb::Off(args) = args.verb;
     let done: Done = args.local.node()?.delete(PATH_LAN).await?;

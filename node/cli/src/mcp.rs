@@ -6,6 +6,7 @@ use std::path::Path;
 use nexus_adapter::stdio::{self, Options};
 use nexus_contract::catalog::ToolSet;
 use nexus_node_config::{Folder, Settings, value};
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs};
@@ -29,6 +30,7 @@ pub struct McpArgs {
 ///
 /// # Errors
 /// If the options are invalid, or stdio fails.
+#[boxed]
 pub async fn run(args: McpArgs, out: &mut Out) -> Result<Exit, Failure> {
     if std::io::stdin().is_terminal() {
         out.note(

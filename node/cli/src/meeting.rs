@@ -11,6 +11,7 @@ use nexus_contract::meetings::{
     ReopenMeeting, Seat, Stance, StanceInput, StartMeeting, StartMeetingInput,
 };
 use nexus_contract::tool::Tool;
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -150,6 +151,7 @@ struct DraftRef {
 ///
 /// # Errors
 /// If the meeting does not exist, or the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
     let caller = &args.caller;
     match args.verb.unwrap_or(Verb::List { all: false }) {

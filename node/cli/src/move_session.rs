@@ -7,6 +7,7 @@ use nexus_contract::moving::{
     CopyList, CopyRequest, CopyView, MOVE_TIMEOUT, MoveRequest, Moved, PATH_COPIES, PATH_MOVE,
 };
 use nexus_node_format::time::local_text;
+use nexus_rt::boxed;
 use tokio::time::{Instant, timeout};
 
 use crate::machine::MachineArgs;
@@ -58,6 +59,7 @@ pub struct MoveArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
     let (machine, node) = (&args.machine, args.machine.local.node()?.with_timeout(MOVE_TIMEOUT));
     let Some(name) = &args.session else {

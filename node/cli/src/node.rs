@@ -2,6 +2,7 @@
 
 use nexus_contract::http::{Done, PATH_MEMBERS};
 use nexus_node_config::value;
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs};
@@ -47,6 +48,7 @@ impl NodeArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: NodeArgs, out: &mut Out) -> Result<Exit, Failure> {
     let NodeVerb::Remove(args) = args.verb;
     let name = crate::percent_encoded(&args.name);

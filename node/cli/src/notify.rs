@@ -8,6 +8,7 @@ use nexus_contract::notifications::{
     LinkSource, PATH_DESKTOP, PATH_NOTIFICATION_TEST, PATH_NOTIFICATIONS, TargetList, TargetView,
     TestReport, TestRequest,
 };
+use nexus_rt::boxed;
 
 use crate::out::{Out, age_cell};
 use crate::person::CallerArgs;
@@ -100,6 +101,7 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: NotifyArgs, out: &mut Out) -> Result<Exit, Failure> {
     let (node, by) = (args.caller.local.node()?, args.caller.person.id());
     let query = format!("?by={}", percent_encoded(&by));

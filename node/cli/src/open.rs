@@ -8,6 +8,7 @@ use nexus_contract::browsers::{
     BrowserLink, BrowserList, BrowserRequest, PATH_BROWSERS, PhoneHostKind,
 };
 use nexus_contract::http::Done;
+use nexus_rt::boxed;
 use qrcode::QrCode;
 use qrcode::render::unicode::Dense1x2;
 
@@ -79,6 +80,7 @@ struct RevokeArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
     match &args.verb {
         None => open(&args, out).await,

@@ -8,6 +8,7 @@ use nexus_contract::Tool as _;
 use nexus_contract::conversations::{NEEDS_APPROVAL, Peers, PeersOutput, Profile, Status};
 use nexus_contract::http::{PATH_PEERS, ToolCall};
 use nexus_node_format::names::{shown_name, token_of};
+use nexus_rt::boxed;
 use nexus_vendors::install::known_folders;
 use serde_json::{Map, Value, json};
 
@@ -47,6 +48,7 @@ pub struct PeersArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?;
     let result = query(&node, args.all).await?;

@@ -2,6 +2,7 @@
 
 use nexus_contract::principles::{Action, Lesson, Principles, PrinciplesInput, Rank};
 use nexus_node_config::value;
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -57,6 +58,7 @@ enum Verb {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: PrinciplesArgs, out: &mut Out) -> Result<Exit, Failure> {
     let (action, task_id, text, id) = match args.verb.unwrap_or(Verb::List) {
         Verb::List => (Action::List, None, None, None),

@@ -9,6 +9,7 @@ use nexus_contract::profiles::{
     PATH_PROFILES, ProfileList, ProfileRequest, ProfileView, TrustRequest,
 };
 use nexus_node_format::time::stale_notice;
+use nexus_rt::boxed;
 use nexus_rt::terminal::revealed;
 
 use crate::machine::MachineArgs;
@@ -112,6 +113,7 @@ struct SettingsArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
     let ProfileArgs { verb, caller } = args;
     let (node, by) = (caller.local.node()?, caller.person.id());

@@ -3,6 +3,7 @@
 use bytesize::ByteSize;
 use nexus_contract::http::{PATH_QUOTA, QuotaRequest, QuotaView};
 use nexus_node_config::value;
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs};
@@ -38,6 +39,7 @@ fn limit(text: &str) -> Result<ByteSize, String> {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: QuotaArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?;
     let view: QuotaView = match args.size {

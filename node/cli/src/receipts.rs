@@ -5,6 +5,7 @@ use nexus_contract::conversations::PeersOutput;
 use nexus_contract::http::{PATH_PEERS, PATH_RECEIPTS, ReceiptList, ReceiptView};
 use nexus_contract::mail::Receipt;
 use nexus_contract::spelling;
+use nexus_rt::boxed;
 use serde_json::{Map, Value};
 
 use crate::out::{Out, age_cell};
@@ -34,6 +35,7 @@ pub struct ReceiptsArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: ReceiptsArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?;
     let of = match args.of {

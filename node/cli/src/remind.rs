@@ -3,6 +3,7 @@
 use nexus_contract::reminders::{Remind, RemindInput, Reminder};
 use nexus_node_format::time::local_times;
 use nexus_node_format::when;
+use nexus_rt::boxed;
 
 use crate::out::{Out, date_cell};
 use crate::person::CallerArgs;
@@ -36,6 +37,7 @@ pub struct RemindArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(mut args: RemindArgs, out: &mut Out) -> Result<Exit, Failure> {
     if matches!(args.words.as_slice(), [word] if crate::words::means_list(word)) {
         args.words.clear();

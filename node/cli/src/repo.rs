@@ -12,6 +12,7 @@ use nexus_contract::repos::{PATH_REPOS, Problem, Removed, RepoList, RepoView};
 use nexus_node_format::join_names;
 use nexus_node_format::tasks::short_commit;
 use nexus_node_format::time::stale_notice;
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -68,6 +69,7 @@ enum Verb {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: RepoArgs, out: &mut Out) -> Result<Exit, Failure> {
     let RepoArgs { verb, caller } = args;
     match verb.unwrap_or(Verb::List) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use nexus_contract::http::{Done, Health, PATH_HEALTH};
 use nexus_contract::upgrade::PATH_RESTART;
 use nexus_contract::{ErrorCode, Hint};
+use nexus_rt::boxed;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -35,6 +36,7 @@ pub struct RestartArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: RestartArgs, out: &mut Out) -> Result<Exit, Failure> {
     let Some(health) = restart(&args.local).await? else {
         let done = Done::new("Asked the node to restart.");

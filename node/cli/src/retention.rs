@@ -5,6 +5,7 @@ use nexus_contract::maintenance::{
     CleanupCounts, HostMaintenance, HostMaintenanceInput, MaintenanceAction, PATH_RETENTION,
     RetentionRequest, RetentionView,
 };
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -63,6 +64,7 @@ fn days<const MAX: u32>(text: &str) -> Result<u32, String> {
 ///
 /// # Errors
 /// If the change is not confirmed, or the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: RetentionArgs, out: &mut Out) -> Result<Exit, Failure> {
     if args.now {
         let input = HostMaintenanceInput {

@@ -4,6 +4,7 @@ use nexus_contract::chat::GLOBAL;
 use nexus_contract::meetings::{EndMeeting, EndMeetingInput};
 use nexus_contract::rooms::{Action, RoomView, Rooms, RoomsInput};
 use nexus_contract::{ApiError, ErrorCode, Listing};
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -67,6 +68,7 @@ enum Verb {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: RoomArgs, out: &mut Out) -> Result<Exit, Failure> {
     let (action, name) = match args.verb.unwrap_or(Verb::List) {
         Verb::List => (Action::List, None),

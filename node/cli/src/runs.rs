@@ -11,6 +11,7 @@ use nexus_contract::coding::{
     SendRequest, StopRequest, Stopped,
 };
 use nexus_contract::profiles::PROFILE;
+use nexus_rt::boxed;
 
 use crate::machine::MachineArgs;
 use crate::out::{Out, time_cell};
@@ -105,6 +106,7 @@ struct RunArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: RunsArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         None => list(&args.machine, out).await,

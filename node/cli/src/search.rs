@@ -5,6 +5,7 @@ use nexus_contract::search::{
 };
 use nexus_node_config::value;
 use nexus_node_format::time;
+use nexus_rt::boxed;
 
 use crate::out::{Out, age_cell};
 use crate::person::PersonArgs;
@@ -47,6 +48,7 @@ pub struct SearchArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
     let words: String = args.words.join(" ").trim().chars().take(QUERY_CHARS_MAX).collect();
     if words.is_empty() {

@@ -5,6 +5,7 @@ use std::io::{IsTerminal as _, Read as _};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::mail::{Receipt, Reply, ReplyInput, Send, SendInput, SentOutput};
 use nexus_node_format::names::shown_name;
+use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::PersonArgs;
@@ -49,6 +50,7 @@ pub struct SendArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
     let expects_reply = !args.no_answer;
     let mut words = args.words.into_iter();

@@ -11,6 +11,7 @@ use std::time::Duration;
 pub use logs::{LogsArgs, logs};
 use manager::Manager;
 use nexus_node_config::Folder;
+use nexus_rt::boxed;
 use nexus_vendors::install::program;
 use serde_json::json;
 use tokio::time::Instant;
@@ -99,6 +100,7 @@ impl ScopeArgs {
 ///
 /// # Errors
 /// If the service manager is missing or fails.
+#[boxed]
 pub async fn run(args: ServiceArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.action {
         Action::Install(args) => install(args, out).await,

@@ -7,6 +7,7 @@ use nexus_contract::agents::{
 };
 use nexus_contract::coding::{PATH_SESSIONS, SessionList};
 use nexus_node_config::value;
+use nexus_rt::boxed;
 
 use crate::machine::MachineArgs;
 use crate::out::{Out, time_cell};
@@ -52,6 +53,7 @@ pub struct SessionsArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failure> {
     if let Some(id) = &args.id {
         let session = args.machine.find(id).await?;

@@ -10,6 +10,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::{Folder, value};
 use nexus_node_format::health::{self, HealthLevel};
 use nexus_node_format::time::local_time;
+use nexus_rt::boxed;
 use report::Report;
 use tokio::time::Instant;
 
@@ -49,6 +50,7 @@ pub struct StatusArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     let waiting = args.wait.map_or(Duration::ZERO, |_index| WAIT_TIMEOUT);
     let shown = tokio::time::timeout(waiting + REQUEST_TIMEOUT, show(&args, out)).await;

@@ -14,6 +14,7 @@ use std::path::PathBuf;
 use nexus_contract::board::{Action, Board, BoardInput, Risk};
 use nexus_contract::tasks::{CreateTask, CreateTaskInput, ListTasks, ListTasksInput};
 use nexus_contract::{ErrorCode, Hint, limits};
+use nexus_rt::boxed;
 pub(crate) use show::{stage_label, warning_lines};
 
 use crate::out::Out;
@@ -280,6 +281,7 @@ struct EditArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
     let caller = &args.caller;
     let of = |action, id: String| BoardInput { action, task_id: Some(id), ..BoardInput::default() };

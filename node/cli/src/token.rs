@@ -9,6 +9,7 @@ use nexus_contract::tokens::{
 };
 use nexus_node_format::time::local_text;
 use nexus_node_format::when;
+use nexus_rt::boxed;
 
 use crate::out::{Out, age_cell, date_cell};
 use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
@@ -100,6 +101,7 @@ fn lifetime(text: &str) -> Result<u64, String> {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: TokenArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb.unwrap_or(TokenVerb::List(args.list)) {
         TokenVerb::Create(args) => create(args, out).await?,

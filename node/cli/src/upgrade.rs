@@ -15,7 +15,7 @@ use nexus_contract::http::{ClusterView, MemberState, PATH_CLUSTER, Role};
 use nexus_contract::upgrade::{BinaryOffer, BinaryView, PATH_ARCHIVE, PATH_PROGRAM};
 use nexus_contract::{Hint, Reason};
 use nexus_node_format::{join_names, time, to_u64};
-use nexus_rt::{Clock as _, SystemClock};
+use nexus_rt::{Clock as _, SystemClock, boxed};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 use staging::{Binary, Staging};
@@ -74,6 +74,7 @@ pub struct UpgradeArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
     if args.local.given_endpoint().is_some() {
         let text = "only the local node can be upgraded: remove --endpoint, and unset \

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nexus_contract::usage::{Cost, DAYS, Grouping, PATH_USAGE, UsageReport, UsageRow};
 use nexus_node_config::value;
+use nexus_rt::boxed;
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
@@ -44,6 +45,7 @@ pub struct UsageArgs {
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
+#[boxed]
 pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
     let (days, device) = (args.days.to_string(), args.machine.on.as_deref().unwrap_or_default());
     let query = [("per", args.by.as_str()), ("days", &days), ("device", device)];

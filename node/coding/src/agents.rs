@@ -6,6 +6,7 @@ use nexus_agents::runs::Runs;
 use nexus_node_config::{AgentPaths, AgentRules};
 use nexus_node_core::Context;
 use nexus_node_repos::Repos;
+use nexus_rt::boxed;
 
 use crate::access::audit::AuditLog;
 use crate::approvals::pending::Approvals;
@@ -159,6 +160,7 @@ impl Agents {
     }
 
     /// Stops every run when the node shuts down.
+    #[boxed]
     pub async fn shutdown(&self) {
         self.runs.shutdown().await;
     }

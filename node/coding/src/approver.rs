@@ -18,6 +18,7 @@ use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, errors};
 use nexus_node_format::{time, to_u64};
 use nexus_raft::MemberState;
+use nexus_rt::boxed;
 use serde_json::Value;
 
 use crate::access::control::AccessControl;
@@ -115,6 +116,7 @@ impl Approver {
     }
 
     /// Adds each approval's folder and tool input, if its machine answers in time.
+    #[boxed]
     pub async fn with_details(&self, by: &str, approvals: Vec<ApprovalView>) -> Vec<ApprovalView> {
         let requests = approvals.into_iter().map(|mut approval| async move {
             let request = AgentRequest::Approval { id: approval.id.clone() };
@@ -132,6 +134,7 @@ impl Approver {
     ///
     /// # Errors
     /// If no single pending approval matches the id, or another answer came first.
+    #[boxed]
     pub async fn answer(
         &self,
         by: &str,

@@ -16,6 +16,7 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::rights::Access;
 use nexus_node_core::Context;
+use nexus_rt::boxed;
 use store::ArchiveStore;
 
 use crate::access::control::AccessControl;
@@ -96,6 +97,7 @@ impl SessionArchives {
     ///
     /// # Errors
     /// If the ticket is unknown, or its permission was revoked.
+    #[boxed]
     pub async fn read_part(&self, ticket: &str, offset: u64) -> Result<Bytes, String> {
         let owner = nexus_rt::lock(&self.tickets).iter().find(|it| it.0 == ticket).cloned();
         let (_, owner) = owner.ok_or("the session archive is gone: try the move again")?;

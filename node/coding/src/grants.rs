@@ -14,6 +14,7 @@ use nexus_domain::command::agents::Grantee;
 use nexus_domain::conversations;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
+use nexus_rt::boxed;
 use own_machines::OwnMachines;
 use writer::GrantWriter;
 
@@ -93,6 +94,7 @@ impl Grants {
     ///
     /// # Errors
     /// If the grantee is unknown, the terms are invalid, or the write fails.
+    #[boxed]
     pub async fn grant(
         &self,
         by: &str,

@@ -15,6 +15,7 @@ use nexus_domain::{NodeId, agents};
 use nexus_node_core::Context;
 use nexus_node_format::time;
 use nexus_raft::MemberStatus;
+use nexus_rt::boxed;
 use paging::Pager;
 
 use crate::components::Components;
@@ -83,11 +84,13 @@ impl ClusterLists {
     }
 
     /// Lists the sessions and agents of all machines, using cached data for offline ones.
+    #[boxed]
     pub async fn list_all(&self, by: &str, filter: &SessionFilter) -> SessionList {
         self.list_sessions(by, filter, None).await
     }
 
     /// Lists like [`Self::list_all`], restricted to one machine if `only` names one.
+    #[boxed]
     pub async fn list_sessions(
         &self,
         by: &str,
@@ -146,6 +149,7 @@ impl ClusterLists {
     ///
     /// # Errors
     /// If the machine refuses, or does not answer.
+    #[boxed]
     pub async fn list_machine(
         &self,
         by: &str,
@@ -156,6 +160,7 @@ impl ClusterLists {
     }
 
     /// Searches the sessions of all machines.
+    #[boxed]
     pub async fn search(
         &self,
         by: &str,

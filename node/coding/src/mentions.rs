@@ -26,6 +26,7 @@ use nexus_domain::{Event, people};
 use nexus_node_config::{AgentRules, LocalTrust};
 use nexus_node_core::{Context, errors};
 use nexus_node_repos::wait_for_event;
+use nexus_rt::boxed;
 use sessions::RoomSessions;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -90,6 +91,7 @@ impl Mentions {
     }
 
     /// Handles this machine's mentions until the node stops.
+    #[boxed]
     pub async fn run(self: Arc<Self>, trust: LocalTrust, stopping: CancellationToken) {
         stopping.run_until_cancelled(Box::pin(self.follow_log(trust))).await;
     }

@@ -14,6 +14,7 @@ use nexus_contract::agents::{AgentKind, Session};
 use nexus_contract::endpoints::{EndpointRequest, EndpointView};
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::Context;
+use nexus_rt::boxed;
 
 use crate::peers::{Peers, unknown_name};
 use crate::persisted::Persisted;
@@ -61,6 +62,7 @@ impl Models {
     /// # Errors
     /// If the host agent is not installed, the probe fails, the limit is reached, or the file
     /// cannot be written. Nothing changes in that case.
+    #[boxed]
     pub async fn add_endpoint(&self, request: EndpointRequest) -> Result<EndpointView, ApiError> {
         let host = nexus_vendors::endpoint_host();
         if self.programs.cli(host.kind()).is_none() {

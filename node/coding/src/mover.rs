@@ -17,6 +17,7 @@ use nexus_domain::{Command, Fault, NodeId, Read, repos, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context};
 use nexus_raft::MemberStatus;
+use nexus_rt::boxed;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
@@ -74,6 +75,7 @@ impl Mover {
     ///
     /// # Errors
     /// If the move fails. Ownership then returns to the source, or the error says how to return it.
+    #[boxed]
     pub async fn move_session(&self, by: &str, request: MoveRequest) -> Result<Moved, ApiError> {
         let (mover, by, token) = (self.clone(), by.to_owned(), self.context.jobs.token());
         let (answer, answered) = oneshot::channel();

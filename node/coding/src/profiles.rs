@@ -18,6 +18,7 @@ use nexus_domain::profiles::{self, Author, Profile};
 use nexus_domain::{Command, people, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, errors};
+use nexus_rt::boxed;
 
 use crate::access::control::AccessControl;
 use crate::peers::{Peers, unknown_name};
@@ -50,6 +51,7 @@ impl Profiles {
     ///
     /// # Errors
     /// If the local state cannot be read.
+    #[boxed]
     pub async fn list(&self) -> Result<ProfileList, ApiError> {
         let fresh = self.context.read(|view| profiles::all(view)).await?;
         let marks = self.context.marks(&Call::new(COMMAND, CallerState::Anonymous), &fresh);
@@ -67,6 +69,7 @@ impl Profiles {
     ///
     /// # Errors
     /// If there is none of this name.
+    #[boxed]
     pub async fn show(&self, name: &str) -> Result<ProfileView, ApiError> {
         self.view(self.find(name).await?)
     }
@@ -75,6 +78,7 @@ impl Profiles {
     ///
     /// # Errors
     /// If the name is taken, a setting is invalid, or no quorum answers.
+    #[boxed]
     pub async fn add(&self, name: &str, request: ProfileRequest) -> Result<ProfileView, ApiError> {
         let by = check_person(&request.by)?;
         if request.agent.is_none() {
@@ -91,6 +95,7 @@ impl Profiles {
     ///
     /// # Errors
     /// If there is none of this name, a setting is invalid or in use, or no quorum answers.
+    #[boxed]
     pub async fn set(&self, name: &str, request: ProfileRequest) -> Result<ProfileView, ApiError> {
         let by = check_person(&request.by)?;
         let known = self.find(name).await?;
@@ -104,6 +109,7 @@ impl Profiles {
     ///
     /// # Errors
     /// If there is none of this name, it has changed since, or no quorum answers.
+    #[boxed]
     pub async fn trust(&self, name: &str, request: TrustRequest) -> Result<ProfileView, ApiError> {
         let by = check_person(&request.by)?;
         let known = self.find(name).await?;
@@ -116,6 +122,7 @@ impl Profiles {
     ///
     /// # Errors
     /// If there is none of this name, a task or a repository uses it, or no quorum answers.
+    #[boxed]
     pub async fn remove(&self, name: &str, by: &str) -> Result<(), ApiError> {
         let by = check_person(by)?;
         let name = self.find(name).await?.name;

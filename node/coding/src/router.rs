@@ -11,7 +11,9 @@ use nexus_contract::ApiError;
 use nexus_contract::error::coding::PeerError;
 use nexus_domain::NodeId;
 use nexus_raft::Cluster;
+use nexus_rt::boxed;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::components::Components;
 use crate::peers::Peers;
@@ -69,11 +71,22 @@ impl Router {
         request: AgentRequest,
         requests_access: bool,
     ) -> Result<T, ApiError> {
+        decode(self.route(by, machine, request, requests_access).await?)
+    }
+
+    #[boxed]
+    async fn route(
+        &self,
+        by: &str,
+        machine: Option<&str>,
+        request: AgentRequest,
+        requests_access: bool,
+    ) -> Result<Value, ApiError> {
         let machine_of = request.run_id().and_then(|run| self.remote_runs.machine_of(run));
         let machine = machine.filter(|name| !name.is_empty()).or(machine_of.as_deref());
         let Some(member) = self.peers.find_remote(machine)? else {
             let requester = Requester { node: self.cluster.node(), by, requests_access };
-            return decode(self.dispatcher.answer(requester, request, Audited::Commands).await?);
+            return self.dispatcher.answer(requester, request, Audited::Commands).await;
         };
         let is_send = request.starts_run();
         let envelope = RequestEnvelope::new(by, request, requests_access);
@@ -82,7 +95,7 @@ impl Router {
             let run = decode(answer.clone())?;
             self.remote_runs.follow(RemoteRun { machine: member.name, by: by.to_owned(), run });
         }
-        decode(answer)
+        Ok(answer)
     }
 
     /// Answers and audits a request that has reached this machine through the log.
@@ -98,6 +111,7 @@ impl Router {
     ///
     /// # Errors
     /// If the answer cannot be encoded.
+    #[boxed]
     pub async fn answer_peer(
         &self,
         from: NodeId,

@@ -11,6 +11,7 @@ use nexus_contract::ReadMarks;
 use nexus_contract::coding_tool::CodingAgentsInput;
 use nexus_node_config::AgentRules;
 use nexus_node_core::{Call, ToolResult};
+use nexus_rt::boxed;
 
 use crate::components::Components;
 use crate::lists::ClusterLists;
@@ -43,6 +44,7 @@ impl CodingTool {
     ///
     /// # Errors
     /// If the caller lacks permission, or the machine refuses or does not answer.
+    #[boxed]
     pub async fn call(&self, call: &Call<'_>, input: CodingAgentsInput) -> ToolResult {
         let by = call.require_caller()?.id.clone();
         self.run_control.check_not_delegated(&by)?;

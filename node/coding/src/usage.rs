@@ -15,6 +15,7 @@ use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS_MAX, Grouping, UsageReport, UsageRow};
 use nexus_domain::{Fault, Read, agents, tasks};
 use nexus_node_core::Context;
+use nexus_rt::boxed;
 
 use crate::peers::Peers;
 use crate::sessions::arrivals::Arrivals;
@@ -51,6 +52,7 @@ impl Usage {
 
     /// Returns a local agent's input and output tokens since a time, excluding cache reads and
     /// including usage before a move. Returns `None` if its files record no tokens.
+    #[boxed]
     pub async fn tokens_since(&self, conversation: &str, from_millis: u64) -> Option<u64> {
         let periods = self.periods_before_failover(conversation);
         let spent =
@@ -82,6 +84,7 @@ impl Usage {
     }
 
     /// Returns this machine's tokens since local midnight, counted as in [`Self::tokens_since`].
+    #[boxed]
     pub async fn tokens_today(&self) -> u64 {
         // This fails only during shutdown.
         let rows = self.local_rows(Grouping::Machine, 1).await.unwrap_or_default();

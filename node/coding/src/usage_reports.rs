@@ -6,6 +6,7 @@ use futures::future::join_all;
 use nexus_contract::coding::AgentMachine;
 use nexus_contract::usage::{DAYS_MAX, Grouping, UsageReport, UsageRow};
 use nexus_contract::{ApiError, Reason};
+use nexus_rt::boxed;
 
 use crate::components::Components;
 use crate::peers::Peers;
@@ -34,6 +35,7 @@ impl UsageReports {
     ///
     /// # Errors
     /// If `days` is out of range, or the named machine refuses or does not answer.
+    #[boxed]
     pub async fn collect(
         &self,
         by: &str,

@@ -8,6 +8,7 @@ use nexus_agents::runs::Runs;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Transcript};
 use nexus_contract::coding::RunUpdate;
+use nexus_rt::boxed;
 
 use crate::components::Components;
 use crate::protocol::AgentRequest;
@@ -65,6 +66,7 @@ impl Watcher {
     }
 
     /// Waits until the watched subject may have changed.
+    #[boxed]
     pub async fn wait_for_change(&self, by: &str, target: &WatchTarget) {
         let result: Result<(), ApiError> = match target {
             WatchTarget::Runs => {

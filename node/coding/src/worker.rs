@@ -49,6 +49,7 @@ use nexus_domain::command::board::Observation;
 use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Event, limits};
 use nexus_node_core::Context;
+use nexus_rt::boxed;
 use pauses::Pauses;
 use progress::Progress;
 use runner::TaskRunner;
@@ -110,6 +111,7 @@ impl Worker {
     }
 
     /// Runs assignments and the worker's upkeep until the node stops.
+    #[boxed]
     pub async fn run(self: Arc<Self>, stopping: CancellationToken) {
         let all = async {
             tokio::join!(
@@ -127,6 +129,7 @@ impl Worker {
     }
 
     /// Writes a task's cost to the log before its owner releases it.
+    #[boxed]
     pub async fn report_cost(&self, task: u64) {
         let found = self.context.cluster.read_local(|view| {
             tasks::task(view, task)?

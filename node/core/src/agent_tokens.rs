@@ -25,6 +25,7 @@ use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_domain::command::TokenCommand;
 use nexus_domain::{Actor, Command, Fault, Read, clock, cluster, names};
 use nexus_raft::Request;
+use nexus_rt::boxed;
 use sha2::{Digest as _, Sha256};
 
 use crate::{Context, errors};
@@ -66,6 +67,7 @@ pub fn socket_folder(context: &Context) -> PathBuf {
 ///
 /// # Errors
 /// If there are too many run tokens, or the socket cannot be opened.
+#[boxed]
 pub async fn issue_for_run(
     context: &Context,
     label: &str,
@@ -95,6 +97,7 @@ pub async fn issue_for_run(
 ///
 /// # Errors
 /// If there is no such token, or no quorum answers.
+#[boxed]
 pub async fn revoke(context: &Context, name: &str) -> Result<(), ApiError> {
     if context.tokens.remove(name) {
         return Ok(());
@@ -114,6 +117,7 @@ pub async fn revoke(context: &Context, name: &str) -> Result<(), ApiError> {
 ///
 /// # Errors
 /// If the log refuses the command, or no quorum answers.
+#[boxed]
 pub async fn propose(
     context: &Context,
     operation: &str,
@@ -129,6 +133,7 @@ pub async fn propose(
 ///
 /// # Errors
 /// If the listener cannot be opened.
+#[boxed]
 pub async fn wait_until_open(context: &Context, channel: Channel) -> Result<(), ApiError> {
     let mut listener = context.tokens.listener(channel).subscribe();
     let is_settled =

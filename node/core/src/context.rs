@@ -15,7 +15,7 @@ use nexus_domain::{Actor, Command, Fault, Rejection, Reply, requests};
 use nexus_node_config::{Config, LocalTrust};
 use nexus_node_format::time;
 use nexus_raft::{Cluster, Committed, Fresh, ProposeError, Request, View};
-use nexus_rt::{Backoff, Clock, Jobs};
+use nexus_rt::{Backoff, Clock, Jobs, boxed};
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
@@ -166,6 +166,7 @@ impl Context {
     ///
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
+    #[boxed]
     pub async fn propose(
         &self,
         call: &Call<'_>,
@@ -186,6 +187,7 @@ impl Context {
     ///
     /// # Errors
     /// If the caller is unknown or cannot be registered.
+    #[boxed]
     pub async fn try_propose(
         &self,
         call: &Call<'_>,
@@ -225,6 +227,7 @@ impl Context {
 
     /// Waits briefly for a conversation to be registered. Its hook returns before the log has it,
     /// so a message may be addressed to it that early.
+    #[boxed]
     pub async fn wait_for_registration(&self, id: &str) {
         let is_known = || self.cluster.read_local(|view| Ok(caller_row(view, id)?.is_some()));
         let arrival = async {
@@ -241,6 +244,7 @@ impl Context {
     ///
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
+    #[boxed]
     pub async fn ensure_registered(
         &self,
         call: &Call<'_>,
@@ -268,6 +272,7 @@ impl Context {
     ///
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
+    #[boxed]
     pub async fn register(&self, call: &Call<'_>, caller: &Caller) -> Result<(), ApiError> {
         let incarnation = caller.incarnation.unwrap_or(0);
         let command = Command::Conversation(ConversationCommand::Register {

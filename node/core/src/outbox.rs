@@ -18,14 +18,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-pub use message::Address;
-pub use message::End;
-pub use message::GeneratedId;
-pub use message::Post;
-pub use message::QueuedMessage;
-pub use message::Sender;
+pub use message::{Address, End, GeneratedId, Post, QueuedMessage, Sender};
 use nexus_node_config::folder::{FolderError, file_error, replace_file};
-use nexus_rt::{Jobs, JsonFile, lock};
+use nexus_rt::{Jobs, JsonFile, boxed, lock};
 use tokio::sync::watch;
 
 /// The folder's name, in `local/`.
@@ -123,6 +118,7 @@ impl Outbox {
     ///
     /// # Errors
     /// If the outbox is full, or the file cannot be written.
+    #[boxed]
     pub async fn add(&self, message: QueuedMessage) -> Result<QueuedMessage, OutboxError> {
         let shared = Arc::clone(&self.shared);
         // Runs as a job, so that cancelling the call cannot leave a message only on disk.
@@ -133,6 +129,7 @@ impl Outbox {
     ///
     /// # Errors
     /// If the file cannot be written. The message must not be sent then.
+    #[boxed]
     pub async fn set_tried(&self, number: u64) -> Result<(), OutboxError> {
         self.change(number, |message| message.was_tried = true).await
     }
@@ -141,12 +138,14 @@ impl Outbox {
     ///
     /// # Errors
     /// If the file cannot be written. The message must not be sent then.
+    #[boxed]
     pub async fn set_generated_id(&self, number: u64, id: GeneratedId) -> Result<(), OutboxError> {
         self.change(number, |message| message.generated_id = Some(id)).await
     }
 
     /// Records the outcome of a message. If that cannot be saved, the message is sent again after a
     /// restart, and the log deduplicates it by its request id.
+    #[boxed]
     pub async fn end(&self, number: u64, end: End, at: u64) {
         let change = move |message: &mut QueuedMessage| message.end(end, at);
         if let Err(error) = self.change(number, change).await {

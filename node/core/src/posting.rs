@@ -15,6 +15,7 @@ use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::{Command, Fault, MeetingCommand, Rejection, Reply, cluster, mail, meetings};
 use nexus_node_format::time;
 use nexus_raft::{Committed, ProposeError, View};
+use nexus_rt::boxed;
 use tokio_util::sync::CancellationToken;
 
 use crate::caller::{Caller, CallerState};
@@ -60,6 +61,7 @@ pub fn queued_count(context: &Context) -> usize {
 ///
 /// # Errors
 /// If the log refuses the message, or it can be neither sent nor queued.
+#[boxed]
 pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Posted, WriteError> {
     let caller = call.require_caller()?;
     let earlier = call.request_id.and_then(|id| context.outbox.find_by_request_id(&caller.id, id));
@@ -208,6 +210,7 @@ async fn queue(
 }
 
 /// Sends queued messages whenever there is a quorum.
+#[boxed]
 pub async fn send_queued(context: Context, token: CancellationToken) {
     let mut changes = context.outbox.changes();
     let work = async {

@@ -20,6 +20,7 @@ use nexus_domain::bodies;
 use nexus_node_core::caller;
 use nexus_node_format::to_u64;
 use nexus_node_tools::content::assets::{self, AssetPath, AssetRequest, FoundAsset, hex};
+use nexus_rt::boxed;
 
 use crate::query::{self, Query};
 use crate::ranges::{self, Selection};
@@ -129,6 +130,7 @@ pub(super) async fn delete(
 ///
 /// # Errors
 /// If the path is invalid, or there is no such file.
+#[boxed]
 pub async fn get(
     State(shared): State<Arc<Shared>>,
     path: AssetPathResult,

@@ -29,7 +29,7 @@ use nexus_node_admin::binaries::{self, Packed};
 use nexus_node_admin::invites;
 use nexus_node_format::join_names;
 use nexus_raft::Cluster;
-use nexus_rt::Jobs;
+use nexus_rt::{Jobs, boxed};
 use sha2::{Digest as _, Sha256};
 use tokio::net::TcpListener;
 use tokio::sync::{OnceCell, Semaphore};
@@ -114,6 +114,7 @@ impl BootstrapServer {
 
     /// Starts the server, and returns the command that downloads the binary and joins. Returns
     /// `None` on failure, in which case the invite still works.
+    #[boxed]
     pub async fn join_command(&self, node: &str, invite: &NewInvite) -> Option<String> {
         let addresses = invite.addresses.iter().filter_map(|address| address.parse().ok());
         let addresses: Vec<SocketAddr> = addresses.collect();

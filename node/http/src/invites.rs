@@ -9,6 +9,7 @@ use axum::extract::{Path, State};
 use nexus_contract::http::{Done, InviteList, InviteRequest, NewInvite};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_admin::{invites, tokens};
+use nexus_rt::boxed;
 
 use crate::Shared;
 use crate::respond::{ErrorResponse, parse_body, path_segment};
@@ -27,6 +28,7 @@ impl Shared {
     ///
     /// # Errors
     /// If the cluster's port cannot be opened, or the log refuses the invite.
+    #[boxed]
     pub async fn invite(&self, request: &InviteRequest) -> Result<NewInvite, ApiError> {
         let created = invites::create(&self.node.cluster, &self.node.lan, request).await?;
         if created.reusable.is_some() {

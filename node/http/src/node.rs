@@ -19,6 +19,7 @@ use nexus_node_tools::messaging::delivery::Delivery;
 use nexus_node_tools::messaging::gates;
 use nexus_node_tools::visitors::Visitors;
 use nexus_raft::{Cluster, ReadError};
+use nexus_rt::boxed;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -146,6 +147,7 @@ impl Node {
     }
 
     /// Waits until the stop begins.
+    #[boxed]
     pub async fn wait_for_stop(&self) {
         self.stopping.cancelled().await;
     }
@@ -179,6 +181,7 @@ impl Node {
     }
 
     /// Retries a linearizable read until it succeeds, so that `/ready` is accurate before any call.
+    #[boxed]
     pub async fn first_read(self: Arc<Self>, token: CancellationToken) {
         let work = async {
             while !self.cluster.ready(FIRST_READ_TIMEOUT).await {
@@ -190,6 +193,7 @@ impl Node {
     }
 
     /// Keeps this node's name the same as in the cluster.
+    #[boxed]
     pub async fn sync_name(self: Arc<Self>, token: CancellationToken) {
         let mut members = self.cluster.members_changed();
         let work = async {
@@ -218,6 +222,7 @@ impl Node {
 ///
 /// # Errors
 /// If the local state cannot be read.
+#[boxed]
 pub async fn initial_name(handle: &Cluster, data: &Path) -> Result<String, ReadError> {
     let mut members = handle.members_changed();
     let from_state = async {

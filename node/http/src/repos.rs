@@ -65,7 +65,7 @@ pub(super) async fn check(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Baseline>, ErrorResponse> {
     let (name, TryRequest { reuse }) = (parse_name(name)?, parse_body(body)?);
-    Ok(Json(Box::pin(shared.node.agents.repos.registry.try_commands(&name, reuse)).await?))
+    Ok(Json(shared.node.agents.repos.registry.try_commands(&name, reuse).await?))
 }
 
 /// `POST /api/repos/{name}/push`.

@@ -25,5 +25,5 @@ pub(super) async fn set(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<RetentionView>, ErrorResponse> {
     let request: RetentionRequest = parse_body(body)?;
-    Ok(Json(Box::pin(maintenance::set_retention(&shared.node.context, &request)).await?))
+    Ok(Json(maintenance::set_retention(&shared.node.context, &request).await?))
 }

@@ -9,6 +9,7 @@ use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse as _, Response};
 use futures::TryStreamExt as _;
 use nexus_node_tools::work::tasks::diffs;
+use nexus_rt::boxed;
 
 use crate::Shared;
 use crate::respond::{ErrorResponse, path_segment};
@@ -18,6 +19,7 @@ use crate::respond::{ErrorResponse, path_segment};
 ///
 /// # Errors
 /// If the task does not exist or has no diff, or no machine with its commit is reachable.
+#[boxed]
 pub async fn diff(
     State(shared): State<Arc<Shared>>,
     id: Result<Path<String>, PathRejection>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
-use nexus_rt::Jobs;
+use nexus_rt::{Jobs, boxed};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
@@ -113,6 +113,7 @@ pub fn server_config(
 ///
 /// # Errors
 /// If the port is taken, or may not be bound.
+#[boxed]
 pub async fn bind_everywhere(port: u16) -> io::Result<TcpListener> {
     let any = |ip: IpAddr| SocketAddr::new(ip, port);
     match TcpListener::bind(any(Ipv6Addr::UNSPECIFIED.into())).await {

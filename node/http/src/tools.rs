@@ -12,6 +12,7 @@ use nexus_contract::http::{ToolAnswer, ToolCall, ToolList};
 use nexus_contract::{ApiError, catalog};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller;
+use nexus_rt::boxed;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
@@ -43,6 +44,7 @@ impl Shared {
     ///
     /// # Errors
     /// `rate_limited`, or any error of the tool.
+    #[boxed]
     pub async fn call(&self, call: ToolCall, from: IpAddr) -> Result<Map<String, Value>, ApiError> {
         self.call_as(call, from, None).await
     }

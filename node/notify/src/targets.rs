@@ -18,6 +18,7 @@ use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, errors};
 use nexus_node_format::time;
+use nexus_rt::boxed;
 
 use crate::attempt::Failure;
 use crate::notice::{Notice, Style};
@@ -92,6 +93,7 @@ impl Notifier {
     ///
     /// # Errors
     /// If the local state cannot be read.
+    #[boxed]
     pub async fn list(&self, person: &str) -> Result<TargetList, ApiError> {
         let targets = self.targets_of(person).await?;
         let shown = targets.iter().filter(|target| target.id() != TargetId::Desktop);
@@ -104,6 +106,7 @@ impl Notifier {
     ///
     /// # Errors
     /// If the request is invalid, a limit is reached, or the target cannot be stored.
+    #[boxed]
     pub async fn add(
         &self,
         request: AddRequest,
@@ -150,6 +153,7 @@ impl Notifier {
     ///
     /// # Errors
     /// If the person has no such target, or the change cannot be stored.
+    #[boxed]
     pub async fn remove(&self, person: &str, id: &str) -> Result<(), ApiError> {
         let targets = self.targets_of(person).await?;
         match targets.iter().map(Target::id).find(|known| known.to_string() == id) {
@@ -173,6 +177,7 @@ impl Notifier {
     ///
     /// # Errors
     /// If the setting cannot be saved.
+    #[boxed]
     pub async fn set_desktop(&self, person: &str, is_on: bool) -> Result<DesktopView, ApiError> {
         if is_on {
             // The state in the answer tells whether this has worked.
@@ -194,6 +199,7 @@ impl Notifier {
     ///
     /// # Errors
     /// If the person has no target with this id.
+    #[boxed]
     pub async fn test(&self, person: &str, id: Option<&str>) -> Result<TestReport, ApiError> {
         let mut targets = self.targets_of(person).await?;
         let has_desktop = self.desktop_view().state == DesktopState::On;

@@ -15,7 +15,7 @@ use nexus_domain::repos::{self, Repository};
 use nexus_domain::{Fault, Read};
 use nexus_node_core::Context;
 use nexus_raft::{Backup, BackupError, ReadError};
-use nexus_rt::error_chain;
+use nexus_rt::{boxed, error_chain};
 
 use crate::error::{RepoError, blocking};
 use crate::replicas::Replicas;
@@ -36,6 +36,7 @@ struct Recorded {
 ///
 /// # Errors
 /// If the backup's state cannot be read.
+#[boxed]
 pub async fn attach_repositories(
     context: &Context,
     replicas: &Replicas,

@@ -28,7 +28,7 @@ use nexus_domain::repos::{self, Target};
 use nexus_domain::{Event, Fault, NodeId, Read};
 use nexus_node_core::Context;
 use nexus_node_format::tasks::check_view;
-use nexus_rt::lock;
+use nexus_rt::{boxed, lock};
 use pool::Pool;
 pub(crate) use pool::Slot;
 use workspace::CheckWorkspace;
@@ -89,6 +89,7 @@ impl Checks {
     ///
     /// # Errors
     /// [`RepoError::Invalid`] if that file is invalid. The text says how to fix it.
+    #[boxed]
     pub async fn commands(&self, repo: &str) -> Result<Commands, RepoError> {
         match repository(&self.context.cluster, repo)?.target {
             Some(target) => self.commands_at(repo, &target).await,
@@ -102,6 +103,7 @@ impl Checks {
     ///
     /// # Errors
     /// If the commands are unknown, or the workspace cannot be prepared.
+    #[boxed]
     pub async fn run(
         &self,
         repo: &str,
@@ -118,6 +120,7 @@ impl Checks {
     ///
     /// # Errors
     /// If git fails. A conflict is not an error.
+    #[boxed]
     pub async fn merge(
         &self,
         repo: &str,
@@ -208,7 +211,7 @@ impl Checks {
         let run = |commit| {
             let (workspace, setup) = (workspace.clone(), commands.setup.as_deref());
             async move {
-                let executor = Box::pin(self.executor(repo, None, true)).await?;
+                let executor = self.executor(repo, None, true).await?;
                 let workspace = workspace.with_executor(executor);
                 let ran = workspace.check(commit, setup, check, commands.timeout, fence).await?;
                 self.explain(repo, &workspace, ran)

@@ -17,7 +17,7 @@ use nexus_domain::command::repos::WorkerProblem;
 use nexus_domain::repos::{self, NetworkAccess};
 use nexus_node_config::{LocalTrust, Settings};
 use nexus_node_core::Context;
-use nexus_rt::error_chain;
+use nexus_rt::{boxed, error_chain};
 use nexus_vendors::Homes;
 use tokio::sync::{Mutex, OnceCell};
 
@@ -134,6 +134,7 @@ impl Containers {
     ///
     /// # Errors
     /// If the engine or the image is missing, or the image cannot be built.
+    #[boxed]
     pub async fn for_commands(
         &self,
         plan: Option<&ContainerPlan>,
@@ -149,6 +150,7 @@ impl Containers {
     ///
     /// # Errors
     /// As [`Self::for_commands`], and if the agent or the client cannot run in the image.
+    #[boxed]
     pub async fn for_agent(
         &self,
         plan: &ContainerPlan,
@@ -161,6 +163,7 @@ impl Containers {
 
     /// Returns the reason why an agent cannot start in a container. Builds no image. `name` is the
     /// agent's, or that of its added model.
+    #[boxed]
     pub async fn problem(
         &self,
         plan: &ContainerPlan,
@@ -179,6 +182,7 @@ impl Containers {
     }
 
     /// Returns the agents that can start in a container, as far as that is known without a build.
+    #[boxed]
     pub async fn agents(&self, plan: &ContainerPlan) -> Vec<AgentKind> {
         let Ok(Some((_, contents))) = Box::pin(self.inspect_if_built(plan)).await else {
             return Vec::new();

@@ -21,7 +21,7 @@ use nexus_contract::board::Check;
 use nexus_contract::repos::{Baseline, EnvironmentRequest, WorkerRules};
 use nexus_domain::tasks;
 use nexus_node_core::Context;
-use nexus_rt::lock;
+use nexus_rt::{boxed, lock};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -127,6 +127,7 @@ impl Environments {
     ///
     /// # Errors
     /// If the settings cannot be read, or such a sandbox would not confine commands.
+    #[boxed]
     pub async fn built_in_sandbox(&self, repo: &str) -> Result<Option<BuiltInSandbox>, RepoError> {
         if self.fallback(repo)? != Some(Fallback::BuiltIn) {
             return Ok(None);
@@ -140,9 +141,10 @@ impl Environments {
     ///
     /// # Errors
     /// As [`Self::isolation`], and if a container's image is missing.
+    #[boxed]
     pub async fn executor(&self, repo: &str, image: Option<&str>) -> Result<Executor, RepoError> {
         let plan = self.containers.plan(repo, image)?;
-        if let Some(container) = Box::pin(self.containers.for_commands(plan.as_ref())).await? {
+        if let Some(container) = self.containers.for_commands(plan.as_ref()).await? {
             return Ok(Executor::Container(Box::new(container)));
         }
         if self.isolation(repo, image)? == Isolation::Host {
@@ -294,6 +296,7 @@ impl Environments {
     ///
     /// # Errors
     /// [`RepoError::Unavailable`] while the sandbox, a tool or the network is missing.
+    #[boxed]
     pub async fn check_usable(&self, repo: &str) -> Result<(), RepoError> {
         if !self.has_trial(repo)? {
             return Ok(());

@@ -5,6 +5,7 @@ use nexus_domain::repos::{self, Repository, Target};
 use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read};
 use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, Hint, Request, View};
+use nexus_rt::boxed;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -15,6 +16,7 @@ use crate::error::RepoError;
 /// # Errors
 /// [`RepoError::Conflict`] if a compare-and-set fails, and [`RepoError::Unavailable`] if there is
 /// no quorum or the outcome is unknown.
+#[boxed]
 pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), RepoError> {
     let step = if let RepoCommand::Report { task, report, .. } = &command {
         step_of(report).zip(Some(*task))

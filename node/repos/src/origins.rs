@@ -18,7 +18,7 @@ use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::Target;
 use nexus_node_core::Context;
 use nexus_node_format::tasks::short_commit;
-use nexus_rt::lock;
+use nexus_rt::{boxed, lock};
 use relation::Relation;
 pub(crate) use upkeep::is_push_due;
 
@@ -80,6 +80,7 @@ impl Origins {
 
     /// Brings origin's new commits into the head. If the head may lack some, returns a note that
     /// says why. Does nothing without a target branch or an origin.
+    #[boxed]
     pub async fn follow(&self, repo: &str) -> Option<String> {
         if repository(&self.context.cluster, repo).is_ok_and(|repo| repo.target.is_none()) {
             return None;

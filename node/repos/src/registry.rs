@@ -29,6 +29,7 @@ use nexus_domain::repos::{self, Holder, Target};
 use nexus_domain::{Command, Fault, NodeId, Read, people};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, names};
+use nexus_rt::boxed;
 
 use crate::checks::Checks;
 use crate::containers::Containers;
@@ -144,6 +145,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the repository is unknown, no quorum answers, or no machine can supply the head.
+    #[boxed]
     pub async fn sync(&self, name: &str) -> Result<(), ApiError> {
         let entry = self.current_entry(name).await?;
         Ok(self.replicas.sync(&entry.id).await?)
@@ -153,6 +155,7 @@ impl Registry {
     ///
     /// # Errors
     /// As [`Self::sync`].
+    #[boxed]
     pub async fn prepare_clone(&self, name: &str) -> Result<CloneSource, ApiError> {
         let _change = self.changes.lock().await;
         let entry = self.current_entry(name).await?;
@@ -175,6 +178,7 @@ impl Registry {
     }
 
     /// Returns the progress of the running add or clone.
+    #[boxed]
     pub async fn progress(&self) -> Progress {
         let transfer = nexus_rt::lock(&self.transfer).upgrade();
         let Some(transfer) = transfer else { return Progress::default() };

@@ -27,7 +27,7 @@ use nexus_domain::command::repos::Stored;
 use nexus_node_core::Context;
 use nexus_node_core::replica_peers::{Peer, Peers};
 use nexus_node_format::tasks::short_commit;
-use nexus_rt::lock;
+use nexus_rt::{boxed, lock};
 use protocol::Request;
 use server::Server;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, Semaphore};
@@ -102,6 +102,7 @@ impl Replicas {
     ///
     /// # Errors
     /// If the id is invalid, or the replica cannot be created.
+    #[boxed]
     pub async fn open(&self, repo: &str) -> Result<Replica, RepoError> {
         let (folder, repo) = (self.folder(repo)?, repo.to_owned());
         blocking(&self.context.jobs, move || Replica::open(&folder, &repo)).await
@@ -111,6 +112,7 @@ impl Replicas {
     ///
     /// # Errors
     /// If this machine does not hold the repository, or the clone was deleted, moved or replaced.
+    #[boxed]
     pub async fn owner_clone(&self, repo: &str) -> Result<OwnerClone, RepoError> {
         let cluster = &self.context.cluster;
         let row = repository(cluster, repo)?;
@@ -134,6 +136,7 @@ impl Replicas {
     ///
     /// # Errors
     /// [`RepoError::Unavailable`] if no machine that has them can be reached.
+    #[boxed]
     pub async fn fetch(
         &self,
         repo: &str,
@@ -147,6 +150,7 @@ impl Replicas {
     ///
     /// # Errors
     /// As for [`Self::fetch`].
+    #[boxed]
     pub async fn fetch_stored(&self, repo: &str, stored: &Stored) -> Result<(), RepoError> {
         self.fetch(repo, std::slice::from_ref(&stored.commit), &stored.copies).await
     }
@@ -187,6 +191,7 @@ impl Replicas {
     /// # Errors
     /// If the repository has a target branch, other holders are up, and none of them takes the
     /// copy. The error is transient unless all of them reject the commit itself.
+    #[boxed]
     pub async fn publish(
         &self,
         repo: &str,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use nexus_node_core::Context;
+use nexus_rt::boxed;
 use nexus_vendors::Homes;
 use tokio_util::sync::CancellationToken;
 
@@ -58,6 +59,7 @@ impl Repos {
     }
 
     /// Runs the background jobs until the token is cancelled.
+    #[boxed]
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
         let reviews =
             ReviewChecks { context: &self.context, replicas: &self.replicas, checks: &self.checks };

@@ -12,7 +12,7 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, SessionMessage};
 use nexus_contract::search::{Hit, Kind};
 use nexus_node_format::time;
-use nexus_rt::Jobs;
+use nexus_rt::{Jobs, boxed};
 use nexus_vendors::sessions::files::SessionFile;
 
 use crate::index::{Batch, Cursors, Entry, Error};
@@ -48,6 +48,7 @@ impl SessionIndex {
     ///
     /// # Errors
     /// If the index cannot be built.
+    #[boxed]
     pub async fn search(
         &self,
         words: &str,

@@ -18,6 +18,7 @@ use nexus_domain::{Fault, Read, chat, digest, documents, meetings, projects, roo
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 use nexus_raft::{Cluster, View};
+use nexus_rt::boxed;
 
 use crate::index::{Batch, Cursors, Entry, Error, hash};
 use crate::query::Query;
@@ -49,6 +50,7 @@ impl StateIndex {
     ///
     /// # Errors
     /// If the state cannot be read, or the index cannot be built.
+    #[boxed]
     pub async fn search(
         &self,
         words: &str,

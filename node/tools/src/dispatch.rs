@@ -35,6 +35,7 @@ use nexus_node_coding::{Agents, CodingTool, Worker};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, with_note};
+use nexus_rt::boxed;
 use serde_json::{Map, Value};
 
 use crate::content::{assets, documents, projects};
@@ -61,6 +62,7 @@ impl Tools {
     ///
     /// # Errors
     /// Any error of the contract. Nothing was changed then, except perhaps with `unknown_outcome`.
+    #[boxed]
     pub async fn call(&self, request: ToolCall) -> ToolResult {
         self.call_as(request, None).await
     }
@@ -70,6 +72,7 @@ impl Tools {
     ///
     /// # Errors
     /// Same as [`Self::call`].
+    #[boxed]
     pub async fn call_as(&self, request: ToolCall, bearer: Option<&Bearer>) -> ToolResult {
         let Some(spec) = catalog::find(&request.tool) else {
             return Err(ApiError::unknown_tool(&request.tool));

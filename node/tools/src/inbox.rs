@@ -13,6 +13,7 @@ use nexus_node_core::{Context, errors};
 use nexus_node_format::inbox::{self, Subject, link};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
+use nexus_rt::boxed;
 use nexus_rt::terminal::plain;
 
 use crate::people::{self, DirectMessageView};
@@ -37,6 +38,7 @@ impl Inbox {
     ///
     /// # Errors
     /// If the local state cannot be read.
+    #[boxed]
     pub async fn load(
         context: &Context,
         approver: &Approver,

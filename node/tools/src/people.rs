@@ -24,6 +24,7 @@ use nexus_node_core::outbox::{Address, End, QueuedMessage};
 use nexus_node_core::{Call, Context, errors};
 use nexus_node_format::time;
 use nexus_raft::View;
+use nexus_rt::boxed;
 use serde_json::{Map, Value};
 
 use crate::messaging::mail::message_id;
@@ -98,6 +99,7 @@ impl DirectMessageView {
 ///
 /// # Errors
 /// If the local state cannot be read.
+#[boxed]
 pub async fn direct_messages(
     context: &Context,
     person: &str,

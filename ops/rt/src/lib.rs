@@ -7,6 +7,7 @@
 //!   [`ManualClock`] in a test.
 //! - [`Jobs`]: named tasks with one token that stops them, and a shutdown that reports which of
 //!   them did not end in time.
+//! - [`macro@boxed`]: an attribute for the async functions that other crates call.
 //! - [`Backoff`]: exponential backoff with jitter.
 //! - [`next_aligned_tick`]: a deadline for periodic work, shared so that jobs wake together.
 //! - [`unique_bytes`]: randomness without a seed.
@@ -48,6 +49,11 @@ pub mod state_file;
 pub mod terminal;
 
 pub use aligned_ticks::{init_aligned_ticks, next_aligned_tick};
+
+/// Makes an `async fn` return a boxed future, so that it is compiled once, in its own crate.
+///
+/// Otherwise each crate that awaits it compiles it again, with everything that it awaits.
+pub use async_recursion::async_recursion as boxed;
 pub use atomic_file::{StagedFile, write_atomic};
 pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, SystemClock};

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use nexus_rt::boxed;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -78,6 +79,7 @@ impl BenchCluster {
     ///
     /// # Errors
     /// If a node does not start, or they do not become three voters in time.
+    #[boxed]
     pub async fn start(program: &Program, root: &Path) -> anyhow::Result<Self> {
         let mut first = Process::start(program, &root.join("one"), "one", None).await?;
         let mut nodes = Vec::new();
@@ -149,6 +151,7 @@ impl BenchCluster {
     ///
     /// # Errors
     /// If a node fails, or none leads.
+    #[boxed]
     pub async fn load(&mut self, workload: Workload) -> anyhow::Result<Round> {
         self.leader_first().await?;
         let before = self.usage().await?;
@@ -168,6 +171,7 @@ impl BenchCluster {
     ///
     /// # Errors
     /// If one does not stop.
+    #[boxed]
     pub async fn stop(self) -> anyhow::Result<()> {
         for node in self.nodes.into_iter().rev() {
             node.stop().await?;

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use nexus_rt::boxed;
 use nexus_rt::process_table::load_average;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
@@ -125,6 +126,7 @@ impl FailoverReport {
 ///
 /// # Errors
 /// If a node does not start, or writes do not resume in time.
+#[boxed]
 pub async fn run_failover(options: &FailoverOptions) -> anyhow::Result<FailoverReport> {
     let root = folder::data(&options.folder);
     let mut report = FailoverReport { load_before: load_average(), ..FailoverReport::default() };

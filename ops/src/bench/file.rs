@@ -9,20 +9,20 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
+use nexus_rt::boxed;
 use nexus_rt::process_table::load_average;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::MESSAGE_BYTES;
-use super::folder;
 use super::full_node::{Caller, Identity, body};
 use super::latency::Latency;
 use super::members::{self, Member};
 use super::process::Program;
 use super::scale::RESIDENT_BYTES_MAX;
 use super::usage::{micros, resident_bytes};
+use super::{MESSAGE_BYTES, folder};
 
 /// The maximum factor by which a transfer may slow down a message.
 const SLOWDOWN_MAX: u64 = 10;
@@ -107,6 +107,7 @@ impl FileReport {
 ///
 /// # Errors
 /// If a node does not start, refuses a call, or gives other bytes back.
+#[boxed]
 pub async fn run_file(options: &FileOptions) -> anyhow::Result<FileReport> {
     let root = folder::data(&options.folder);
     let mut report = FileReport {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use nexus_rt::boxed;
 use tokio::time::Instant;
 
 /// The time in which a killed node may still create files.
@@ -20,6 +21,7 @@ pub(super) fn data(parent: &Path) -> PathBuf {
 ///
 /// # Errors
 /// If the folder cannot be removed.
+#[boxed]
 pub async fn remove_data(parent: &Path) -> anyhow::Result<()> {
     let (folder, start) = (data(parent), Instant::now());
     loop {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use nexus_raft::{Cluster, Config, Folder, InviteCode, MemberRole, Role, Start, Timing, inspect};
-use nexus_rt::{Jobs, SystemClock};
+use nexus_rt::{Jobs, SystemClock, boxed};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Stdout};
 
 use super::load;
@@ -24,6 +24,7 @@ const INVITE_TTL: Duration = Duration::from_secs(600);
 ///
 /// # Errors
 /// If the node cannot start, or cannot answer.
+#[boxed]
 pub async fn node_main(argument: &str) -> anyhow::Result<()> {
     let start: NodeStart = serde_json::from_str(argument).context("bench node: its argument")?;
     let metrics = PrometheusBuilder::new().install_recorder().context("bench node: metrics")?;

@@ -14,16 +14,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use fill::Filled;
+use nexus_rt::boxed;
 use nexus_rt::process_table::load_average;
-use serde::{Deserialize, Serialize};
-
 pub use report::{CallReport, MemoryReport, ScaleReport, SideReport, Target};
+use serde::{Deserialize, Serialize};
 
 use super::folder;
 use super::full_node::Caller;
 use super::members::{self, Member};
 use super::process::Program;
-use fill::Filled;
 
 /// The maximum resident memory of a node.
 pub const RESIDENT_BYTES_MAX: u64 = 150_000_000;
@@ -128,6 +128,7 @@ impl FilledNode {
 ///
 /// # Errors
 /// If a node does not start, refuses a call, or the folder cannot be written.
+#[boxed]
 pub async fn run_scale(options: &ScaleOptions) -> anyhow::Result<ScaleReport> {
     let root = folder::data(&options.folder);
     let load_before = load_average();

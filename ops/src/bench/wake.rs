@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use futures::future::select_all;
+use nexus_rt::boxed;
 use nexus_rt::process_table::load_average;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
@@ -131,6 +132,7 @@ impl WakeReport {
 ///
 /// # Errors
 /// If a node does not start or refuses a call, or a program does not end as it should.
+#[boxed]
 pub async fn run_wake(options: &WakeOptions) -> anyhow::Result<WakeReport> {
     let root = folder::data(&options.folder);
     let mut report = WakeReport { load_before: load_average(), ..WakeReport::default() };

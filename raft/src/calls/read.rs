@@ -37,7 +37,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use nexus_domain::Fault;
-use nexus_rt::Backoff;
+use nexus_rt::{Backoff, boxed};
 use tokio::time::Instant;
 
 use crate::core::Core;
@@ -171,6 +171,7 @@ impl Core {
     }
 
     /// Runs rounds while any read waits for one.
+    #[boxed]
     async fn run_rounds(&self) {
         let _guard = self.rounds.panic_guard();
         while let Some(waiting) = self.rounds.begin() {

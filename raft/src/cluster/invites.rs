@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nexus_domain::command::{ClusterCommand, Reuse, Role};
-use nexus_rt::lock;
+use nexus_rt::{boxed, lock};
 
 use crate::calls::propose::ProposeError;
 use crate::cluster::Cluster;
@@ -25,6 +25,7 @@ impl Cluster {
     ///
     /// # Errors
     /// See [`ProposeError`].
+    #[boxed]
     pub async fn invite(&self, role: Role, ttl: Duration) -> Result<Invitation, ProposeError> {
         let kind = match role {
             Role::Voter => InviteRole::Voter,
@@ -39,6 +40,7 @@ impl Cluster {
     ///
     /// # Errors
     /// See [`ProposeError`].
+    #[boxed]
     pub async fn invite_reusable(
         &self,
         reuse: Reuse,
@@ -71,6 +73,7 @@ impl Cluster {
     ///
     /// # Errors
     /// See [`ProposeError`].
+    #[boxed]
     pub async fn withdraw(&self, id: &str) -> Result<(), ProposeError> {
         self.act(ClusterCommand::Withdraw { id: id.to_owned() }).await
     }

@@ -2,6 +2,8 @@
 //! 121). The log is a single queue: filling it faster than a member receives it delays all other
 //! writes to that member.
 
+use nexus_rt::boxed;
+
 use crate::cluster::Cluster;
 use crate::messages::status::{MemberState, MemberStatus, Status};
 
@@ -17,6 +19,7 @@ pub struct Slowest {
 impl Cluster {
     /// Returns the live member that lags the most, as the leader sees it; `None` if no leader
     /// answers.
+    #[boxed]
     pub async fn slowest(&self) -> Option<Slowest> {
         let status = self.core.status().await;
         let (member, index) = slowest(&status)?;

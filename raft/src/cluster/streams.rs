@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::NodeId;
+use nexus_rt::boxed;
 
 use crate::cluster::Cluster;
 use crate::core::ask_handler::{AskError, StreamHandler};
@@ -21,6 +22,7 @@ impl Cluster {
     /// # Errors
     /// [`AskError::Unsupported`] if the member runs an older nexus, and otherwise a description of
     /// why it did not accept the stream.
+    #[boxed]
     pub async fn open_stream(&self, node: NodeId, timeout: Duration) -> Result<Duplex, AskError> {
         self.core.open_stream(node, timeout).await
     }

@@ -14,7 +14,7 @@ use std::{fs, io};
 use nexus_domain::cluster::{self, NewCluster};
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::{NodeId, Overlay, codec, digest};
-use nexus_rt::{Jobs, error_chain};
+use nexus_rt::{Jobs, boxed, error_chain};
 use openraft::storage::{RaftLogStorage as _, RaftSnapshotBuilder as _};
 use openraft::{EmptyNode, EntryPayload, RaftLogReader as _};
 
@@ -149,6 +149,7 @@ pub enum RebuildError {
 ///
 /// # Errors
 /// Fails if the folder is not a member's, or cannot be read.
+#[boxed]
 pub async fn summarize_folder(data: &Path) -> Result<FolderSummary, RebuildError> {
     let found = summarize(data);
     // The same process may open the folder next.
@@ -245,6 +246,7 @@ pub async fn restore(
 ///
 /// # Errors
 /// See [`RebuildError`]. The new folder may be left partly written.
+#[boxed]
 pub async fn recover(
     destination: &RebuildTarget,
     old: &Path,

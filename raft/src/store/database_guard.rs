@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use nexus_rt::lock;
+use nexus_rt::{boxed, lock};
 use tokio::time::Instant;
 
 use super::StoreError;
@@ -20,6 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Waits until this process has no database of a data folder open, and returns whether that was in
 /// time. Only then may another process use the folder.
+#[boxed]
 pub async fn wait_until_closed(data: &Path, timeout: Duration) -> bool {
     let data = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let begun = Instant::now();

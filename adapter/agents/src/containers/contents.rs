@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 
 use nexus_contract::agents::AgentKind;
+use nexus_rt::boxed;
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -37,6 +38,7 @@ impl Contents {
     ///
     /// # Errors
     /// A message, if the container does not start.
+    #[boxed]
     pub async fn read(container: Container) -> Result<Self, String> {
         Self::parse(&run_script(container).await.map_err(|error| error.to_string())?)
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use nexus_rt::boxed;
 use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -60,6 +61,7 @@ impl Engine {
     ///
     /// # Errors
     /// A message that says why containers cannot run here.
+    #[boxed]
     pub async fn find(chosen: Option<&Path>) -> Result<Self, String> {
         if !nexus_rt::platform::HAS_NATIVE_CONTAINERS {
             return Err("containers for agents need Linux: run a node in a Linux VM".to_owned());
@@ -153,6 +155,7 @@ impl Engine {
     ///
     /// # Errors
     /// A message, if the engine fails.
+    #[boxed]
     pub async fn image_id(&self, name: &str) -> Result<Option<String>, String> {
         let failed = |why: String| format!("{} does not work: {why}", self.program.display());
         let inspect = ["image", "inspect", "--format", "{{.Id}}", "--", name];
@@ -172,6 +175,7 @@ impl Engine {
     ///
     /// # Errors
     /// The end of the output, if the build fails.
+    #[boxed]
     pub async fn build(&self, build: &Build<'_>, log: &Path) -> Result<(), String> {
         if !self.run_build(build, log).await.map_err(|error| error.to_string())? {
             return Err(tail(log).unwrap_or_default());

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
+use nexus_rt::boxed;
 use nexus_vendors::install::quoted;
 use rustix::process::{getegid, geteuid};
 use tokio::io::AsyncReadExt as _;
@@ -199,6 +200,7 @@ pub fn leftovers(instances: &Path) -> Vec<PathBuf> {
 }
 
 /// Removes a container of an earlier node, and its folder. If that fails, the folder stays.
+#[boxed]
 pub async fn remove_leftover(folder: &Path) {
     // Without this file, no container was started.
     let engine = fs::read(folder.join(ENGINE_FILE)).ok().filter(|program| !program.is_empty());

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use nexus_rt::boxed;
 use process_wrap::tokio::{CommandWrap, ProcessSession};
 use rustix::process::Pid;
 use tokio::io::AsyncReadExt as _;
@@ -52,6 +53,7 @@ pub struct CommandOutput {
 ///
 /// # Errors
 /// If the shell cannot be started, or its sandbox or container fails.
+#[boxed]
 pub async fn run_command(
     command: &str,
     folder: &Path,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use nexus_rt::{CancellationToken, Clock, lock};
+use nexus_rt::{CancellationToken, Clock, boxed, lock};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -218,6 +218,7 @@ impl Runs {
     }
 
     /// Suspends a run until the next [`Runs::allow_until`], and waits for its processes to stop.
+    #[boxed]
     pub async fn suspend(&self, run: &str) {
         let Some(fence) = lock(&self.0.table).fence(run) else { return };
         fence.allow_until(Some(0));
@@ -234,6 +235,7 @@ impl Runs {
 
     /// Kills the suspended runs in a folder, and waits until no run has processes there. That
     /// includes the runs of an earlier node process.
+    #[boxed]
     pub async fn vacate(&self, folder: &Path) {
         let real = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
         let mut changes = self.changes();

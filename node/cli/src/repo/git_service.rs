@@ -12,7 +12,7 @@ use nexus_agents::repos::remote::{Push, RefUpdate, Remote};
 use nexus_contract::ApiError;
 use nexus_contract::http::Done;
 use nexus_contract::repos::PushRequest;
-use nexus_rt::{disk, error_chain};
+use nexus_rt::{boxed, disk, error_chain};
 use serde_json::json;
 
 use super::{path_of, transfer};
@@ -46,6 +46,7 @@ enum Service {
 ///
 /// # Errors
 /// If a push is impossible, or git cannot be started.
+#[boxed]
 pub async fn run(args: GitServiceArgs, out: &mut Out) -> Result<Exit, Failure> {
     let remote = Remote::new(&args.replica).map_err(anyhow::Error::new)?;
     let node = LocalNode::new(EndpointSource::folder(args.data));

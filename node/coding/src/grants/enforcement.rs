@@ -6,7 +6,7 @@ use std::time::Duration;
 use nexus_domain::Event;
 use nexus_node_core::Context;
 use nexus_raft::Hint;
-use nexus_rt::{CancellationToken, next_aligned_tick};
+use nexus_rt::{CancellationToken, boxed, next_aligned_tick};
 use tokio::sync::Notify;
 
 use super::Grants;
@@ -51,6 +51,7 @@ impl GrantEnforcer {
 
     /// Enforces every change of this machine's grants, and writes remote approvals to the log.
     /// Sessions that were taken over are checked at the same time, so an idle machine wakes once.
+    #[boxed]
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
         let cleanup = Notify::new();
         let enforce = async {

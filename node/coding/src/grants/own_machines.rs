@@ -26,7 +26,7 @@ use nexus_domain::{NodeId, cluster};
 use nexus_node_core::{Context, errors, peer};
 use nexus_node_format::join_names;
 use nexus_raft::{AskError, MemberState};
-use nexus_rt::CancellationToken;
+use nexus_rt::{CancellationToken, boxed};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, Notify};
 
@@ -114,6 +114,7 @@ impl OwnMachines {
     ///
     /// # Errors
     /// If the file cannot be written, or the inviter does not confirm.
+    #[boxed]
     pub async fn join(&self, invite: &str) -> Result<String, ApiError> {
         self.stored.try_update(|stored| {
             stored.joined_with = Some(invite.to_owned());
@@ -168,6 +169,7 @@ impl OwnMachines {
     ///
     /// # Errors
     /// If the log cannot be read or written.
+    #[boxed]
     pub async fn answer_peer(
         &self,
         from: NodeId,
@@ -178,6 +180,7 @@ impl OwnMachines {
     }
 
     /// Exchanges lists with the trusted machines after each start and each change.
+    #[boxed]
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
         let work = async {
             let mut members = self.context.cluster.members_changed();

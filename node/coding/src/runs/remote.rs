@@ -13,6 +13,7 @@ use nexus_contract::coding::RunUpdate;
 use nexus_contract::error::coding::CodingCode;
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::Context;
+use nexus_rt::boxed;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -75,6 +76,7 @@ impl RemoteRuns {
     }
 
     /// Returns a caller's latest remote runs, each with its machine.
+    #[boxed]
     pub async fn started_by(&self, by: &str, limit: usize) -> Vec<Run> {
         let own = || {
             let all = self.records.borrow();

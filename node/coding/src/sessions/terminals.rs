@@ -19,6 +19,7 @@ use nexus_contract::agents::{AgentKind, SessionStatus};
 use nexus_contract::hook::{HookAnswer, POST_TOOL_USE_FAILURE, Process};
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
+use nexus_rt::boxed;
 use tokio::time::Instant;
 
 use super::ids::session_key;
@@ -181,6 +182,7 @@ impl Terminals {
 
     /// Ends the process that has a session open, unless it is a server. Returns whether it was
     /// asked to exit.
+    #[boxed]
     pub async fn close(&self, agent: AgentKind, id: &str) -> bool {
         let tracked = self.state.tracked().remove(id).map(|(_, process)| process);
         let published = self.sessions.processes(id).into_keys();

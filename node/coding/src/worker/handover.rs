@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use nexus_rt::boxed;
+
 use super::Worker;
 
 impl Worker {
@@ -9,6 +11,7 @@ impl Worker {
     ///
     /// Announce the stop or sleep afterwards, which moves the tasks to other workers. Their runs do
     /// not end here, so nothing is reported as stopped or failed.
+    #[boxed]
     pub async fn hand_over(&self, limit: Duration) {
         if !self.checkpoints.departure.begin(limit).await {
             tracing::warn!("some tasks were not saved in time, and resume from an earlier state");

@@ -88,7 +88,7 @@ pub(crate) async fn export(
     stored: &Stored,
     offer: &Offer,
 ) -> Result<(), RepoError> {
-    Box::pin(repos.replicas.fetch_stored(repo, stored)).await?;
+    repos.replicas.fetch_stored(repo, stored).await?;
     let replica = repos.replicas.open(repo).await?;
     let (folder, commit) = (PathBuf::from(&offer.folder), stored.commit.clone());
     blocking(&context.jobs, move || replica.export(&folder, &commit)).await

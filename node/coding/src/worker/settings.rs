@@ -16,6 +16,7 @@ use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, names};
 use nexus_node_format::time;
 use nexus_node_repos::{Containers, blocking};
+use nexus_rt::boxed;
 
 use super::assignments::{has_repositories, propose, wait_for_event};
 use super::logins::Logins;
@@ -51,6 +52,7 @@ impl WorkerSettings {
     ///
     /// # Errors
     /// If the local state cannot be read.
+    #[boxed]
     pub async fn list(&self) -> Result<WorkerList, ApiError> {
         let (all, machines, repos) = self
             .context
@@ -85,6 +87,7 @@ impl WorkerSettings {
     ///
     /// # Errors
     /// If the settings are invalid, or the log refuses them.
+    #[boxed]
     pub async fn update(&self, request: WorkerRequest) -> Result<WorkerList, ApiError> {
         if !people::is_person(&request.by) {
             return Err(ApiError::of_field(
@@ -112,6 +115,7 @@ impl WorkerSettings {
     ///
     /// # Errors
     /// If the log refuses the command, or no quorum answers.
+    #[boxed]
     pub async fn withdraw_offers(&self, agent: &str) -> Result<(), ApiError> {
         let tasks::WorkerConfig { by, offers, .. } = self.own();
         let call = Call::new("nexus agents", CallerState::Known(person_caller(&by)));

@@ -13,7 +13,7 @@ use nexus_domain::Fault;
 use nexus_domain::tokens::{self, Token};
 use nexus_node_format::time;
 use nexus_raft::View;
-use nexus_rt::next_aligned_tick;
+use nexus_rt::{boxed, next_aligned_tick};
 
 use super::{hash, now};
 use crate::{Context, errors};
@@ -45,6 +45,7 @@ impl Bearer {
     /// # Errors
     /// `unauthorized` with the reason, or `no_quorum` if the token is unknown and no quorum
     /// answers.
+    #[boxed]
     pub async fn authenticate(
         context: &Context,
         secret: &str,
@@ -124,6 +125,7 @@ impl Bearer {
     ///
     /// # Errors
     /// `unauthorized` with the reason, or `no_quorum`.
+    #[boxed]
     pub async fn confirm(&self, context: &Context) -> Result<(), ApiError> {
         let is_current =
             self.is_run || Box::pin(context.read(|_view| Ok(()))).await?.stale.is_none();
@@ -136,6 +138,7 @@ impl Bearer {
     ///
     /// # Errors
     /// Same as [`Self::confirm`].
+    #[boxed]
     pub async fn confirm_if_cut_off(&self, context: &Context) -> Result<(), ApiError> {
         if context.cluster.unavailable_reason().is_some() {
             self.confirm(context).await
@@ -145,6 +148,7 @@ impl Bearer {
     }
 
     /// Waits until the token is revoked or has expired, and returns the error for its client.
+    #[boxed]
     pub async fn ended(&self, context: &Context) -> ApiError {
         let (mut log, mut runs) =
             (context.cluster.members_changed(), context.tokens.runs_changed());
@@ -161,6 +165,7 @@ impl Bearer {
     }
 
     /// Waits until this node can no longer confirm the token, and returns the error for its client.
+    #[boxed]
     pub async fn cut_off(&self, context: &Context) -> ApiError {
         loop {
             tokio::time::sleep_until(next_aligned_tick(POLL_INTERVAL)).await;

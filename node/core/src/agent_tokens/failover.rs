@@ -9,6 +9,7 @@ use nexus_contract::hook::{HookCall, WaitCall, WaitKind};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::{Status, TokenCommand};
 use nexus_domain::conversations::{CallerRow, caller_row};
+use nexus_rt::boxed;
 use nexus_vendors::hooks::IdentitySource;
 
 use super::{Bearer, propose};
@@ -22,6 +23,7 @@ impl Bearer {
     ///
     /// # Errors
     /// If the event is invalid or not the token's, or the log refuses the conversation.
+    #[boxed]
     pub async fn admit_hook(
         &self,
         context: &Context,
@@ -51,6 +53,7 @@ impl Bearer {
     ///
     /// # Errors
     /// Same as [`Self::admit_hook`].
+    #[boxed]
     pub async fn admit_wait(
         &self,
         context: &Context,

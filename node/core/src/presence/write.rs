@@ -8,7 +8,7 @@ use nexus_domain::command::{Client, ConversationCommand, MeetingCommand, Status}
 use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::{Actor, Command, Fault, VERSION_REVISIONS, limits, mail, system};
 use nexus_raft::{ProposeError, Request, View};
-use nexus_rt::{Backoff, Jobs};
+use nexus_rt::{Backoff, Jobs, boxed};
 use tokio_util::sync::CancellationToken;
 
 use super::Presence;
@@ -42,6 +42,7 @@ enum Step {
 
 impl Presence {
     /// Writes pending reports and expires silent conversations, until the node stops.
+    #[boxed]
     pub async fn run(self: Arc<Self>, jobs: Jobs, token: CancellationToken) {
         let work = async { tokio::join!(self.watch_loop(), self.write_loop()) };
         tokio::join!(token.run_until_cancelled(work), self.save_loop(&jobs, &token));

@@ -20,6 +20,7 @@ use nexus_node_admin::tokens::{SOCKET_PATH_BYTES_MAX, needs_lan};
 use nexus_node_core::agent_tokens::{self, Channel, ListenerState, SOCKET_NAME};
 use nexus_raft::Cluster;
 use nexus_raft::identity::NodeIdentity;
+use nexus_rt::boxed;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::{TcpListener, UnixListener};
 use tokio_rustls::rustls::ServerConfig;
@@ -45,6 +46,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(20);
 
 impl AgentServer {
     /// Opens and closes the listeners, until the node stops.
+    #[boxed]
     pub async fn run(self: Arc<Self>) {
         let work = async { tokio::join!(self.serve_socket(), self.follow_lan_tokens()) };
         self.shared.node.stopping.run_until_cancelled(Box::pin(work)).await;

@@ -19,7 +19,7 @@ use nexus_contract::{ApiError, Reason};
 use nexus_domain::rooms::gates::Gate;
 use nexus_node_config::Bus;
 use nexus_node_tools::messaging::bus::{Dispatch, Held, Registry, text};
-use nexus_rt::Jobs;
+use nexus_rt::{Jobs, boxed};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -49,6 +49,7 @@ impl BusPort {
     ///
     /// # Errors
     /// If the address is in use, or is not one of this machine.
+    #[boxed]
     pub async fn bind(settings: &Bus) -> std::io::Result<Self> {
         let listener = TcpListener::bind(settings.address).await?;
         let address = listener.local_addr()?;

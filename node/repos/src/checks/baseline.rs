@@ -9,6 +9,7 @@ use nexus_contract::board::Check;
 use nexus_contract::repos::Baseline;
 use nexus_domain::{Event, tasks};
 use nexus_node_format::tasks::check_view;
+use nexus_rt::boxed;
 
 use super::workspace::CheckWorkspace;
 use super::{Checks, Commands};
@@ -31,6 +32,7 @@ impl Checks {
     ///
     /// # Errors
     /// If the workspace or the sandbox cannot be prepared, or a registry is unreachable.
+    #[boxed]
     pub async fn baseline(&self, repo: &str, may_reuse: bool) -> Result<Baseline, RepoError> {
         // A running trial must not hold up those who can do with the last one.
         if may_reuse
@@ -64,6 +66,7 @@ impl Checks {
     ///
     /// # Errors
     /// [`RepoError::Unavailable`] while this machine cannot run the commands.
+    #[boxed]
     pub async fn executor(
         &self,
         repo: &str,
@@ -74,7 +77,7 @@ impl Checks {
         if matches!(executor, Executor::Container(_)) || !self.environments.has_trial(repo)? {
             return Ok(executor);
         }
-        let failed = Box::pin(self.baseline(repo, true)).await?.failed_in_sandbox;
+        let failed = self.baseline(repo, true).await?.failed_in_sandbox;
         self.environments.check_usable(repo).await?;
         let Some(failed) = failed else { return Ok(executor) };
         let is_affected = is_check || self.commands(repo).await?.setup == Some(failed.command);
@@ -97,11 +100,11 @@ impl Checks {
         }
         // The trial is a cold build, so the warm workspace first shows whether the head fails too.
         let is_suspect = missing_tool(failed).is_some()
-            || (Box::pin(self.baseline(repo, true)).await?.passed() && !check_head.await?);
+            || (self.baseline(repo, true).await?.passed() && !check_head.await?);
         if !is_suspect {
             return Ok(false);
         }
-        let found = Box::pin(self.baseline(repo, false)).await?;
+        let found = self.baseline(repo, false).await?;
         self.environments.check_usable(repo).await.map(|()| found.passed())
     }
 
@@ -131,7 +134,7 @@ impl Checks {
             let own = configs.unwrap_or_default().remove(&cluster.node()).unwrap_or_default();
             for repo in own.offers.into_iter().filter_map(|offer| offer.repo) {
                 if matches!(self.environments.has_trial(&repo), Ok(true))
-                    && let Err(error) = Box::pin(self.baseline(&repo, true)).await
+                    && let Err(error) = self.baseline(&repo, true).await
                 {
                     tracing::debug!(%repo, %error, "cannot try the setup and the check");
                 }

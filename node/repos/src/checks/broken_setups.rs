@@ -2,7 +2,7 @@
 //!
 //! The command itself may be wrong, and then every further task would pay an agent in vain.
 
-use nexus_rt::lock;
+use nexus_rt::{boxed, lock};
 
 use super::Checks;
 use crate::error::RepoError;
@@ -21,6 +21,7 @@ impl Checks {
     ///
     /// # Errors
     /// As [`Self::baseline`].
+    #[boxed]
     pub async fn pause_if_setup_is_broken(
         &self,
         repo: &str,
@@ -30,9 +31,9 @@ impl Checks {
         if failed.is_some_and(|it| it != setup.command) || !self.environments.has_trial(repo)? {
             return Ok(None);
         }
-        let mut trial = Box::pin(self.baseline(repo, true)).await?.result;
+        let mut trial = self.baseline(repo, true).await?.result;
         if trial.as_ref().is_some_and(|ran| !ran.passed && ran.commit != setup.head) {
-            trial = Box::pin(self.baseline(repo, false)).await?.result;
+            trial = self.baseline(repo, false).await?.result;
         }
         if trial.is_none_or(|ran| ran.passed || ran.command != setup.command) {
             return Ok(None);
@@ -45,6 +46,7 @@ impl Checks {
 
     /// Returns the reason for the pause while it lasts. Running tasks continue, because one of them
     /// may have the fix.
+    #[boxed]
     pub async fn setup_problem(&self, repo: &str) -> Option<String> {
         let broken = lock(&self.broken_setups).get(repo).cloned()?;
         // New rules, such as an allowed host, delete the result of the trial.

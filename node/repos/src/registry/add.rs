@@ -16,6 +16,7 @@ use nexus_domain::{Rejection, VERSION_NOTIFICATIONS, VERSION_REPOSITORIES, syste
 use nexus_node_core::{errors, names};
 use nexus_node_format::tasks::short_commit;
 use nexus_raft::ProposeError;
+use nexus_rt::boxed;
 
 use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices, proposal};
 use crate::error::{RepoError, blocking};
@@ -40,6 +41,7 @@ impl Registry {
     /// # Errors
     /// If the folder is no complete clone, a setting is invalid or conflicts with the cluster's,
     /// the head cannot be fetched, or no quorum answers.
+    #[boxed]
     pub async fn add(
         &self,
         request: AddRequest,

@@ -5,6 +5,7 @@ use nexus_agents::sandbox;
 use nexus_contract::ApiError;
 use nexus_contract::repos::{AddRequest, Baseline, EnvironmentView, RepoView, WorkerRules};
 use nexus_node_format::tasks::check_text;
+use nexus_rt::boxed;
 use nexus_rt::platform::HAS_BUILT_IN_SANDBOX;
 
 use super::Registry;
@@ -17,18 +18,20 @@ impl Registry {
     ///
     /// # Errors
     /// If this machine lacks the repository, or cannot start the commands.
+    #[boxed]
     pub async fn try_commands(&self, name: &str, may_reuse: bool) -> Result<Baseline, ApiError> {
         let entry = self.current_entry(name).await?;
         self.replicas.owner_clone(&entry.id).await?;
         self.environments.forget_unreachable(&entry.id);
         self.checks.forget_broken_setup(&entry.id);
-        Ok(Box::pin(self.checks.baseline(&entry.id, may_reuse)).await?)
+        Ok(self.checks.baseline(&entry.id, may_reuse).await?)
     }
 
     /// Adds to this machine's rules for a repository.
     ///
     /// # Errors
     /// If this machine lacks the repository, or a rule is invalid.
+    #[boxed]
     pub async fn allow(&self, name: &str, rules: WorkerRules) -> Result<(), ApiError> {
         let entry = self.current_entry(name).await?;
         self.replicas.owner_clone(&entry.id).await?;

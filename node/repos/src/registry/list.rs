@@ -13,6 +13,7 @@ use nexus_domain::{Fault, NodeId, Read};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::machines::{Machines, temporary_members};
 use nexus_node_core::{Call, errors};
+use nexus_rt::boxed;
 
 use super::{COMMAND, Entry, Registry, container};
 use crate::checks::Commands;
@@ -24,6 +25,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the local state cannot be read.
+    #[boxed]
     pub async fn list(&self) -> Result<RepoList, ApiError> {
         let fresh = self.context.read(|view| Entry::all(view)).await?;
         let marks = self.context.marks(&Call::new(COMMAND, CallerState::Anonymous), &fresh);
@@ -38,6 +40,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the local state cannot be read.
+    #[boxed]
     pub async fn find(&self, name: &str) -> Result<Option<RepoView>, ApiError> {
         let all = self.context.cluster.read_local(|view| Entry::all(view));
         let found = all.map_err(errors::read_failed)?.into_iter().find(|it| it.is_named(name));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nexus_contract::ApiError;
 use nexus_domain::Event;
+use nexus_rt::boxed;
 
 use super::Registry;
 use crate::error::RepoError;
@@ -20,6 +21,7 @@ impl Registry {
     ///
     /// # Errors
     /// If a problem of the repository prevents the push, or no quorum answers.
+    #[boxed]
     pub async fn wait_for_push(&self, name: &str) -> Result<bool, ApiError> {
         let entry = self.current_entry(name).await?;
         let (cluster, head) = (&self.context.cluster, &entry.target.head.commit);

@@ -7,6 +7,7 @@ use nexus_contract::repos::PushRequest;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::tasks;
 use nexus_node_format::tasks::short_commit;
+use nexus_rt::boxed;
 
 use super::{Entry, Registry};
 use crate::error::{RepoError, blocking};
@@ -25,6 +26,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the push is refused, with the reason, or no quorum answers.
+    #[boxed]
     pub async fn push(&self, name: &str, request: PushRequest) -> Result<(), ApiError> {
         let entry = self.current_entry(name).await?;
         let (destination, to) =

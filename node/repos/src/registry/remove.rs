@@ -16,6 +16,7 @@ use nexus_domain::{Fault, NodeId, repos};
 use nexus_node_core::errors;
 use nexus_node_core::machines::Machines;
 use nexus_node_format::{join_names, time};
+use nexus_rt::boxed;
 
 use super::{Entry, Registry, check_person};
 use crate::error::{RepoError, blocking};
@@ -41,6 +42,7 @@ impl Registry {
     /// # Errors
     /// If one of its tasks runs here, if only this machine has a commit that others need, or if no
     /// quorum answers.
+    #[boxed]
     pub async fn remove(&self, name: &str, by: &str) -> Result<Removed, ApiError> {
         check_person(by)?;
         let _change = self.changes.lock().await;

@@ -8,7 +8,7 @@ use nexus_agents::repos::Replica;
 use nexus_domain::command::repos::Stored;
 use nexus_node_core::replica_peers::Peer;
 use nexus_node_format::tasks::short_commit;
-use nexus_rt::error_chain;
+use nexus_rt::{boxed, error_chain};
 use tokio::sync::mpsc;
 
 use super::channel::{CHUNK_BYTES, Channel, STALL_TIMEOUT, WORK_TIMEOUT};
@@ -26,6 +26,7 @@ impl Replicas {
     ///
     /// # Errors
     /// [`RepoError::Unavailable`] if no machine that has both commits can be reached.
+    #[boxed]
     pub async fn diff(
         &self,
         repo: &str,
@@ -58,6 +59,7 @@ impl Replicas {
     ///
     /// # Errors
     /// If the replica lacks the commit, or git fails.
+    #[boxed]
     pub async fn generated(
         &self,
         repo: &str,

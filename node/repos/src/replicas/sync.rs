@@ -12,7 +12,7 @@ use futures::stream::FuturesUnordered;
 use nexus_agents::repos::Replica;
 use nexus_domain::{Event, repos, tasks};
 use nexus_raft::Hint;
-use nexus_rt::Backoff;
+use nexus_rt::{Backoff, boxed};
 use tokio::sync::Notify;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -43,6 +43,7 @@ enum Wake {
 
 impl Replicas {
     /// Keeps the replicas of the repositories that this machine holds up to date. Never returns.
+    #[boxed]
     pub async fn run(&self) {
         let mut hints = self.context.cluster.background_hints();
         let (mut followed, mut followers) = (BTreeSet::new(), FuturesUnordered::new());
@@ -67,6 +68,7 @@ impl Replicas {
     /// # Errors
     /// If the head of the target branch is unavailable. A task's branch whose commit is unavailable
     /// only stays as it is.
+    #[boxed]
     pub async fn sync(&self, repo: &str) -> Result<(), RepoError> {
         self.context.cluster.read(|_| Ok(())).await?;
         repository(&self.context.cluster, repo)?;

@@ -19,6 +19,7 @@ use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, errors, names, write_marks};
 use nexus_node_format::to_u64;
 use nexus_raft::{Committed, ProposeError, View};
+use nexus_rt::boxed;
 
 use super::revisions;
 use super::uploads::{self, Payload, Source, Timeouts};
@@ -206,6 +207,7 @@ impl AssetRequest {
 ///
 /// # Errors
 /// If it does not exist, or no majority answers.
+#[boxed]
 pub async fn check_project_exists(context: &Context, path: &AssetPath) -> Result<(), ApiError> {
     let fresh = context.read(|view| project_exists(view, &path.project)).await?;
     if fresh.stale.is_some() {
@@ -221,6 +223,7 @@ pub async fn check_project_exists(context: &Context, path: &AssetPath) -> Result
 ///
 /// # Errors
 /// Any error of the log. Nothing was stored then, except perhaps with `unknown_outcome`.
+#[boxed]
 pub async fn put_asset(
     context: &Context,
     request: &AssetRequest,
@@ -245,6 +248,7 @@ pub async fn put_asset(
 ///
 /// # Errors
 /// Any error of the log.
+#[boxed]
 pub async fn delete_asset(
     context: &Context,
     request: &AssetRequest,
@@ -269,6 +273,7 @@ pub async fn delete_asset(
 ///
 /// # Errors
 /// If there is no such file.
+#[boxed]
 pub async fn asset(context: &Context, path: &AssetPath) -> Result<FoundAsset, ApiError> {
     let AssetPath { project, name } = path;
     let fresh = context

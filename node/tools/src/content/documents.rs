@@ -14,6 +14,7 @@ use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
 use nexus_node_format::time;
 use nexus_raft::Committed;
+use nexus_rt::boxed;
 
 use super::{revisions, uploads};
 
@@ -43,6 +44,7 @@ pub(crate) async fn sync_global_doc(
 ///
 /// # Errors
 /// If the document does not exist, or any other error of the log.
+#[boxed]
 pub async fn delete_document(context: &Context, person: &str, id: String) -> ToolResult {
     let call = Call::new("delete_document", CallerState::Known(person_caller(person)));
     let done = Done::new(format!("Deleted document {id}."));

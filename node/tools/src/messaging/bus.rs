@@ -29,6 +29,7 @@ use nexus_domain::{Command, Fault, MeetingCommand, Reply, rooms, tally};
 use nexus_node_core::caller::{Caller, CallerState, display_name};
 use nexus_node_core::{Call, Context};
 use nexus_raft::View;
+use nexus_rt::boxed;
 use polling::AgentState;
 use serde_json::{Value, json};
 
@@ -71,6 +72,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the id, URL or card is invalid, or no majority answers.
+    #[boxed]
     pub async fn register(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId"))?;
         let card = given.get("card").filter(|card| !card.is_null()).map(Value::to_string);
@@ -87,6 +89,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the id is invalid, or no majority answers.
+    #[boxed]
     pub async fn unregister(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId"))?;
         if self.look_up(&id).await?.0.is_some() {
@@ -100,6 +103,7 @@ impl Registry {
     ///
     /// # Errors
     /// If no majority answers.
+    #[boxed]
     pub async fn agents(&self) -> Answer {
         self.read(|view| {
             let mut agents = Vec::new();
@@ -125,6 +129,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the agent is not registered, or no majority answers.
+    #[boxed]
     pub async fn resolve(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId")).unwrap_or_default();
         let agent = self.read(|view| bus::agent(view, &id)).await?;
@@ -135,6 +140,7 @@ impl Registry {
     ///
     /// # Errors
     /// If a name is invalid, or no majority answers.
+    #[boxed]
     pub async fn create(&self, given: &Value) -> Answer {
         let (channel, agent) = (text(given, "channel"), text(given, "agentId"));
         names::check_channel(channel)?;
@@ -151,6 +157,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the id is invalid, the channel does not exist, or no majority answers.
+    #[boxed]
     pub async fn join(&self, given: &Value) -> Answer {
         let channel = text(given, "channel");
         self.members_of(channel).await?;
@@ -162,6 +169,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the id is invalid, or no majority answers.
+    #[boxed]
     pub async fn leave(&self, given: &Value) -> Answer {
         let id = names::conversation(text(given, "agentId"))?;
         let meeting = names::room(text(given, "channel"));
@@ -175,6 +183,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the channel is the default one, or no majority answers.
+    #[boxed]
     pub async fn delete(&self, given: &Value) -> Answer {
         let channel = channel_in(given);
         if channel == DEFAULT_CHANNEL {
@@ -191,6 +200,7 @@ impl Registry {
     ///
     /// # Errors
     /// If no majority answers.
+    #[boxed]
     pub async fn channels(&self) -> Answer {
         self.read(|view| {
             let open = rooms::list(view)?;
@@ -209,6 +219,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the channel does not exist, or no majority answers.
+    #[boxed]
     pub async fn members(&self, given: &Value) -> Answer {
         let channel = channel_in(given);
         let ids = self.members_of(channel).await?;
@@ -220,6 +231,7 @@ impl Registry {
     ///
     /// # Errors
     /// If no majority answers.
+    #[boxed]
     pub async fn metrics(&self) -> Answer {
         let all = self.read(|view| tally::all(view)).await?;
         let count = |name: &str| all.get(name).copied().unwrap_or_default();
@@ -300,7 +312,7 @@ impl Registry {
         let client = if id == GATEWAY { Client::Instance } else { Client::Other };
         let caller = Caller { id: id.to_owned(), client, incarnation: None, cwd: String::new() };
         let call = Call::new("bus", CallerState::Known(caller));
-        let outcome = Box::pin(self.context.try_propose(&call, None, &command)).await?;
+        let outcome = self.context.try_propose(&call, None, &command).await?;
         Ok(outcome.map_err(write_failed)?.reply)
     }
 }

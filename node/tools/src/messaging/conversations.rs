@@ -16,6 +16,7 @@ use nexus_node_core::{
 };
 use nexus_node_format::time;
 use nexus_raft::View;
+use nexus_rt::boxed;
 
 /// The time for which offline conversations stay listed, by the cluster's clock.
 const OFFLINE_LISTED_MILLIS: u64 = 24 * 60 * 60 * 1_000;
@@ -51,6 +52,7 @@ pub(crate) async fn peers(context: &Context, call: &Call<'_>, input: PeersInput)
 ///
 /// # Errors
 /// If the local state cannot be read.
+#[boxed]
 pub async fn list_for_people(context: &Context, include_offline: bool) -> ToolResult {
     let input = &PeersInput { include_offline };
     let call = Call::new(Peers::NAME, CallerState::Anonymous);

@@ -16,6 +16,7 @@ use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::{Machines, require_permanent};
 use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
 use nexus_node_format::to_u64;
+use nexus_rt::boxed;
 
 use super::meetings::{LISTING, view};
 use super::transcripts::{meeting_transcript, room_messages};
@@ -124,6 +125,7 @@ async fn clean_up(context: &Context, call: &Call<'_>, dry_run: bool) -> ToolResu
 ///
 /// # Errors
 /// If the local state cannot be read.
+#[boxed]
 pub async fn retention(context: &Context) -> Result<RetentionView, ApiError> {
     let tick = context.cluster.tick();
     let fresh = context.read(|state| preview(state, tick, retention::periods(state)?)).await?;
@@ -135,6 +137,7 @@ pub async fn retention(context: &Context) -> Result<RetentionView, ApiError> {
 /// # Errors
 /// If the request names no person, this machine is temporary, the log refuses it, or no quorum
 /// answers.
+#[boxed]
 pub async fn set_retention(
     context: &Context,
     request: &RetentionRequest,

@@ -21,6 +21,7 @@ use nexus_node_core::errors::WriteError;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, ToolResult, clients, errors, write_marks};
 use nexus_raft::{Committed, View};
+use nexus_rt::boxed;
 
 /// The hint for an id that does not exist.
 pub(crate) const LISTING: Listing = Listing::Meetings;
@@ -59,6 +60,7 @@ pub(crate) async fn list_meetings(
 ///
 /// # Errors
 /// If there is none with this id, or the local state cannot be read.
+#[boxed]
 pub async fn meeting(context: &Context, id: &str) -> Result<(Meeting, ReadMarks), ApiError> {
     let call = Call::new(ListMeetings::NAME, CallerState::Anonymous);
     let fresh = context.read(|view| Ok((meetings::view(view, id)?, Machines::load(view)?))).await?;

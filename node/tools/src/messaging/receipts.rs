@@ -12,6 +12,7 @@ use nexus_node_core::posting::when_sent;
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_format::time;
 use nexus_raft::View;
+use nexus_rt::boxed;
 
 use super::conversations::require_conversation;
 use super::mail::{message_id, parse_message_id};
@@ -56,6 +57,7 @@ pub(crate) async fn receipts(
 ///
 /// # Errors
 /// If the query is invalid, or names an unknown agent.
+#[boxed]
 pub async fn list(context: &Context, query: &ReceiptQuery) -> ToolResult {
     find(context, &Call::new("receipts", CallerState::Anonymous), query).await
 }

@@ -18,6 +18,7 @@ use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, errors};
 use nexus_node_format::to_u64;
 use nexus_raft::View;
+use nexus_rt::boxed;
 
 use crate::messaging::chat::{room_of, to_messages};
 use crate::work::decisions::to_decision;
@@ -124,6 +125,7 @@ fn unread_count(view: &View<'_>, room: &Room, person: &str) -> Result<u64, Fault
 ///
 /// # Errors
 /// If there is none with this id, or the local state cannot be read.
+#[boxed]
 pub async fn page(
     context: &Context,
     person: &str,
@@ -249,6 +251,7 @@ fn announced_vote(text: &str) -> Option<u64> {
 ///
 /// # Errors
 /// If the room does not exist, or any other error of the log.
+#[boxed]
 pub async fn mark_read(
     context: &Context,
     person: &str,

@@ -185,7 +185,7 @@ async fn approvals(visit: &Visit<'_>, agent: &Agent, session: &str) -> Result<Ma
         (it.session_id == session && it.device == agent.machine)
             || format!("{}:{}", it.agent, it.session_id) == agent.id
     });
-    let approvals = Box::pin(approver.with_details(visit.person, approvals)).await;
+    let approvals = approver.with_details(visit.person, approvals).await;
     Ok(html! {
         @for approval in &approvals {
             div.card.agent-approval id=(format!("pending-{}", approval.id)) {

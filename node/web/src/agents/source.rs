@@ -57,7 +57,7 @@ pub(super) async fn find(
         ..SessionFilter::default()
     };
     let lists = &visit.node().agents.lists;
-    let found = Box::pin(lists.list_sessions(visit.person, &filter, machine)).await;
+    let found = lists.list_sessions(visit.person, &filter, machine).await;
     let is_own = |it: &Session| it.id == own_id || it.conversation.as_deref() == Some(id);
     let Some(session) = found.sessions.into_iter().find(is_own) else {
         return Err(machine.and(found.machines.into_iter().find_map(|machine| machine.trouble)));

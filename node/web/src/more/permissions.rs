@@ -30,7 +30,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     visit.follow(WatchTarget::Runs);
     let (agents, here) = (&visit.node().agents, visit.node().name());
     let filter = SessionFilter { limit: 1, ..SessionFilter::default() };
-    let mut others = Box::pin(agents.lists.list_all(visit.person, &filter)).await.machines;
+    let mut others = agents.lists.list_all(visit.person, &filter).await.machines;
     others.retain(|machine| machine.name != here);
     let grants = agents.grants.list()?;
     let local = grants.requests.iter().map(|request| (request, None));

@@ -21,7 +21,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let per: Grouping = address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
     let days = address.get("days").and_then(|days| days.parse().ok()).unwrap_or(DAYS);
     let reports = &visit.node().agents.usage_reports;
-    let report = Box::pin(reports.collect(visit.person, None, per, days)).await?;
+    let report = reports.collect(visit.person, None, per, days).await?;
     let start = html! { a.button.primary href="/agents#start" { (words::start_agent()) } };
     let body = html! {
         @for trouble in report.machines.iter().filter_map(|machine| machine.trouble.as_ref()) {

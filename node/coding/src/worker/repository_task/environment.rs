@@ -27,7 +27,7 @@ impl RepositoryTasks {
     ) -> Result<(), TaskError> {
         let plan = self.repos.containers.plan(repo, attempt.image())?;
         if let Some((plan, agent)) = plan.zip(self.agents.kind(attempt)) {
-            let check = Box::pin(self.repos.containers.for_agent(&plan, agent));
+            let check = self.repos.containers.for_agent(&plan, agent);
             self.steps.while_assigned(attempt, check).await??;
             return Ok(());
         }
@@ -35,7 +35,7 @@ impl RepositoryTasks {
     }
 
     async fn setup_executor(&self, attempt: &Attempt, repo: &str) -> Result<Executor, TaskError> {
-        let choose = Box::pin(self.repos.checks.executor(repo, attempt.image(), false));
+        let choose = self.repos.checks.executor(repo, attempt.image(), false);
         Ok(self.steps.while_assigned(attempt, choose).await??)
     }
 
@@ -85,7 +85,7 @@ impl RepositoryTasks {
             && self.repos.environments.has_trial(repo)?
         {
             // This finds a tool that is gone, and replaces a damaged cache.
-            let retry = Box::pin(self.repos.checks.baseline(repo, false));
+            let retry = self.repos.checks.baseline(repo, false);
             is_target_red = !self.steps.while_assigned(attempt, retry).await??.passed();
             problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
         }

@@ -198,7 +198,7 @@ impl RepositoryTasks {
         }
         if ending.check.is_some()
             && environments.isolation(repo, None)? == Isolation::Sandbox
-            && Box::pin(checks.baseline(repo, true)).await?.failed_in_sandbox.is_some()
+            && checks.baseline(repo, true).await?.failed_in_sandbox.is_some()
         {
             warnings.push(warnings::UNCONFINED_CHECK.to_owned());
         }

@@ -6,6 +6,7 @@ use nexus_contract::ApiError;
 use nexus_domain::command::projects::UploadTarget;
 use nexus_domain::limits;
 use nexus_node_format::to_u64;
+use nexus_rt::boxed;
 use sha2::{Digest as _, Sha256};
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
@@ -70,6 +71,7 @@ impl Source {
     ///
     /// # Errors
     /// If the file cannot be read.
+    #[boxed]
     pub async fn read(&mut self, from: u64, bytes: u64) -> Result<Vec<u8>, ApiError> {
         let length = usize::try_from(bytes).unwrap_or(usize::MAX);
         match self {

@@ -13,6 +13,7 @@ use nexus_domain::command::bus::ReadPositions;
 use nexus_domain::conversations::caller_row;
 use nexus_domain::{Actor, Command, bus};
 use nexus_raft::Request;
+use nexus_rt::boxed;
 use serde_json::Value;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
@@ -53,6 +54,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the id is invalid, an earlier poll is still running, or no majority answers.
+    #[boxed]
     pub async fn poll(&self, given: &Value) -> Result<(Vec<Value>, Option<InFlight>), ApiError> {
         let id = names::conversation(text(given, "agentId"))?;
         if !self.ensure_home(&id).await? {
@@ -67,6 +69,7 @@ impl Registry {
     }
 
     /// Records that messages have arrived, and moves the cursors.
+    #[boxed]
     pub async fn acknowledge(&self, in_flight: InFlight) {
         let InFlight { id, marks, mut cursors } = in_flight;
         *cursors = Some(marks);
@@ -76,6 +79,7 @@ impl Registry {
     }
 
     /// Waits for acknowledgements in progress, and writes the pending ones.
+    #[boxed]
     pub async fn flush(&self) {
         let ids: Vec<_> = nexus_rt::lock(&self.agent_states).keys().cloned().collect();
         futures::future::join_all(ids.iter().map(async |id| drop(self.lock_cursors(id).await)))
@@ -83,6 +87,7 @@ impl Registry {
     }
 
     /// Evicts silent agents periodically. Never returns.
+    #[boxed]
     pub async fn sweep(&self) {
         loop {
             tokio::time::sleep(SWEEP_INTERVAL).await;

@@ -12,6 +12,7 @@ use nexus_domain::limits::{self, team};
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::rooms::gates::Gate;
 use nexus_domain::{Command, MailCommand, Reply, bus};
+use nexus_rt::boxed;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
@@ -40,6 +41,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the envelope is invalid, its sender is not in the channel, or no majority answers.
+    #[boxed]
     pub async fn broadcast(&self, envelope: &Value) -> Result<Dispatch, ApiError> {
         let sent = self.admit(envelope).await?;
         if is_true(&sent.payload, "online") && sent.payload.get("text").is_none() {
@@ -63,6 +65,7 @@ impl Registry {
     ///
     /// # Errors
     /// If the envelope is invalid, either party is not in the channel, or no majority answers.
+    #[boxed]
     pub async fn relay(&self, envelope: &Value) -> Result<Dispatch, ApiError> {
         let to = text(envelope, "to");
         if to.is_empty() || to == BROADCAST {

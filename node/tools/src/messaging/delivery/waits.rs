@@ -10,6 +10,7 @@ use nexus_domain::Event;
 use nexus_domain::command::{Room, Status};
 use nexus_node_core::{caller, clients, hook};
 use nexus_raft::Hint;
+use nexus_rt::boxed;
 use tokio::sync::Notify;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
@@ -45,6 +46,7 @@ impl Delivery {
     ///
     /// # Errors
     /// If a field is invalid. The error names the field.
+    #[boxed]
     pub async fn wait(&self, call: WaitCall) -> Result<WaitAnswer, ApiError> {
         let agent = hook::hook_info(call.client)?.agent;
         let given = caller::conversation_id("sessionId", agent, &call.session_id)
@@ -192,6 +194,7 @@ impl Delivery {
     }
 
     /// Wakes waiters when the state changes for them, until the node stops.
+    #[boxed]
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
         let mut hints = self.cluster.hints();
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);

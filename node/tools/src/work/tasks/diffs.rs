@@ -11,6 +11,7 @@ use nexus_domain::tasks;
 use nexus_node_coding::Agents;
 use nexus_node_core::Context;
 use nexus_node_format::tasks::INCOMPLETE_DIFF_NOTE;
+use nexus_rt::boxed;
 
 use super::{parse_task_id, task_not_found};
 
@@ -37,6 +38,7 @@ impl fmt::Debug for Diff {
 ///
 /// # Errors
 /// If the task does not exist or has no diff, or no machine with its commit is reachable.
+#[boxed]
 pub async fn open(context: &Context, agents: &Agents, given: &str) -> Result<Diff, ApiError> {
     let id = parse_task_id("id", given)?;
     let fresh = context

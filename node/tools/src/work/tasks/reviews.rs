@@ -12,6 +12,7 @@ use nexus_domain::tasks::{self, Commits, Stage, StepKind, Work};
 use nexus_domain::{Fault, Read};
 use nexus_node_core::Context;
 use nexus_raft::Fresh;
+use nexus_rt::boxed;
 
 use super::{code, parse_task_id, task_not_found, task_with_text, view};
 
@@ -89,6 +90,7 @@ pub struct Review {
 ///
 /// # Errors
 /// If the task does not exist, or the local state cannot be read.
+#[boxed]
 pub async fn load(
     context: &Context,
     given: &str,
