@@ -144,9 +144,6 @@ enum Verb {
     /// Measure writes, start-up and memory on this machine
     #[command(hide = true)]
     Bench(bench::BenchArgs),
-    /// Run one node of a benchmark
-    #[command(hide = true, name = bench::NODE_VERB)]
-    BenchNode(bench::BenchNodeArgs),
     /// Serve a fetch or push of the git remote `nexus`
     #[command(hide = true)]
     GitService(repo::git_service::GitServiceArgs),
@@ -203,7 +200,7 @@ pub fn main() -> ExitCode {
     {
         return print_help("call");
     }
-    let is_long_running = matches!(cli.verb, Verb::Up(_) | Verb::Mcp(_) | Verb::BenchNode(_));
+    let is_long_running = matches!(cli.verb, Verb::Up(_) | Verb::Mcp(_));
     if is_long_running {
         crate::allocator::release_unused_memory();
     }
@@ -257,7 +254,7 @@ fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
     let is_daemon = matches!(verb, Verb::Up(_));
     let format = if let Verb::Up(args) = &verb { args.log } else { LogFormat::Text };
     telemetry::start_log(format, if is_daemon { "info" } else { "error" });
-    let is_multi_threaded = is_daemon || matches!(verb, Verb::Bench(_) | Verb::BenchNode(_));
+    let is_multi_threaded = is_daemon || matches!(verb, Verb::Bench(_));
     let mut builder = if is_multi_threaded {
         tokio::runtime::Builder::new_multi_thread()
     } else {
@@ -327,7 +324,6 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Quota(args) => quota::run(args, out).await,
         Verb::Retention(args) => retention::run(args, out).await,
         Verb::Bench(args) => bench::run(args, out).await,
-        Verb::BenchNode(args) => bench::run_node(args).await,
         Verb::Version(args) => Ok(version::run(&args, out)),
         Verb::Completions(args) => Ok(completions::run(&args, Cli::command(), out)),
     }
@@ -371,8 +367,7 @@ impl Verb {
             | Self::Completions(_)
             | Self::Logs(_)
             | Self::Attach(_)
-            | Self::GitService(_)
-            | Self::BenchNode(_) => false,
+            | Self::GitService(_) => false,
             Self::Setup(args) => args.json,
             Self::Down(args) => args.json,
             Self::Restart(args) => args.json,

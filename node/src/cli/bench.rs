@@ -12,16 +12,12 @@ use nexus_ops::bench::{
     ToolCalls, WakeOptions,
 };
 
-/// The hidden command with which a benchmark starts its nodes.
-pub(crate) const NODE_VERB: &str = "bench-node";
-
 const AFTER_HELP: &str = "\
 Runs three temporary nodes on loopback, as separate processes that flush to disk as usual. Each
 client sends its next write when the last one is done. The nodes' folders are removed afterwards.
 
-The clients run inside the nodes and skip HTTP and the tools, so the write rates are higher than a
-real client sees. Do not compare them with other systems: ops/benchmark in the source repository
-measures nexus and etcd from the outside. The subcommands call their nodes over HTTP.
+The clients call the nodes over HTTP, and share the processor with them. To compare nexus with etcd,
+use ops/benchmark in the source repository.
 
 With --tools, this machine's running node is also called over HTTP, and keeps the test messages. Set
 \"rateLimit\": 0 in its settings first, or it refuses most calls.
@@ -182,8 +178,7 @@ fn options(args: &BenchArgs) -> Result<Options, Failure> {
             ))
         })?);
     }
-    let mut options = Options::new(folder(args.folder.as_ref())?, program(NODE_VERB)?);
-    options.up = Some(program("up")?);
+    let mut options = Options::new(folder(args.folder.as_ref())?, program("up")?);
     options.clients = clients;
     if args.spread {
         options.places.push(Placement::Spread);
@@ -210,7 +205,7 @@ fn folder(given: Option<&PathBuf>) -> anyhow::Result<PathBuf> {
 /// Returns the command line that runs a command of this binary.
 fn program(verb: &str) -> anyhow::Result<Program> {
     let path = std::env::current_exe().context("cannot find the nexus binary")?;
-    Ok(Program { path, arguments: vec![verb.to_owned()] })
+    Ok(Program { path, arguments: vec![verb.to_owned()], group: None })
 }
 
 /// Returns the command line with which Claude Code runs its hooks.
@@ -218,7 +213,7 @@ fn hook() -> anyhow::Result<Program> {
     let nexus = program("hook")?;
     let claude = "claude".to_owned();
     Ok(match nexus_vendors::install::hook_binary(&nexus.path) {
-        Some(path) => Program { path, arguments: vec![claude] },
+        Some(path) => Program { path, arguments: vec![claude], group: None },
         None => Program { arguments: [nexus.arguments, vec![claude]].concat(), ..nexus },
     })
 }
@@ -372,17 +367,4 @@ fn show<T: serde::Serialize + std::fmt::Display>(report: &T, out: &mut Out) {
     } else {
         out.line(report.to_string().trim_end());
     }
-}
-
-/// Arguments of the hidden verb.
-#[derive(Debug, clap::Args)]
-pub(crate) struct BenchNodeArgs {
-    /// Start parameters of the node, as JSON
-    start: String,
-}
-
-/// Runs one node of a benchmark.
-pub(crate) async fn run_node(args: BenchNodeArgs) -> Result<Exit, Failure> {
-    bench::node_main(&args.start).await?;
-    Ok(Exit::Done)
 }

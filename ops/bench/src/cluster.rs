@@ -1,13 +1,12 @@
 //! A three-node cluster and its clients, with one interface for both systems.
 
 use std::fmt;
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use nexus_ops::harness::client::{self, value};
 use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 
@@ -17,10 +16,6 @@ use crate::{etcd, nexus};
 
 /// The names of the nodes.
 pub(crate) const NODE_NAMES: [&str; 3] = ["one", "two", "three"];
-/// The size of a written or read value.
-pub(crate) const VALUE_BYTES: usize = 256;
-/// The size of the random text from which values are cut.
-const TEXT_BYTES: usize = 1 << 20;
 /// The timeout for a cluster to start, and to have a leader.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks for a leader.
@@ -154,7 +149,9 @@ impl Cluster {
         match self.system {
             System::Nexus => {
                 for _ in 0..count {
-                    clients.push(Client::Nexus(nexus::Client::connect(address, token).await?));
+                    clients.push(Client::Nexus(
+                        client::Client::connect(address, token).await?.with_request_ids(),
+                    ));
                 }
             }
             System::Etcd => {
@@ -182,15 +179,14 @@ impl Cluster {
 
 /// A client of either system.
 pub(crate) enum Client {
-    Nexus(nexus::Client),
+    Nexus(client::Client),
     Etcd(etcd::Client),
 }
 
 impl Client {
     /// Makes one durable write.
     pub(crate) async fn write(&mut self) -> anyhow::Result<()> {
-        static NEXT: AtomicUsize = AtomicUsize::new(0);
-        let value = value(NEXT.fetch_add(1, Ordering::Relaxed));
+        let value = client::next_value();
         match self {
             Self::Nexus(client) => client.write(value).await,
             Self::Etcd(client) => client.write(value).await,
@@ -211,22 +207,6 @@ impl Client {
             Self::Etcd(client) => client.store(value(0)).await,
         }
     }
-}
-
-/// Returns a value of random letters, so that compression favours neither system.
-fn value(number: usize) -> &'static str {
-    static TEXT: LazyLock<String> = LazyLock::new(|| {
-        let bytes =
-            (0..TEXT_BYTES / VALUE_BYTES).flat_map(|_| nexus_rt::unique_bytes::<VALUE_BYTES>());
-        bytes.map(|byte| char::from(b'a' + byte % 26)).collect()
-    });
-    let start = number % (TEXT_BYTES / VALUE_BYTES) * VALUE_BYTES;
-    TEXT.get(start..start + VALUE_BYTES).unwrap_or_default()
-}
-
-/// Opens the log that a cluster's nodes share.
-pub(crate) fn log_file(folder: &Path) -> std::io::Result<File> {
-    File::options().create(true).append(true).open(folder.join("log"))
 }
 
 fn log_end(folder: &Path) -> String {

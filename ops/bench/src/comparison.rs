@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use nexus_ops::harness::driver::{Failures, Placement};
 use serde::Serialize;
 
 use crate::cluster::{Cluster, System};
 use crate::figures::{Figure, Target};
 use crate::flags::{Flags, Part};
-use crate::load::{self, Failures, Load, Operation, Placement, Round};
+use crate::load::{self, Load, Operation, Round};
 use crate::progress;
 use crate::report::Report;
 use crate::stats::{Summary, number};
@@ -120,7 +121,7 @@ async fn choose_etcd_connections(
 ) -> anyhow::Result<()> {
     let mut cluster = Cluster::start(System::Etcd, flags, workspace).await?;
     for load in loads {
-        let clients = load.shares().into_iter().max().unwrap_or_default();
+        let clients = load.placement.shares(load.clients).into_iter().max().unwrap_or_default();
         let candidates: Vec<_> = ETCD_CONNECTIONS.into_iter().filter(|it| *it <= clients).collect();
         if candidates.len() < 2 {
             continue;

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::ensure;
 use etcd_client::{KeyValue, KvClient, ResponseHeader};
+use nexus_ops::harness::full_node::log_file;
 
-use crate::cluster::{NODE_NAMES, Node, Role, log_file};
+use crate::cluster::{NODE_NAMES, Node, Role};
 use crate::workspace::Workspace;
 
 /// The key that reads ask for.

@@ -9,12 +9,12 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use nexus_ops::harness::driver::Failures;
 use tokio::time::{Instant, interval, sleep, timeout};
 
 use crate::cluster::{Cluster, System};
 use crate::figures::{Figure, Target};
 use crate::flags::Flags;
-use crate::load::Failures;
 use crate::progress;
 use crate::report::Report;
 use crate::stats::Summary;

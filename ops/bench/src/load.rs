@@ -1,24 +1,17 @@
-//! The closed-loop driver: each client sends its next operation when the last one is answered.
+//! One load of the comparison, and its result.
 
 use std::fmt;
-use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use nexus_rt::{Jobs, process_table};
+use nexus_ops::harness::driver::{self, Call, Failures, Placement, Tally};
+use nexus_rt::process_table;
 use serde::Serialize;
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::cluster::{Client, Cluster, NODE_NAMES};
-use crate::stats::percentile;
+use crate::cluster::{Client, Cluster};
 
 /// The time between the last client's first answer and the start of the measurement.
 const WARM_UP: Duration = Duration::from_millis(200);
-/// The time after which an unanswered operation is a failure.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause after a failure, so that a client does not spin on a closed port.
-const FAILURE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The operation of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -26,15 +19,6 @@ const FAILURE_PAUSE: Duration = Duration::from_millis(10);
 pub(crate) enum Operation {
     Write,
     Read,
-}
-
-/// The nodes that clients call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Placement {
-    Leader,
-    /// All nodes in equal shares. A single client calls a follower.
-    Spread,
 }
 
 /// The parameters of a load.
@@ -48,15 +32,6 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Returns the number of clients of each node, the leader first.
-    pub(crate) fn shares(&self) -> Vec<usize> {
-        let nodes = NODE_NAMES.len();
-        match self.placement {
-            Placement::Leader => vec![self.clients],
-            Placement::Spread => (0..nodes).map(|node| (self.clients + node) / nodes).collect(),
-        }
-    }
-
     /// Returns the operation and the placement in words.
     pub(crate) fn kind(&self) -> &'static str {
         match (self.operation, self.placement) {
@@ -95,104 +70,29 @@ pub(crate) struct Round {
     pub(crate) failures: Failures,
 }
 
-/// A count of failed operations, including those of the warm-up.
-#[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Failures {
-    pub(crate) failed: u64,
-    pub(crate) first_error: Option<String>,
-}
+/// A client with the operation that it repeats.
+struct Repeater(Client, Operation);
 
-impl Failures {
-    /// Counts a failure.
-    pub(crate) fn add(&mut self, error: &anyhow::Error) {
-        self.failed += 1;
-        self.first_error.get_or_insert_with(|| format!("{error:#}"));
+impl Call for Repeater {
+    async fn call(&mut self) -> anyhow::Result<()> {
+        match self.1 {
+            Operation::Write => self.0.write().await,
+            Operation::Read => self.0.read().await,
+        }
     }
-
-    /// Adds the failures of another count.
-    pub(crate) fn merge(&mut self, other: &Self) {
-        self.failed += other.failed;
-        self.first_error = self.first_error.take().or_else(|| other.first_error.clone());
-    }
-}
-
-/// The observations of one client, or of all.
-#[derive(Debug, Default)]
-struct Tally {
-    /// The operations that succeeded within the measured time.
-    completed: u32,
-    /// Their latencies, and those of the operations that were pending at its end.
-    latencies: Vec<Duration>,
-    failures: Failures,
 }
 
 /// Runs a load for the given time after a warm-up.
 pub(crate) async fn run(cluster: &Cluster, load: Load, time: Duration) -> anyhow::Result<Round> {
     let mut clients = Vec::new();
-    for (node, count) in load.shares().into_iter().enumerate() {
+    for (node, count) in load.placement.shares(load.clients).into_iter().enumerate() {
         clients.extend(cluster.clients(node, count, load.etcd_connections).await?);
     }
-    let mut total = Tally::default();
-    // The first operation opens a gRPC connection, or registers a caller with nexus.
-    let first = futures::future::join_all(clients.iter_mut().map(|it| call(it, load.operation)));
-    let first = tokio::time::timeout(ANSWER_TIMEOUT, first).await.context("no answer in time")?;
-    first.iter().filter_map(|it| it.as_ref().err()).for_each(|error| total.failures.add(error));
-
-    let start = Instant::now() + WARM_UP;
-    let (sender, mut tallies) = mpsc::unbounded_channel();
-    let jobs = Jobs::new();
-    for client in clients {
-        let sender = sender.clone();
-        jobs.spawn("client", async move {
-            // The receiver is gone only if the run was interrupted.
-            drop(sender.send(drive(client, load.operation, start..start + time).await));
-        });
-    }
-    drop(sender);
-    sleep_until(start).await;
-    let before = cpu_times(cluster)?;
-    sleep_until(start + time).await;
-    let after = cpu_times(cluster)?;
-    while let Some(tally) = tallies.recv().await {
-        total.completed += tally.completed;
-        total.latencies.extend(tally.latencies);
-        total.failures.merge(&tally.failures);
-    }
+    let clients = clients.into_iter().map(|it| Repeater(it, load.operation)).collect();
+    let (total, [before, after]) =
+        driver::run(clients, WARM_UP, time, || async { cpu_times(cluster) }).await?;
     let cpu = after.into_iter().zip(before).map(|(after, before)| after.saturating_sub(before));
     Ok(summarize(total, time, cpu))
-}
-
-async fn call(client: &mut Client, operation: Operation) -> anyhow::Result<()> {
-    match operation {
-        Operation::Write => client.write().await,
-        Operation::Read => client.read().await,
-    }
-}
-
-/// Runs one client until the measured time ends.
-async fn drive(mut client: Client, operation: Operation, measured: Range<Instant>) -> Tally {
-    let mut tally = Tally::default();
-    let operations = async {
-        let mut sent = Instant::now();
-        while sent < measured.end {
-            if let Err(error) = call(&mut client, operation).await {
-                tally.failures.add(&error);
-                sleep(FAILURE_PAUSE).await;
-                sent = Instant::now();
-                continue;
-            }
-            let answered = Instant::now();
-            if answered >= measured.start {
-                tally.completed += u32::from(answered < measured.end);
-                tally.latencies.push(answered - sent);
-            }
-            sent = answered;
-        }
-    };
-    if let Err(elapsed) = timeout_at(measured.end + ANSWER_TIMEOUT, operations).await {
-        tally.failures.add(&elapsed.into());
-    }
-    tally
 }
 
 /// Returns the processor time of this process, the leader and the followers.
@@ -206,11 +106,8 @@ fn cpu_times(cluster: &Cluster) -> anyhow::Result<Vec<Duration>> {
     .collect()
 }
 
-fn summarize(mut total: Tally, time: Duration, cpu: impl Iterator<Item = Duration>) -> Round {
-    total.latencies.sort_unstable();
-    let millis = |percent| {
-        percentile(&total.latencies, percent).map_or(0.0, |latency| latency.as_secs_f64() * 1e3)
-    };
+fn summarize(total: Tally, time: Duration, cpu: impl Iterator<Item = Duration>) -> Round {
+    let millis = |percent| total.latency.percentile(percent) as f64 / 1e3;
     let mut micros = cpu.map(|used| used.as_secs_f64() * 1e6 / f64::from(total.completed.max(1)));
     Round {
         per_second: f64::from(total.completed) / time.as_secs_f64(),
@@ -227,21 +124,14 @@ fn summarize(mut total: Tally, time: Duration, cpu: impl Iterator<Item = Duratio
 mod tests {
     use std::time::Duration;
 
-    use super::{Load, Operation, Placement, Tally, summarize};
+    use super::{Tally, summarize};
 
     #[test]
-    fn spread_clients_go_to_followers_first() {
-        let (operation, placement) = (Operation::Write, Placement::Spread);
-        let shares = |clients| Load { operation, placement, clients, etcd_connections: 1 }.shares();
-        assert_eq!(shares(1), [0, 0, 1]);
-        assert_eq!(shares(16), [5, 5, 6]);
-        assert_eq!(shares(256), [85, 85, 86]);
-    }
-
-    #[test]
-    fn operation_pending_at_the_end_counts_for_latency_only() {
-        let latencies = [8, 1, 2].map(Duration::from_secs).to_vec();
-        let total = Tally { completed: 2, latencies, ..Tally::default() };
+    fn processor_time_is_shared_among_completed_operations() {
+        let mut total = Tally { completed: 2, ..Tally::default() };
+        for seconds in [8, 1, 2] {
+            total.latency.add(seconds * 1_000_000);
+        }
         let cpu = [1, 2, 3, 4].map(Duration::from_secs).into_iter();
         let round = summarize(total, Duration::from_secs(4), cpu);
         assert_eq!((round.per_second, round.p50_millis, round.p99_millis), (0.5, 2e3, 8e3));

@@ -4,10 +4,10 @@ use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
+use nexus_ops::harness::MESSAGE_BYTES;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use crate::cluster::VALUE_BYTES;
 use crate::flags::{Flags, Part};
 use crate::stats::Summary;
 use crate::workspace::Workspace;
@@ -71,7 +71,7 @@ fn fsync_millis(folder: &Path) -> anyhow::Result<f64> {
     let mut millis = Vec::new();
     for _ in 0..FSYNCS {
         let start = Instant::now();
-        file.write_all(&[b'm'; VALUE_BYTES])?;
+        file.write_all(&[b'm'; MESSAGE_BYTES])?;
         file.sync_data()?;
         millis.push(start.elapsed().as_secs_f64() * 1e3);
     }

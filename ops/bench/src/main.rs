@@ -10,7 +10,6 @@ mod etcd;
 mod failover;
 mod figures;
 mod flags;
-mod http;
 mod load;
 mod machine;
 mod nexus;
@@ -25,10 +24,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::Parser as _;
-use tokio::signal::unix::{SignalKind, signal};
-
 use flags::{Flags, Part};
 use report::Report;
+use tokio::signal::unix::{SignalKind, signal};
 use workspace::Workspace;
 
 /// The driver gets one thread for this many cores, which leaves the others to the three nodes.

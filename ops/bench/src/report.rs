@@ -3,13 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use nexus_ops::harness::MESSAGE_BYTES;
+use nexus_ops::harness::driver::Failures;
 use serde::Serialize;
 
-use crate::cluster::{System, VALUE_BYTES};
+use crate::cluster::System;
 use crate::comparison::Comparison;
 use crate::figures::Figure;
 use crate::flags::Flags;
-use crate::load::{Failures, Round};
+use crate::load::Round;
 use crate::machine::Machine;
 use crate::nexus_only::{BASELINE_MESSAGES, Call};
 use crate::stats::{Summary, number};
@@ -125,7 +127,7 @@ impl Report {
             SETTINGS.to_owned(),
             format!(
                 "Rounds: {rounds}, with {seconds} s per write load and {} s per read load. Values \
-                 have {VALUE_BYTES} bytes.",
+                 have {MESSAGE_BYTES} bytes.",
                 seconds / 2.0
             ),
         ]
@@ -184,8 +186,12 @@ impl Report {
             table.rows.extend(group.first().map(|first| vec![first.load.kind().to_owned()]));
             for comparison in group {
                 let load = comparison.load;
-                let shared =
-                    load.shares().into_iter().map(|it| it.min(load.etcd_connections)).sum();
+                let shared = load
+                    .placement
+                    .shares(load.clients)
+                    .into_iter()
+                    .map(|it| it.min(load.etcd_connections))
+                    .sum();
                 for (system, connections) in [(System::Nexus, load.clients), (System::Etcd, shared)]
                 {
                     let mut row = vec![load.size(), system.to_string()];

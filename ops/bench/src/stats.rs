@@ -1,4 +1,4 @@
-//! Medians, ranges and percentiles.
+//! Medians and ranges.
 
 use serde::Serialize;
 
@@ -33,11 +33,6 @@ impl Summary {
     }
 }
 
-/// Returns the nearest-rank percentile of sorted values.
-pub(crate) fn percentile<T: Copy>(sorted: &[T], percent: usize) -> Option<T> {
-    sorted.get((sorted.len() * percent).div_ceil(100).saturating_sub(1)).copied()
-}
-
 /// Formats a number with two decimals below 10, one below 100, and none above.
 pub(crate) fn number(value: f64) -> String {
     let decimals = usize::from(value < 100.0) + usize::from(value < 10.0);
@@ -46,7 +41,7 @@ pub(crate) fn number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Summary, number, percentile};
+    use super::{Summary, number};
 
     #[test]
     fn median_ignores_order_and_outliers() {
@@ -65,14 +60,6 @@ mod tests {
     fn one_sample_has_no_range_and_none_has_no_summary() {
         assert_eq!(Summary::of([12.34]).unwrap().text(), "12.3");
         assert_eq!(Summary::of([]), None);
-    }
-
-    #[test]
-    fn percentile_uses_the_nearest_rank() {
-        let values: Vec<u32> = (1..=200).collect();
-        assert_eq!([0, 50, 99, 100].map(|p| percentile(&values, p).unwrap()), [1, 100, 198, 200]);
-        assert_eq!(percentile(&[1, 2, 3], 99), Some(3));
-        assert_eq!(percentile::<u32>(&[], 50), None);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::flags::Flags;
 pub(crate) struct Workspace {
     root: PathBuf,
     watchdog: Child,
-    group: i32,
+    pub(crate) group: i32,
 }
 
 impl Workspace {

@@ -15,12 +15,11 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::folder;
-use super::full_node::{Caller, FullNode};
-use super::latency::Latency;
-use super::members::{self, Member};
-use super::process::Program;
-use super::usage::{cpu_millis, micros};
 use super::wake::Percentiles;
+use crate::harness::full_node::{Caller, FullNode, Program};
+use crate::harness::latency::Latency;
+use crate::harness::members::{self, Member};
+use crate::harness::usage::{cpu_millis, micros};
 
 /// The maximum write outage after a kill: median and 99th percentile.
 const KILL_MICROS_MAX: (u64, u64) = (900_000, 1_300_000);
@@ -136,25 +135,25 @@ pub async fn run_failover(options: &FailoverOptions) -> anyhow::Result<FailoverR
         (options.progress)("an idle cluster");
         report.idle = Some(nodes.idle(options.idle).await?);
     }
-    let mut killed = Latency::new();
+    let mut killed = Latency::default();
     for number in 1..=options.kills {
         (options.progress)(&format!("kill {number} of {}", options.kills));
-        killed.add(nodes.kill(number).await?, 1);
+        killed.add(nodes.kill(number).await?);
     }
     (report.kills, report.killed) = (options.kills, Percentiles::of(&killed));
-    let mut stopped = Latency::new();
+    let mut stopped = Latency::default();
     for number in 1..=options.stops {
         (options.progress)(&format!("stop {number} of {}", options.stops));
         let (longest, failed) = nodes.stop().await?;
-        stopped.add(longest, 1);
+        stopped.add(longest);
         report.failed = report.failed.saturating_add(failed);
     }
     (report.stops, report.stopped) = (options.stops, Percentiles::of(&stopped));
-    let mut woken = Latency::new();
+    let mut woken = Latency::default();
     for number in 1..=options.sleeps {
         (options.progress)(&format!("sleep {number} of {}", options.sleeps));
         let (took, is_same) = nodes.sleep(number).await?;
-        woken.add(took, 1);
+        woken.add(took);
         report.elections = report.elections.saturating_add(usize::from(!is_same));
     }
     (report.sleeps, report.woken) = (options.sleeps, Percentiles::of(&woken));

@@ -16,13 +16,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::full_node::{Caller, Identity, body};
-use super::latency::Latency;
-use super::members::{self, Member};
-use super::process::Program;
 use super::scale::RESIDENT_BYTES_MAX;
-use super::usage::{micros, resident_bytes};
 use super::{MESSAGE_BYTES, folder};
+use crate::harness::full_node::{Caller, Identity, Program, body};
+use crate::harness::latency::Latency;
+use crate::harness::members::{self, Member};
+use crate::harness::usage::{micros, resident_bytes};
 
 /// The maximum factor by which a transfer may slow down a message.
 const SLOWDOWN_MAX: u64 = 10;
@@ -205,7 +204,7 @@ impl Chat<'_> {
     ) -> anyhow::Result<Phase> {
         let begun = Instant::now();
         let mut phase = Phase { name: name.to_owned(), ..Phase::default() };
-        let mut latency = Latency::new();
+        let mut latency = Latency::default();
         let mut resident = vec![0; self.members.len()];
         {
             let mut other = pin!(other);
@@ -218,8 +217,8 @@ impl Chat<'_> {
             }
         }
         phase.seconds = begun.elapsed().as_secs_f64();
-        phase.p50_micros = latency.percentile(50.0);
-        phase.p99_micros = latency.percentile(99.0);
+        phase.p50_micros = latency.percentile(50);
+        phase.p99_micros = latency.percentile(99);
         phase.resident_most = resident;
         Ok(phase)
     }
@@ -232,7 +231,7 @@ impl Chat<'_> {
             let begun = Instant::now();
             self.caller.send(&message).await?;
             let took = micros(begun.elapsed());
-            latency.add(took, 1);
+            latency.add(took);
             phase.messages = phase.messages.saturating_add(1);
             phase.most_micros = phase.most_micros.max(took);
             tokio::time::sleep(MESSAGE_INTERVAL).await;

@@ -5,7 +5,8 @@ use std::fmt;
 use nexus_rt::process_table::load_average;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Placement, Round, Workload};
+use super::writes::Round;
+use crate::harness::driver::Placement;
 
 /// The benchmark's results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -48,7 +49,7 @@ pub struct ToolReport {
     pub p99_micros: u64,
     /// Calls that were refused.
     pub failed: u64,
-    /// The last refusal.
+    /// The first refusal.
     pub failure: Option<String>,
 }
 
@@ -63,7 +64,7 @@ pub struct StartReport {
     pub resident_bytes: u64,
     /// Seconds that it was idle.
     pub idle_seconds: u64,
-    /// True for a full node (`nexus up`); false for the replicated log alone.
+    /// Always true. Scripts may read it.
     pub whole_node: bool,
 }
 
@@ -79,12 +80,6 @@ impl Report {
 }
 
 impl WriteReport {
-    /// Creates a report without rounds.
-    #[must_use]
-    pub fn new(workload: Workload) -> Self {
-        Self { clients: workload.clients, place: workload.place, rounds: Vec::new() }
-    }
-
     /// Returns the round whose rate is the median.
     #[must_use]
     pub fn median(&self) -> Option<&Round> {
@@ -160,11 +155,10 @@ impl fmt::Display for Report {
 
 impl fmt::Display for StartReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = if self.whole_node { "nexus up" } else { "the log alone" };
         let times: Vec<String> = self.ready_millis.iter().map(|it| format!("{it:.0}")).collect();
         writeln!(
             f,
-            "Start with {} messages ({what}): {} ms to the ready line",
+            "Start with {} messages (nexus up): {} ms to the ready line",
             self.messages,
             times.join(", ")
         )?;

@@ -21,9 +21,8 @@ pub use report::{CallReport, MemoryReport, ScaleReport, SideReport, Target};
 use serde::{Deserialize, Serialize};
 
 use super::folder;
-use super::full_node::Caller;
-use super::members::{self, Member};
-use super::process::Program;
+use crate::harness::full_node::{Caller, Program};
+use crate::harness::members::{self, Member};
 
 /// The maximum resident memory of a node.
 pub const RESIDENT_BYTES_MAX: u64 = 150_000_000;
@@ -100,7 +99,7 @@ struct FilledNode {
     members: Vec<Member>,
     caller: Caller,
     /// Gives the caller access to the web UI.
-    session: super::full_node::WebSession,
+    session: crate::harness::full_node::WebSession,
     filled: Filled,
 }
 

@@ -21,11 +21,10 @@ use tokio::process::Command;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::folder;
-use super::full_node::{Caller, Identity, body};
-use super::latency::Latency;
-use super::members::{self, Member};
-use super::process::Program;
-use super::usage::micros;
+use crate::harness::full_node::{Caller, Identity, Program, body};
+use crate::harness::latency::Latency;
+use crate::harness::members::{self, Member};
+use crate::harness::usage::micros;
 
 /// The maximum median overhead of a hook over an empty program.
 const HOOK_MICROS_MAX: u64 = 2_000;
@@ -98,7 +97,7 @@ pub struct Percentiles {
 impl Percentiles {
     /// Returns the percentiles of a histogram.
     pub(crate) fn of(latency: &Latency) -> Self {
-        Self { p50_micros: latency.percentile(50.0), p99_micros: latency.percentile(99.0) }
+        Self { p50_micros: latency.percentile(50), p99_micros: latency.percentile(99) }
     }
 }
 
@@ -212,14 +211,14 @@ impl Bench<'_> {
         event: &Path,
         rounds: usize,
     ) -> anyhow::Result<(Percentiles, Percentiles)> {
-        let (mut empty, mut hook) = (Latency::new(), Latency::new());
+        let (mut empty, mut hook) = (Latency::default(), Latency::default());
         // macOS has only the second path.
         let program = if Path::new("/bin/true").exists() { "/bin/true" } else { "/usr/bin/true" };
         for _ in 0..rounds {
             let mut command = Command::new(program);
             isolate(&mut command, event)?;
-            empty.add(time(command).await?, 1);
-            hook.add(time(self.hook(event, None)?).await?, 1);
+            empty.add(time(command).await?);
+            hook.add(time(self.hook(event, None)?).await?);
         }
         Ok((Percentiles::of(&empty), Percentiles::of(&hook)))
     }
@@ -251,7 +250,7 @@ impl Bench<'_> {
 
     /// Writes at intervals, until a write fails.
     async fn write(&self, number: usize, written: &AtomicU64) -> anyhow::Error {
-        let args = json!({"message": "m".repeat(super::MESSAGE_BYTES)});
+        let args = json!({"message": "m".repeat(crate::harness::MESSAGE_BYTES)});
         let message = body(Identity::Instance(&format!("bench-{number}")), "send_message", &args);
         let mut interval = tokio::time::interval(WRITERS.1);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -266,7 +265,7 @@ impl Bench<'_> {
 
     /// Measures the wake latency of a conversation on another node.
     async fn wakes(&self, event: &Path, rounds: usize) -> anyhow::Result<Percentiles> {
-        let mut latency = Latency::new();
+        let mut latency = Latency::default();
         for _ in 0..rounds {
             // The turn that the last message opened has ended.
             self.send_event("UserPromptSubmit").await?;
@@ -278,7 +277,7 @@ impl Bench<'_> {
             let begun = Instant::now();
             let message = body(Identity::Codex("bench-sender"), "send", &args);
             let (sent, ended) = tokio::join!(self.sender.send(&message), waiting.wait());
-            latency.add(micros(begun.elapsed()), 1);
+            latency.add(micros(begun.elapsed()));
             sent?;
             ensure!(ended?.code() == Some(2), "the program that waited was not told to wake");
         }

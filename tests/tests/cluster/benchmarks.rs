@@ -29,6 +29,18 @@ fn left(folder: &Path) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn writes_and_start_are_reported_for_ordinary_nodes() {
+    let report = bench("--clients 2 --rounds 1 --seconds 2 --messages 100 --idle 0").await;
+    let round = &report["writes"][0]["rounds"][0];
+    assert!(round["p50_micros"].as_u64() > Some(0) && round["failed"] == 0, "{report}");
+    for by_node in ["cpu_micros", "fsyncs", "fsync_micros"] {
+        assert_eq!(round[by_node].as_array().unwrap().len(), 3, "{report}");
+        assert!(round[by_node][0].as_f64() > Some(0.0), "{report}");
+    }
+    assert!(report["start"]["resident_bytes"].as_u64() > Some(0), "{report}");
+}
+
+#[tokio::test]
 async fn scale_compares_responses_of_equal_size() {
     let report = bench("scale --messages 1000 --rounds 1 --calls 1 --idle 0").await;
     let calls = report["calls"].as_array().unwrap();

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 use super::fill::{Filled, session};
 use super::report::{CallReport, SideReport, Target};
 use super::{FilledNode, ScaleOptions};
-use crate::bench::full_node::{Identity, body};
-use crate::bench::usage::micros;
+use crate::harness::full_node::{Identity, body};
+use crate::harness::usage::micros;
 
 /// The maximum ratio of a call's latency on the full node to that on the near-empty one.
 const RATIO_MAX: f64 = 1.5;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Amounts;
-use crate::bench::full_node::{Caller, Identity, body};
+use crate::harness::full_node::{Caller, Identity, body};
 
 /// The number of concurrent calls: enough that each flush of the log covers many.
 const CONCURRENCY: usize = 64;

@@ -19,7 +19,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-agents", &["nexus-git", "nexus-vendors", "nexus-contract", "nexus-rt"]),
     ("nexus-adapter", &["nexus-vendors", "nexus-contract", "nexus-rt"]),
     ("nexus-client", &["nexus-adapter", "nexus-vendors", "nexus-contract", "nexus-rt"]),
-    ("nexus-ops", &["nexus-raft", "nexus-domain", "nexus-rt"]),
+    ("nexus-ops", &["nexus-rt"]),
     ("nexus-node-format", &["nexus-contract", "nexus-domain", "nexus-rt"]),
     (
         "nexus-node-config",
@@ -45,7 +45,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-node", &["nexus-node-web", "nexus-node-cli", "nexus-ops", "nexus-sleep"]),
     ("nexus-sleep", &[]),
     ("base2histogram", &[]),
-    ("nexus-bench", &["nexus-rt"]),
+    ("nexus-bench", &["nexus-ops", "nexus-rt"]),
     ("nexus-xtask", &["nexus-contract"]),
     (
         "nexus-fuzz",

@@ -28,19 +28,14 @@ impl Connection {
         })
     }
 
-    /// Sends a request with a JSON body. Returns the body of a successful response.
-    pub(crate) async fn send(
-        &mut self,
-        method: Method,
-        path: &'static str,
-        body: String,
-    ) -> anyhow::Result<Bytes> {
+    /// Sends a tool call. Returns the body of a successful response.
+    pub(crate) async fn send(&mut self, body: String) -> anyhow::Result<Bytes> {
         if self.sender.is_closed() {
             self.sender = connect(self.host.to_str()?).await?;
         }
         let request = Request::builder()
-            .method(method)
-            .uri(Uri::from_static(path))
+            .method(Method::POST)
+            .uri(Uri::from_static("/api/tools/call"))
             .header(HOST, self.host.clone())
             .header(AUTHORIZATION, self.authorization.clone())
             .header(CONTENT_TYPE, HeaderValue::from_static("application/json"))
@@ -49,7 +44,7 @@ impl Connection {
         let response = self.sender.send_request(request).await?;
         let status = response.status();
         let body = response.into_body().collect().await?.to_bytes();
-        ensure!(status.is_success(), "{path}: {status}: {}", String::from_utf8_lossy(&body));
+        ensure!(status.is_success(), "{status}: {}", String::from_utf8_lossy(&body));
         Ok(body)
     }
 }

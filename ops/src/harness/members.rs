@@ -8,8 +8,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::full_node::{Caller, FullNode};
-use super::process::Program;
+use super::full_node::{Caller, FullNode, Program};
 use super::usage::resident_bytes;
 
 /// The timeout for all three nodes to become voters.
@@ -19,20 +18,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A node of the cluster.
 #[derive(Debug)]
-pub(crate) struct Member {
+pub struct Member {
     /// The running node.
-    pub(crate) node: FullNode,
+    pub node: FullNode,
     /// Its data folder.
     pub(crate) data: PathBuf,
     /// The node's HTTP client.
-    pub(crate) caller: Caller,
+    pub caller: Caller,
 }
 
 /// Starts one node, or several that become voters; the first one leads.
 ///
 /// # Errors
 /// If a node does not start, or does not become a voter.
-pub(crate) async fn start(up: &Program, root: &Path, count: usize) -> anyhow::Result<Vec<Member>> {
+pub async fn start(up: &Program, root: &Path, count: usize) -> anyhow::Result<Vec<Member>> {
     let port = ["--cluster", "127.0.0.1:0"].map(str::to_owned);
     let mut members = vec![member(up, root.join("one"), &port).await?];
     for number in 1..count {
@@ -76,8 +75,7 @@ async fn member(up: &Program, data: PathBuf, arguments: &[String]) -> anyhow::Re
 async fn wait_for_voters(caller: &Caller, nodes: usize) -> anyhow::Result<()> {
     let deadline = Instant::now() + FORMING_TIMEOUT;
     loop {
-        let request = caller.request(Method::GET, "/api/cluster");
-        let view: Value = request.send().await?.error_for_status()?.json().await?;
+        let view = caller.cluster().await?;
         let quorum = view.get("quorum").and_then(Value::as_u64).unwrap_or_default();
         if usize::try_from(quorum)? > nodes / 2 {
             return Ok(());

@@ -3,24 +3,26 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use metrics_exporter_prometheus::PrometheusHandle;
 use nexus_rt::process_table;
 
-use super::protocol::Usage;
+use super::members::Member;
 
-/// Returns this process's resource use since its start.
-///
-/// # Errors
-/// If the operating system does not report it.
-pub(crate) fn usage(metrics: &PrometheusHandle) -> anyhow::Result<Usage> {
-    metrics.run_upkeep();
-    let text = metrics.render();
-    Ok(Usage {
-        cpu_millis: cpu_millis(std::process::id())?,
-        fsyncs: value(&text, "nexus_fsync_seconds_count"),
-        fsync_seconds: value(&text, "nexus_fsync_seconds_sum"),
-        flushed: value(&text, "nexus_fsync_group_sum"),
-    })
+/// A node's resource use since its start.
+pub(crate) struct Usage {
+    pub(crate) cpu_millis: u64,
+    pub(crate) fsyncs: f64,
+    pub(crate) fsync_seconds: f64,
+}
+
+impl Usage {
+    pub(crate) async fn of(member: &Member) -> anyhow::Result<Self> {
+        let text = member.caller.get("/metrics").await?.text().await?;
+        Ok(Self {
+            cpu_millis: cpu_millis(member.node.id()?)?,
+            fsyncs: value(&text, "nexus_fsync_seconds_count"),
+            fsync_seconds: value(&text, "nexus_fsync_seconds_sum"),
+        })
+    }
 }
 
 /// Returns the value of a metric without labels, 0 before its first.

@@ -1,6 +1,7 @@
 //! A full node in its own process: `nexus up`, called over HTTP.
 
-use std::path::Path;
+use std::fs::File;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -11,17 +12,29 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-use super::process::Program;
+use super::client::Client;
 
 /// The timeout for a node's ready line.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for one call. A slower call is a failure of the node, not a measurement.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A command of the nexus binary, such as `nexus up`.
+#[derive(Clone, Debug)]
+pub struct Program {
+    /// The binary.
+    pub path: PathBuf,
+    /// The subcommand and its first arguments.
+    pub arguments: Vec<String>,
+    /// The process group to run in, instead of that of this process.
+    pub group: Option<i32>,
+}
+
 /// A running node.
 #[derive(Debug)]
-pub(crate) struct FullNode {
-    child: Child,
+pub struct FullNode {
+    /// The process.
+    pub child: Child,
     /// The node's HTTP address, such as `http://127.0.0.1:40123`.
     url: String,
 }
@@ -37,7 +50,17 @@ impl FullNode {
         data: &Path,
         arguments: &[String],
     ) -> anyhow::Result<Self> {
-        let mut child = Command::new(&up.path)
+        let root = data.parent().context("the data folder has no parent")?;
+        let mut command = Command::new(&up.path);
+        if let Some(group) = up.group {
+            command.process_group(group);
+        }
+        // The user's settings and agent sessions would change the results.
+        let mut child = command
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .env("HOME", std::path::absolute(root)?)
+            .env("NEXUS_DESKTOP", "off")
             .args(&up.arguments)
             .arg("--data")
             .arg(data)
@@ -45,7 +68,7 @@ impl FullNode {
             .args(arguments)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            .stderr(Stdio::null())
+            .stderr(log_file(root)?)
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("{}: cannot be started", up.path.display()))?;
@@ -58,7 +81,7 @@ impl FullNode {
                     return anyhow::Ok(url.context("nexus up: names no address")?.to_owned());
                 }
             }
-            bail!("nexus up: ended without a ready line; run it by hand on {}", data.display())
+            bail!("nexus up: ended without a ready line; see {}", root.join("log").display())
         };
         let url = tokio::time::timeout(READY_TIMEOUT, ready).await;
         let url = url.context("nexus up: no ready line in time")??;
@@ -132,21 +155,26 @@ impl FullNode {
     pub(crate) fn caller(&self, data: &Path) -> anyhow::Result<Caller> {
         let path = data.join("token");
         let token = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-        Ok(Caller {
-            // No connection is kept longer than the node keeps it.
-            http: nexus_rt::http::plain_client().timeout(CALL_TIMEOUT).build()?,
-            url: self.url.clone(),
-            token: token.trim().to_owned(),
-        })
+        Caller::new(&self.url, &token)
     }
+}
+
+/// Opens the log that the nodes in a folder share.
+///
+/// # Errors
+/// If the folder cannot be written.
+pub fn log_file(folder: &Path) -> std::io::Result<File> {
+    File::options().create(true).append(true).open(folder.join("log"))
 }
 
 /// Calls a node by HTTP, over connections that stay open.
 #[derive(Clone, Debug)]
-pub(crate) struct Caller {
+pub struct Caller {
     http: reqwest::Client,
-    url: String,
-    token: String,
+    /// The node's `HOST:PORT`.
+    pub address: String,
+    /// The node's API token.
+    pub token: String,
 }
 
 /// A session of the web UI.
@@ -156,9 +184,48 @@ pub(crate) struct WebSession {
 }
 
 impl Caller {
+    /// Returns a client of the node at this URL.
+    ///
+    /// # Errors
+    /// If the URL is not one of plain HTTP.
+    pub fn new(url: &str, token: &str) -> anyhow::Result<Self> {
+        let parsed = reqwest::Url::parse(url).ok().filter(|url| url.scheme() == "http");
+        let address = parsed
+            .and_then(|url| Some(format!("{}:{}", url.host()?, url.port_or_known_default()?)));
+        Ok(Self {
+            // No connection is kept longer than the node keeps it.
+            http: nexus_rt::http::plain_client().timeout(CALL_TIMEOUT).build()?,
+            address: address.with_context(|| format!("invalid URL {url}: use http://HOST:PORT"))?,
+            token: token.trim().to_owned(),
+        })
+    }
+
+    /// Returns the node's view of the cluster.
+    ///
+    /// # Errors
+    /// If the node does not answer.
+    pub async fn cluster(&self) -> anyhow::Result<Value> {
+        Ok(self.get("/api/cluster").await?.json().await?)
+    }
+
+    /// Connects the clients of a load.
+    pub(crate) async fn clients(&self, count: usize) -> anyhow::Result<Vec<Client>> {
+        let mut clients = Vec::new();
+        for _ in 0..count {
+            let client = Client::connect(&self.address, &self.token).await;
+            clients.push(client.with_context(|| format!("cannot connect to {}", self.address))?);
+        }
+        Ok(clients)
+    }
+
+    /// Returns the successful response to a `GET`.
+    pub(crate) async fn get(&self, path: &str) -> anyhow::Result<reqwest::Response> {
+        Ok(self.request(reqwest::Method::GET, path).send().await?.error_for_status()?)
+    }
+
     /// Begins a request to a path.
     pub(crate) fn request(&self, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
-        self.http.request(method, format!("{}{path}", self.url)).bearer_auth(&self.token)
+        self.http.request(method, format!("http://{}{path}", self.address)).bearer_auth(&self.token)
     }
 
     /// Logs this caller in to the web UI, as `nexus open` does for a browser, and returns the
@@ -188,7 +255,10 @@ impl Caller {
     /// If it is refused or not answered.
     pub(crate) async fn page(&self, path: &str, session: &WebSession) -> anyhow::Result<Bytes> {
         let WebSession { prefix, cookie } = session;
-        let asked = self.http.get(format!("{}{prefix}{path}", self.url)).header("cookie", cookie);
+        let asked = self
+            .http
+            .get(format!("http://{}{prefix}{path}", self.address))
+            .header("cookie", cookie);
         Ok(asked.send().await?.error_for_status()?.bytes().await?)
     }
 

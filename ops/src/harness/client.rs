@@ -1,0 +1,146 @@
+//! The client of a load: posts messages and reads a document, with little work of its own.
+#![expect(clippy::missing_errors_doc, reason = "each call fails without the expected answer")]
+
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use anyhow::ensure;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::MESSAGE_BYTES;
+use super::driver::Call;
+use super::http::Connection;
+
+/// The size of the random text from which values are cut.
+const TEXT_BYTES: usize = 1 << 20;
+/// The number of writes after which a client takes a new name. nexus accepts 1,000 request ids from
+/// one caller in a day.
+const WRITES_PER_CALLER: u32 = 1_000;
+
+/// A caller of tools, with its own connection.
+#[derive(Debug)]
+pub struct Client {
+    connection: Connection,
+    caller: usize,
+    /// The number of request ids used under this name, if writes have them.
+    writes: Option<u32>,
+}
+
+/// The checked part of a tool's response.
+#[derive(Deserialize)]
+struct Response<'a> {
+    ok: bool,
+    #[serde(borrow, default)]
+    result: Output<'a>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Output<'a> {
+    /// Absent if the message is only queued.
+    message_id: Option<u64>,
+    content: Option<&'a str>,
+    stale: Option<bool>,
+}
+
+impl Client {
+    /// Connects to a node.
+    pub async fn connect(address: &str, token: &str) -> anyhow::Result<Self> {
+        let connection = Connection::open(address, token).await?;
+        Ok(Self { connection, caller: next_caller(), writes: None })
+    }
+
+    /// Gives each write a new request id. Only for a new cluster, because another run repeats them.
+    #[must_use]
+    pub fn with_request_ids(self) -> Self {
+        Self { writes: Some(0), ..self }
+    }
+
+    /// Posts a message to the global chat.
+    pub async fn write(&mut self, value: &str) -> anyhow::Result<()> {
+        if self.writes == Some(WRITES_PER_CALLER) {
+            (self.caller, self.writes) = (next_caller(), Some(0));
+        }
+        self.writes = self.writes.map(|count| count + 1);
+        let id = self.writes.map(|id| format!("\"requestId\":\"r-{id}\",")).unwrap_or_default();
+        let call = format!(
+            "{{\"tool\":\"send_message\",\"instanceId\":\"bench-{}\",{id}\
+             \"args\":{{\"message\":\"{value}\"}}}}",
+            self.caller
+        );
+        let body = self.connection.send(call).await?;
+        check(&body, |output| output.message_id.is_some())
+    }
+
+    /// Stores the document that [`Self::read`] reads.
+    pub async fn store(&mut self, value: &str) -> anyhow::Result<()> {
+        let args = json!({"docId": "bench", "title": "Bench", "content": value});
+        let call = json!({"tool": "sync_global_doc", "instanceId": "bench", "args": args});
+        let body = self.connection.send(call.to_string()).await?;
+        check(&body, |_| true)
+    }
+
+    /// Reads the document, and checks its content.
+    pub async fn read(&mut self, expected: &str) -> anyhow::Result<()> {
+        let caller = self.caller;
+        let call = format!(
+            "{{\"tool\":\"get_global_doc\",\"instanceId\":\"bench-{caller}\",\
+             \"args\":{{\"docId\":\"bench\"}}}}"
+        );
+        let body = self.connection.send(call).await?;
+        check(&body, |output| output.content == Some(expected))
+    }
+}
+
+impl Call for Client {
+    async fn call(&mut self) -> anyhow::Result<()> {
+        self.write(next_value()).await
+    }
+}
+
+/// Returns a value of random letters, so that compression favours neither system.
+pub fn value(number: usize) -> &'static str {
+    static TEXT: LazyLock<String> = LazyLock::new(|| {
+        let bytes =
+            (0..TEXT_BYTES / MESSAGE_BYTES).flat_map(|_| nexus_rt::unique_bytes::<MESSAGE_BYTES>());
+        bytes.map(|byte| char::from(b'a' + byte % 26)).collect()
+    });
+    let start = number % (TEXT_BYTES / MESSAGE_BYTES) * MESSAGE_BYTES;
+    TEXT.get(start..start + MESSAGE_BYTES).unwrap_or_default()
+}
+
+/// Returns the value of the next write.
+pub fn next_value() -> &'static str {
+    static NEXT: AtomicUsize = AtomicUsize::new(0);
+    value(NEXT.fetch_add(1, Ordering::Relaxed))
+}
+
+fn next_caller() -> usize {
+    static NEXT: AtomicUsize = AtomicUsize::new(0);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}
+
+/// Checks that a response is a success, is not stale, and has the expected output.
+fn check(body: &[u8], is_expected: impl Fn(&Output<'_>) -> bool) -> anyhow::Result<()> {
+    let is_valid = serde_json::from_slice(body).is_ok_and(|Response { ok, result }| {
+        ok && result.stale != Some(true) && is_expected(&result)
+    });
+    ensure!(is_valid, "unexpected response: {}", String::from_utf8_lossy(body));
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check;
+
+    #[test]
+    fn refused_queued_and_stale_responses_are_failures() {
+        let passes = |body: &str| check(body.as_bytes(), |it| it.message_id.is_some()).is_ok();
+        assert!(passes(r#"{"ok":true,"result":{"messageId":1}}"#));
+        assert!(!passes(r#"{"ok":false,"error":{}}"#));
+        assert!(!passes(r#"{"ok":true,"result":{"queued":true}}"#));
+        assert!(!passes(r#"{"ok":true,"result":{"messageId":1,"stale":true}}"#));
+        assert!(!passes("not JSON"));
+    }
+}
