@@ -14,6 +14,7 @@ use std::sync::Mutex;
 
 pub use agent::{ScriptedAgent, Turn};
 pub use machine::{Machine, is_alive, write_file, write_script};
+use nexus_rt::Timings;
 pub use tasks::Task;
 
 use crate::command;
@@ -83,6 +84,13 @@ impl TeamSetup {
             Setup { variables, ..link.setup(at) }
         });
         Self { nodes, agent, link, folder }
+    }
+
+    /// Halves the [`Timings`] of all nodes. With less, a busy machine would count as lost.
+    pub fn halve_timers(&mut self) {
+        for node in &mut self.nodes {
+            node.variables.push((Timings::SPEED_VARIABLE.into(), "2".into()));
+        }
     }
 
     /// Returns the folder that has a home under the name of each machine.

@@ -2,21 +2,14 @@
 //! under a short lease, which a quorum renews by confirming the assignment. `nexus_agents::runs`
 //! enforces the lease.
 
-use std::time::Duration;
-
 use nexus_domain::Fault;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::conversations::node_state;
 use nexus_node_core::Context;
 use nexus_raft::View;
+use nexus_rt::Timings;
 
 use crate::log::mergers;
-
-/// The length of a lease. It outlasts an election, and ends before the leader records a silent
-/// machine as down, which takes ten seconds (`raft/src/membership/nodes.rs`).
-const LEASE_MILLIS: u64 = 7_000;
-/// The pause between two confirmations.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The facts in the log that decide whether an agent or command may act.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +31,8 @@ impl Lease {
         if !standing.is_up {
             self.0 = 0;
         } else if let Some(at) = confirmed_at.filter(|_| standing.is_current) {
-            self.0 = at.saturating_add(LEASE_MILLIS);
+            self.0 =
+                at.saturating_add(u64::try_from(Timings::get().lease.as_millis()).unwrap_or(0));
         }
         (standing.has_other_workers || !standing.is_current).then_some(self.0)
     }
@@ -71,7 +65,7 @@ pub async fn hold_lease(
                 return;
             }
         }
-        tokio::time::sleep(RENEWAL_INTERVAL).await;
+        tokio::time::sleep(Timings::get().lease_renewal).await;
     }
 }
 

@@ -8,6 +8,7 @@
 //! - [`Jobs`]: named tasks with one token that stops them, and a shutdown that reports which of
 //!   them did not end in time.
 //! - [`macro@boxed`]: an attribute for the async functions that other crates call.
+//! - [`Timings`]: the timers of a failover, which tests shorten.
 //! - [`Backoff`]: exponential backoff with jitter.
 //! - [`next_aligned_tick`]: a deadline for periodic work, shared so that jobs wake together.
 //! - [`unique_bytes`]: randomness without a seed.
@@ -47,6 +48,7 @@ mod random;
 pub mod simulation;
 pub mod state_file;
 pub mod terminal;
+mod timings;
 
 pub use aligned_ticks::{init_aligned_ticks, next_aligned_tick};
 
@@ -63,4 +65,5 @@ pub use json_file::JsonFile;
 pub use known_bug::KnownBug;
 pub use mutex::lock;
 pub use random::unique_bytes;
+pub use timings::Timings;
 pub use tokio_util::sync::CancellationToken;

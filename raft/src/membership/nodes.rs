@@ -17,16 +17,12 @@ use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::{ClusterCommand, ConversationCommand};
 use nexus_domain::conversations::NodeRecord;
 use nexus_domain::{Actor, Command, NodeId};
-use nexus_rt::lock;
+use nexus_rt::{Timings, lock};
 use tokio::time::Instant;
 
-use super::runner::UP_WITHIN;
 use crate::calls::propose::Request;
 use crate::core::{Core, Liveness};
 use crate::messages::Answer;
-
-/// The time that a member must be silent, and recorded as up, before it is recorded as down.
-const DOWN_AFTER: Duration = UP_WITHIN;
 
 /// The time for which a member may still be heard after it has announced a sleep or shutdown.
 const ASLEEP_WITHIN: Duration = Duration::from_secs(3);
@@ -38,10 +34,10 @@ const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The leader's observations of a member.
 #[derive(Clone, Copy, Debug)]
 struct Observation {
-    /// True if the member acknowledged within [`UP_WITHIN`].
+    /// True if the member acknowledged within [`Timings::down_after`].
     up: bool,
     /// True if this leader has ever heard the member. If such a member is not up, it has already
-    /// been silent for [`UP_WITHIN`].
+    /// been silent for [`Timings::down_after`].
     heard: bool,
     /// The time since `up` last changed.
     since: Duration,
@@ -68,10 +64,11 @@ fn state_to_record(
     tick: u64,
 ) -> Option<NodeState> {
     let state = recorded.map_or(NodeState::Up, |recorded| recorded.state);
-    let silent = !seen.up && (seen.heard || seen.since >= DOWN_AFTER);
+    let Timings { down_after, .. } = Timings::get();
+    let silent = !seen.up && (seen.heard || seen.since >= down_after);
     let recorded_for =
         recorded.map(|recorded| Duration::from_millis(tick.saturating_sub(recorded.since)));
-    let stands = recorded_for.is_none_or(|recorded_for| recorded_for >= DOWN_AFTER);
+    let stands = recorded_for.is_none_or(|recorded_for| recorded_for >= down_after);
     let woke = recorded_for
         .is_none_or(|recorded_for| recorded_for > seen.silence.saturating_add(ASLEEP_WITHIN));
     match state {
@@ -86,7 +83,8 @@ fn state_to_record(
 /// are too old to count.
 pub(super) fn is_gone(announced: Duration, silence: Option<Duration>) -> bool {
     let last_message_age = announced.saturating_sub(ASLEEP_WITHIN);
-    last_message_age < UP_WITHIN && silence.is_none_or(|silence| silence >= last_message_age)
+    last_message_age < Timings::get().down_after
+        && silence.is_none_or(|silence| silence >= last_message_age)
 }
 
 /// Returns all states to record. Nothing is known about a member that has not been seen yet.
@@ -184,7 +182,7 @@ mod tests {
     const DOWN: NodeState = NodeState::Down;
 
     fn seen(up: bool, heard: bool, millis: u64) -> Observation {
-        let silence = if up { Duration::ZERO } else { DOWN_AFTER };
+        let silence = if up { Duration::ZERO } else { Timings::get().down_after };
         Observation { up, heard, since: Duration::from_millis(millis), silence }
     }
 
@@ -230,7 +228,10 @@ mod tests {
         for announced in (0..200).map(|tenths| Duration::from_millis(tenths * 100)) {
             for last_word in [0, 10, 900, 3_000].map(Duration::from_millis) {
                 let silence = announced.saturating_sub(last_word);
-                assert!(is_gone(announced, Some(silence)) || silence >= UP_WITHIN, "{announced:?}");
+                assert!(
+                    is_gone(announced, Some(silence)) || silence >= Timings::get().down_after,
+                    "{announced:?}"
+                );
             }
         }
         assert!(!is_gone(Duration::from_secs(5), Some(Duration::ZERO)), "it is back");

@@ -8,9 +8,8 @@ use nexus_domain::command::ClusterCommand;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::{Actor, Command, Fault, NodeId};
 use nexus_rt::{lock, next_aligned_tick};
-use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::{ChangeMembers, EmptyNode};
+use openraft::{ChangeMembers, EmptyNode, Instant as _};
 use tokio::time::Instant;
 
 use super::nodes::is_gone;
@@ -26,8 +25,6 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const CAUGHT_UP_ENTRIES: u64 = 64;
 /// The time that a machine invited without a role must be steady before it becomes a voter.
 const PROMOTION_DELAY: Duration = Duration::from_secs(600);
-/// A member that acknowledged within this time is up.
-pub(super) const UP_WITHIN: Duration = Duration::from_secs(10);
 /// The pause after a failed change.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -116,7 +113,7 @@ impl Core {
 
     /// Records which members acknowledge, as this leader sees it.
     pub(super) fn update_liveness(&self) {
-        let mut heard = self.acknowledged_within(UP_WITHIN);
+        let mut heard = self.acknowledged_within(nexus_rt::Timings::get().down_after);
         // A member that has announced its shutdown is offline immediately, until it restarts.
         lock(&self.shutdown_notices).retain(|node, (announced, boot)| {
             let is_same = self.boot_of(*node) == *boot;

@@ -17,23 +17,22 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use departure::Departure;
 use nexus_agents::repos::Workspace;
 use nexus_agents::runs::{Fence, Runs};
 use nexus_domain::command::repos::{Checkpoint, RepoCommand, Report};
 use nexus_domain::tasks::{self, Code, Stage};
 use nexus_node_core::Context;
 use nexus_node_repos::{Replicas, RepoError, hold_lease, propose};
+use nexus_rt::Timings;
+use records::{CheckpointId, Records};
+use sessions::TaskSessions;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::assignments::{Assignment, Assignments};
 use crate::components::Components;
 use crate::peers::Peers;
-use departure::Departure;
-use records::{CheckpointId, Records};
-use sessions::TaskSessions;
 
-/// The longest time between two checkpoints of a run.
-const INTERVAL: Duration = Duration::from_secs(30);
 /// The shortest pause between two checkpoints.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 /// The pause after a slow checkpoint, as a multiple of its duration.
@@ -214,7 +213,7 @@ impl Checkpoints {
             if error.is_none_or(|error| !error.is_transient()) {
                 tokio::select! {
                     Ok(()) = tool_ends.changed() => sleep(DEBOUNCE).await,
-                    () = sleep_until(begun + INTERVAL) => {}
+                    () = sleep_until(begun + Timings::get().checkpoint_interval) => {}
                 }
             }
         }
@@ -233,7 +232,9 @@ impl Checkpoints {
 
 /// Returns the pause after a checkpoint, which keeps a large workspace from occupying the machine.
 fn pause_after(took: Duration) -> Duration {
-    took.saturating_mul(PAUSE_FACTOR).min(INTERVAL.saturating_sub(took)).max(PAUSE_MIN)
+    took.saturating_mul(PAUSE_FACTOR)
+        .min(Timings::get().checkpoint_interval.saturating_sub(took))
+        .max(PAUSE_MIN)
 }
 
 #[cfg(test)]

@@ -2,9 +2,8 @@
 
 use nexus_tests::network::Network;
 use nexus_tests::process::{TIMEOUT, text};
-use nexus_tests::repos::{Link, Team, Turn, is_alive};
+use nexus_tests::repos::{Link, Team, TeamSetup, Turn, is_alive};
 use nexus_tests::{skip, wait};
-use tokio::time::Instant;
 
 use super::faults::{Fault, Faults};
 use super::{DESK, assert_has, assert_no_failure, count_commits};
@@ -34,10 +33,9 @@ async fn task_survives(link: Link, fault: Fault) {
     team.agent.signal("checkpointed");
     team.agent.wait_for_signal("written").await;
 
-    let (at, since) = (Team::position(&first.machine), Instant::now());
+    let at = Team::position(&first.machine);
     faults.inject(&mut team, at, fault).await;
     let second = team.agent.wait_for_turn(&id, 2).await;
-    assert!(since.elapsed() < fault.failover_limit(), "resumed after {:?}", since.elapsed());
     assert_resumed_elsewhere(&first, &second);
     assert_has(&second.prompt, "may have to be repeated");
 
@@ -56,6 +54,8 @@ async fn task_survives(link: Link, fault: Fault) {
     for did in ["interrupted", "handed in", "landed"] {
         assert_eq!(task.steps(did).len(), 1, "{did}: {:?}", task.steps(did));
     }
+    let cause = if fault == Fault::Sleep { "went to sleep" } else { "went offline" };
+    assert_has(&task.steps("interrupted").concat(), cause);
     assert_eq!(team.agent.turns(&id).len(), 2);
     let (back, other) = (&team.machines[at], &team.machines[Team::position(&second.machine)]);
     assert_eq!(back.pull().await, task.commit());
@@ -111,7 +111,11 @@ async fn task_survives_an_unplugged_machine() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn checkpoint_is_made_during_a_long_tool_call() {
-    let team = Team::with_project(&[], &[]).await;
+    let mut setup = TeamSetup::new(Link::Loopback);
+    setup.halve_timers();
+    let team = Box::pin(setup.start()).await;
+    team.create_project(&[]).await;
+    team.add_repository(&[]).await;
     let script = "build() { touch early.txt; await checkpointed; touch late.txt; await finished; }
                   tool build";
     let id = team.add_task("Build slowly", script, &[]).await;

@@ -1,7 +1,5 @@
 //! The ways in which a machine goes away, and comes back.
 
-use std::time::Duration;
-
 use nexus_tests::repos::{Link, NAMES, Team, TeamSetup};
 use nexus_tests::{SystemBus, skip};
 
@@ -30,11 +28,6 @@ impl Fault {
     pub(super) fn is_announced(self) -> bool {
         matches!(self, Self::Stop | Self::Sleep)
     }
-
-    /// Returns the time within which the machine's work must continue elsewhere.
-    pub(super) fn failover_limit(self) -> Duration {
-        Duration::from_secs(if self.is_announced() { 15 } else { 50 })
-    }
 }
 
 /// Injects faults into a team.
@@ -47,6 +40,10 @@ impl Faults {
     /// Starts a team that can suffer these faults. Returns `None` if the test has to be skipped.
     pub(super) async fn start_team(link: Link, faults: &[Fault]) -> Option<(Team, Self)> {
         let (mut setup, mut buses) = (TeamSetup::new(link), Vec::new());
+        // The tests with a killed node cover the real timers.
+        if !faults.contains(&Fault::Kill) {
+            setup.halve_timers();
+        }
         if faults.contains(&Fault::Sleep) {
             for (at, name) in NAMES.into_iter().enumerate() {
                 let home = setup.folder().join(name);

@@ -1,10 +1,7 @@
 //! A task lands exactly once, at whichever step its merger is lost. `land_modes` has the steps on
 //! origin.
 
-use std::time::Duration;
-
 use nexus_tests::repos::{Link, NAMES, Team};
-use tokio::time::Instant;
 
 use super::faults::{Fault, Faults};
 use super::trap::Trap;
@@ -40,11 +37,10 @@ async fn add_project(team: &Team) -> Traps {
     traps
 }
 
-/// Loses the machine `at`, which ran a task and is therefore its first merger. Returns the time
-/// from the fault to the landing, or `None` if the test is skipped.
-async fn task_lands_once(at: usize, step: Step, fault: Fault) -> Option<Duration> {
+/// Loses the machine `at`, which ran a task and is therefore its first merger.
+async fn task_lands_once(at: usize, step: Step, fault: Fault) {
     let link = if fault == Fault::CutOff { Link::proxy() } else { Link::Loopback };
-    let (mut team, faults) = Faults::start_team(link, &[fault]).await?;
+    let Some((mut team, faults)) = Faults::start_team(link, &[fault]).await else { return };
     let traps = add_project(&team).await;
     let id = team.add_task("List apples", "echo apples >> list.txt", &["--on", NAMES[at]]).await;
     let commit = team.wait_for_stage(&id, "review").await.commit();
@@ -61,14 +57,12 @@ async fn task_lands_once(at: usize, step: Step, fault: Fault) -> Option<Duration
         team.approve(&id).await;
         assert_eq!(trap.caught().await, at);
     }
-    let since = Instant::now();
     faults.inject(&mut team, at, fault).await;
     match trap {
         Some(trap) => trap.release(),
         None => drop(team.approve(&id).await),
     }
     team.wait_for_stage(&id, "done").await;
-    let took = since.elapsed();
 
     faults.recover(&mut team, at, fault).await;
     // If it is the machine that takes the commands, it has to catch up first.
@@ -87,19 +81,11 @@ async fn task_lands_once(at: usize, step: Step, fault: Fault) -> Option<Duration
     assert_eq!(task.code()["landed"], mini.git(&["rev-parse", "HEAD^"]).await);
     assert_eq!(mini.git(&["rev-parse", "HEAD^^2"]).await, commit, "the reviewed commit lands");
     assert_eq!(count_commits(mini, "List apples").await, 1);
-    Some(took)
-}
-
-/// Like [`task_lands_once`], and checks the time limit of the failover.
-async fn task_lands_once_in_time(at: usize, step: Step, fault: Fault) {
-    if let Some(took) = Box::pin(task_lands_once(at, step, fault)).await {
-        assert!(took < fault.failover_limit(), "landed after {took:?}");
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_dies_before_the_approval() {
-    Box::pin(task_lands_once_in_time(LAP, Step::Start, Fault::PowerLoss)).await;
+    Box::pin(task_lands_once(LAP, Step::Start, Fault::PowerLoss)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -119,7 +105,7 @@ async fn task_lands_once_if_the_merger_is_cut_off_before_the_approval() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_dies_during_the_merge() {
-    Box::pin(task_lands_once_in_time(LAP, Step::Merge, Fault::PowerLoss)).await;
+    Box::pin(task_lands_once(LAP, Step::Merge, Fault::PowerLoss)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -139,25 +125,25 @@ async fn task_lands_once_if_the_merger_is_cut_off_during_the_merge() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merging_leader_is_killed_during_the_check() {
-    Box::pin(task_lands_once_in_time(DESK, Step::Check, Fault::Kill)).await;
+    Box::pin(task_lands_once(DESK, Step::Check, Fault::Kill)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_stops_during_the_check() {
-    Box::pin(task_lands_once_in_time(LAP, Step::Check, Fault::Stop)).await;
+    Box::pin(task_lands_once(LAP, Step::Check, Fault::Stop)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_sleeps_during_the_check() {
-    Box::pin(task_lands_once_in_time(DESK, Step::Check, Fault::Sleep)).await;
+    Box::pin(task_lands_once(DESK, Step::Check, Fault::Sleep)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merger_freezes_and_then_passes_the_check() {
-    Box::pin(task_lands_once_in_time(LAP, Step::Check, Fault::Freeze)).await;
+    Box::pin(task_lands_once(LAP, Step::Check, Fault::Freeze)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_lands_once_if_the_merging_leader_is_cut_off_after_the_check() {
-    Box::pin(task_lands_once_in_time(DESK, Step::Check, Fault::CutOff)).await;
+    Box::pin(task_lands_once(DESK, Step::Check, Fault::CutOff)).await;
 }

@@ -1,0 +1,42 @@
+//! The timers that decide how soon work continues on another machine.
+
+use std::num::NonZeroU32;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+/// Timers that depend on each other, and that tests shorten together.
+#[derive(Clone, Copy, Debug)]
+pub struct Timings {
+    /// The silence after which the leader records a member as down.
+    pub down_after: Duration,
+    /// The time for which a machine works on without the leader. It outlasts an election, and ends
+    /// before `down_after`, so that no task runs in two places.
+    pub lease: Duration,
+    /// The pause between two renewals of that lease.
+    pub lease_renewal: Duration,
+    /// The longest time between two checkpoints of a run.
+    pub checkpoint_interval: Duration,
+}
+
+impl Timings {
+    /// The variable with the whole number by which a test build divides the timers.
+    pub const SPEED_VARIABLE: &str = "NEXUS_TEST_SPEED";
+
+    /// Returns the timers of this process.
+    pub fn get() -> Self {
+        let seconds = |count| Duration::from_secs(count) / speed();
+        Self {
+            down_after: seconds(10),
+            lease: seconds(7),
+            lease_renewal: seconds(1),
+            checkpoint_interval: seconds(30),
+        }
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "only tests set this variable")]
+fn speed() -> u32 {
+    static SPEED: LazyLock<Option<NonZeroU32>> =
+        LazyLock::new(|| std::env::var(Timings::SPEED_VARIABLE).ok()?.parse().ok());
+    SPEED.filter(|_| cfg!(feature = "testing")).map_or(1, NonZeroU32::get)
+}
