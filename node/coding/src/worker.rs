@@ -1,8 +1,9 @@
 //! The worker: starts agents for the tasks that are assigned to this machine.
 //!
-//! `runner` takes each assignment through one of two flows: `repository_task` for a repository
-//! from `nexus repo add`, and `offer_task` for a folder from `nexus task offer`. Both run the agent
-//! through `agent_runs`, and everything else through `steps`, which retries transient errors.
+//! `runner` takes each assignment through `flow`, under one of two policies: `repository_task` for
+//! a repository from `nexus repo add`, and `offer_task` for a folder from `nexus task offer`. Both
+//! run the agent through `agent_runs`, and everything else through `steps`, which retries transient
+//! errors.
 //!
 //! Beside them, `cleanup` removes the folders of finished tasks, `pauses` waits out usage limits,
 //! `offers` tells the log which repositories and agents this machine has, and `health` which of
@@ -18,6 +19,7 @@ mod checkpoints;
 mod cleanup;
 mod dependencies;
 mod first_reviews;
+mod flow;
 mod folders;
 mod follow_ups;
 mod handover;

@@ -54,6 +54,11 @@ impl Attempt {
         }
     }
 
+    /// Returns the added repository of the task.
+    pub(crate) fn repo(&self) -> Result<&str, TaskError> {
+        self.assignment.work.repo().ok_or(TaskError::Abandoned)
+    }
+
     pub(crate) fn placement(&self) -> Option<&Placement> {
         self.assignment.work.placement.as_ref()
     }

@@ -1,4 +1,4 @@
-//! The flow of a task under `nexus task offer`: a worktree and a branch in the owner's clone.
+//! The policy of `nexus task offer`: a worktree and a branch in the owner's clone.
 //!
 //! Results travel as commits, through the same replicas as those of added repositories. Two parts
 //! cannot be shared with those:
@@ -27,6 +27,7 @@ use super::agent_runs::AgentRuns;
 use super::assignments::{Assignments, RETRY_DELAY};
 use super::attempt::{Attempt, TaskError, evidence};
 use super::dependencies::{self, Dependency};
+use super::flow::{Policy, Turn};
 use super::folders::{Folders, offer_branch};
 use super::offers::{attach, export};
 use super::steps::Steps;
@@ -50,7 +51,7 @@ pub(crate) struct OfferTasks {
 
 /// A folder in which the task's agent can work.
 #[derive(Default)]
-struct Prepared {
+pub(super) struct Prepared {
     /// The task's worktree, or the folder that arrived with its agent.
     folder: PathBuf,
     /// The repository in which the result is published.
@@ -59,6 +60,74 @@ struct Prepared {
     unpublished: Option<String>,
     /// Sentences on the dependencies that the folder lacks.
     notes: Vec<String>,
+}
+
+impl Policy for OfferTasks {
+    type Prepared = Prepared;
+
+    async fn prepare(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
+        self.steps.run(attempt, || self.prepare_worktree(attempt)).await
+    }
+
+    fn finished_run(&self, attempt: &Attempt, prepared: &Prepared) -> Option<Run> {
+        self.agents.finished(attempt, &prepared.folder, 0)
+    }
+
+    async fn plan_turn<'a>(
+        &self,
+        attempt: &'a Attempt,
+        prepared: &mut Prepared,
+    ) -> Result<Turn<'a>, TaskError> {
+        let tree = self.folders.worktree(&attempt.assignment.task, &prepared.folder);
+        let gaps = blocking(&self.context.jobs, move || tree.missing_content()).await?;
+        // A moved session continues with its own agent, whichever this machine offers.
+        let session = if attempt.placement().is_some_and(|placement| placement.agent.is_some()) {
+            self.agents.matching_session(attempt)
+        } else {
+            attempt.session()
+        };
+        let mut paragraphs = vec![format!(
+            "This folder is a git worktree for this task only. {}",
+            prompt::INSTRUCTIONS
+        )];
+        paragraphs.extend(prepared.notes.iter().cloned());
+        paragraphs.extend(session.map(|_| prompt::RESUME.to_owned()));
+        paragraphs.extend(gaps);
+        let files = attachments::of(&self.context.cluster, attempt.assignment.task.id)?;
+        let path = prepared.folder.clone();
+        let write = move || {
+            let written = (!files.is_empty()).then(|| attachments::write_ignored(&files, &path));
+            written.transpose().map_err(|source| GitError::File { path, source })
+        };
+        paragraphs.extend(blocking(&self.context.jobs, write).await?);
+        Ok(Turn { folder: prepared.folder.clone(), session, paragraphs })
+    }
+
+    async fn follow(&self, attempt: &Attempt, _: &Prepared, run: &Run) -> Result<Run, TaskError> {
+        self.agents.follow(attempt, &run.id).await
+    }
+
+    async fn submit_run(
+        &self,
+        attempt: &Attempt,
+        mut prepared: Prepared,
+        run: Run,
+    ) -> Result<(), TaskError> {
+        let steps = &self.steps;
+        let tokens = self.agents.tokens_used(attempt, &run).await;
+        let changes = steps.run(attempt, || self.commit(attempt, &prepared, tokens)).await?;
+        if let Some(repo) = &prepared.repo {
+            let submit = || self.submit(attempt, repo, &prepared, &run, &changes);
+            let result = steps.run(attempt, submit).await;
+            let Err(TaskError::Permanent(why)) = result else { return result };
+            (prepared.repo, prepared.unpublished) = (None, Some(why));
+        }
+        let text = self.describe(attempt, &prepared, &changes);
+        let evidence = evidence(&run.output, &changes.files, changes.diff);
+        let ended = Observation::Ended { text, evidence };
+        Box::pin(self.assignments.finish(&attempt.assignment, tokens, ended)).await;
+        Ok(())
+    }
 }
 
 impl OfferTasks {
@@ -80,31 +149,8 @@ impl OfferTasks {
         }
     }
 
-    /// Runs an attempt up to the submission of its result.
-    pub(crate) async fn run(&self, attempt: &Attempt) -> Result<(), TaskError> {
-        let steps = &self.steps;
-        let mut prepared = steps.run(attempt, || self.prepare(attempt)).await?;
-        let run = match self.agents.finished(attempt, &prepared.folder, 0) {
-            Some(run) => run,
-            None => Box::pin(self.run_agent(attempt, &prepared)).await?,
-        };
-        let tokens = self.agents.tokens_used(attempt, &run).await;
-        let changes = steps.run(attempt, || self.commit(attempt, &prepared, tokens)).await?;
-        if let Some(repo) = &prepared.repo {
-            let submit = || self.submit(attempt, repo, &prepared, &run, &changes);
-            let result = steps.run(attempt, submit).await;
-            let Err(TaskError::Permanent(why)) = result else { return result };
-            (prepared.repo, prepared.unpublished) = (None, Some(why));
-        }
-        let text = self.describe(attempt, &prepared, &changes);
-        let evidence = evidence(&run.output, &changes.files, changes.diff);
-        let ended = Observation::Ended { text, evidence };
-        Box::pin(self.assignments.finish(&attempt.assignment, tokens, ended)).await;
-        Ok(())
-    }
-
     /// Creates the task's worktree if it is missing, or adopts the folder of a moved agent.
-    async fn prepare(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
+    async fn prepare_worktree(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
         let mut prepared = Prepared { folder: attempt.folder.clone(), ..Prepared::default() };
         if self.assignments.has_repositories() {
             match attach(&self.context, &attempt.offer).await {
@@ -262,33 +308,6 @@ impl OfferTasks {
             sleep(RETRY_DELAY).await;
         }
         Ok(())
-    }
-
-    async fn run_agent(&self, attempt: &Attempt, prepared: &Prepared) -> Result<Run, TaskError> {
-        let tree = self.folders.worktree(&attempt.assignment.task, &prepared.folder);
-        let gaps = blocking(&self.context.jobs, move || tree.missing_content()).await?;
-        // A moved session continues with its own agent, whichever this machine offers.
-        let session = if attempt.placement().is_some_and(|placement| placement.agent.is_some()) {
-            self.agents.matching_session(attempt)
-        } else {
-            attempt.session()
-        };
-        let mut paragraphs = vec![format!(
-            "This folder is a git worktree for this task only. {}",
-            prompt::INSTRUCTIONS
-        )];
-        paragraphs.extend(prepared.notes.iter().cloned());
-        paragraphs.extend(session.map(|_| prompt::RESUME.to_owned()));
-        paragraphs.extend(gaps);
-        let files = attachments::of(&self.context.cluster, attempt.assignment.task.id)?;
-        let path = prepared.folder.clone();
-        let write = move || {
-            let written = (!files.is_empty()).then(|| attachments::write_ignored(&files, &path));
-            written.transpose().map_err(|source| GitError::File { path, source })
-        };
-        paragraphs.extend(blocking(&self.context.jobs, write).await?);
-        let run = self.agents.start(attempt, &prepared.folder, session, &paragraphs).await?;
-        self.agents.follow(attempt, &run.id).await
     }
 
     /// Commits the agent's work. During an unfinished merge, returns the task to the agent instead.

@@ -1,8 +1,8 @@
-//! The flow of a task in a replicated repository: workspace, setup, agent, commit, check, submit.
+//! The policy of a replicated repository: workspace, setup, agent, commit, check, submit.
 //!
-//! Each step can be repeated, so a restarted node runs the flow from its start. `base` chooses the
-//! commit from which a new workspace starts, `environment` prepares the place in which the work
-//! runs, `result` submits it with `warnings`, and `submodules` stops a task that cannot succeed.
+//! `base` chooses the commit from which a new workspace starts, `environment` prepares the place in
+//! which the work runs, `result` submits it with `warnings`, and `submodules` stops a task that
+//! cannot succeed.
 
 mod base;
 mod environment;
@@ -28,6 +28,7 @@ use super::agent_runs::AgentRuns;
 use super::assignments::Assignments;
 use super::attempt::{Attempt, TaskError};
 use super::checkpoints::Checkpoints;
+use super::flow::{Policy, Turn};
 use super::folders::{Folders, is_worktree, state_folder};
 use super::follow_ups::FollowUps;
 use super::prompt;
@@ -48,8 +49,8 @@ pub(crate) struct RepositoryTasks {
 }
 
 /// A workspace that has the task's files.
-#[derive(Default)]
-struct Prepared {
+pub(super) struct Prepared {
+    workspace: Workspace,
     /// True if the workspace continues an earlier attempt.
     is_resumed: bool,
     /// True if the agent can resume that attempt's session.
@@ -65,6 +66,81 @@ struct Commit {
     base: String,
     id: String,
     notes: Vec<String>,
+}
+
+impl Policy for RepositoryTasks {
+    type Prepared = Prepared;
+
+    async fn submit_follow_up(&self, attempt: &Attempt) -> Result<bool, TaskError> {
+        let (steps, repo) = (&self.steps, attempt.repo()?);
+        let visits = Visits::of(&attempt.folder);
+        let has_prompt = visits.prompt().is_some();
+        // If a restart has cut off the run of a follow-up, the agent resumes it.
+        let is_by_hand = !has_prompt && visits.had_shell() && !prompt_marker(attempt).exists();
+        let is_follow_up =
+            self.code(attempt)?.is_follow_up == Some(true) && (has_prompt || is_by_hand);
+        if is_follow_up {
+            if is_by_hand && visits.has_shell() {
+                steps.run(attempt, || self.wait_for_shells(attempt)).await?;
+            }
+            let answer = steps.run(attempt, || self.follow_up(attempt, repo)).await?;
+            let answer = answer.unwrap_or_else(|| self.answer_by_hand(attempt));
+            Box::pin(self.finish(attempt, repo, &answer)).await?;
+        }
+        Ok(is_follow_up)
+    }
+
+    async fn prepare(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
+        let (steps, repo) = (&self.steps, attempt.repo()?);
+        steps.run(attempt, || self.require_environment(attempt, repo)).await?;
+        steps.run(attempt, || self.prepare_workspace(attempt, repo)).await
+    }
+
+    fn finished_run(&self, attempt: &Attempt, _: &Prepared) -> Option<Run> {
+        // A clean restart interrupts the task, so the run may belong to an earlier attempt.
+        let earlier = self.assignments.interruptions(&attempt.assignment);
+        let run = self.agents.finished(attempt, &attempt.folder, earlier);
+        run.filter(|run| run_marker(attempt, run).exists())
+    }
+
+    async fn plan_turn<'a>(
+        &self,
+        attempt: &'a Attempt,
+        prepared: &mut Prepared,
+    ) -> Result<Turn<'a>, TaskError> {
+        let (steps, repo) = (&self.steps, attempt.repo()?);
+        let session = attempt.session().filter(|_| prepared.has_session);
+        let check = steps.run(attempt, || self.check_command(repo)).await?;
+        let mut paragraphs = instructions(check.as_deref());
+        let is_sandboxed = self.isolation(attempt, repo)? == Isolation::Sandbox
+            && self.agents.kind(attempt).is_some_and(nexus_vendors::takes_sandbox);
+        paragraphs.extend(is_sandboxed.then(|| prompt::SANDBOX.to_owned()));
+        paragraphs.extend(steps.run(attempt, || self.write_attachments(attempt, repo)).await?);
+        paragraphs.extend(continuation(attempt, prepared));
+        let has_failed = AtomicBool::new(false);
+        steps.run(attempt, || self.require_submodules(attempt, repo, &has_failed)).await?;
+        paragraphs.extend(steps.run(attempt, || self.set_up(attempt, repo)).await?);
+        paragraphs.extend(steps.run(attempt, || self.merge_head(attempt, repo)).await?);
+        paragraphs.extend(prepared.notes.iter().cloned());
+
+        prepared.workspace = steps.run(attempt, || self.mount(attempt, repo)).await?;
+        Ok(Turn { folder: attempt.folder.clone(), session, paragraphs })
+    }
+
+    async fn follow(
+        &self,
+        attempt: &Attempt,
+        prepared: &Prepared,
+        run: &Run,
+    ) -> Result<Run, TaskError> {
+        self.follow_run(attempt, attempt.repo()?, &prepared.workspace, run).await
+    }
+
+    async fn submit_run(&self, attempt: &Attempt, _: Prepared, run: Run) -> Result<(), TaskError> {
+        let repo = attempt.repo()?;
+        let later = self.steps.run(attempt, || self.follow_up(attempt, repo)).await?;
+        Box::pin(self.finish(attempt, repo, &later.unwrap_or(run.output))).await
+    }
 }
 
 impl RepositoryTasks {
@@ -86,35 +162,6 @@ impl RepositoryTasks {
             agents: Arc::clone(agents),
             steps: Steps::new(&components.context.cluster, assignments),
         }
-    }
-
-    /// Runs an attempt up to the submission of its result.
-    pub(crate) async fn run(&self, attempt: &Attempt, repo: &str) -> Result<(), TaskError> {
-        let steps = &self.steps;
-        let visits = Visits::of(&attempt.folder);
-        let has_prompt = visits.prompt().is_some();
-        // If a restart has cut off the run of a follow-up, the agent resumes it.
-        let is_by_hand = !has_prompt && visits.had_shell() && !prompt_marker(attempt).exists();
-        let is_follow_up =
-            self.code(attempt)?.is_follow_up == Some(true) && (has_prompt || is_by_hand);
-        let mut answer = None;
-        if !is_follow_up {
-            steps.run(attempt, || self.require_environment(attempt, repo)).await?;
-            let prepared = steps.run(attempt, || self.prepare(attempt, repo)).await?;
-            answer = Some(match self.finished_run(attempt) {
-                Some(run) => run.output,
-                None => Box::pin(self.run_agent(attempt, repo, &prepared)).await?.output,
-            });
-        } else if is_by_hand && visits.has_shell() {
-            steps.run(attempt, || self.wait_for_shells(attempt)).await?;
-        }
-        let later = steps.run(attempt, || self.follow_up(attempt, repo)).await?;
-        Box::pin(self.finish(
-            attempt,
-            repo,
-            &later.or(answer).unwrap_or_else(|| self.answer_by_hand(attempt)),
-        ))
-        .await
     }
 
     /// Returns the answer of a follow-up that had no run, which keeps the agent's summary.
@@ -153,16 +200,12 @@ impl RepositoryTasks {
         Ok(had_prompt.then(unmarked).flatten().map(|run| run.output).or(answer))
     }
 
-    /// Returns a run that has finished the work in this workspace, but was not submitted.
-    fn finished_run(&self, attempt: &Attempt) -> Option<Run> {
-        // A clean restart interrupts the task, so the run may belong to an earlier attempt.
-        let earlier = self.assignments.interruptions(&attempt.assignment);
-        let run = self.agents.finished(attempt, &attempt.folder, earlier);
-        run.filter(|run| run_marker(attempt, run).exists())
-    }
-
     /// Resumes the task's workspace, or creates it.
-    async fn prepare(&self, attempt: &Attempt, repo: &str) -> Result<Prepared, TaskError> {
+    async fn prepare_workspace(
+        &self,
+        attempt: &Attempt,
+        repo: &str,
+    ) -> Result<Prepared, TaskError> {
         let assignment = &attempt.assignment;
         if is_worktree(&attempt.folder) {
             // The task began under an offer. That work stays on its branch in the owner's clone.
@@ -171,7 +214,13 @@ impl RepositoryTasks {
         }
         let workspace = self.workspace(attempt, repo).await?;
         let resumed = Box::pin(self.checkpoints.resume(assignment, &workspace)).await?;
-        let mut prepared = Prepared { is_resumed: resumed.is_some(), ..Prepared::default() };
+        let mut prepared = Prepared {
+            is_resumed: resumed.is_some(),
+            workspace: workspace.clone(),
+            has_session: false,
+            summary: None,
+            notes: Vec::new(),
+        };
         let gaps = if let Some(resumed) = resumed {
             (prepared.has_session, prepared.summary) = (resumed.has_session, resumed.summary);
             resumed.notes
@@ -191,33 +240,6 @@ impl RepositoryTasks {
         }
         prepared.notes.extend(gaps);
         Ok(prepared)
-    }
-
-    /// Sets the workspace up, and runs the agent in it with checkpoints.
-    async fn run_agent(
-        &self,
-        attempt: &Attempt,
-        repo: &str,
-        prepared: &Prepared,
-    ) -> Result<Run, TaskError> {
-        let steps = &self.steps;
-        let session = attempt.session().filter(|_| prepared.has_session);
-        let check = steps.run(attempt, || self.check_command(repo)).await?;
-        let mut paragraphs = instructions(check.as_deref());
-        let is_sandboxed = self.isolation(attempt, repo)? == Isolation::Sandbox
-            && self.agents.kind(attempt).is_some_and(nexus_vendors::takes_sandbox);
-        paragraphs.extend(is_sandboxed.then(|| prompt::SANDBOX.to_owned()));
-        paragraphs.extend(steps.run(attempt, || self.write_attachments(attempt, repo)).await?);
-        paragraphs.extend(continuation(attempt, prepared));
-        let has_failed = AtomicBool::new(false);
-        steps.run(attempt, || self.require_submodules(attempt, repo, &has_failed)).await?;
-        paragraphs.extend(steps.run(attempt, || self.set_up(attempt, repo)).await?);
-        paragraphs.extend(steps.run(attempt, || self.merge_head(attempt, repo)).await?);
-        paragraphs.extend(prepared.notes.iter().cloned());
-
-        let workspace = steps.run(attempt, || self.mount(attempt, repo)).await?;
-        let run = self.agents.start(attempt, &attempt.folder, session, &paragraphs).await?;
-        self.follow_run(attempt, repo, &workspace, &run).await
     }
 
     /// Follows a run to its end, with checkpoints.

@@ -19,6 +19,7 @@ use super::assignments::{Assignment, Assignments, RETRY_DELAY};
 use super::attempt::{Attempt, TaskError};
 use super::awake::prevent_idle_sleep;
 use super::checkpoints::Checkpoints;
+use super::flow;
 use super::folders::Folders;
 use super::follow_ups::FollowUps;
 use super::offer_task::OfferTasks;
@@ -31,7 +32,7 @@ use crate::profiles::Profiles;
 use crate::protocol::Requester;
 use crate::router::Router;
 
-/// Chooses the flow for an assignment, and turns its errors into reports.
+/// Chooses the policy for an assignment, and turns its errors into reports.
 #[derive(Debug)]
 pub(crate) struct TaskRunner {
     context: Context,
@@ -119,8 +120,8 @@ impl TaskRunner {
 
     async fn run_flow(&self, attempt: &Attempt) -> Result<(), TaskError> {
         match attempt.assignment.work.repo() {
-            Some(repo) => Box::pin(self.repository_tasks.run(attempt, repo)).await,
-            None => Box::pin(self.offer_tasks.run(attempt)).await,
+            Some(_) => Box::pin(flow::run(&self.repository_tasks, &self.agents, attempt)).await,
+            None => Box::pin(flow::run(&self.offer_tasks, &self.agents, attempt)).await,
         }
     }
 

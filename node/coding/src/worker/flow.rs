@@ -1,0 +1,80 @@
+//! The flow of every attempt: prepare a folder, run the agent in it, and submit the result.
+//!
+//! Each step can be repeated, so a restarted node runs the flow from its start.
+
+use std::path::PathBuf;
+
+use nexus_contract::agents::Run;
+
+use super::agent_runs::AgentRuns;
+use super::attempt::{Attempt, TaskError};
+
+/// The steps in which an added repository and an offer differ.
+pub(super) trait Policy {
+    /// A folder that has the task's files.
+    type Prepared;
+
+    /// Submits work that a person has done instead of a turn. Returns false if there is none.
+    async fn submit_follow_up(&self, _attempt: &Attempt) -> Result<bool, TaskError> {
+        Ok(false)
+    }
+
+    /// Creates the task's folder, or resumes it.
+    async fn prepare(&self, attempt: &Attempt) -> Result<Self::Prepared, TaskError>;
+
+    /// Returns a run that has finished the work in that folder, but was not submitted.
+    fn finished_run(&self, attempt: &Attempt, prepared: &Self::Prepared) -> Option<Run>;
+
+    /// Sets the folder up for a turn of the agent.
+    async fn plan_turn<'a>(
+        &self,
+        attempt: &'a Attempt,
+        prepared: &mut Self::Prepared,
+    ) -> Result<Turn<'a>, TaskError>;
+
+    /// Waits for the end of that turn.
+    async fn follow(
+        &self,
+        attempt: &Attempt,
+        prepared: &Self::Prepared,
+        run: &Run,
+    ) -> Result<Run, TaskError>;
+
+    /// Commits the agent's work, and reports it.
+    async fn submit_run(
+        &self,
+        attempt: &Attempt,
+        prepared: Self::Prepared,
+        run: Run,
+    ) -> Result<(), TaskError>;
+}
+
+/// The place and the instructions of an agent's turn.
+pub(super) struct Turn<'a> {
+    pub(super) folder: PathBuf,
+    /// The agent and the id of the session to resume.
+    pub(super) session: Option<(&'a str, &'a str)>,
+    /// The text that follows the task's brief in the prompt.
+    pub(super) paragraphs: Vec<String>,
+}
+
+/// Runs an attempt up to the submission of its result.
+pub(super) async fn run(
+    policy: &impl Policy,
+    agents: &AgentRuns,
+    attempt: &Attempt,
+) -> Result<(), TaskError> {
+    if Box::pin(policy.submit_follow_up(attempt)).await? {
+        return Ok(());
+    }
+    let mut prepared = policy.prepare(attempt).await?;
+    let run = if let Some(run) = policy.finished_run(attempt, &prepared) {
+        run
+    } else {
+        let Turn { folder, session, paragraphs } =
+            Box::pin(policy.plan_turn(attempt, &mut prepared)).await?;
+        let run = agents.start(attempt, &folder, session, &paragraphs).await?;
+        Box::pin(policy.follow(attempt, &prepared, &run)).await?
+    };
+    Box::pin(policy.submit_run(attempt, prepared, run)).await
+}
