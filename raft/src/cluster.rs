@@ -573,9 +573,9 @@ async fn watch_raft(core: Arc<Core>) {
             metrics::counter!("nexus_leader_changes_total").increment(1);
             // The first leader that this node learns of is not a change.
             if std::mem::replace(&mut knew, true) {
-                tracing::info!(leader = now, "leader changed");
+                tracing::info!(leader = now.map(u64::from), "leader changed");
             } else {
-                tracing::debug!(leader = now, "leader known");
+                tracing::debug!(leader = now.map(u64::from), "leader known");
             }
             core.freshness.clear_failures();
         }

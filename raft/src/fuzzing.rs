@@ -8,10 +8,11 @@ use std::path::Path;
 
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
-use nexus_domain::codec;
+use nexus_domain::{NodeId, codec};
 use openraft::entry::RaftEntry as _;
 use openraft::raft::AppendEntriesRequest;
 use sha2::{Digest as _, Sha256};
+pub use snapshots::check_receiver;
 
 use crate::BackupError;
 use crate::messages::{
@@ -20,7 +21,6 @@ use crate::messages::{
 use crate::snapshot::manifest::{FileEntry, Manifest};
 use crate::types::{LogData, LogEntry, Payload, Vote, log_id};
 use crate::wire::{decode, encode, seal};
-pub use snapshots::check_receiver;
 
 /// Decodes a frame as each message between members, and asserts that it survives a round trip.
 pub fn check_message(frame: &[u8]) -> bool {
@@ -75,15 +75,15 @@ pub fn sample_messages(entry: &[u8], manifest: &[u8]) -> Vec<Bytes> {
     let proposal = codec::decode_entry(1, entry).expect("the sample is an entry").proposal;
     let manifest: Manifest = decode(manifest).expect("the sample is a manifest");
     let meta = manifest.meta().expect("the sample has a membership");
-    let (vote, bytes) = (Vote::new_committed(1, 1), Bytes::copy_from_slice(entry));
+    let (vote, bytes) = (Vote::new_committed(1, NodeId(1)), Bytes::copy_from_slice(entry));
     let entries = vec![
-        LogEntry::new(log_id(1, 1, 2), Payload::Normal(LogData(bytes.clone()))),
+        LogEntry::new(log_id(1, NodeId(1), 2), Payload::Normal(LogData(bytes.clone()))),
         LogEntry::new(
-            log_id(1, 1, 3),
+            log_id(1, NodeId(1), 3),
             Payload::Membership(meta.last_membership.membership().clone()),
         ),
     ];
-    let last = Some(log_id(1, 1, 1));
+    let last = Some(log_id(1, NodeId(1), 1));
     let request = AppendEntriesRequest { vote, prev_log_id: last, entries, leader_commit: last };
     vec![
         encode(&WireAppend::new(&request, None)),

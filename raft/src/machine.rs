@@ -9,11 +9,10 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use nexus_domain::{Event, Overlay};
+use nexus_rt::{Clock, KnownBug};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
-
-use nexus_rt::{Clock, KnownBug};
 
 use crate::peers::second_copy::SecondCopy;
 use crate::progress::{Applied, Hint, Progress};
@@ -179,7 +178,7 @@ fn reuse_node_id(state: &dyn nexus_domain::Read, entry: &mut nexus_domain::Entry
     if matches!(entry.proposal.command, Command::Cluster(ClusterCommand::Admit { .. }))
         && let Some(highest) = nexus_domain::cluster::members(state).unwrap_or_default().last()
     {
-        entry.index = highest.id.saturating_add(1);
+        entry.index = highest.id.0.saturating_add(1);
     }
 }
 

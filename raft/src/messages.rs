@@ -9,7 +9,7 @@ use bytes::Bytes;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use nexus_domain::digest::Digests;
-use nexus_domain::{Rejection, Reply};
+use nexus_domain::{NodeId, Rejection, Reply};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
     TransferLeaderRequest, VoteRequest, VoteResponse,
@@ -43,7 +43,7 @@ pub(crate) enum Call {
         #[n(0)]
         from: WireVote,
         #[n(1)]
-        to: u64,
+        to: NodeId,
         #[n(2)]
         last: Option<WireLogId>,
     },
@@ -95,7 +95,7 @@ pub(crate) enum Call {
     #[n(11)]
     Certify {
         #[n(0)]
-        node: u64,
+        node: NodeId,
     },
     /// The leader asks for the digests at an index, or reports those that most members have there.
     #[n(14)]
@@ -185,7 +185,7 @@ pub(crate) enum Answer {
     #[n(7)]
     NotLeader {
         #[n(0)]
-        leader: u64,
+        leader: NodeId,
         /// True if the proposal may already have been written.
         #[n(1)]
         maybe_written: bool,
@@ -232,7 +232,7 @@ pub(crate) enum Answer {
     Pong {
         /// The leader that this node knows of (0: none).
         #[n(0)]
-        leader: u64,
+        leader: NodeId,
     },
     /// The key of the cluster's authority, for a signer.
     #[n(21)]
@@ -317,7 +317,7 @@ impl From<WireDigests> for Digests {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct MemberAddresses {
     #[n(0)]
-    pub(crate) node: u64,
+    pub(crate) node: NodeId,
     #[n(1)]
     pub(crate) addresses: Vec<String>,
 }
@@ -355,7 +355,7 @@ pub(crate) enum JoinAnswer {
     #[n(0)]
     Welcome {
         #[n(0)]
-        node: u64,
+        node: NodeId,
         #[n(1)]
         name: String,
         #[n(2)]
@@ -381,7 +381,7 @@ pub(crate) enum JoinAnswer {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct KnownMember {
     #[n(0)]
-    pub(crate) node: u64,
+    pub(crate) node: NodeId,
     #[cbor(n(1), with = "minicbor::bytes")]
     pub(crate) public_key: Vec<u8>,
     #[n(2)]

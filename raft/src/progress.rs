@@ -159,6 +159,7 @@ pub(crate) fn is_disk_full(error: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use nexus_domain::TaskId;
     use nexus_domain::command::Room;
 
     use super::*;
@@ -176,7 +177,7 @@ mod tests {
         progress.publish(applied(vec![posted(), mail, Event::Due]));
         assert_eq!((all.len(), background.len()), (2, 0));
 
-        progress.publish(applied(vec![posted(), Event::Task { id: 1 }]));
+        progress.publish(applied(vec![posted(), Event::Task { id: TaskId(1) }]));
         progress.publish(Hint::Reset);
         assert_eq!((all.len(), background.len()), (4, 2));
     }

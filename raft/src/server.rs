@@ -10,6 +10,7 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use nexus_domain::NodeId;
 use nexus_domain::command::presence::NodeState;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 
 use crate::core::Core;
@@ -25,7 +26,6 @@ use crate::transport::{
 };
 use crate::types::{TypeConfig, Vote};
 use crate::wire::{WireVote, decode, encode};
-use openraft::async_runtime::WatchReceiver as _;
 
 /// The time that a signer waits to apply an admission before it issues the certificate.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -66,7 +66,7 @@ impl Handler for Server {
             } else if kind == KIND_APPLICATION && lane == Lane::Snapshot {
                 core.serve_stream(from, duplex).await;
             } else {
-                tracing::warn!(from, kind, "stream: of an unknown kind, closed");
+                tracing::warn!(from = from.0, kind, "stream: of an unknown kind, closed");
             }
         })
     }
@@ -320,7 +320,7 @@ impl Core {
             Call::Certify { node } => {
                 // A node's id is the index of its admission, which may not have been applied here
                 // yet.
-                self.wait_applied(node, ADMISSION_TIMEOUT).await;
+                self.wait_applied(node.0, ADMISSION_TIMEOUT).await;
                 self.certify(node).map_or_else(failed, Answer::Certificate)
             }
             Call::Digest { index, majority } => self.answer_digest(from, index, majority).await,
@@ -386,7 +386,7 @@ async fn next_append(
     let frame = match receiver.recv().await? {
         Ok(frame) => frame,
         Err(error) => {
-            tracing::debug!(from, "append stream: {error}");
+            tracing::debug!(from = from.0, "append stream: {error}");
             return None;
         }
     };
@@ -397,7 +397,7 @@ async fn next_append(
     match request {
         Ok(request) => Some((request, receiver)),
         Err(text) => {
-            tracing::warn!(from, "append stream: {text}");
+            tracing::warn!(from = from.0, "append stream: {text}");
             None
         }
     }
@@ -413,12 +413,12 @@ where
         let answer = match answer {
             Ok(answer) => answer,
             Err(error) => {
-                tracing::warn!(from, "append stream: {error}");
+                tracing::warn!(from = from.0, "append stream: {error}");
                 return;
             }
         };
         if let Err(error) = sender.send(encode(&WireStreamAnswer::from(answer))).await {
-            tracing::debug!(from, "append stream: {error}");
+            tracing::debug!(from = from.0, "append stream: {error}");
             return;
         }
     }

@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_domain::codec::encode_entry;
 use nexus_domain::digest::{self, Digests};
-use nexus_domain::{Entry, MemoryStore, SUPPORTED, testing};
+use nexus_domain::{Entry, MemoryStore, NodeId, SUPPORTED, testing};
 use nexus_rt::{Jobs, SystemClock};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, RaftLogStorage as _, RaftStateMachine as _, StorageHelper};
@@ -35,7 +35,7 @@ use crate::store::state::StateStore;
 use crate::types::{LogData, LogEntry, LogId, Payload, TypeConfig, log_id};
 
 /// The node that writes all logs here.
-const NODE: u64 = 1;
+const NODE: NodeId = NodeId(1);
 
 /// Open stores of one folder.
 struct Stores {

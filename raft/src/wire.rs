@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
+use nexus_domain::NodeId;
 use openraft::EmptyNode;
 use openraft::entry::RaftEntry as _;
 
@@ -21,7 +22,7 @@ pub(crate) struct WireLogId {
     #[n(0)]
     pub(crate) term: u64,
     #[n(1)]
-    pub(crate) node: u64,
+    pub(crate) node: NodeId,
     #[n(2)]
     pub(crate) index: u64,
 }
@@ -44,7 +45,7 @@ pub(crate) struct WireVote {
     #[n(0)]
     pub(crate) term: u64,
     #[n(1)]
-    pub(crate) node: u64,
+    pub(crate) node: NodeId,
     #[n(2)]
     pub(crate) committed: bool,
 }
@@ -69,9 +70,9 @@ impl From<WireVote> for Vote {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct WireMembership {
     #[n(0)]
-    voters: Vec<Vec<u64>>,
+    voters: Vec<Vec<NodeId>>,
     #[n(1)]
-    members: Vec<u64>,
+    members: Vec<NodeId>,
 }
 
 impl From<&Membership> for WireMembership {
@@ -93,9 +94,9 @@ impl WireMembership {
     /// # Errors
     /// Fails if a voter is not a member, or a voter set is empty.
     pub(crate) fn to_membership(&self) -> Result<Membership, String> {
-        let sets: Vec<BTreeSet<u64>> =
+        let sets: Vec<BTreeSet<NodeId>> =
             self.voters.iter().map(|set| set.iter().copied().collect()).collect();
-        let members: std::collections::BTreeMap<u64, EmptyNode> =
+        let members: std::collections::BTreeMap<NodeId, EmptyNode> =
             self.members.iter().map(|id| (*id, EmptyNode::new())).collect();
         if sets.is_empty() && members.is_empty() {
             return Ok(Membership::default());

@@ -16,6 +16,7 @@ pub use final_tip::FinalTip;
 use nexus_git::preserve::{self, SetAside};
 use nexus_git::snapshot::{Differences, stage_submodules};
 use nexus_git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
+use nexus_ids::CommitId;
 
 /// The worktree of a task.
 #[derive(Debug, Clone)]
@@ -34,9 +35,9 @@ pub struct Worktree {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorktreeChanges {
     /// The commit against which the changes are shown, an ancestor of `commit`.
-    pub base: String,
+    pub base: CommitId,
     /// The tip of the task's branch.
-    pub commit: String,
+    pub commit: CommitId,
     /// The files that were changed.
     pub files: Vec<String>,
     /// The changes, unless they are too long.
@@ -187,7 +188,8 @@ impl Worktree {
         let checkout = self.open()?;
         let mut notes = Vec::from_iter(self.commit(&checkout, message)?);
         let git = &checkout.git;
-        let (base, commit) = (self.update_base(git)?, git.text(&["rev-parse", "HEAD"])?);
+        let (base, commit) =
+            (CommitId(self.update_base(git)?), CommitId(git.text(&["rev-parse", "HEAD"])?));
         git.run(&["update-ref", &self.collected(), &commit])?;
         notes.extend(listed(git.paths(&IGNORED)?).map(|names| {
             format!(
@@ -248,15 +250,15 @@ impl Worktree {
     ///
     /// # Errors
     /// If git cannot be run.
-    pub fn base_commit(&self) -> Result<Option<String>, GitError> {
-        self.open()?.git.line(&["rev-parse", "--verify", &self.base()])
+    pub fn base_commit(&self) -> Result<Option<CommitId>, GitError> {
+        Ok(self.open()?.git.line(&["rev-parse", "--verify", &self.base()])?.map(CommitId))
     }
 
     /// Adopts a folder that was moved from another machine, where the task started at this commit.
     ///
     /// # Errors
     /// If the repository lacks that commit.
-    pub fn adopt(&self, base_commit: &str) -> Result<(), GitError> {
+    pub fn adopt(&self, base_commit: &CommitId) -> Result<(), GitError> {
         self.open()?.git.run(&["update-ref", &self.base(), base_commit]).map(drop)
     }
 

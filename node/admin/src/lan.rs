@@ -220,7 +220,7 @@ impl Lan {
     /// Returns the `.local` name under which phones can find this node, unless mDNS is off.
     pub fn host_name(&self) -> Option<String> {
         let cluster = ClusterHint::of(self.cluster.cluster_id());
-        self.mdns.then(|| nexus_discovery::mdns::host_name(cluster, self.cluster.node()))
+        self.mdns.then(|| nexus_discovery::mdns::host_name(cluster, self.cluster.node().0))
     }
 
     /// Opens the LAN if needed, and saves that in the settings with the cluster's id.
@@ -430,7 +430,7 @@ impl Lan {
         };
         let own = self.cluster.node();
         for member in members.iter().filter(|member| member.id != own) {
-            let announced = self.discovery.addresses(hint, member.id);
+            let announced = self.discovery.addresses(hint, member.id.0);
             if !announced.is_empty() {
                 self.cluster.add_addresses(Some(member.id), &announced);
             }
@@ -469,7 +469,7 @@ impl Lan {
             ClusterBind::Explicit(_) | ClusterBind::Lan | ClusterBind::Loopback => Vec::new(),
         };
         Announcement {
-            record: Record { cluster, node: own, role, boot: self.cluster.nonce(), invites },
+            record: Record { cluster, node: own.0, role, boot: self.cluster.nonce(), invites },
             port: self.cluster.address().port(),
             addresses,
         }

@@ -4,7 +4,7 @@ use nexus_contract::http::{
     ClusterView, DifferenceView, DigestPoint, DigestView, Done, MemberState, MemberView, Role,
 };
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
-use nexus_domain::cluster;
+use nexus_domain::{NodeId, cluster};
 use nexus_node_core::{Context, errors};
 use nexus_node_format::{health, join_names, time, versions};
 use nexus_raft::{
@@ -28,7 +28,7 @@ pub async fn view(context: &Context) -> ClusterView {
     view.time_ahead_millis = handle.time_ahead_millis();
     let rows = handle.read_local(|view| cluster::members(view)).unwrap_or_default();
     for member in &mut view.members {
-        let row = rows.iter().find(|row| row.id == member.id);
+        let row = rows.iter().find(|row| row.id.0 == member.id);
         member.never_votes = row.is_some_and(|row| row.role == nexus_raft::Role::Learner);
         member.temporary = row.is_some_and(|row| row.temporary.is_some());
     }
@@ -40,7 +40,7 @@ pub async fn view(context: &Context) -> ClusterView {
         view.warnings.extend(key_warning(&view.signers, &status));
     }
     let is_refused = nexus_rt::platform::is_local_network_refused;
-    view.warnings.extend(local_network::warning(&view.members, handle.node(), is_refused));
+    view.warnings.extend(local_network::warning(&view.members, handle.node().0, is_refused));
     view.warnings.extend(certificate_warning(&handle.certificate(), &view.node));
     if let Some((count, since)) = outbox.waiting_since() {
         view.queued = u32::try_from(count).unwrap_or(u32::MAX);
@@ -85,7 +85,7 @@ fn certificate_warning(life: &CertificateStatus, node: &str) -> Option<String> {
     ))
 }
 
-fn cluster_view(status: &Status, own: u64) -> ClusterView {
+fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
     let mut view = ClusterView {
         cluster: status.cluster.clone(),
         node: member_name(status, own),
@@ -115,14 +115,14 @@ fn cluster_view(status: &Status, own: u64) -> ClusterView {
 }
 
 /// Returns the name of a member.
-fn member_name(status: &Status, id: u64) -> String {
+fn member_name(status: &Status, id: NodeId) -> String {
     let member = status.members.iter().find(|member| member.id == id);
     member.map_or_else(|| format!("node {id}"), |member| member.name.clone())
 }
 
 fn member_view(member: &MemberStatus) -> MemberView {
     MemberView {
-        id: member.id,
+        id: member.id.0,
         name: member.name.clone(),
         role: match member.role {
             MemberRole::Voter => Role::Voter,
@@ -297,7 +297,7 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
     let (members, signers) = handle.read_local(known).map_err(errors::read_failed)?;
     let named = members.iter().find(|member| member.name == name);
     let by_id = || {
-        let id = name.parse::<u64>().ok()?;
+        let id = name.parse::<NodeId>().ok()?;
         members.iter().find(|member| member.id == id)
     };
     let Some(member) = named.or_else(by_id) else {
@@ -351,7 +351,7 @@ mod tests {
     use super::*;
     use nexus_raft::MemberState::{self, Down, Up};
 
-    fn member((name, state): (&str, MemberState), id: u64) -> MemberStatus {
+    fn member((name, state): (&str, MemberState), id: NodeId) -> MemberStatus {
         MemberStatus {
             id,
             name: name.to_owned(),
@@ -366,8 +366,9 @@ mod tests {
     }
 
     fn status(quorum: u64, tolerance: u64, voters: &[(&str, MemberState)]) -> Status {
-        let members = voters.iter().zip(1..).map(|(voter, id)| member(*voter, id)).collect();
-        Status { node: 1, quorum, tolerance, members, ..Status::default() }
+        let members =
+            voters.iter().zip(1..).map(|(voter, id)| member(*voter, NodeId(id))).collect();
+        Status { node: NodeId(1), quorum, tolerance, members, ..Status::default() }
     }
 
     fn warnings_of(status: &Status) -> Vec<String> {
@@ -376,9 +377,10 @@ mod tests {
 
     fn differing(differs: Option<Difference>) -> Status {
         let voters = [("alpha", Up), ("beta", Up), ("gamma", Up)];
-        let members = voters.into_iter().zip([1, 7, 9]).map(|(voter, id)| member(voter, id));
+        let members =
+            voters.into_iter().zip([1, 7, 9]).map(|(voter, id)| member(voter, NodeId(id)));
         let members = members.collect();
-        Status { node: 1, quorum: 2, tolerance: 1, members, differs, ..Status::default() }
+        Status { node: NodeId(1), quorum: 2, tolerance: 1, members, differs, ..Status::default() }
     }
 
     #[test]
@@ -418,7 +420,7 @@ mod tests {
     #[test]
     fn removed_node_warns_only_of_its_removal() {
         let mut removed = status(2, 0, &[("desk", Down), ("box", Down)]);
-        removed.node = 9;
+        removed.node = NodeId(9);
         let found = warnings_of(&removed);
         let [only] = found.as_slice() else { panic!("{found:?}") };
         assert!(only.starts_with("this machine was removed from the cluster"), "{only}");
@@ -426,9 +428,9 @@ mod tests {
 
     #[test]
     fn diverged_members_are_named() {
-        assert_eq!(cluster_view(&differing(None), 1).differs, None);
-        let minority = Difference { index: 128, majority: true, members: vec![7] };
-        let view = cluster_view(&differing(Some(minority)), 1);
+        assert_eq!(cluster_view(&differing(None), NodeId(1)).differs, None);
+        let minority = Difference { index: 128, majority: true, members: vec![NodeId(7)] };
+        let view = cluster_view(&differing(Some(minority)), NodeId(1));
         let members = vec!["beta".to_owned()];
         let expected = DifferenceView { index: 128, majority: true, members };
         assert_eq!(view.differs.as_ref(), Some(&expected));
@@ -442,8 +444,8 @@ mod tests {
             "the data of beta differs from that of the majority at log entry 128"
         ));
         assert!(has_warning(&view, "nexus node remove beta"), "{:?}", view.warnings);
-        let split = Difference { index: 64, majority: false, members: vec![1, 9] };
-        let view = cluster_view(&differing(Some(split)), 1);
+        let split = Difference { index: 64, majority: false, members: vec![NodeId(1), NodeId(9)] };
+        let view = cluster_view(&differing(Some(split)), NodeId(1));
         assert!(
             has_warning(&view, "the data of alpha and gamma differs at log entry 64"),
             "{view:?}"

@@ -281,19 +281,19 @@ mod tests {
     fn newest_reachable_binary_is_preferred() {
         let up = MemberState::Up;
         let members = [
-            member(1, "1000.0.0", up),
-            member(2, "1000.2.0", up),
-            member(3, "1000.10.0", up),
-            member(4, "1001.0.0", MemberState::Asleep),
-            member(5, "0.0.1", up),
-            member(6, "2000.0.0", up),
+            member(NodeId(1), "1000.0.0", up),
+            member(NodeId(2), "1000.2.0", up),
+            member(NodeId(3), "1000.10.0", up),
+            member(NodeId(4), "1001.0.0", MemberState::Asleep),
+            member(NodeId(5), "0.0.1", up),
+            member(NodeId(6), "2000.0.0", up),
         ];
         let ids = |from| {
-            let found = candidates(&members, 6, from)?;
+            let found = candidates(&members, NodeId(6), from)?;
             Ok::<_, ApiError>(found.iter().map(|member| member.id).collect::<Vec<_>>())
         };
-        assert_eq!(ids(None).unwrap(), [3, 2, 1]);
-        assert_eq!(ids(Some("m5")).unwrap(), [5]);
+        assert_eq!(ids(None).unwrap(), [NodeId(3), NodeId(2), NodeId(1)]);
+        assert_eq!(ids(Some("m5")).unwrap(), [NodeId(5)]);
         assert!(ids(Some("m4")).unwrap_err().to_string().contains("wake it"));
         let error = ids(Some("m6")).unwrap_err();
         assert!(error.to_string().contains("m1, m2, m3, m4 and m5"), "{error}");

@@ -22,7 +22,7 @@ use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::limits::profiles as limits;
 use nexus_domain::profiles::{self, Mention, Profile};
-use nexus_domain::{Event, people};
+use nexus_domain::{Event, NodeId, people};
 use nexus_node_config::{AgentRules, LocalTrust};
 use nexus_node_core::{Context, errors};
 use nexus_node_repos::wait_for_event;
@@ -285,7 +285,7 @@ impl Mentions {
 
 /// Returns the mentions for which a machine has to act now. A profile has one session in each room,
 /// and answers there in the order of the messages.
-fn due_here(mut all: Vec<Mention>, node: u64) -> Vec<Mention> {
+fn due_here(mut all: Vec<Mention>, node: NodeId) -> Vec<Mention> {
     let mut sessions = BTreeSet::new();
     all.retain(|mention| {
         if mention.is_admitted {
@@ -299,7 +299,11 @@ fn due_here(mut all: Vec<Mention>, node: u64) -> Vec<Mention> {
 
 /// Returns the machine whose permissions confine a mention's run. One without `steer` comes first:
 /// its profile's answer is in the prompt, which must not gain the permissions of an earlier sender.
-fn requesting_machine(machines: &[u64], own: u64, may_steer: impl Fn(u64) -> bool) -> u64 {
+fn requesting_machine(
+    machines: &[NodeId],
+    own: NodeId,
+    may_steer: impl Fn(NodeId) -> bool,
+) -> NodeId {
     let others = machines.iter().copied().filter(|node| *node != own);
     others.min_by_key(|node| may_steer(*node)).unwrap_or(own)
 }
@@ -324,9 +328,9 @@ mod tests {
             room: Room::Meeting(room.to_owned()),
             message: id,
             by: "person:anna".to_owned(),
-            machines: vec![2],
+            machines: vec![NodeId(2)],
             depth: 0,
-            host: 1,
+            host: NodeId(1),
             is_admitted: true,
             claimed_by: None,
             until_tick: 0,
@@ -335,8 +339,17 @@ mod tests {
 
     #[test]
     fn chain_of_profiles_runs_with_the_permissions_of_a_machine_that_may_not_steer() {
-        let chosen = |machines: &[u64]| requesting_machine(machines, 1, |node| node <= 2);
-        assert_eq!([chosen(&[1]), chosen(&[1, 2]), chosen(&[2, 3]), chosen(&[3, 2])], [1, 2, 3, 3]);
+        let chosen =
+            |machines: &[NodeId]| requesting_machine(machines, NodeId(1), |node| node <= NodeId(2));
+        assert_eq!(
+            [
+                chosen(&[NodeId(1)]),
+                chosen(&[NodeId(1), NodeId(2)]),
+                chosen(&[NodeId(2), NodeId(3)]),
+                chosen(&[NodeId(3), NodeId(2)])
+            ],
+            [NodeId(1), NodeId(2), NodeId(3), NodeId(3)]
+        );
     }
 
     #[test]
@@ -349,6 +362,9 @@ mod tests {
             mention(5, "critic", "dev"),
         ];
         let ids = |node| due_here(all.clone(), node).iter().map(|it| it.id).collect::<Vec<_>>();
-        assert_eq!((ids(1), ids(2), ids(3)), (vec![2, 4, 5], vec![1], vec![]));
+        assert_eq!(
+            (ids(NodeId(1)), ids(NodeId(2)), ids(NodeId(3))),
+            (vec![2, 4, 5], vec![1], vec![])
+        );
     }
 }

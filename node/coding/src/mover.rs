@@ -13,7 +13,7 @@ use nexus_contract::coding::{AgentsView, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_domain::command::agents::AgentCommand;
-use nexus_domain::{Command, Fault, NodeId, Read, repos, tasks};
+use nexus_domain::{Command, Fault, NodeId, Read, TaskId, repos, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context};
 use nexus_raft::MemberStatus;
@@ -298,8 +298,10 @@ impl Move<'_> {
         work: InterruptedWork,
     ) -> (Option<Run>, Option<String>) {
         let ((agent, id), Mover { peers, router, .. }) = (self.session(), self.mover);
-        let sender =
-            |run: &Run| Sender { node: run.from_node.unwrap_or(self.from.id), by: run.by.clone() };
+        let sender = |run: &Run| Sender {
+            node: run.from_node.map_or(self.from.id, NodeId),
+            by: run.by.clone(),
+        };
         let remote_sender =
             work.interrupted_run.as_ref().filter(|run| run.from_node.is_some()).map(sender);
         let turn = work.turn_mode.map(|freedom| (remote_sender, resume_prompt.to_owned(), freedom));
@@ -390,7 +392,7 @@ impl Move<'_> {
 }
 
 /// Returns the unfinished task of an added repository for which an agent was started.
-fn repository_task_of(state: &dyn Read, agent: &str) -> Result<Option<u64>, Fault> {
+fn repository_task_of(state: &dyn Read, agent: &str) -> Result<Option<TaskId>, Fault> {
     for repo in repos::all(state)? {
         for task in repos::tasks_of(state, &repo.id) {
             let task = task?;

@@ -15,7 +15,7 @@ use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::command::profiles::{Host, ProfileSettings};
 use nexus_domain::profiles::{self, Author, Profile};
-use nexus_domain::{Command, people, tasks};
+use nexus_domain::{Command, TaskId, people, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, errors};
 use nexus_rt::boxed;
@@ -247,7 +247,7 @@ impl Profiles {
             authors: authors.into_iter().map(author).collect(),
             trusted,
             reviews,
-            tasks: tasks.iter().map(u64::to_string).collect(),
+            tasks: tasks.iter().map(TaskId::to_string).collect(),
         })
     }
 }

@@ -13,7 +13,7 @@ use jiff::tz::TimeZone;
 use nexus_agents::sessions::RemotePeriods;
 use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS_MAX, Grouping, UsageReport, UsageRow};
-use nexus_domain::{Fault, Read, agents, tasks};
+use nexus_domain::{Epoch, Fault, Read, agents, tasks};
 use nexus_node_core::Context;
 use nexus_rt::boxed;
 
@@ -219,7 +219,9 @@ pub(crate) fn task_costs(state: &dyn Read, from: u64) -> Result<Vec<UsageRow>, F
     let mut rows = Vec::new();
     for task in STAGES.into_iter().flat_map(|stage| tasks::in_stage(state, stage)) {
         let tasks::Task { id, title, work, updated_at, .. } = task?;
-        let Some(work) = work.filter(|work| work.epoch > 0 && updated_at >= from) else { continue };
+        let Some(work) = work.filter(|work| work.epoch > Epoch(0) && updated_at >= from) else {
+            continue;
+        };
         let (sum, duration_ms) =
             (work.tokens(), Some(work.worked_ticks).filter(|ticks| *ticks > 0));
         let cost = Cost { usage: None, sum, duration_ms, incomplete: sum.is_none() };

@@ -49,7 +49,7 @@ use futures::stream::FuturesUnordered;
 use health::Health;
 use nexus_domain::command::board::Observation;
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Event, limits};
+use nexus_domain::{Event, TaskId, limits};
 use nexus_node_core::Context;
 use nexus_rt::boxed;
 use pauses::Pauses;
@@ -132,7 +132,7 @@ impl Worker {
 
     /// Writes a task's cost to the log before its owner releases it.
     #[boxed]
-    pub async fn report_cost(&self, task: u64) {
+    pub async fn report_cost(&self, task: TaskId) {
         let found = self.context.cluster.read_local(|view| {
             tasks::task(view, task)?
                 .map_or(Ok(None), |task| self.assignments.assignment_of(view, task))
@@ -161,7 +161,11 @@ impl Worker {
             for found in here.unwrap_or_default().into_iter().flatten() {
                 let key = (found.task.id, found.work.epoch);
                 if known.insert(key) {
-                    let span = tracing::error_span!("work", task = key.0, epoch = key.1);
+                    let span = tracing::error_span!(
+                        "work",
+                        task = u64::from(key.0),
+                        epoch = u64::from(key.1)
+                    );
                     followed.push(async move {
                         match &found.work.started {
                             Some(started) => {

@@ -386,7 +386,7 @@ mod tests {
     }
 
     fn known(call: &ToolCall) -> (String, Identity) {
-        match resolve(call, 7, &FakeConversations::default()).unwrap() {
+        match resolve(call, NodeId(7), &FakeConversations::default()).unwrap() {
             CallerState::Known(caller) => (caller.id.clone(), caller.identity()),
             other @ (CallerState::LostSession(_) | CallerState::Anonymous) => {
                 panic!("{call:?}: {other:?}")
@@ -405,7 +405,7 @@ mod tests {
         assert_eq!(known(&call(None, false, claude("toolu_1"))), session("claude:c-1"));
         let anonymous = call(None, false, claude("toolu_2"));
         assert_eq!(
-            resolve(&anonymous, 7, &FakeConversations::default()),
+            resolve(&anonymous, NodeId(7), &FakeConversations::default()),
             Ok(CallerState::Anonymous)
         );
     }
@@ -430,7 +430,7 @@ mod tests {
         };
         assert_eq!(known(&named("opencode:ses_1")), ("opencode:ses_1".into(), Identity::Session));
         for wrong in ["claude:c-1", "codex:s", "a", ":a", "a:", "a:b/c", ""] {
-            let refused = resolve(&named(wrong), 7, &FakeConversations::default());
+            let refused = resolve(&named(wrong), NodeId(7), &FakeConversations::default());
             assert!(refused.is_err_and(|what| what.to_string().starts_with("conversation: ")));
         }
         let both = ToolCall { caller: codex("s"), ..named("opencode:ses_1") };
@@ -441,7 +441,7 @@ mod tests {
     fn instance_with_recent_conversation_is_a_lost_session() {
         let with = |caller| call(Some("mcp-lost"), false, caller);
         for unnamed in [with(None), with(claude("toolu_2"))] {
-            let state = resolve(&unnamed, 7, &FakeConversations::default()).unwrap();
+            let state = resolve(&unnamed, NodeId(7), &FakeConversations::default()).unwrap();
             assert!(matches!(state, CallerState::LostSession(_)), "{state:?}");
             let CallerState::Known(instance) = state.or_instance() else { panic!("{unnamed:?}") };
             assert_eq!(instance.id, "mcp-lost-n7");
@@ -450,7 +450,7 @@ mod tests {
         // Only a call with a reported tool use marks its instance.
         let memory = FakeConversations::default();
         for caller in [claude("toolu_1"), codex("s-1"), claude("toolu_2"), None] {
-            resolve(&call(Some("mcp-a"), false, caller), 7, &memory).unwrap();
+            resolve(&call(Some("mcp-a"), false, caller), NodeId(7), &memory).unwrap();
         }
         assert_eq!(*memory.0.borrow(), ["mcp-a-n7"]);
     }
@@ -459,7 +459,8 @@ mod tests {
     fn lost_session_spares_other_clients_at_the_address() {
         let with = |caller| call(Some("mcp-http-client"), false, caller);
         assert_eq!(known(&with(None)).0, "mcp-http-client-n7");
-        let expects_one = resolve(&with(claude("toolu_2")), 7, &FakeConversations::default());
+        let expects_one =
+            resolve(&with(claude("toolu_2")), NodeId(7), &FakeConversations::default());
         assert!(matches!(expects_one, Ok(CallerState::LostSession(_))), "{expects_one:?}");
     }
 
@@ -477,10 +478,11 @@ mod tests {
 
     #[test]
     fn run_id_replaces_a_missing_process_id() {
-        let incarnation = |call: &ToolCall| match resolve(call, 7, &FakeConversations::default()) {
-            Ok(CallerState::Known(caller)) => caller.incarnation,
-            other => panic!("{other:?}"),
-        };
+        let incarnation =
+            |call: &ToolCall| match resolve(call, NodeId(7), &FakeConversations::default()) {
+                Ok(CallerState::Known(caller)) => caller.incarnation,
+                other => panic!("{other:?}"),
+            };
         let named = call(None, false, claude("toolu_1"));
         assert_eq!(incarnation(&named), Some(process_hash("p")));
         assert_eq!(incarnation(&ToolCall { process: None, ..named }), Some(3));
@@ -512,7 +514,8 @@ mod tests {
 
     #[test]
     fn instance_cannot_use_a_conversation_id() {
-        let refused = |call: &ToolCall| resolve(call, 7, &FakeConversations::default()).is_err();
+        let refused =
+            |call: &ToolCall| resolve(call, NodeId(7), &FakeConversations::default()).is_err();
         for wrong in ["codex:s", "claude:s", "", "a b", "a/b", "ä", &"x".repeat(201)] {
             assert!(refused(&call(Some(wrong), true, None)), "{wrong}");
         }
@@ -527,8 +530,11 @@ mod tests {
     #[test]
     fn caller_cannot_use_the_cluster_id() {
         for given in [true, false] {
-            let error =
-                resolve(&call(Some(CLUSTER), given, None), 7, &FakeConversations::default());
+            let error = resolve(
+                &call(Some(CLUSTER), given, None),
+                NodeId(7),
+                &FakeConversations::default(),
+            );
             let text = error.unwrap_err().to_string();
             assert!(text.starts_with("instanceId: is n2n-nexus, which is reserved"), "{text}");
             assert!(text.ends_with("; give another id"), "{text}");

@@ -284,6 +284,7 @@ fn seconds_rounded_up(wait: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nexus_domain::NodeId;
 
     #[test]
     fn admin_error_says_how_to_check_the_outcome() {
@@ -327,7 +328,7 @@ mod tests {
             (Rejection::RequestExpired, ErrorCode::RequestExpired),
             (Rejection::RequestReused, ErrorCode::Conflict),
             (Rejection::TooManyRequests { limit: 1 }, ErrorCode::RateLimited),
-            (Rejection::NotHere { home: 2 }, ErrorCode::Busy),
+            (Rejection::NotHere { home: NodeId(2) }, ErrorCode::Busy),
             (
                 Rejection::NotFound { thing: Some(EntityKind::Task), id: "7".into() },
                 ErrorCode::NotFound,

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use nexus_domain::command::presence::NodeState;
-use nexus_domain::{Fault, NodeId, Read, cluster, conversations, repos};
+use nexus_domain::{Fault, NodeId, Read, RepoId, cluster, conversations, repos};
 use nexus_rt::KnownBug;
 
 use crate::machines::temporary_members;
@@ -41,7 +41,7 @@ impl Peers {
     /// A fault if the state cannot be read.
     pub fn read(
         state: &dyn Read,
-        repo: &str,
+        repo: &RepoId,
         own: NodeId,
         first: &[NodeId],
         unresponsive: &BTreeSet<NodeId>,
@@ -136,25 +136,38 @@ mod tests {
     #[test]
     fn copies_go_to_responsive_workers_first_and_never_to_offline_machines() {
         let list = vec![
-            peer(1, false, true, false),
-            peer(2, true, true, true),
-            peer(3, true, false, false),
-            peer(4, true, true, false),
+            peer(NodeId(1), false, true, false),
+            peer(NodeId(2), true, true, true),
+            peer(NodeId(3), true, false, false),
+            peer(NodeId(4), true, true, false),
         ];
         let peers = Peers { list, temporary: BTreeSet::new(), needs_second_copy: true };
         let nodes = |list: Vec<Peer>| list.iter().map(|peer| peer.node).collect::<Vec<_>>();
-        assert_eq!(nodes(peers.receivers()), [4, 3, 2]);
-        assert_eq!(nodes(peers.all()), [3, 4, 2, 1]);
+        assert_eq!(nodes(peers.receivers()), [NodeId(4), NodeId(3), NodeId(2)]);
+        assert_eq!(nodes(peers.all()), [NodeId(3), NodeId(4), NodeId(2), NodeId(1)]);
     }
 
     #[test]
     fn permanent_machine_gets_a_commit_that_only_temporary_members_have() {
         let temporary = BTreeSet::from([7, 8, 9]);
-        let peers = Peers { list: Vec::new(), temporary, needs_second_copy: true };
-        let (permanent, worker) = (peer(1, true, false, false), peer(9, true, true, false));
-        assert!(peers.needs_copy(&worker, &[7]) && peers.needs_copy(&permanent, &[2]));
-        assert!(peers.needs_copy(&permanent, &[7, 8]) && !peers.needs_copy(&worker, &[7, 8]));
-        assert!(!peers.needs_copy(&permanent, &[7, 2]) && !peers.needs_copy(&permanent, &[2, 3]));
-        assert!(!peers.needs_copy(&peer(1, true, false, true), &[7, 8]));
+        let peers = Peers {
+            list: Vec::new(),
+            temporary: temporary.into_iter().map(NodeId).collect(),
+            needs_second_copy: true,
+        };
+        let (permanent, worker) =
+            (peer(NodeId(1), true, false, false), peer(NodeId(9), true, true, false));
+        assert!(
+            peers.needs_copy(&worker, &[NodeId(7)]) && peers.needs_copy(&permanent, &[NodeId(2)])
+        );
+        assert!(
+            peers.needs_copy(&permanent, &[NodeId(7), NodeId(8)])
+                && !peers.needs_copy(&worker, &[NodeId(7), NodeId(8)])
+        );
+        assert!(
+            !peers.needs_copy(&permanent, &[NodeId(7), NodeId(2)])
+                && !peers.needs_copy(&permanent, &[NodeId(2), NodeId(3)])
+        );
+        assert!(!peers.needs_copy(&peer(NodeId(1), true, false, true), &[NodeId(7), NodeId(8)]));
     }
 }

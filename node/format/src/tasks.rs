@@ -21,7 +21,7 @@ pub fn check_view(check: repos::Check) -> Check {
     Check {
         passed: check.passed(),
         command: check.command,
-        commit: check.commit,
+        commit: check.commit.0,
         exit_code: check.exit_code,
         timed_out: check.timed_out,
         output: check.output,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use nexus_agents::GitError;
 use nexus_agents::repos::{Replica, is_object_id};
 use nexus_domain::repos::{self, Repository};
-use nexus_domain::{Fault, Read};
+use nexus_domain::{CommitId, Fault, Read, RepoId};
 use nexus_node_core::Context;
 use nexus_raft::{Backup, BackupError, ReadError};
 use nexus_rt::{boxed, error_chain};
@@ -26,9 +26,9 @@ const FOLDER: &str = "repos";
 /// A repository in a backup's state.
 struct Recorded {
     repo: Repository,
-    head: String,
+    head: CommitId,
     /// The head, and the commits of all tasks except their sessions.
-    commits: Vec<String>,
+    commits: Vec<CommitId>,
 }
 
 /// Attaches the commits that a backup's state names, and returns warnings about those that it
@@ -149,7 +149,7 @@ pub fn restore_replicas(
             let why = format!("the backup has the invalid repository id {id:?}: use another one");
             return Err(RepoError::Invalid(why));
         }
-        let archive = attachments.join(id);
+        let archive = attachments.join(id.as_str());
         if archive.is_file() {
             let restored = Replica::open(&replica_folder(data, id), id)
                 .and_then(|replica| replica.read_archive(&archive));
@@ -185,7 +185,7 @@ pub fn link_replicas(
 }
 
 /// Returns whether a data folder has a replica of a repository.
-pub fn has_replica(data: &Path, repo: &str) -> bool {
+pub fn has_replica(data: &Path, repo: &RepoId) -> bool {
     Replica::existing(&replica_folder(data, repo)).is_some()
 }
 
@@ -204,7 +204,7 @@ fn replicas_in(data: &Path) -> impl Iterator<Item = Replica> + use<> {
     entries.filter_map(|entry| Replica::existing(&entry.path()))
 }
 
-fn replica_folder(data: &Path, repo: &str) -> PathBuf {
+fn replica_folder(data: &Path, repo: &RepoId) -> PathBuf {
     data.join(FOLDER).join(format!("{repo}.git"))
 }
 
@@ -217,7 +217,8 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let (data, outside) = (root.path().join("data"), root.path().join("notes"));
         fs::write(&outside, "mine").unwrap();
-        let repo = Repository { id: outside.display().to_string(), ..Repository::default() };
+        let repo =
+            Repository { id: RepoId(outside.display().to_string()), ..Repository::default() };
         let error = restore_replicas(&data.join("attachments"), &data, &[repo]).unwrap_err();
         assert!(error.to_string().contains("invalid repository id"), "{error}");
         assert!(!root.path().join("notes.git").exists());

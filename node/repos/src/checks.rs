@@ -25,7 +25,7 @@ use nexus_agents::sandbox::{NetworkLog, remove_folder};
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::repos::NOTES_MAX;
 use nexus_domain::repos::{self, Target};
-use nexus_domain::{Event, Fault, NodeId, Read};
+use nexus_domain::{CommitId, Event, Fault, NodeId, Read, RepoId};
 use nexus_node_core::Context;
 use nexus_node_format::tasks::check_view;
 use nexus_rt::{boxed, lock};
@@ -44,7 +44,7 @@ use crate::workspace_folders::WorkspaceFolders;
 #[derive(Debug, Clone)]
 pub(crate) enum Trial {
     /// This commit may become the head.
-    Passed { commit: String, check: Option<Check> },
+    Passed { commit: CommitId, check: Option<Check> },
     /// These files conflict.
     Conflict(Vec<String>),
     /// The check of the merged commit failed.
@@ -60,8 +60,8 @@ pub struct Checks {
     environments: Arc<Environments>,
     /// The parent of all check workspaces.
     folder: PathBuf,
-    pools: Mutex<BTreeMap<String, Arc<Pool>>>,
-    broken_setups: Mutex<BTreeMap<String, BrokenSetup>>,
+    pools: Mutex<BTreeMap<RepoId, Arc<Pool>>>,
+    broken_setups: Mutex<BTreeMap<RepoId, BrokenSetup>>,
 }
 
 impl Checks {
@@ -90,7 +90,7 @@ impl Checks {
     /// # Errors
     /// [`RepoError::Invalid`] if that file is invalid. The text says how to fix it.
     #[boxed]
-    pub async fn commands(&self, repo: &str) -> Result<Commands, RepoError> {
+    pub async fn commands(&self, repo: &RepoId) -> Result<Commands, RepoError> {
         match repository(&self.context.cluster, repo)?.target {
             Some(target) => self.commands_at(repo, &target).await,
             None => Ok(Commands::default()),
@@ -106,14 +106,14 @@ impl Checks {
     #[boxed]
     pub async fn run(
         &self,
-        repo: &str,
-        commit: &str,
+        repo: &RepoId,
+        commit: &CommitId,
         fence: &Fence,
     ) -> Result<Option<Check>, RepoError> {
         let Some(target) = repository(&self.context.cluster, repo)?.target else { return Ok(None) };
         let commands = self.commands_at(repo, &target).await?;
         let slot = async { self.pool(repo).for_task().await };
-        self.check(repo, [target.head.commit.as_str(), commit], &commands, slot, Some(fence)).await
+        self.check(repo, [&target.head.commit, commit], &commands, slot, Some(fence)).await
     }
 
     /// Merges two commits of the replica. The merge commit is stored there too.
@@ -123,9 +123,9 @@ impl Checks {
     #[boxed]
     pub async fn merge(
         &self,
-        repo: &str,
-        onto: &str,
-        commit: &str,
+        repo: &RepoId,
+        onto: &CommitId,
+        commit: &CommitId,
         message: &str,
     ) -> Result<Merged, RepoError> {
         let slot = self.pool(repo).for_task().await;
@@ -134,14 +134,14 @@ impl Checks {
 
     /// Waits for the queue's workspace. The caller keeps it until it has moved the head, so that
     /// the merges of this machine do not invalidate each other's checks.
-    pub(crate) async fn queue_slot(&self, repo: &str) -> Slot {
+    pub(crate) async fn queue_slot(&self, repo: &RepoId) -> Slot {
         self.pool(repo).for_queue().await
     }
 
     /// Like [`Self::commands`], for this state of the target branch, whose head it fetches.
     pub(crate) async fn commands_at(
         &self,
-        repo: &str,
+        repo: &RepoId,
         target: &Target,
     ) -> Result<Commands, RepoError> {
         self.replicas.fetch_stored(repo, &target.head).await?;
@@ -158,9 +158,9 @@ impl Checks {
     /// Fast-forwards `head` to `commit` or merges the two, and checks the result. Moves no ref.
     pub(crate) async fn try_merge(
         &self,
-        repo: &str,
+        repo: &RepoId,
         slot: &Slot,
-        [head, commit]: [&str; 2],
+        [head, commit]: [&CommitId; 2],
         message: &str,
         (commands, fence): (&Commands, Option<&Fence>),
     ) -> Result<Trial, RepoError> {
@@ -173,7 +173,7 @@ impl Checks {
             }
         };
         let slot = std::future::ready(slot.clone());
-        Ok(match self.check(repo, [head, commit.as_str()], commands, slot, fence).await? {
+        Ok(match self.check(repo, [head, &commit], commands, slot, fence).await? {
             Some(check) if !check.passed() => Trial::Failed(check),
             check => Trial::Passed { commit, check },
         })
@@ -182,9 +182,9 @@ impl Checks {
     /// Returns whether a commit of the replica is `of` or one of its ancestors.
     pub(crate) async fn is_ancestor(
         &self,
-        repo: &str,
-        ancestor: &str,
-        of: &str,
+        repo: &RepoId,
+        ancestor: &CommitId,
+        of: &CommitId,
     ) -> Result<bool, RepoError> {
         let replica = self.replicas.open(repo).await?;
         let (ancestor, of) = (ancestor.to_owned(), of.to_owned());
@@ -194,8 +194,8 @@ impl Checks {
     /// Checks a commit. Waits for `slot` only if there is a command to run.
     async fn check(
         &self,
-        repo: &str,
-        [head, commit]: [&str; 2],
+        repo: &RepoId,
+        [head, commit]: [&CommitId; 2],
         commands: &Commands,
         slot: impl Future<Output = Slot>,
         fence: Option<&Fence>,
@@ -229,7 +229,7 @@ impl Checks {
     /// Names refused hosts in a failed check, or returns an error if the network has caused it.
     fn explain(
         &self,
-        repo: &str,
+        repo: &RepoId,
         workspace: &CheckWorkspace,
         mut ran: Check,
     ) -> Result<Check, RepoError> {
@@ -241,13 +241,13 @@ impl Checks {
         Ok(ran)
     }
 
-    fn pool(&self, repo: &str) -> Arc<Pool> {
+    fn pool(&self, repo: &RepoId) -> Arc<Pool> {
         let mut pools = lock(&self.pools);
-        let new = || Arc::new(Pool::new(self.folder.join(repo)));
+        let new = || Arc::new(Pool::new(self.folder.join(repo.as_str())));
         Arc::clone(pools.entry(repo.to_owned()).or_insert_with(new))
     }
 
-    async fn workspace(&self, repo: &str, slot: Slot) -> Result<CheckWorkspace, RepoError> {
+    async fn workspace(&self, repo: &RepoId, slot: Slot) -> Result<CheckWorkspace, RepoError> {
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await?;
         let isolation = self.environments.isolation(repo, None)?;
@@ -261,7 +261,7 @@ impl Checks {
     pub(crate) async fn maintain(&self) {
         let cluster = &self.context.cluster;
         let mut hints = cluster.background_hints();
-        let (mut kept, mut warm) = (None, BTreeSet::<String>::new());
+        let (mut kept, mut warm) = (None, BTreeSet::<RepoId>::new());
         loop {
             if let Ok(held) = cluster.read_local(|view| held(view, cluster.node())) {
                 let ids: BTreeSet<_> = held.keys().cloned().collect();
@@ -285,7 +285,7 @@ impl Checks {
         }
     }
 
-    async fn warm(&self, repo: &str) -> Result<(), RepoError> {
+    async fn warm(&self, repo: &RepoId) -> Result<(), RepoError> {
         let slot = self.queue_slot(repo).await;
         if slot.folder().exists() {
             return Ok(());
@@ -295,12 +295,13 @@ impl Checks {
         self.workspace(repo, slot).await?.reset(&head.commit).await.map(drop)
     }
 
-    async fn delete_all_but(&self, kept: &BTreeSet<String>) {
+    async fn delete_all_but(&self, kept: &BTreeSet<RepoId>) {
         let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
-        let mut unused: Vec<_> = entries.flat_map(|it| it.file_name().into_string()).collect();
+        let mut unused: Vec<_> =
+            entries.flat_map(|it| it.file_name().into_string()).map(RepoId).collect();
         unused.retain(|repo| !kept.contains(repo));
         for repo in unused {
-            let (slots, folder) = (self.pool(&repo).all().await, self.folder.join(&repo));
+            let (slots, folder) = (self.pool(&repo).all().await, self.folder.join(repo.as_str()));
             let caches =
                 ["caches", "caches.old"].map(|it| self.environments.folder(&repo).join(it));
             let delete = move || {
@@ -331,7 +332,7 @@ pub fn refused_hosts_note(log: &NetworkLog) -> Option<String> {
 
 /// Returns the repositories that a node holds, and for each whether it has a task that the node may
 /// have to merge.
-fn held(state: &dyn Read, node: NodeId) -> Result<BTreeMap<String, bool>, Fault> {
+fn held(state: &dyn Read, node: NodeId) -> Result<BTreeMap<RepoId, bool>, Fault> {
     let mut held = BTreeMap::new();
     for repo in repos::all(state)? {
         if repo.holder(node).is_some() {

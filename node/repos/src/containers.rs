@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use nexus_agents::containers::{self, Container, Contents, Engine, ResourceLimits, Rules};
 use nexus_contract::agents::AgentKind;
+use nexus_domain::RepoId;
 use nexus_domain::command::repos::WorkerProblem;
 use nexus_domain::repos::{self, NetworkAccess};
 use nexus_node_config::{LocalTrust, Settings};
@@ -34,7 +35,7 @@ const IMAGES_MAX: usize = 64;
 #[derive(Debug, Clone)]
 pub struct ContainerPlan {
     /// The repository's id; empty for a run outside any repository.
-    repo: String,
+    repo: RepoId,
     wanted: repos::Container,
 }
 
@@ -43,7 +44,7 @@ impl ContainerPlan {
     pub fn of_image(image: &str) -> Self {
         let wanted =
             repos::Container { image: Some(image.to_owned()), ..repos::Container::default() };
-        Self { repo: String::new(), wanted }
+        Self { repo: RepoId::default(), wanted }
     }
 }
 
@@ -109,7 +110,7 @@ impl Containers {
     /// If there is no container, and this machine's owner has agreed only to containers.
     pub fn plan(
         &self,
-        repo: &str,
+        repo: &RepoId,
         image: Option<&str>,
     ) -> Result<Option<ContainerPlan>, RepoError> {
         let cluster = &self.context.cluster;

@@ -19,7 +19,7 @@ use nexus_agents::sandbox::{self, NetworkLog, Sandbox};
 use nexus_agents::{Executor, GitError};
 use nexus_contract::board::Check;
 use nexus_contract::repos::{Baseline, EnvironmentRequest, WorkerRules};
-use nexus_domain::tasks;
+use nexus_domain::{RepoId, tasks};
 use nexus_node_core::Context;
 use nexus_rt::{boxed, lock};
 use serde::{Deserialize, Serialize};
@@ -72,7 +72,7 @@ pub struct Environments {
     writing: Mutex<()>,
     /// For each repository, the host that a command could not reach, the address to try, and the
     /// time of the failure.
-    unreachable: Mutex<BTreeMap<String, (String, String, Instant)>>,
+    unreachable: Mutex<BTreeMap<RepoId, (String, String, Instant)>>,
     /// Wakes the worker when the result of [`Self::check_usable`] may have changed.
     pub changed: Notify,
 }
@@ -93,7 +93,7 @@ impl Environments {
     ///
     /// # Errors
     /// If the settings cannot be read, or the owner's container is gone.
-    pub fn isolation(&self, repo: &str, image: Option<&str>) -> Result<Isolation, RepoError> {
+    pub fn isolation(&self, repo: &RepoId, image: Option<&str>) -> Result<Isolation, RepoError> {
         if self.containers.plan(repo, image)?.is_some() {
             return Ok(Isolation::Container { image: image.map(str::to_owned) });
         }
@@ -101,7 +101,7 @@ impl Environments {
         Ok(if is_sandboxed { Isolation::Sandbox } else { Isolation::Host })
     }
 
-    fn is_full(&self, repo: &str) -> Result<bool, RepoError> {
+    fn is_full(&self, repo: &RepoId) -> Result<bool, RepoError> {
         let cluster = &self.context.cluster;
         let configs = cluster.read_local(|view| tasks::worker_configs(view))?;
         let offer = configs.get(&cluster.node()).and_then(|config| config.offer_in(repo));
@@ -109,7 +109,7 @@ impl Environments {
     }
 
     /// Returns the replacement for the sandbox, if one is in use.
-    pub(crate) fn fallback(&self, repo: &str) -> Result<Option<Fallback>, RepoError> {
+    pub(crate) fn fallback(&self, repo: &RepoId) -> Result<Option<Fallback>, RepoError> {
         let applies = self.isolation(repo, None)? == Isolation::Host && !self.is_full(repo)?;
         Ok(if applies { self.read(repo)?.fallback } else { None })
     }
@@ -119,7 +119,7 @@ impl Environments {
     ///
     /// # Errors
     /// As [`Self::isolation`].
-    pub fn has_trial(&self, repo: &str) -> Result<bool, RepoError> {
+    pub fn has_trial(&self, repo: &RepoId) -> Result<bool, RepoError> {
         Ok(self.isolation(repo, None)? == Isolation::Sandbox || self.fallback(repo)?.is_some())
     }
 
@@ -128,7 +128,10 @@ impl Environments {
     /// # Errors
     /// If the settings cannot be read, or such a sandbox would not confine commands.
     #[boxed]
-    pub async fn built_in_sandbox(&self, repo: &str) -> Result<Option<BuiltInSandbox>, RepoError> {
+    pub async fn built_in_sandbox(
+        &self,
+        repo: &RepoId,
+    ) -> Result<Option<BuiltInSandbox>, RepoError> {
         if self.fallback(repo)? != Some(Fallback::BuiltIn) {
             return Ok(None);
         }
@@ -142,7 +145,11 @@ impl Environments {
     /// # Errors
     /// As [`Self::isolation`], and if a container's image is missing.
     #[boxed]
-    pub async fn executor(&self, repo: &str, image: Option<&str>) -> Result<Executor, RepoError> {
+    pub async fn executor(
+        &self,
+        repo: &RepoId,
+        image: Option<&str>,
+    ) -> Result<Executor, RepoError> {
         let plan = self.containers.plan(repo, image)?;
         if let Some(container) = self.containers.for_commands(plan.as_ref()).await? {
             return Ok(Executor::Container(Box::new(container)));
@@ -153,7 +160,7 @@ impl Environments {
         Ok(Executor::Sandbox(Box::new(self.sandbox(repo)?)))
     }
 
-    pub(crate) fn host(&self, repo: &str) -> Result<Executor, RepoError> {
+    pub(crate) fn host(&self, repo: &RepoId) -> Result<Executor, RepoError> {
         Ok(Executor::Host { path: Some(self.path(repo)?) })
     }
 
@@ -161,7 +168,7 @@ impl Environments {
     ///
     /// # Errors
     /// If the settings cannot be read.
-    pub fn sandbox(&self, repo: &str) -> Result<Sandbox, RepoError> {
+    pub fn sandbox(&self, repo: &RepoId) -> Result<Sandbox, RepoError> {
         let data = &self.context.data;
         Ok(Sandbox {
             rules: self.rules(repo)?,
@@ -177,7 +184,7 @@ impl Environments {
     ///
     /// # Errors
     /// If the settings cannot be read.
-    pub fn rules(&self, repo: &str) -> Result<WorkerRules, RepoError> {
+    pub fn rules(&self, repo: &RepoId) -> Result<WorkerRules, RepoError> {
         Ok(self.read(repo)?.allow)
     }
 
@@ -189,7 +196,7 @@ impl Environments {
     ///
     /// # Errors
     /// If a rule is invalid, or the settings cannot be saved.
-    pub fn allow(&self, repo: &str, allow: WorkerRules) -> Result<(), RepoError> {
+    pub fn allow(&self, repo: &RepoId, allow: WorkerRules) -> Result<(), RepoError> {
         let request = EnvironmentRequest { allow, ..EnvironmentRequest::default() };
         self.update(repo, |local| self.apply(local?, &request))
     }
@@ -198,7 +205,7 @@ impl Environments {
     ///
     /// # Errors
     /// If the settings cannot be read.
-    pub fn path(&self, repo: &str) -> Result<OsString, RepoError> {
+    pub fn path(&self, repo: &RepoId) -> Result<OsString, RepoError> {
         let cluster = &self.context.cluster;
         let row = repository(cluster, repo)?;
         let clone = row.holder(cluster.node()).map(|holder| Path::new(&holder.folder));
@@ -228,7 +235,7 @@ impl Environments {
     }
 
     /// Reads the settings. A damaged file must not turn the sandbox off, so it is an error.
-    pub(crate) fn read(&self, repo: &str) -> Result<Local, RepoError> {
+    pub(crate) fn read(&self, repo: &RepoId) -> Result<Local, RepoError> {
         let file = self.folder(repo).join("settings.json");
         match fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Local::default()),
@@ -244,7 +251,7 @@ impl Environments {
     /// As [`Self::save`], and has the worker inspect the result.
     pub(crate) fn update(
         &self,
-        repo: &str,
+        repo: &RepoId,
         change: impl FnOnce(Result<Local, RepoError>) -> Result<Local, RepoError>,
     ) -> Result<(), RepoError> {
         self.save(repo, change).map(|()| self.changed.notify_one())
@@ -253,7 +260,7 @@ impl Environments {
     /// Replaces the settings with a function of the current ones.
     pub(crate) fn save(
         &self,
-        repo: &str,
+        repo: &RepoId,
         change: impl FnOnce(Result<Local, RepoError>) -> Result<Local, RepoError>,
     ) -> Result<(), RepoError> {
         let (_writing, folder) = (lock(&self.writing), self.folder(repo));
@@ -265,8 +272,8 @@ impl Environments {
     }
 
     /// Returns the folder with a repository's settings and caches.
-    pub(crate) fn folder(&self, repo: &str) -> PathBuf {
-        let folder = self.context.data.join(FOLDER).join(repo);
+    pub(crate) fn folder(&self, repo: &RepoId) -> PathBuf {
+        let folder = self.context.data.join(FOLDER).join(repo.as_str());
         std::path::absolute(&folder).unwrap_or(folder)
     }
 
@@ -276,7 +283,7 @@ impl Environments {
     /// [`RepoError::Unavailable`] if the output is about an allowed host that did not answer.
     pub fn check_network(
         &self,
-        repo: &str,
+        repo: &RepoId,
         log: &NetworkLog,
         output: &str,
     ) -> Result<(), RepoError> {
@@ -297,7 +304,7 @@ impl Environments {
     /// # Errors
     /// [`RepoError::Unavailable`] while the sandbox, a tool or the network is missing.
     #[boxed]
-    pub async fn check_usable(&self, repo: &str) -> Result<(), RepoError> {
+    pub async fn check_usable(&self, repo: &RepoId) -> Result<(), RepoError> {
         if !self.has_trial(repo)? {
             return Ok(());
         }
@@ -329,11 +336,11 @@ impl Environments {
     }
 
     /// Ends the wait for a host, which the repository may no longer need.
-    pub(crate) fn forget_unreachable(&self, repo: &str) {
+    pub(crate) fn forget_unreachable(&self, repo: &RepoId) {
         lock(&self.unreachable).remove(repo);
     }
 
-    pub(crate) fn has_tool(&self, repo: &str, name: &str) -> Result<bool, RepoError> {
+    pub(crate) fn has_tool(&self, repo: &RepoId, name: &str) -> Result<bool, RepoError> {
         Ok(std::env::split_paths(&self.path(repo)?).any(|folder| folder.join(name).is_file()))
     }
 }

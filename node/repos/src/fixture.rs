@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nexus_agents::repos::{OwnerClone, Replica, Workspace};
+use nexus_domain::CommitId;
 use tempfile::TempDir;
 
 pub(crate) struct Fixture {
     pub(crate) folder: TempDir,
     pub(crate) replica: Replica,
     /// The first commit, and so the repository's id. It ignores `cache`.
-    pub(crate) root: String,
+    pub(crate) root: CommitId,
     clone: PathBuf,
 }
 
@@ -25,23 +26,24 @@ impl Fixture {
         git(&clone, &["config", "commit.gpgSign", "false"]);
         fs::write(clone.join(".gitignore"), "cache\n").unwrap();
         let root = commit_all(&clone);
-        let replica = Replica::open(&folder.path().join("replica.git"), &root).unwrap();
+        let replica =
+            Replica::open(&folder.path().join("replica.git"), &root.as_str().into()).unwrap();
         replica.import(&clone, &root).unwrap();
         Self { folder, replica, root, clone }
     }
 
     /// Commits one file on top of `parent`, and imports the commit.
-    pub(crate) fn commit(&self, parent: &str, name: &str, text: &str) -> String {
+    pub(crate) fn commit(&self, parent: &CommitId, name: &str, text: &str) -> CommitId {
         git(&self.clone, &["checkout", "--quiet", "--detach", parent]);
         fs::write(self.clone.join(name), text).unwrap();
         self.imported(commit_all(&self.clone))
     }
 
     /// Merges two commits, and imports the result.
-    pub(crate) fn merge(&self, ours: &str, theirs: &str) -> String {
+    pub(crate) fn merge(&self, ours: &CommitId, theirs: &CommitId) -> CommitId {
         git(&self.clone, &["checkout", "--quiet", "--detach", ours]);
         git(&self.clone, &["merge", "--quiet", "--no-edit", theirs]);
-        self.imported(git(&self.clone, &["rev-parse", "HEAD"]))
+        self.imported(CommitId(git(&self.clone, &["rev-parse", "HEAD"])))
     }
 
     pub(crate) fn workspace(&self, folder: &Path) -> Workspace {
@@ -49,16 +51,16 @@ impl Fixture {
         Workspace::new(folder.to_owned(), self.replica.clone(), owner)
     }
 
-    fn imported(&self, commit: String) -> String {
+    fn imported(&self, commit: CommitId) -> CommitId {
         self.replica.import(&self.clone, &commit).unwrap();
         commit
     }
 }
 
-fn commit_all(clone: &Path) -> String {
+fn commit_all(clone: &Path) -> CommitId {
     git(clone, &["add", "--all"]);
     git(clone, &["commit", "--quiet", "--message", "change"]);
-    git(clone, &["rev-parse", "HEAD"])
+    CommitId(git(clone, &["rev-parse", "HEAD"]))
 }
 
 fn git(folder: &Path, arguments: &[&str]) -> String {

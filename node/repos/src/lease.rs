@@ -2,9 +2,9 @@
 //! under a short lease, which a quorum renews by confirming the assignment. `nexus_agents::runs`
 //! enforces the lease.
 
-use nexus_domain::Fault;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::conversations::node_state;
+use nexus_domain::{Fault, RepoId};
 use nexus_node_core::Context;
 use nexus_raft::View;
 use nexus_rt::Timings;
@@ -43,7 +43,7 @@ impl Lease {
 /// `allow_until` gets each new deadline: a boot time, or `None` for no limit.
 pub async fn hold_lease(
     context: &Context,
-    repo: &str,
+    repo: &RepoId,
     is_current: impl Fn(&View<'_>) -> Result<bool, Fault> + Send + Sync,
     allow_until: impl Fn(Option<u64>) + Send,
 ) {

@@ -2,7 +2,7 @@
 
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::repos::{self, Repository, Target};
-use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read};
+use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read, RepoId};
 use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, Hint, Request, View};
 use nexus_rt::boxed;
@@ -27,7 +27,7 @@ pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), Repo
     let request = Request { actor: Actor::Node, id: None, command };
     cluster.propose(request).await?;
     if let Some((step, task)) = step {
-        tracing::info!(task, "{step}");
+        tracing::info!(task = task.0, "{step}");
     }
     Ok(())
 }
@@ -54,7 +54,7 @@ fn step_of(report: &Report) -> Option<&'static str> {
 ///
 /// # Errors
 /// [`RepoError::Invalid`] if the cluster has no repository with this id.
-pub fn repository(cluster: &Cluster, repo: &str) -> Result<Repository, RepoError> {
+pub fn repository(cluster: &Cluster, repo: &RepoId) -> Result<Repository, RepoError> {
     cluster.read_local(|view| repos::repository(view, repo))?.ok_or_else(|| {
         RepoError::Invalid(format!(
             "repository {repo} is not in the cluster: add it with `nexus repo add`"
@@ -84,7 +84,7 @@ pub async fn wait_for_event(hints: &mut Receiver<Hint>, is_relevant: impl Fn(&Ev
 }
 
 /// Returns a repository's target branch from the local state.
-pub(crate) fn target(cluster: &Cluster, repo: &str) -> Result<Target, RepoError> {
+pub(crate) fn target(cluster: &Cluster, repo: &RepoId) -> Result<Target, RepoError> {
     let Repository { name, target, .. } = repository(cluster, repo)?;
     target.ok_or_else(|| {
         RepoError::Invalid(format!("{name} has no target branch: add it with `nexus repo add`"))
@@ -92,7 +92,7 @@ pub(crate) fn target(cluster: &Cluster, repo: &str) -> Result<Target, RepoError>
 }
 
 /// Waits until a repository's head or settings differ from `before`.
-pub(crate) async fn wait_for_new_target(cluster: &Cluster, repo: &str, before: Option<&Target>) {
+pub(crate) async fn wait_for_new_target(cluster: &Cluster, repo: &RepoId, before: Option<&Target>) {
     let mut hints = cluster.background_hints();
     let before = before.map(|it| (it.head.commit.clone(), it.settings.clone()));
     while target(cluster, repo).ok().map(|it| (it.head.commit, it.settings)) == before {
@@ -114,7 +114,7 @@ pub(crate) async fn read_confirmed<T: Send>(
 
 /// Returns the machines that may merge and push, whether they are up or not: a repository's
 /// workers, or if it has none, the machines that have added it.
-pub(crate) fn mergers(state: &dyn Read, repo: &str) -> Result<Vec<NodeId>, Fault> {
+pub(crate) fn mergers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
     let workers = repos::workers(state, repo)?;
     if !workers.is_empty() {
         return Ok(workers);

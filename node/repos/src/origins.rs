@@ -16,6 +16,7 @@ use fetches::{Fetched, Fetches};
 use nexus_domain::command::repos::{LandMode, RepoCommand};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::Target;
+use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::{boxed, lock};
@@ -43,7 +44,7 @@ pub struct Origins {
     context: Context,
     replicas: Arc<Replicas>,
     checks: Arc<Checks>,
-    origins: Mutex<BTreeMap<String, Arc<Origin>>>,
+    origins: Mutex<BTreeMap<RepoId, Arc<Origin>>>,
 }
 
 /// This machine's knowledge of one repository's origin.
@@ -60,7 +61,7 @@ struct Origin {
 #[derive(Debug)]
 struct FailedMerge {
     /// The head, origin's tip and the commands.
-    inputs: (String, String, Commands),
+    inputs: (CommitId, CommitId, Commands),
     problem: String,
 }
 
@@ -81,7 +82,7 @@ impl Origins {
     /// Brings origin's new commits into the head. If the head may lack some, returns a note that
     /// says why. Does nothing without a target branch or an origin.
     #[boxed]
-    pub async fn follow(&self, repo: &str) -> Option<String> {
+    pub async fn follow(&self, repo: &RepoId) -> Option<String> {
         if repository(&self.context.cluster, repo).is_ok_and(|repo| repo.target.is_none()) {
             return None;
         }
@@ -93,21 +94,25 @@ impl Origins {
     }
 
     /// Like [`Self::follow`], but hardly waits for a slow origin.
-    pub(crate) async fn follow_briefly(&self, repo: &str) {
+    pub(crate) async fn follow_briefly(&self, repo: &RepoId) {
         if let Err(error) = self.try_follow(repo, QUEUE_TIMEOUT).await {
             tracing::debug!(%repo, %error, "merging without origin's latest commits");
         }
     }
 
     /// Follows origin, and returns the problem that prevents it, if any.
-    async fn try_follow(&self, repo: &str, timeout: Duration) -> Result<Option<String>, RepoError> {
+    async fn try_follow(
+        &self,
+        repo: &RepoId,
+        timeout: Duration,
+    ) -> Result<Option<String>, RepoError> {
         let origin = self.origin(repo);
         let Fetched { recorded_tip, tip } = self.fetch(repo, &origin, timeout).await?;
         let Some(tip) = tip else { return self.forget_problem(repo, &origin).await.map(|()| None) };
         let mut failed_merge = origin.failed_merge.lock().await;
         let mut attempts = 1;
         let problem = loop {
-            let advance = self.advance(repo, &tip, recorded_tip.as_deref(), &mut failed_merge);
+            let advance = self.advance(repo, &tip, recorded_tip.as_ref(), &mut failed_merge);
             match Box::pin(advance).await {
                 Err(RepoError::Conflict(_)) if attempts < ATTEMPTS_MAX => attempts += 1,
                 result => break result?,
@@ -131,7 +136,7 @@ impl Origins {
     /// Fetches origin's branch into the replica.
     async fn fetch(
         &self,
-        repo: &str,
+        repo: &RepoId,
         origin: &Origin,
         timeout: Duration,
     ) -> Result<Fetched, RepoError> {
@@ -148,20 +153,20 @@ impl Origins {
     /// Makes the head contain origin's tip, or returns the problem that prevents it.
     async fn advance(
         &self,
-        repo: &str,
-        tip: &str,
-        recorded_tip: Option<&str>,
+        repo: &RepoId,
+        tip: &CommitId,
+        recorded_tip: Option<&CommitId>,
         failed_merge: &mut Option<FailedMerge>,
     ) -> Result<Option<String>, RepoError> {
         let Target { branch, head, .. } = target(&self.context.cluster, repo)?;
-        if head.commit == tip {
+        if head.commit == *tip {
             return Ok(None);
         }
         self.replicas.fetch_stored(repo, &head).await?;
         let replica = self.replicas.open(repo).await?;
         let (ours, theirs) = (head.commit.clone(), tip.to_owned());
-        let recorded_tip = recorded_tip.map(str::to_owned);
-        let compare = move || Relation::of(&replica, &ours, &theirs, recorded_tip.as_deref());
+        let recorded_tip = recorded_tip.cloned();
+        let compare = move || Relation::of(&replica, &ours, &theirs, recorded_tip.as_ref());
         match blocking(&self.context.jobs, compare).await? {
             Relation::Contained => Ok(None),
             Relation::Ahead => self.move_head(repo, head.commit, tip).await.map(|()| None),
@@ -179,14 +184,14 @@ impl Origins {
 
     async fn merge(
         &self,
-        repo: &str,
-        tip: &str,
+        repo: &RepoId,
+        tip: &CommitId,
         failed_merge: &mut Option<FailedMerge>,
     ) -> Result<Option<String>, RepoError> {
         let slot = self.checks.queue_slot(repo).await;
         let target = target(&self.context.cluster, repo)?;
         let commands = self.checks.commands_at(repo, &target).await?;
-        let (branch, head) = (&target.branch, target.head.commit.as_str());
+        let (branch, head) = (&target.branch, &target.head.commit);
         let inputs = (head.to_owned(), tip.to_owned(), commands);
         if let Some(failed) = failed_merge.as_ref().filter(|failed| failed.inputs == inputs) {
             return Ok(Some(failed.problem.clone()));
@@ -219,14 +224,19 @@ impl Origins {
         Ok(Some(problem))
     }
 
-    async fn move_head(&self, repo: &str, from: String, commit: &str) -> Result<(), RepoError> {
+    async fn move_head(
+        &self,
+        repo: &RepoId,
+        from: CommitId,
+        commit: &CommitId,
+    ) -> Result<(), RepoError> {
         let to = self.replicas.publish(repo, commit, None).await?;
-        propose(&self.context.cluster, RepoCommand::MoveHead { repo: repo.into(), from, to }).await
+        propose(&self.context.cluster, RepoCommand::MoveHead { repo: repo.clone(), from, to }).await
     }
 
     /// Clears the problem of an origin that is gone. Another machine's clone may still have that
     /// origin, so the problem must be this machine's own.
-    async fn forget_problem(&self, repo: &str, origin: &Origin) -> Result<(), RepoError> {
+    async fn forget_problem(&self, repo: &RepoId, origin: &Origin) -> Result<(), RepoError> {
         let cluster = &self.context.cluster;
         let now = target(cluster, repo)?;
         if now.problem.is_none() || now.settings.land == LandMode::Push {
@@ -242,8 +252,8 @@ impl Origins {
     /// Writes origin's state to the log, unless the log already has it.
     async fn record(
         &self,
-        repo: &str,
-        tip: Option<String>,
+        repo: &RepoId,
+        tip: Option<CommitId>,
         problem: Option<String>,
     ) -> Result<(), RepoError> {
         let now = target(&self.context.cluster, repo)?;
@@ -258,7 +268,7 @@ impl Origins {
         propose(&self.context.cluster, command).await
     }
 
-    fn origin(&self, repo: &str) -> Arc<Origin> {
+    fn origin(&self, repo: &RepoId) -> Arc<Origin> {
         Arc::clone(lock(&self.origins).entry(repo.to_owned()).or_default())
     }
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use job::Job;
-use nexus_domain::Event;
+use nexus_domain::{Event, RepoId, TaskId};
 use nexus_node_core::Context;
 use tracing::Instrument as _;
 
@@ -28,7 +28,7 @@ pub struct MergeQueue {
     checks: Arc<Checks>,
     origins: Arc<Origins>,
     /// For each repository, the last task whose merge this machine gave to another worker.
-    passed_on: Mutex<BTreeMap<String, u64>>,
+    passed_on: Mutex<BTreeMap<RepoId, TaskId>>,
 }
 
 impl MergeQueue {
@@ -58,7 +58,7 @@ impl MergeQueue {
             let jobs = cluster.read_local(|view| Job::all_of(view, cluster.node()));
             let mut due = Vec::new();
             for job in jobs.unwrap_or_default() {
-                let span = tracing::error_span!("merge", task = job.task, epoch = job.epoch);
+                let span = tracing::error_span!("merge", task = job.task.0, epoch = job.epoch.0);
                 let key = (job.task, job.epoch);
                 due.push((key, async move { Box::pin(job.run(self)).await }.instrument(span)));
             }

@@ -26,7 +26,7 @@ use nexus_contract::repos::{CloneSource, Progress};
 use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::repos::{self, Holder, Target};
-use nexus_domain::{Command, Fault, NodeId, Read, people};
+use nexus_domain::{Command, Fault, NodeId, Read, RepoId, people};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, names};
 use nexus_rt::boxed;
@@ -68,7 +68,7 @@ struct Transfer {
 /// A repository that a person has added, and that therefore has a target branch.
 #[derive(Debug, Clone)]
 struct Entry {
-    id: String,
+    id: RepoId,
     name: String,
     target: Target,
     container: Option<repos::Container>,
@@ -188,7 +188,7 @@ impl Registry {
     }
 
     /// Opens a replica, and reports its growth as progress until the result is dropped.
-    async fn begin_transfer(&self, repo: &str, name: &str) -> Result<Arc<Transfer>, RepoError> {
+    async fn begin_transfer(&self, repo: &RepoId, name: &str) -> Result<Arc<Transfer>, RepoError> {
         let replica = self.replicas.open(repo).await?;
         let transfer = Arc::new(Transfer { name: name.to_owned(), replica });
         *nexus_rt::lock(&self.transfer) = Arc::downgrade(&transfer);
@@ -196,7 +196,7 @@ impl Registry {
     }
 
     /// Makes a replica usable as a git remote.
-    async fn install_remote(&self, repo: &str) -> Result<Remote, RepoError> {
+    async fn install_remote(&self, repo: &RepoId) -> Result<Remote, RepoError> {
         let replica = self.replicas.open(repo).await?;
         self.install(move |program, data| Remote::install(&replica, program, data)).await
     }
@@ -228,7 +228,7 @@ impl Registry {
     /// Returns the repository with a name or id, as confirmed by a quorum.
     async fn current_entry(&self, name: &str) -> Result<Entry, ApiError> {
         let all = self.current_entries().await?;
-        let found = all.iter().find(|entry| entry.id == name);
+        let found = all.iter().find(|entry| entry.id.as_str() == name);
         let found = found.or_else(|| all.iter().find(|entry| entry.is_named(name)));
         found.cloned().ok_or_else(|| {
             ApiError::new(ErrorCode::NotFound, format!("the cluster has no repository {name:.64}"))

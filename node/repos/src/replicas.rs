@@ -22,8 +22,8 @@ use std::time::Duration;
 use channel::{BlockingChannel, Channel, Pacer, WORK_TIMEOUT};
 use failures::{OFFLINE, all_failed};
 use nexus_agents::repos::{OwnerClone, Replica, Wanted, is_object_id};
-use nexus_domain::NodeId;
 use nexus_domain::command::repos::Stored;
+use nexus_domain::{CommitId, NodeId, RepoId};
 use nexus_node_core::Context;
 use nexus_node_core::replica_peers::{Peer, Peers};
 use nexus_node_format::tasks::short_commit;
@@ -56,7 +56,7 @@ pub struct Replicas {
     diffs: Arc<Semaphore>,
     /// The machines that did not accept the last stream. They are tried last.
     unresponsive: Mutex<BTreeSet<NodeId>>,
-    locks: Mutex<BTreeMap<String, Locks>>,
+    locks: Mutex<BTreeMap<RepoId, Locks>>,
     /// Held while a replica is repacked.
     maintenance: AsyncMutex<()>,
 }
@@ -91,7 +91,7 @@ impl Replicas {
     ///
     /// # Errors
     /// If the id is invalid.
-    pub fn folder(&self, repo: &str) -> Result<PathBuf, RepoError> {
+    pub fn folder(&self, repo: &RepoId) -> Result<PathBuf, RepoError> {
         if !is_object_id(repo) {
             return Err(RepoError::Invalid(format!("invalid repository id {repo:?}")));
         }
@@ -103,7 +103,7 @@ impl Replicas {
     /// # Errors
     /// If the id is invalid, or the replica cannot be created.
     #[boxed]
-    pub async fn open(&self, repo: &str) -> Result<Replica, RepoError> {
+    pub async fn open(&self, repo: &RepoId) -> Result<Replica, RepoError> {
         let (folder, repo) = (self.folder(repo)?, repo.to_owned());
         blocking(&self.context.jobs, move || Replica::open(&folder, &repo)).await
     }
@@ -113,7 +113,7 @@ impl Replicas {
     /// # Errors
     /// If this machine does not hold the repository, or the clone was deleted, moved or replaced.
     #[boxed]
-    pub async fn owner_clone(&self, repo: &str) -> Result<OwnerClone, RepoError> {
+    pub async fn owner_clone(&self, repo: &RepoId) -> Result<OwnerClone, RepoError> {
         let cluster = &self.context.cluster;
         let row = repository(cluster, repo)?;
         let fix = "run `nexus repo add` in a clone of it";
@@ -123,7 +123,7 @@ impl Replicas {
         let (folder, root) = (holder.folder.clone(), repo.to_owned());
         let open = move || {
             let clone = OwnerClone::open(Path::new(&folder))?;
-            Ok(clone.has_commit(&root)?.then_some(clone))
+            Ok(clone.has_commit(&CommitId(root.0))?.then_some(clone))
         };
         blocking(&self.context.jobs, open).await?.ok_or_else(|| {
             let (folder, name) = (&holder.folder, &row.name);
@@ -139,8 +139,8 @@ impl Replicas {
     #[boxed]
     pub async fn fetch(
         &self,
-        repo: &str,
-        commits: &[String],
+        repo: &RepoId,
+        commits: &[CommitId],
         from: &[NodeId],
     ) -> Result<(), RepoError> {
         self.fetch_from(repo, commits, &self.peers(repo, from)?.all()).await
@@ -151,14 +151,14 @@ impl Replicas {
     /// # Errors
     /// As for [`Self::fetch`].
     #[boxed]
-    pub async fn fetch_stored(&self, repo: &str, stored: &Stored) -> Result<(), RepoError> {
+    pub async fn fetch_stored(&self, repo: &RepoId, stored: &Stored) -> Result<(), RepoError> {
         self.fetch(repo, std::slice::from_ref(&stored.commit), &stored.copies).await
     }
 
     async fn fetch_from(
         &self,
-        repo: &str,
-        commits: &[String],
+        repo: &RepoId,
+        commits: &[CommitId],
         peers: &[Peer],
     ) -> Result<(), RepoError> {
         let replica = self.open(repo).await?;
@@ -194,13 +194,13 @@ impl Replicas {
     #[boxed]
     pub async fn publish(
         &self,
-        repo: &str,
-        commit: &str,
-        session: Option<&str>,
+        repo: &RepoId,
+        commit: &CommitId,
+        session: Option<&CommitId>,
     ) -> Result<Stored, RepoError> {
         let replica = self.open(repo).await?;
         let files = vec![commit.to_owned()];
-        let both = [files.clone(), Vec::from_iter(session.map(str::to_owned))].concat();
+        let both = [files.clone(), Vec::from_iter(session.cloned())].concat();
         let (own, commits) = (replica.clone(), both.clone());
         if let Some(missing) = blocking(&self.context.jobs, move || own.keep(&commits)).await?.pop()
         {
@@ -221,13 +221,13 @@ impl Replicas {
         Err(all_failed(&action, &asked.iter().zip(errors).collect::<Vec<_>>()))
     }
 
-    fn peers(&self, repo: &str, first: &[NodeId]) -> Result<Peers, RepoError> {
+    fn peers(&self, repo: &RepoId, first: &[NodeId]) -> Result<Peers, RepoError> {
         let (cluster, unresponsive) = (&self.context.cluster, lock(&self.unresponsive).clone());
         let own = cluster.node();
         Ok(cluster.read_local(|view| Peers::read(view, repo, own, first, &unresponsive))?)
     }
 
-    fn locks(&self, repo: &str) -> Locks {
+    fn locks(&self, repo: &RepoId) -> Locks {
         lock(&self.locks).entry(repo.to_owned()).or_default().clone()
     }
 
@@ -235,9 +235,9 @@ impl Replicas {
     /// any transfer that is filling it, and returns a guard that makes the next one wait.
     async fn wanted(
         &self,
-        repo: &str,
+        repo: &RepoId,
         replica: &Replica,
-        commits: &[String],
+        commits: &[CommitId],
     ) -> Result<(Wanted, Option<OwnedMutexGuard<()>>), RepoError> {
         let mut guard = None;
         loop {

@@ -10,7 +10,7 @@ use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{RepoCommand, Report, Stored};
 use nexus_domain::limits::team::SCAN_MAX;
 use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{Event, Fault, NodeId, Read, repos};
+use nexus_domain::{Epoch, Event, Fault, NodeId, Read, RepoId, TaskId, repos};
 use nexus_node_core::Context;
 use nexus_raft::Cluster;
 use nexus_rt::Backoff;
@@ -37,9 +37,9 @@ pub(crate) struct ReviewChecks<'a> {
 /// A check, as the log assigned it.
 #[derive(Debug)]
 struct Job {
-    repo: String,
-    task: u64,
-    epoch: u64,
+    repo: RepoId,
+    task: TaskId,
+    epoch: Epoch,
     result: Stored,
 }
 

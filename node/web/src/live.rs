@@ -15,7 +15,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use futures::{StreamExt as _, stream};
 use nexus_contract::inbox::Item;
-use nexus_domain::mail;
+use nexus_domain::{NodeId, mail};
 use nexus_node_coding::WatchTarget;
 use nexus_node_core::posting;
 use nexus_node_http::node::Node;
@@ -91,8 +91,8 @@ struct Subscription {
 #[derive(PartialEq, Eq)]
 struct LocalStatus {
     is_ready: bool,
-    leader: Option<u64>,
-    members: Vec<(u64, MemberState)>,
+    leader: Option<NodeId>,
+    members: Vec<(NodeId, MemberState)>,
     queued_messages: usize,
     access_requests: usize,
     /// The number of the last direct message or mention that the person has read.

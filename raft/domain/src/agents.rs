@@ -12,6 +12,7 @@ mod session_owners;
 mod temporary;
 mod terms;
 
+use crate::NodeId;
 #[cfg(feature = "testing")]
 pub(crate) use crate::agents::approvals::timer;
 pub use crate::agents::approvals::{Answer, Approval, approval, approvals, waiting};
@@ -22,12 +23,12 @@ pub use crate::agents::permissions::{
 pub(crate) use crate::agents::session_owners::follow_task;
 pub use crate::agents::session_owners::{SessionOwner, session_owner};
 pub(crate) use crate::agents::temporary::expire_grant;
+
 #[cfg(feature = "testing")]
 pub(crate) use crate::agents::temporary::first_expiry;
 pub use crate::agents::temporary::{TemporaryGrant, temporary_grants};
 use crate::command::AgentCommand;
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::people::{check_person, is_person};
 use crate::rejection::Rejection;
 use crate::reply::Reply;

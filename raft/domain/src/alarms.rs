@@ -12,7 +12,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{ALARM_TICK, ALARMS};
-use crate::{agents, reminders, tasks, tokens};
+use crate::{NodeId, TaskId, agents, reminders, tasks, tokens};
 
 /// The kind of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,11 +88,11 @@ pub(crate) fn fire(context: &mut Context<'_>) -> Result<Reply, CommandError> {
         if kind == Alarm::Reminder.number() {
             reminders::deliver(context, id)?;
         } else if kind == Alarm::Grant.number() {
-            agents::expire_grant(context, id)?;
+            agents::expire_grant(context, NodeId(id))?;
         } else if kind == Alarm::Token.number() {
             tokens::fire_alarm(context, id)?;
         } else {
-            tasks::fire_promise_alarm(context, id)?;
+            tasks::fire_promise_alarm(context, TaskId(id))?;
         }
     }
     arm_timer(context)?;

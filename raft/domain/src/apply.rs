@@ -22,20 +22,19 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use crate::clock::{self, Clock};
-use crate::codec;
 use crate::command::{ClusterCommand, Command, ConversationCommand, Origin};
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::entry::{Actor, Entry, RequestId};
 use crate::event::Event;
-use crate::limits;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
-    agents, bus, chat, cluster, decisions, documents, mail, meetings, notifications, principles,
-    profiles, projects, reminders, repos, retention, revisions, rooms, system, tasks, tokens,
+    NodeId, agents, bus, chat, cluster, codec, decisions, documents, limits, mail, meetings,
+    notifications, principles, profiles, projects, reminders, repos, retention, revisions, rooms,
+    system, tasks, tokens,
 };
 
 /// Applies one entry to the state.
@@ -163,7 +162,7 @@ fn authorize(
             let caller = conversations::caller_row(store, id)?;
             let registers =
                 matches!(command, Command::Conversation(ConversationCommand::Register { .. }));
-            let home = caller.as_ref().map_or(0, |caller| caller.home);
+            let home = caller.as_ref().map_or(NodeId(0), |caller| caller.home);
             let here = registers || home == node;
             Ok(if here { Ok(caller) } else { Err(Rejection::NotHere { home }) })
         }

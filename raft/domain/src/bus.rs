@@ -30,7 +30,9 @@ use crate::rooms::{self, mentions};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{self, BROADCAST_ORDER, BROADCASTS, BUS_AGENTS};
 use crate::tasks::{self, Stage};
-use crate::{chat, conversations, decisions, meetings, names, people, reminders, tally, texts};
+use crate::{
+    Epoch, TaskId, chat, conversations, decisions, meetings, names, people, reminders, tally, texts,
+};
 
 /// The prefix of an agent's conversation id.
 pub const PREFIX: &str = "bus:";
@@ -298,8 +300,8 @@ fn post(
 
 fn move_task(
     context: &mut Context<'_>,
-    task: u64,
-    epoch: Option<u64>,
+    task: TaskId,
+    epoch: Option<Epoch>,
     text: &str,
     what: &Move,
 ) -> Result<Reply, CommandError> {

@@ -24,10 +24,9 @@ use minicbor::{Decode, Encode};
 pub(crate) use crate::chat::commands::{Post, append, move_reader, resume_point, run, send};
 pub(crate) use crate::chat::maintenance::sweep;
 use crate::command::{Category, Room};
-use crate::entry::NodeId;
 use crate::reply::IdRange;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::{codec, conversations, limits, meetings, tables};
+use crate::{NodeId, codec, conversations, limits, meetings, tables};
 
 /// The id of the cluster itself: it signs its messages in meetings and its changes of tasks. Nobody
 /// else can have this id or name.

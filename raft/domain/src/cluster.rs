@@ -17,7 +17,9 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::NodeId;
 pub(crate) use crate::cluster::invites::expire_invite;
+
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::invites::timers;
 pub use crate::cluster::invites::{Invite, InviteState, Reusable, invite, invites};
@@ -31,7 +33,6 @@ pub(crate) use crate::cluster::voters::Voters;
 pub use crate::cluster::voters::voters;
 use crate::command::{ClusterCommand, Role, Timing};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
@@ -39,7 +40,7 @@ use crate::store::{Direction, Fault, Read};
 use crate::{events, limits, names, requests, system, tables};
 
 /// The node that founds the cluster. Every other id is the index of a later entry.
-pub const FIRST_NODE: NodeId = 1;
+pub const FIRST_NODE: NodeId = NodeId(1);
 
 /// The stored record of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -319,12 +320,12 @@ fn admit(
     if members.len() >= limits::MEMBERS_MAX {
         return Err(Rejection::full("cluster: has 128 members, remove one first").into());
     }
-    if context.index <= FIRST_NODE {
+    if context.index <= FIRST_NODE.0 {
         let what = format!("an admission at index {}", context.index);
         return Err(Rejection::Impossible { what }.into());
     }
     let name = free_name(&members, machine.name, None)?;
-    let mut member = machine.member(context, context.index, name.clone(), invite.role);
+    let mut member = machine.member(context, NodeId(context.index), name.clone(), invite.role);
     member.invited_by = Some(invite.by);
     member.temporary = invite.reusable.map(|reusable| Temporary {
         invite: invite.id.clone(),

@@ -3,10 +3,11 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::NodeId;
 use crate::clock::Clock;
 use crate::conversations::CallerRow;
 use crate::due::{self, Due};
-use crate::entry::{Actor, NodeId};
+use crate::entry::Actor;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
@@ -36,7 +37,7 @@ pub(crate) struct Context<'a> {
 impl<'a> Context<'a> {
     /// Returns the actor's row, which the home check in `apply` has found.
     pub(crate) fn caller(&self) -> Result<&'a CallerRow, Rejection> {
-        self.caller.ok_or(Rejection::NotHere { home: 0 })
+        self.caller.ok_or(Rejection::NotHere { home: NodeId(0) })
     }
 
     /// Words a text for the cluster's state version.

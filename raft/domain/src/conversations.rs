@@ -25,11 +25,9 @@ pub(crate) use crate::conversations::commands::run;
 pub use crate::conversations::nodes::{NodeRecord, node_state, nodes};
 pub(crate) use crate::conversations::presence::{mark_active, set_offline, take_offline};
 pub use crate::conversations::turns::is_awaited;
-use crate::entry::NodeId;
-use crate::limits;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read};
-use crate::tables;
+use crate::{NodeId, limits, tables};
 
 /// The stored record of a caller: a conversation or an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

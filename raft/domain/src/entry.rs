@@ -8,10 +8,8 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
+use crate::NodeId;
 use crate::command::Command;
-
-/// A node's number: the index of the log entry that admitted it; the first node is 1.
-pub type NodeId = u64;
 
 /// The sender of a command.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -4,7 +4,7 @@
 use alloc::string::String;
 
 use crate::command::Room;
-use crate::entry::NodeId;
+use crate::{NodeId, RepoId, TaskId};
 
 /// A hint that something changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub enum Event {
     /// A task was created, changed or removed.
     Task {
         /// The task's number.
-        id: u64,
+        id: TaskId,
     },
     /// The permissions, approvals or runs of a machine's agents changed.
     Agents {
@@ -70,6 +70,6 @@ pub enum Event {
     /// A repository's head, settings, merge queue or holders changed, or it was removed.
     Repo {
         /// The repository's id.
-        id: String,
+        id: RepoId,
     },
 }

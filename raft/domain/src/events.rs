@@ -14,10 +14,10 @@ use minicbor::{Decode, Encode};
 use crate::command::DueKind;
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
-use crate::entry::{Actor, NodeId};
+use crate::entry::Actor;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{cluster, limits, tables};
+use crate::{NodeId, cluster, limits, tables};
 
 /// One event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -24,12 +24,10 @@ use alloc::vec::Vec;
 use crate::cluster::{self, InviteState};
 use crate::command::presence::NodeState;
 use crate::command::{DueKind, Role};
-use crate::conversations;
-use crate::digest;
 use crate::due::{self, Due};
-use crate::events;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{self, Table};
+use crate::{NodeId, conversations, digest, events};
 
 /// Returns the violated invariants, one sentence each.
 ///
@@ -252,7 +250,7 @@ fn is_due(state: &dyn Read, kind: DueKind, id: &str) -> Result<bool, Fault> {
 }
 
 /// Returns whether a timer continues a node's removal.
-fn is_being_removed(state: &dyn Read, node: u64) -> Result<bool, Fault> {
+fn is_being_removed(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
     let steps = timers(state, DueKind::Removal)?;
     Ok(steps.iter().any(|step| cluster::removed_node(&step.id) == Some(node)))
 }
@@ -291,7 +289,7 @@ fn invites(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 }
 
 fn node_records(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let mut kept: BTreeMap<u64, u32> = BTreeMap::new();
+    let mut kept: BTreeMap<NodeId, u32> = BTreeMap::new();
     for row in rows!(tables::NODE_RECORDS, state) {
         let ((node, boot, counter), _) = row?;
         let number = kept.entry(node).or_default();

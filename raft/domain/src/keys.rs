@@ -7,6 +7,8 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::{NodeId, RepoId, TaskId};
+
 const ESCAPE: u8 = 0x00;
 const END: u8 = 0x01;
 const ZERO: u8 = 0xff;
@@ -61,6 +63,36 @@ impl Key for u64 {
         let (first, rest) = bytes.split_first_chunk::<8>()?;
         *bytes = rest;
         Some(Self::from_be_bytes(*first))
+    }
+}
+
+macro_rules! number {
+    ($($name:ident),+) => {$(
+        impl Key for $name {
+            type Ref<'a> = Self;
+
+            fn write(key: Self, out: &mut Vec<u8>) {
+                u64::write(key.0, out);
+            }
+
+            fn read(bytes: &mut &[u8]) -> Option<Self> {
+                u64::read(bytes).map(Self)
+            }
+        }
+    )+};
+}
+
+number!(NodeId, TaskId);
+
+impl Key for RepoId {
+    type Ref<'a> = &'a Self;
+
+    fn write(key: &Self, out: &mut Vec<u8>) {
+        String::write(key, out);
+    }
+
+    fn read(bytes: &mut &[u8]) -> Option<Self> {
+        String::read(bytes).map(Self)
     }
 }
 

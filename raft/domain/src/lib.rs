@@ -129,10 +129,12 @@ pub use command::{
     AgentCommand, ChatCommand, ClusterCommand, Command, ConversationCommand, DocumentCommand,
     MailCommand, MeetingCommand, ProjectCommand, SystemCommand, TaskCommand,
 };
-pub use entry::{Actor, Answered, Entry, NodeId, Proposal, RequestId, Stamp};
+pub use entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 pub use event::Event;
+pub use nexus_ids::{CommitId, Epoch, NodeId, RepoId, TaskId};
 pub use rejection::Rejection;
 pub use reply::Reply;
+
 #[cfg(feature = "testing")]
 pub use store::MemoryStore;
 pub use store::{Direction, Fault, KeyRange, Overlay, Read, Store};

@@ -31,14 +31,13 @@ use minicbor::{Decode, Encode};
 
 use crate::chat::{self, Cursor};
 use crate::command::Room;
-use crate::conversations;
-use crate::entry::NodeId;
-use crate::limits;
 pub(crate) use crate::mail::commands::{notify, run};
 pub(crate) use crate::mail::expiry::{report_unread, sweep_inbox};
 pub(crate) use crate::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,
 };
+use crate::{Epoch, NodeId, TaskId, conversations, limits};
+
 #[cfg(feature = "testing")]
 pub(crate) use crate::mail::inbox::{expected_timer, expected_unread_entry};
 use crate::reply::IdRange;
@@ -103,16 +102,16 @@ pub enum Subject {
     Mention(#[n(0)] Room, #[n(1)] u64),
     /// A task was assigned to the reader: the task's number, and the epoch.
     #[n(1)]
-    Work(#[n(0)] u64, #[n(1)] u64),
+    Work(#[n(0)] TaskId, #[n(1)] Epoch),
     /// A task needs the reader's review or attention.
     #[n(2)]
-    Review(#[n(0)] u64),
+    Review(#[n(0)] TaskId),
     /// Any other change of a task.
     #[n(3)]
-    Task(#[n(0)] u64),
+    Task(#[n(0)] TaskId),
     /// The reader is asked to promise a date for a task.
     #[n(4)]
-    Promise(#[n(0)] u64),
+    Promise(#[n(0)] TaskId),
     /// A decision needs the reader's vote: the decision's number, and the round.
     #[n(5)]
     Vote(#[n(0)] u64, #[n(1)] u32),

@@ -13,14 +13,13 @@ use minicbor::{Decode, Encode};
 use crate::command::notifications::{NotificationCommand, Webhook};
 use crate::command::presence::NodeState;
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::limits::notifications as limits;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
-use crate::{cluster, conversations, people, tally, texts};
+use crate::{NodeId, cluster, conversations, people, tally, texts};
 
 /// A person's webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -16,7 +16,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::LESSONS;
-use crate::{conversations, events, people, tally, tasks, texts};
+use crate::{TaskId, conversations, events, people, tally, tasks, texts};
 
 /// A lesson learned from tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -32,7 +32,7 @@ pub struct Lesson {
     pub text: String,
     /// The first tasks from which the lesson was learned.
     #[n(3)]
-    pub tasks: Vec<u64>,
+    pub tasks: Vec<TaskId>,
     /// The lesson's rank.
     #[n(4)]
     pub rank: Rank,
@@ -100,7 +100,7 @@ pub(crate) fn run(
 fn learn(
     context: &mut Context<'_>,
     all: &[Lesson],
-    task: u64,
+    task: TaskId,
     text: &str,
 ) -> Result<Lesson, CommandError> {
     let text = texts::trimmed_line("text", text, team::LESSON_CHARS_MAX)?;

@@ -17,17 +17,15 @@ use minicbor::{Decode, Encode};
 
 use crate::command::profiles::{ProfileCommand, ProfileSettings};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
-use crate::limits::profiles as limits;
-use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX};
+use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX, profiles as limits};
 pub use crate::profiles::mentions::{Mention, mention, unanswered};
 pub(crate) use crate::profiles::mentions::{Sender, enqueue, expire};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{MEMBERS, PROFILES};
-use crate::{chat, cluster, events, people, repos, tasks, texts, tokens};
+use crate::{NodeId, RepoId, chat, cluster, events, people, repos, tasks, texts, tokens};
 
 /// The prefix of the id under which a profile posts and reviews. No client can register such an id.
 pub const PREFIX: &str = "profile:";
@@ -244,7 +242,7 @@ fn remove(context: &mut Context<'_>, name: &str) -> Result<(), CommandError> {
 
 fn set_reviewer(
     context: &mut Context<'_>,
-    repo: &str,
+    repo: &RepoId,
     name: Option<&str>,
 ) -> Result<(), CommandError> {
     people::check_person(context)?;

@@ -7,9 +7,8 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use crate::calendar;
 use crate::command::tasks::TaskStatus;
-use crate::entry::NodeId;
+use crate::{NodeId, TaskId, calendar};
 
 /// The reason why a command was refused. The variant numbers never change.
 ///
@@ -130,7 +129,7 @@ pub enum Rejection {
     TaskChanged {
         /// Its number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// Its status.
         #[n(1)]
         status: TaskStatus,
@@ -366,7 +365,7 @@ fn truncate(mut text: String, bytes_max: usize) -> String {
 /// Describes a conversation's home node.
 fn describe_home(home: NodeId) -> String {
     match home {
-        0 => "not registered".into(),
+        NodeId(0) => "not registered".into(),
         home => alloc::format!("registered on node {home}"),
     }
 }

@@ -9,9 +9,9 @@ use minicbor::{Decode, Encode};
 use crate::command::Room;
 use crate::command::meetings::{Approver, Mode};
 use crate::command::tasks::TaskStatus;
-use crate::entry::NodeId;
 use crate::rooms::gates::Gate;
 use crate::tasks::Stage;
+use crate::{Epoch, NodeId, TaskId};
 
 /// The answer to an applied command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -145,7 +145,7 @@ pub enum Reply {
     Task {
         /// Its number.
         #[n(0)]
-        id: u64,
+        id: TaskId,
         /// Its status.
         #[n(1)]
         status: TaskStatus,
@@ -154,7 +154,7 @@ pub enum Reply {
         updated_at: u64,
         /// An unfinished task with the same target, if there is another one.
         #[n(3)]
-        same_target: Option<u64>,
+        same_target: Option<TaskId>,
     },
     /// Chat messages were removed.
     #[n(19)]
@@ -217,7 +217,7 @@ pub enum Reply {
         stage: Stage,
         /// The task's current epoch.
         #[n(1)]
-        epoch: u64,
+        epoch: Epoch,
     },
     /// A broadcast was sent.
     #[n(50)]

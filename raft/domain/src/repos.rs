@@ -22,7 +22,6 @@ use crate::command::RepoCommand;
 pub use crate::command::repos::{Container, NetworkAccess};
 use crate::command::repos::{RepoSettings, Stored, WorkerProblem};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
@@ -34,6 +33,7 @@ pub(crate) use crate::repos::refs::{
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{REPO_TASKS, REPOS, TASKS};
 use crate::tasks::{self, Task};
+use crate::{CommitId, NodeId, RepoId, TaskId};
 
 /// The group in the index of a repository's tasks for the unfinished ones that need its target.
 pub(crate) const ACTIVE_TASKS: u8 = 0;
@@ -45,7 +45,7 @@ pub(crate) const OTHER_TASKS: u8 = 1;
 pub struct Repository {
     /// The root commit on the first-parent line of its target branch.
     #[n(0)]
-    pub id: String,
+    pub id: RepoId,
     /// The name by which tasks refer to it; without a target, the project of its first offer.
     #[n(1)]
     pub name: String,
@@ -83,13 +83,13 @@ pub struct Target {
     pub settings: RepoSettings,
     /// The tip of this branch on origin, as last seen.
     #[n(3)]
-    pub origin_tip: Option<String>,
+    pub origin_tip: Option<CommitId>,
     /// The reason why origin cannot be followed or pushed to.
     #[n(4)]
     pub problem: Option<String>,
     /// The merge queue: accepted tasks, in the order in which they land.
     #[n(5)]
-    pub queue: Vec<u64>,
+    pub queue: Vec<TaskId>,
     /// The profile that reviews each submission before its approver. State version 11.
     #[n(6)]
     pub reviewer: Option<String>,
@@ -123,7 +123,7 @@ pub struct Holder {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn repository(state: &dyn Read, id: &str) -> Result<Option<Repository>, Fault> {
+pub fn repository(state: &dyn Read, id: &RepoId) -> Result<Option<Repository>, Fault> {
     REPOS.get(state, id)
 }
 
@@ -147,7 +147,7 @@ pub fn by_name(state: &dyn Read, name: &str) -> Result<Option<Repository>, Fault
 /// Returns the kept tasks that were ever assigned in a repository, unfinished ones first.
 pub fn tasks_of<'a>(
     state: &'a dyn Read,
-    repo: &str,
+    repo: &RepoId,
 ) -> impl Iterator<Item = Result<Task, Fault>> + use<'a> {
     let range = REPO_TASKS.prefix_range::<String>(repo);
     REPO_TASKS.keys(state, range, Direction::Forward).map(move |key| TASKS.require(state, key?.2))
@@ -156,8 +156,8 @@ pub fn tasks_of<'a>(
 /// Returns the numbers of the unfinished tasks that were assigned in an added repository.
 pub(crate) fn active_tasks<'a>(
     state: &'a dyn Read,
-    repo: &str,
-) -> impl Iterator<Item = Result<u64, Fault>> + use<'a> {
+    repo: &RepoId,
+) -> impl Iterator<Item = Result<TaskId, Fault>> + use<'a> {
     let range = REPO_TASKS.prefix_range::<(String, u8)>((repo, ACTIVE_TASKS));
     REPO_TASKS.keys(state, range, Direction::Forward).map(|key| Ok(key?.2))
 }
@@ -166,14 +166,14 @@ pub(crate) fn active_tasks<'a>(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn workers(state: &dyn Read, repo: &str) -> Result<Vec<NodeId>, Fault> {
+pub fn workers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
     let configs = tasks::worker_configs(state)?.into_iter();
     let workers = configs.filter(|(_, config)| config.offer_in(repo).is_some());
     Ok(workers.map(|(node, _)| node).collect())
 }
 
 /// Returns a repository, or a `NotFound` refusal.
-pub(crate) fn existing(state: &dyn Read, id: &str) -> Result<Repository, CommandError> {
+pub(crate) fn existing(state: &dyn Read, id: &RepoId) -> Result<Repository, CommandError> {
     Ok(repository(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Repository, id))?)
 }
 
@@ -203,7 +203,7 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
         }
         RepoCommand::MoveHead { repo, from, to } => move_head(context, &repo, &from, &to),
         RepoCommand::PushResult { task, from, base, result } => {
-            tasks::push_result(context, task, from.as_deref(), &base, &result)
+            tasks::push_result(context, task, from.as_ref(), &base, &result)
         }
         RepoCommand::SetOrigin { repo, tip, problem } => {
             refs::set_origin(context, &repo, tip, problem)

@@ -57,17 +57,15 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::clock::Clock;
-use crate::codec;
 use crate::command::{Command, DueKind};
 use crate::context::CommandError;
 use crate::due::{self, Due};
-use crate::entry::{Actor, Answered, Entry, NodeId, RequestId};
+use crate::entry::{Actor, Answered, Entry, RequestId};
 use crate::event::Event;
-use crate::limits;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::tables;
+use crate::{NodeId, codec, limits, tables};
 
 /// If more counters than this have to be swept, they are scanned rather than looked up one by one.
 const POINT_SWEEP_MAX: u64 = 512;
@@ -428,7 +426,7 @@ fn forget_hour(state: &mut dyn Store, hour: u64) -> Result<(usize, bool), Fault>
 
 /// Deletes records of a removed member; returns how many, or 0 once all are gone.
 pub(crate) fn forget_node(state: &mut dyn Store, node: NodeId) -> Result<usize, Fault> {
-    let range = tables::NODE_RECORDS.prefix_range::<u64>(node);
+    let range = tables::NODE_RECORDS.prefix_range::<NodeId>(node);
     let keys: Vec<_> = tables::NODE_RECORDS
         .keys(state, range, Direction::Forward)
         .take(limits::FIRE_ROWS_MAX.saturating_sub(8))
@@ -450,7 +448,7 @@ mod tests {
     fn refusal_text_is_excluded_from_digests() {
         let value = |call: u8, outcome| codec::encode_value(&Record { hash: [call; 16], outcome });
         let refused = |what: &str| Outcome::Refused(Rejection::conflict(what));
-        let key = tables::NODE_RECORDS.key((1, 2, 3));
+        let key = tables::NODE_RECORDS.key((NodeId(1), 2, 3));
         let compared = refused_code(&key, &value(1, refused("is taken")));
         assert!(compared.is_some());
         assert_eq!(compared, refused_code(&key, &value(1, refused("is not free"))));

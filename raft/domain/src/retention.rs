@@ -21,7 +21,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tasks::{self, Task};
-use crate::{conversations, events, limits, people, rooms, tables};
+use crate::{TaskId, conversations, events, limits, people, rooms, tables};
 
 /// The periods, and the next step of their cleanup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -118,7 +118,7 @@ fn is_expired_task(state: &dyn Read, task: &Task, cutoff: u64) -> Result<bool, F
     {
         return Ok(false);
     }
-    let range = tables::DEPENDENTS.prefix_range::<u64>(task.id);
+    let range = tables::DEPENDENTS.prefix_range::<TaskId>(task.id);
     for key in tables::DEPENDENTS.keys(state, range, Direction::Forward) {
         if tasks::task(state, key?.1)?.is_some_and(|other| other.finished_tick.is_none()) {
             return Ok(false);
@@ -196,7 +196,7 @@ pub(crate) fn step(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     let Schedule { periods, position, .. } = tables::RETENTION.require(context.state, ())?;
     let tick = context.now.tick;
     let (removed, next) = match (position, cutoff(tick, periods.days)) {
-        (Position::Tasks(from), Some(cutoff)) => remove_task(context, from, cutoff)?,
+        (Position::Tasks(from), Some(cutoff)) => remove_task(context, TaskId(from), cutoff)?,
         (Position::Tasks(_), None) => remove_meeting(context, 0, periods.meeting_days)?,
         (Position::Meetings(from), _) => remove_meeting(context, from, periods.meeting_days)?,
         (Position::Events, Some(cutoff)) => {
@@ -213,14 +213,14 @@ pub(crate) fn step(context: &mut Context<'_>) -> Result<Reply, CommandError> {
 /// The number of things that a step deleted, and the place of the next step, if there is one.
 type Progress = (usize, Option<Position>);
 
-fn remove_task(context: &mut Context<'_>, from: u64, cutoff: u64) -> Result<Progress, Fault> {
+fn remove_task(context: &mut Context<'_>, from: TaskId, cutoff: u64) -> Result<Progress, Fault> {
     let (mut found, mut next) = (None, Position::Meetings(0));
     let state = &*context.state;
     let range = KeyRange { start: tables::TASKS.key(from), ..tables::TASKS.all() };
     let rows = tables::TASKS.rows(state, range, Direction::Forward);
     for row in rows.take(limits::CLEANUP_SCAN_ROWS_MAX) {
         let (id, task) = row?;
-        next = Position::Tasks(id.saturating_add(1));
+        next = Position::Tasks(id.0.saturating_add(1));
         if is_expired_task(state, &task, cutoff)? {
             found = Some(task);
             break;

@@ -8,15 +8,15 @@ use crate::clock::{self, Clock};
 use crate::command::{Command, DueKind, SystemCommand};
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
-use crate::entry::{Entry, NodeId};
+use crate::entry::Entry;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::{
-    FIRST_VERSION, SUPPORTED, VERSION_CALLER_INDEXES, agents, alarms, bodies, chat, cluster,
-    conversations, decisions, events, limits, mail, meetings, profiles, requests, retention,
-    tables, tasks,
+    FIRST_VERSION, NodeId, SUPPORTED, VERSION_CALLER_INDEXES, agents, alarms, bodies, chat,
+    cluster, conversations, decisions, events, limits, mail, meetings, profiles, requests,
+    retention, tables, tasks,
 };
 
 /// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.

@@ -19,7 +19,6 @@ use crate::bus::Agent;
 use crate::chat::{Cursor, Message, Pruning, RoomState};
 use crate::clock::Clock;
 use crate::cluster::{ClusterRow, Invite, Member, Signers, Voters};
-use crate::codec;
 use crate::command::agents::{Grantee, Level, Terms};
 use crate::conversations::nodes::NodeRow;
 use crate::conversations::turns::{EndedTurns, Watch};
@@ -44,15 +43,16 @@ use crate::rooms::gates::{Round, SpeakerState};
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tasks::{History, Step, Task, TaskTotals, WorkerConfig};
 use crate::tokens::Token;
+use crate::{NodeId, RepoId, TaskId, codec};
 
 /// The cluster clock, one row.
 pub(crate) const CLOCK: Table<(), Clock> = Table::new(0x01);
 /// The state version, one row.
 pub(crate) const VERSION: Table<(), u32> = Table::new(0x02);
 /// Records of node ids: node, boot, counter.
-pub(crate) const NODE_RECORDS: Table<(u64, u64, u64), Record> = Table::new(0x03);
+pub(crate) const NODE_RECORDS: Table<(NodeId, u64, u64), Record> = Table::new(0x03);
 /// The low watermark of each node's answered requests.
-pub(crate) const WATERMARKS: Table<u64, Watermark> = Table::new(0x04);
+pub(crate) const WATERMARKS: Table<NodeId, Watermark> = Table::new(0x04);
 /// Records of client ids: actor, id.
 pub(crate) const CLIENT_RECORDS: Table<(String, String), Record> = Table::new(0x05);
 /// The number of client ids of each actor.
@@ -71,7 +71,7 @@ pub(crate) const CONTENT: u8 = 0x10;
 /// The cluster, one row.
 pub(crate) const CLUSTER: Table<(), ClusterRow> = Table::new(0x10);
 /// Members by node id.
-pub(crate) const MEMBERS: Table<u64, Member> = Table::new(0x11);
+pub(crate) const MEMBERS: Table<NodeId, Member> = Table::new(0x11);
 /// Invites by the public part of their code.
 pub(crate) const INVITES: Table<String, Invite> = Table::new(0x12);
 /// The last recorded voters, one row.
@@ -104,7 +104,7 @@ pub(crate) const MESSAGES: Table<(RoomKey, u64), Message> = Table::new(0x21);
 /// Cursors: room, reader.
 pub(crate) const CURSORS: Table<(RoomKey, String), Cursor> = Table::new(0x22);
 /// The state of nodes, if anything was recorded.
-pub(crate) const NODES: Table<u64, NodeRow> = Table::new(0x23);
+pub(crate) const NODES: Table<NodeId, NodeRow> = Table::new(0x23);
 /// The last pruning of the global chat, one row.
 pub(crate) const PRUNING: Table<(), Pruning> = Table::new(0x24);
 /// The instances that are not in [`ACTIVITY`], in the same order.
@@ -178,15 +178,15 @@ pub(crate) const MEETING_READERS: Table<String, u64> = Table::new(0x4a);
 pub(crate) const JOINED_MEETINGS: Table<(String, u64), String> = Table::new(0x4b);
 
 /// Tasks by number.
-pub(crate) const TASKS: Table<u64, Task> = Table::new(0x50);
+pub(crate) const TASKS: Table<TaskId, Task> = Table::new(0x50);
 /// Tasks by status: the status' number, the task's.
-pub(crate) const TASKS_BY_STATUS: Table<(u8, u64), ()> = Table::new(0x51);
+pub(crate) const TASKS_BY_STATUS: Table<(u8, TaskId), ()> = Table::new(0x51);
 /// Unfinished tasks by target: target, the task's number.
-pub(crate) const TASK_TARGETS: Table<(String, u64), ()> = Table::new(0x52);
+pub(crate) const TASK_TARGETS: Table<(String, TaskId), ()> = Table::new(0x52);
 /// The counter of tasks, one row.
 pub(crate) const TASK_TOTALS: Table<(), TaskTotals> = Table::new(0x53);
 /// Texts of tasks, by the task's number.
-pub(crate) const TASK_TEXTS: Table<u64, String> = Table::new(0x54);
+pub(crate) const TASK_TEXTS: Table<TaskId, String> = Table::new(0x54);
 
 /// Inboxes by conversation.
 pub(crate) const INBOXES: Table<String, Inbox> = Table::new(0x56);
@@ -202,19 +202,20 @@ pub(crate) const SENT: Table<(String, u64), ()> = Table::new(0x5a);
 pub(crate) const MAIL_TOTALS: Table<(), MailTotals> = Table::new(0x5b);
 /// Inboxes with unread mail: the reader's node, the uptime at which the mail will have been unread
 /// for a day, whose inbox.
-pub(crate) const UNREAD: Table<(u64, u64, String), ()> = Table::new(0x5c);
+pub(crate) const UNREAD: Table<(NodeId, u64, String), ()> = Table::new(0x5c);
 
 /// The access levels granted for a machine's agents, by its node. A machine without such grants has
 /// no row.
-pub(crate) const ACCESS_LEVELS: Table<u64, BTreeMap<Grantee, Level>> = Table::new(0x60);
+pub(crate) const ACCESS_LEVELS: Table<NodeId, BTreeMap<Grantee, Level>> = Table::new(0x60);
 /// Approvals: the node of the agent's machine, the approval's id.
-pub(crate) const APPROVALS: Table<(u64, String), Approval> = Table::new(0x61);
+pub(crate) const APPROVALS: Table<(NodeId, String), Approval> = Table::new(0x61);
 /// The owners of moved sessions: the agent, the session.
 pub(crate) const SESSION_OWNERS: Table<(String, String), SessionOwner> = Table::new(0x62);
 /// The same as [`ACCESS_LEVELS`] for fine-grained permissions. No grantee is in both.
-pub(crate) const FINE_GRAINED_GRANTS: Table<u64, BTreeMap<Grantee, Terms>> = Table::new(0x63);
+pub(crate) const FINE_GRAINED_GRANTS: Table<NodeId, BTreeMap<Grantee, Terms>> = Table::new(0x63);
 /// Temporary grants by the granting machine; each hides the permanent grant of its grantee.
-pub(crate) const TEMPORARY_GRANTS: Table<u64, BTreeMap<Grantee, TemporaryGrant>> = Table::new(0x64);
+pub(crate) const TEMPORARY_GRANTS: Table<NodeId, BTreeMap<Grantee, TemporaryGrant>> =
+    Table::new(0x64);
 
 /// Counters by name.
 pub(crate) const TALLY: Table<String, u64> = Table::new(0x68);
@@ -233,17 +234,17 @@ pub(crate) const LESSONS: Table<u64, Lesson> = Table::new(0x6e);
 
 /// Tasks of the board by stage: the stage's number, the task's. Ready ones that need no idle
 /// candidate are also under 255.
-pub(crate) const STAGES: Table<(u8, u64), ()> = Table::new(0x70);
+pub(crate) const STAGES: Table<(u8, TaskId), ()> = Table::new(0x70);
 /// Tasks in progress: worker, task.
-pub(crate) const IN_PROGRESS: Table<(String, u64), ()> = Table::new(0x71);
+pub(crate) const IN_PROGRESS: Table<(String, TaskId), ()> = Table::new(0x71);
 /// Dependents: the task, the task that depends on it.
-pub(crate) const DEPENDENTS: Table<(u64, u64), ()> = Table::new(0x72);
+pub(crate) const DEPENDENTS: Table<(TaskId, TaskId), ()> = Table::new(0x72);
 /// The history of each task: the task, a number from 1.
-pub(crate) const STEPS: Table<(u64, u64), Step> = Table::new(0x73);
+pub(crate) const STEPS: Table<(TaskId, u64), Step> = Table::new(0x73);
 /// The outcomes of each conversation's past tasks.
 pub(crate) const HISTORIES: Table<String, History> = Table::new(0x74);
 /// The configuration of worker machines, by node.
-pub(crate) const WORKER_CONFIGS: Table<u64, WorkerConfig> = Table::new(0x75);
+pub(crate) const WORKER_CONFIGS: Table<NodeId, WorkerConfig> = Table::new(0x75);
 /// Alarms: wall-clock time, kind, number.
 pub(crate) const ALARMS: Table<(u64, u8, u64), ()> = Table::new(0x76);
 /// The tick of the timer for the earliest alarm, one row.
@@ -257,9 +258,9 @@ pub(crate) const BROADCASTS: Table<(u64, u64, String), String> = Table::new(0x79
 pub(crate) const BROADCAST_ORDER: Table<u64, (u64, u64, String)> = Table::new(0x7a);
 
 /// Repositories by id.
-pub(crate) const REPOS: Table<String, Repository> = Table::new(0x7b);
+pub(crate) const REPOS: Table<RepoId, Repository> = Table::new(0x7b);
 /// The tasks that were assigned in each repository: its id, the group of the task, the task.
-pub(crate) const REPO_TASKS: Table<(String, u8, u64), ()> = Table::new(0x7c);
+pub(crate) const REPO_TASKS: Table<(RepoId, u8, TaskId), ()> = Table::new(0x7c);
 
 /// The webhooks of people, by number.
 pub(crate) const NOTIFICATION_TARGETS: Table<u64, Target> = Table::new(0x7d);
@@ -277,14 +278,14 @@ pub(crate) const TOKEN_CALLERS: Table<String, u64> = Table::new(0x82);
 /// The client processes of each token name with their conversations, newest first.
 pub(crate) const TOKEN_PROCESSES: Table<String, Vec<(String, String)>> = Table::new(0x83);
 /// The addresses at which each node accepts tokens over TLS.
-pub(crate) const TOKEN_LISTENERS: Table<u64, Vec<String>> = Table::new(0x84);
+pub(crate) const TOKEN_LISTENERS: Table<NodeId, Vec<String>> = Table::new(0x84);
 
 /// Profiles by name.
 pub(crate) const PROFILES: Table<String, Profile> = Table::new(0x90);
 /// The mentions of profiles that have no answer yet, by number.
 pub(crate) const MENTIONS: Table<u64, Mention> = Table::new(0x91);
 /// The unfinished tasks that name a profile: the profile, the task.
-pub(crate) const PROFILE_TASKS: Table<(String, u64), ()> = Table::new(0x92);
+pub(crate) const PROFILE_TASKS: Table<(String, TaskId), ()> = Table::new(0x92);
 
 /// The retention periods and the position of their cleanup; one row, missing if both are off.
 pub(crate) const RETENTION: Table<(), Schedule> = Table::new(0x98);

@@ -73,10 +73,10 @@ use crate::clock::Clock;
 use crate::command::BoardCommand;
 use crate::command::tasks::TaskStatus;
 use crate::context::{CommandError, Context};
-use crate::limits;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::tables;
+use crate::{TaskId, limits, tables};
+
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::card::index_keys;
 pub use crate::tasks::code::{Code, last_check, overlaps};
@@ -117,7 +117,7 @@ pub(crate) use crate::tasks::workers::{
 pub struct Task {
     /// Its number, from 1.
     #[n(0)]
-    pub id: u64,
+    pub id: TaskId,
     /// The projection of [`Task::stage`]. Without criteria, the row stores its stage only here.
     #[n(1)]
     pub status: TaskStatus,
@@ -245,7 +245,7 @@ pub struct Page {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn task(state: &dyn Read, id: u64) -> Result<Option<Task>, Fault> {
+pub fn task(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fault> {
     tables::TASKS.get(state, id)
 }
 
@@ -253,7 +253,7 @@ pub fn task(state: &dyn Read, id: u64) -> Result<Option<Task>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn text(state: &dyn Read, id: u64) -> Result<Option<String>, Fault> {
+pub fn text(state: &dyn Read, id: TaskId) -> Result<Option<String>, Fault> {
     tables::TASK_TEXTS.get(state, id)
 }
 
@@ -267,7 +267,7 @@ pub fn text(state: &dyn Read, id: u64) -> Result<Option<String>, Fault> {
 pub fn list(
     state: &dyn Read,
     status: Option<TaskStatus>,
-    before: Option<u64>,
+    before: Option<TaskId>,
     limit: usize,
 ) -> Result<Page, Fault> {
     let mut page = Page::default();
@@ -350,8 +350,8 @@ pub fn list_stage(state: &dyn Read, stage: Stage, limit: usize) -> Result<Page, 
 }
 
 /// Returns a task's history, newest first.
-pub fn steps(state: &dyn Read, task: u64) -> impl Iterator<Item = Result<Step, Fault>> {
-    let range = tables::STEPS.prefix_range::<u64>(task);
+pub fn steps(state: &dyn Read, task: TaskId) -> impl Iterator<Item = Result<Step, Fault>> {
+    let range = tables::STEPS.prefix_range::<TaskId>(task);
     tables::STEPS.rows(state, range, Direction::Reverse).map(|row| Ok(row?.1))
 }
 
@@ -359,7 +359,7 @@ pub fn steps(state: &dyn Read, task: u64) -> impl Iterator<Item = Result<Step, F
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn last_submission(state: &dyn Read, task: u64) -> Result<Option<Step>, Fault> {
+pub fn last_submission(state: &dyn Read, task: TaskId) -> Result<Option<Step>, Fault> {
     steps(state, task)
         .find(|step| !step.as_ref().is_ok_and(|it| it.kind != StepKind::Submitted))
         .transpose()
@@ -380,13 +380,17 @@ fn load(state: &dyn Read, worker: &str) -> Result<usize, Fault> {
 }
 
 /// Returns a task's dependents.
-fn dependents(state: &dyn Read, task: u64) -> Result<Vec<u64>, Fault> {
-    let range = tables::DEPENDENTS.prefix_range::<u64>(task);
+fn dependents(state: &dyn Read, task: TaskId) -> Result<Vec<TaskId>, Fault> {
+    let range = tables::DEPENDENTS.prefix_range::<TaskId>(task);
     tables::DEPENDENTS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
 }
 
 /// Returns the newest unfinished task with this target, other than `but`.
-pub(crate) fn with_target(state: &dyn Read, target: &str, but: u64) -> Result<Option<u64>, Fault> {
+pub(crate) fn with_target(
+    state: &dyn Read,
+    target: &str,
+    but: TaskId,
+) -> Result<Option<TaskId>, Fault> {
     let range = tables::TASK_TARGETS.prefix_range::<String>(target);
     let mut found = None;
     for key in tables::TASK_TARGETS.keys(state, range, Direction::Reverse) {
@@ -402,7 +406,7 @@ pub(crate) fn with_target(state: &dyn Read, target: &str, but: u64) -> Result<Op
 fn newest<'a>(
     state: &'a dyn Read,
     status: Option<TaskStatus>,
-    before: Option<u64>,
+    before: Option<TaskId>,
 ) -> impl Iterator<Item = Result<Task, Fault>> + 'a {
     let (all, of_status) = match status {
         None => (Some(until(tables::TASKS.all(), before.map(|id| tables::TASKS.key(id)))), None),

@@ -1,9 +1,8 @@
 //! Limits that no test could reach by filling them up: the counters are set close to them.
 
-use alloc::format;
 use alloc::string::String;
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use crate::bodies::Storage;
 use crate::cluster::Member;
@@ -19,8 +18,8 @@ use crate::conversations::Totals;
 use crate::mail::{Inbox, MailTotals};
 use crate::tasks::TaskTotals;
 use crate::{
-    Actor, Answered, Command, Entry, MemoryStore, Proposal, Rejection, Reply, RequestId, Stamp,
-    apply, limits, tables,
+    Actor, Answered, Command, Entry, MemoryStore, NodeId, Proposal, Rejection, Reply, RequestId,
+    Stamp, apply, limits, tables,
 };
 
 fn run(
@@ -32,10 +31,10 @@ fn run(
     let actor = if id.is_empty() { Actor::Node } else { Actor::Caller(id.into()) };
     let entry = Entry {
         index,
-        stamp: Stamp { tick: index, at: index, node: 1 },
+        stamp: Stamp { tick: index, at: index, node: NodeId(1) },
         proposal: Proposal {
             version: 1,
-            request: RequestId::Node { node: 1, boot: 0, counter: index },
+            request: RequestId::Node { node: NodeId(1), boot: 0, counter: index },
             actor,
             answered: Answered { boot: 0, below: 0 },
             not_after: u64::MAX,
@@ -216,9 +215,9 @@ fn all_storage_limits_give_the_same_refusal() {
         ..tables::STORAGE.get(&state, ()).unwrap().unwrap()
     };
     tables::STORAGE.put(&mut state, (), &storage).unwrap();
-    let first = tables::MEMBERS.get(&state, 1).unwrap().unwrap();
+    let first = tables::MEMBERS.get(&state, NodeId(1)).unwrap().unwrap();
     for number in 1..limits::MEMBERS_MAX {
-        let id = 100 + u64::try_from(number).unwrap();
+        let id = NodeId(100 + u64::try_from(number).unwrap());
         let member = Member { id, name: format!("m-{number}"), ..first.clone() };
         tables::MEMBERS.put(&mut state, id, &member).unwrap();
     }

@@ -20,7 +20,6 @@ use crate::alarms::{self, Alarm};
 use crate::command::board::TimeSpec;
 use crate::command::tokens::{TokenCommand, TokenSpec};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::limits::tokens as limits;
 use crate::rejection::{EntityKind, Rejection};
@@ -31,7 +30,7 @@ pub use crate::tokens::callers::{caller_id, conversation_of_process, online_agen
 pub(crate) use crate::tokens::callers::{
     count_caller, forget_caller, is_counted, may_be_online, refuse_actor, token_at_version,
 };
-use crate::{chat, conversations, events, people, profiles};
+use crate::{NodeId, chat, conversations, events, people, profiles};
 
 /// The number of hex digits of a SHA-256 hash.
 const HASH_DIGITS: usize = 64;

@@ -129,5 +129,5 @@ impl Core {
 
 /// Returns the answer that stands for a missing one, after which the proposal is retried.
 fn unanswered(maybe_written: bool) -> Answer {
-    Answer::NotLeader { leader: 0, maybe_written }
+    Answer::NotLeader { leader: NodeId(0), maybe_written }
 }

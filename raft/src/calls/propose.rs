@@ -501,9 +501,9 @@ impl Core {
                 Answer::Proposed { index, outcome: outcome.into(), accepts_batches: Some(true) }
             }
             Attempt::NotLeader(leader) => {
-                Answer::NotLeader { leader: leader.unwrap_or(0), maybe_written: false }
+                Answer::NotLeader { leader: leader.unwrap_or(NodeId(0)), maybe_written: false }
             }
-            Attempt::MaybeWritten => Answer::NotLeader { leader: 0, maybe_written: true },
+            Attempt::MaybeWritten => Answer::NotLeader { leader: NodeId(0), maybe_written: true },
             Attempt::Declined(rejection) => {
                 let outcome = Err(rejection).into();
                 Answer::Proposed { index: DECLINED, outcome, accepts_batches: Some(true) }
@@ -570,7 +570,9 @@ fn attempt_from_answer(answer: Answer) -> Attempt {
             Attempt::Applied { index, outcome: outcome.into() }
         }
         Answer::NotLeader { maybe_written: true, .. } => Attempt::MaybeWritten,
-        Answer::NotLeader { leader, .. } => Attempt::NotLeader((leader > 0).then_some(leader)),
+        Answer::NotLeader { leader, .. } => {
+            Attempt::NotLeader((leader > NodeId(0)).then_some(leader))
+        }
         Answer::Failed { text, retryable: false, .. } => Attempt::Refused(text),
         Answer::Failed { text, .. } => {
             tracing::warn!("proposal: the leader could not do it: {text}");

@@ -101,7 +101,7 @@ impl Core {
             };
             match self.ask_leader_at(leader, call, timeout).await {
                 Ok(Answer::NotLeader { leader, maybe_written }) => {
-                    suggested = (leader > 0 && leader != self.node).then_some(leader);
+                    suggested = (leader > NodeId(0) && leader != self.node).then_some(leader);
                     last = "the leader has just changed".to_owned();
                     if maybe_written && !is_repeatable(call) {
                         return Err(last);
@@ -194,7 +194,7 @@ impl Core {
 
     /// Marks the leader as lost if a failed call shows that it is unreachable.
     fn record_failed_call(&self, leader: NodeId, error: &CallError) {
-        tracing::debug!(leader, "{error}");
+        tracing::debug!(leader = leader.0, "{error}");
         let unreached = match error {
             CallError::Unreachable { .. } => true,
             // A node that is merely slow still answers pings.
@@ -308,8 +308,9 @@ impl Core {
         let mut asking: FuturesUnordered<_> = asking.collect();
         while let Some(answer) = asking.next().await {
             let Ok(Answer::Pong { leader }) = answer else { continue };
-            let is_new =
-                leader > 0 && leader != self.node && self.reach.lost_leader() != Some(leader);
+            let is_new = leader > NodeId(0)
+                && leader != self.node
+                && self.reach.lost_leader() != Some(leader);
             if is_new {
                 return Some(Leader::Other(leader));
             }
@@ -335,7 +336,7 @@ impl Core {
         if self.is_leaving() {
             return failed("this node is about to stop or to sleep");
         }
-        Answer::Pong { leader: self.leader().unwrap_or(0) }
+        Answer::Pong { leader: self.leader().unwrap_or(NodeId(0)) }
     }
 
     /// Returns whether this node leads, or has received an append within the failover time.

@@ -210,8 +210,8 @@ mod tests {
     use super::*;
 
     fn settled(voters: u64) -> Settled {
-        let leader = LeaderId { term: 3, node_id: 1 };
-        Settled { leader, commit: 9, other_voters: (2..=voters).collect() }
+        let leader = LeaderId { term: 3, node_id: NodeId(1) };
+        Settled { leader, commit: 9, other_voters: (2..=voters).map(NodeId).collect() }
     }
 
     #[test]
@@ -223,7 +223,10 @@ mod tests {
     #[test]
     fn vote_for_another_node_of_the_same_term_confirms_nothing() {
         let chosen = |term, node| settled(3).is_chosen_by(WireVote { term, node, committed: true });
-        assert_eq!([chosen(3, 1), chosen(3, 2), chosen(4, 1)], [true, false, false]);
+        assert_eq!(
+            [chosen(3, NodeId(1)), chosen(3, NodeId(2)), chosen(4, NodeId(1))],
+            [true, false, false]
+        );
     }
 
     #[test]
@@ -233,7 +236,7 @@ mod tests {
             #[n(8)]
             ReadIndex,
         }
-        let vote = WireVote { term: 3, node: 1, committed: true };
+        let vote = WireVote { term: 3, node: NodeId(1), committed: true };
         decode::<OlderCall>(&encode(&Call::ReadIndex(Some(vote)))).unwrap();
         let call = decode::<Call>(&encode(&OlderCall::ReadIndex)).unwrap();
         assert!(matches!(call, Call::ReadIndex(None)), "{call:?}");

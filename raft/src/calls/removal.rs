@@ -162,18 +162,19 @@ fn unsettled(node: NodeId) -> Rejection {
 mod tests {
     use super::*;
 
-    fn situation(voters: &[&[NodeId]], members: &[NodeId], answering: &[NodeId]) -> RemovalInput {
+    fn situation(voters: &[&[u64]], members: &[u64], answering: &[u64]) -> RemovalInput {
         RemovalInput {
-            voters: voters.iter().map(|set| set.iter().copied().collect()).collect(),
-            recorded: voters.last().unwrap().to_vec(),
-            members: members.iter().copied().collect(),
-            answering: answering.iter().copied().collect(),
+            voters: voters.iter().map(|set| set.iter().copied().map(NodeId).collect()).collect(),
+            recorded: voters.last().unwrap().iter().copied().map(NodeId).collect(),
+            members: members.iter().copied().map(NodeId).collect(),
+            answering: answering.iter().copied().map(NodeId).collect(),
         }
     }
 
     #[test]
     fn remaining_voters_must_form_a_responsive_majority() {
-        let silent = |nodes: &[NodeId]| Some(Obstacle::Silent(nodes.to_vec()));
+        let silent =
+            |nodes: &[u64]| Some(Obstacle::Silent(nodes.iter().copied().map(NodeId).collect()));
         let unsettled = Some(Obstacle::Unsettled);
         for (what, situation, node, expected) in [
             ("one of three", situation(&[&[1, 2, 3]], &[1, 2, 3], &[1, 2, 3]), 2, None),
@@ -192,16 +193,18 @@ mod tests {
             ("the only voter", situation(&[&[1]], &[1, 3], &[1, 3]), 1, None),
             ("the last member", situation(&[&[1]], &[1], &[1]), 1, None),
         ] {
-            assert_eq!(situation.obstacle(node), expected, "{what}");
+            assert_eq!(situation.obstacle(NodeId(node)), expected, "{what}");
         }
         // Both sets of a change that is under way count.
         let changing = situation(&[&[1, 2, 3], &[1]], &[1, 3], &[1, 3]);
-        assert_eq!(changing.obstacle(3), Some(Obstacle::Unsettled));
+        assert_eq!(changing.obstacle(NodeId(3)), Some(Obstacle::Unsettled));
         let growing = situation(&[&[1], &[1, 2, 3]], &[1, 2, 3], &[1, 2]);
-        assert_eq!(growing.obstacle(2), Some(Obstacle::Silent(vec![3])));
+        assert_eq!(growing.obstacle(NodeId(2)), silent(&[3]));
         // The state does not record it as the only voter yet, and would allow the removal.
-        let unrecorded =
-            RemovalInput { recorded: vec![1, 2, 3], ..situation(&[&[1]], &[1, 3], &[1, 3]) };
-        assert_eq!(unrecorded.obstacle(1), Some(Obstacle::Unsettled));
+        let unrecorded = RemovalInput {
+            recorded: [1, 2, 3].map(NodeId).into(),
+            ..situation(&[&[1]], &[1, 3], &[1, 3])
+        };
+        assert_eq!(unrecorded.obstacle(NodeId(1)), Some(Obstacle::Unsettled));
     }
 }

@@ -20,7 +20,7 @@ pub(crate) fn format_request_id(id: &RequestId) -> String {
 pub(crate) fn parse_request_id(text: &str) -> Option<RequestId> {
     let mut parts = text.strip_prefix('n')?.splitn(3, '.').map(str::parse::<u64>);
     let (node, boot, counter) = (parts.next()?.ok()?, parts.next()?.ok()?, parts.next()?.ok()?);
-    Some(RequestId::Node { node, boot, counter })
+    Some(RequestId::Node { node: NodeId(node), boot, counter })
 }
 
 /// Explains why a node-generated id cannot be used here, and gives the fix. `own` is this node.

@@ -44,10 +44,11 @@ fn slowest(status: &Status) -> Option<(&MemberStatus, u64)> {
 mod tests {
     use super::*;
     use crate::messages::status::MemberRole;
+    use nexus_domain::NodeId;
 
     fn member(name: &str, state: MemberState, lag: u64) -> MemberStatus {
         MemberStatus {
-            id: 1,
+            id: NodeId(1),
             name: name.into(),
             role: MemberRole::Voter,
             state,

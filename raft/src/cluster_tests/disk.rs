@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join;
+use nexus_domain::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::wait_for;
@@ -21,7 +22,7 @@ async fn a_leader_whose_disk_hangs_hands_over_and_every_write_is_answered() {
 
     let here = one.post("mcp-one", "where the disk hangs");
     let there = async {
-        let another = |leader: &Option<u64>| leader.is_some_and(|leader| leader != one.id());
+        let another = |leader: &Option<NodeId>| leader.is_some_and(|leader| leader != one.id());
         wait_for("another leader", || two.core.leader(), another).await;
         two.post("mcp-two", "elsewhere").await
     };

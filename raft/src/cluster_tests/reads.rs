@@ -1,5 +1,6 @@
 //! Reads that are confirmed by the voters' durable votes.
 
+use nexus_domain::NodeId;
 use nexus_rt::lock;
 
 use super::world::{Node, World, number};
@@ -40,7 +41,7 @@ async fn deposed_leader_serves_no_fresh_read() {
     two.register("mcp-two").await.unwrap();
     confirmed_index(old).await;
     world.net.partition(&[old.id()], &[two.id(), three.id()]);
-    let is_new = |leader: &Option<u64>| leader.is_some_and(|leader| leader != old.id());
+    let is_new = |leader: &Option<NodeId>| leader.is_some_and(|leader| leader != old.id());
     wait_for("a new leader", || two.core.leader(), is_new).await;
     let posted = two.post("mcp-two", "after the election").await.unwrap();
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::command::Room;
-use nexus_domain::{chat, cluster, digest, invariants};
+use nexus_domain::{NodeId, chat, cluster, digest, invariants};
 use nexus_rt::{Clock as _, Jobs, SystemClock};
 use openraft::ChangeMembers;
 use tempfile::TempDir;
@@ -51,7 +51,7 @@ async fn assert_resumes(folder: &TempDir, made: &Rebuilt, count: u64) {
     let config = config(folder.path(), "new", Arc::new(SystemClock));
     let node = Node::open(config, Start::Resume).await.unwrap();
     assert!(node.cluster.ready(TIMEOUT).await, "{:?}", node.cluster.local_status());
-    assert_eq!(node.cluster.node(), made.index + 1, "ids are never used again");
+    assert_eq!(node.cluster.node(), NodeId(made.index + 1), "ids are never used again");
     assert_eq!(messages(&node), count);
     node.register("mcp-a").await;
     node.post("mcp-a", 3, 10).await;

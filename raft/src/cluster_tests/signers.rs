@@ -1,5 +1,6 @@
 //! Several signers can admit machines, and a removed signer cannot.
 
+use nexus_domain::NodeId;
 use rustls::pki_types::CertificateDer;
 
 use super::*;
@@ -8,7 +9,7 @@ use crate::messages::{Call, KnownMember};
 use crate::start::open::{MemberFile, save_member};
 
 /// Returns the holders of the current authority's key, and the authority's generation.
-fn holders(node: &Node) -> (Vec<u64>, u32) {
+fn holders(node: &Node) -> (Vec<NodeId>, u32) {
     let signers = node.cluster.read_local(|view| nexus_domain::cluster::signers(view)).unwrap();
     (signers.holders, signers.generation)
 }
@@ -23,7 +24,7 @@ async fn unadmitted_node(folder: &TempDir, stolen: &Authority, member: &Node) ->
     let (node, cluster) = (1_000_000, member.cluster.cluster_id());
     let key = NodeKey::generate().unwrap();
     let now = SystemClock.wall_millis();
-    let certificate = stolen.issue(node, &cluster, &key.public_key(), now).unwrap();
+    let certificate = stolen.issue(NodeId(node), &cluster, &key.public_key(), now).unwrap();
     let authority = stolen.certificate().clone();
     NodeIdentity::new(key, vec![certificate, authority.clone()])
         .unwrap()
@@ -37,7 +38,7 @@ async fn unadmitted_node(folder: &TempDir, stolen: &Authority, member: &Node) ->
         name: row.name,
     });
     let member = MemberFile {
-        node,
+        node: NodeId(node),
         cluster,
         name: "intruder".into(),
         authority: authority.to_vec(),

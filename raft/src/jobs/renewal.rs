@@ -129,6 +129,7 @@ fn renewed_identity(
 mod tests {
     use super::*;
     use crate::identity::{Authority, NodeKey};
+    use nexus_domain::NodeId;
 
     const NOW: u64 = 1_780_000_000_000;
     const DAY: u64 = 24 * 60 * 60 * 1000;
@@ -139,24 +140,24 @@ mod tests {
         let key = NodeKey::generate().unwrap();
         let issue =
             |node, key: &NodeKey, at| authority.issue(node, "c1", &key.public_key(), at).unwrap();
-        let chain = vec![issue(3, &key, NOW), authority.certificate().clone()];
+        let chain = vec![issue(NodeId(3), &key, NOW), authority.certificate().clone()];
         let old = NodeIdentity::new(key.duplicate().unwrap(), chain).unwrap();
         let renew =
             |certificate| renewed_identity(&old, certificate, authority.certificate().clone());
-        let renewed = renew(issue(3, &key, NOW + 200 * DAY)).unwrap();
+        let renewed = renew(issue(NodeId(3), &key, NOW + 200 * DAY)).unwrap();
         assert_eq!(renewed.chain()[1..], old.chain()[1..]);
         assert_eq!(renewed.subject().not_after, old.subject().not_after + 200 * DAY / 1000);
         let refused = |certificate| renew(certificate).unwrap_err();
-        let other = refused(issue(4, &key, NOW + DAY));
+        let other = refused(issue(NodeId(4), &key, NOW + DAY));
         assert!(other.contains("node 4"), "{other}");
-        let foreign = refused(issue(3, &NodeKey::generate().unwrap(), NOW + DAY));
+        let foreign = refused(issue(NodeId(3), &NodeKey::generate().unwrap(), NOW + DAY));
         assert!(foreign.contains("another key"), "{foreign}");
-        let early = refused(issue(3, &key, NOW - DAY));
+        let early = refused(issue(NodeId(3), &key, NOW - DAY));
         assert!(early.contains("clock"), "{early}");
 
         // A new authority may have been made in the same second.
         let next = Authority::generate("c1", NOW).unwrap();
-        let certificate = next.issue(3, "c1", &key.public_key(), NOW).unwrap();
+        let certificate = next.issue(NodeId(3), "c1", &key.public_key(), NOW).unwrap();
         let renewed = renewed_identity(&old, certificate, next.certificate().clone()).unwrap();
         assert!(
             is_issued_by(&renewed, next.certificate()) && !is_issued_by(&old, next.certificate())

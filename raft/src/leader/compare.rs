@@ -174,7 +174,7 @@ impl Core {
             Ok(Answer::Digest { kept }) => kept.map(Into::into),
             Ok(_) => None,
             Err(error) => {
-                tracing::debug!(node, index, "digest: request failed: {error}");
+                tracing::debug!(node = node.0, index, "digest: request failed: {error}");
                 None
             }
         }
@@ -321,25 +321,55 @@ mod tests {
         };
         for (what, all, expected) in [
             ("nobody", reported(&[]), Verdict::Same),
-            ("one alone", reported(&[(1, 7)]), Verdict::Same),
-            ("two alike", reported(&[(1, 7), (2, 7)]), Verdict::Same),
-            ("two that differ", reported(&[(1, 7), (2, 8)]), Verdict::Split),
-            ("one of three", reported(&[(1, 7), (2, 8), (3, 7)]), odd(7, &[2])),
-            ("the first of three", reported(&[(1, 8), (2, 7), (3, 7)]), odd(7, &[1])),
-            ("three ways", reported(&[(1, 7), (2, 8), (3, 9)]), Verdict::Split),
-            ("half and half", reported(&[(1, 7), (2, 7), (3, 8), (4, 8)]), Verdict::Split),
-            ("half is not a majority", reported(&[(1, 7), (2, 7), (3, 8), (4, 9)]), Verdict::Split),
+            ("one alone", reported(&[(NodeId(1), 7)]), Verdict::Same),
+            ("two alike", reported(&[(NodeId(1), 7), (NodeId(2), 7)]), Verdict::Same),
+            ("two that differ", reported(&[(NodeId(1), 7), (NodeId(2), 8)]), Verdict::Split),
+            (
+                "one of three",
+                reported(&[(NodeId(1), 7), (NodeId(2), 8), (NodeId(3), 7)]),
+                odd(7, &[NodeId(2)]),
+            ),
+            (
+                "the first of three",
+                reported(&[(NodeId(1), 8), (NodeId(2), 7), (NodeId(3), 7)]),
+                odd(7, &[NodeId(1)]),
+            ),
+            (
+                "three ways",
+                reported(&[(NodeId(1), 7), (NodeId(2), 8), (NodeId(3), 9)]),
+                Verdict::Split,
+            ),
+            (
+                "half and half",
+                reported(&[(NodeId(1), 7), (NodeId(2), 7), (NodeId(3), 8), (NodeId(4), 8)]),
+                Verdict::Split,
+            ),
+            (
+                "half is not a majority",
+                reported(&[(NodeId(1), 7), (NodeId(2), 7), (NodeId(3), 8), (NodeId(4), 9)]),
+                Verdict::Split,
+            ),
             (
                 "two odd ones of five, each in its way",
-                reported(&[(1, 7), (2, 8), (3, 7), (4, 9), (5, 7)]),
-                odd(7, &[2, 4]),
+                reported(&[
+                    (NodeId(1), 7),
+                    (NodeId(2), 8),
+                    (NodeId(3), 7),
+                    (NodeId(4), 9),
+                    (NodeId(5), 7),
+                ]),
+                odd(7, &[NodeId(2), NodeId(4)]),
             ),
         ] {
             assert_eq!(judge(&all), expected, "{what}");
         }
-        let bookkeeping =
-            BTreeMap::from([(1, digests(7, 1)), (2, digests(7, 2)), (3, digests(7, 1))]);
-        let expected = Verdict::Outliers { majority: digests(7, 1), outliers: BTreeSet::from([2]) };
+        let bookkeeping = BTreeMap::from([
+            (NodeId(1), digests(7, 1)),
+            (NodeId(2), digests(7, 2)),
+            (NodeId(3), digests(7, 1)),
+        ]);
+        let expected =
+            Verdict::Outliers { majority: digests(7, 1), outliers: BTreeSet::from([NodeId(2)]) };
         assert_eq!(judge(&bookkeeping), expected, "books count like content");
     }
 
@@ -363,35 +393,37 @@ mod tests {
 
     #[test]
     fn compared_index_is_not_requested_again() {
-        let boots = BTreeMap::from([(1, 4), (2, 9), (3, 5)]);
-        let reach = BTreeMap::from([(2, 130), (3, 120)]);
+        let boots = BTreeMap::from([(NodeId(1), 4), (NodeId(2), 9), (NodeId(3), 5)]);
+        let reach = BTreeMap::from([(NodeId(2), 130), (NodeId(3), 120)]);
         let mut compared = ComparisonState::default();
         compared.renew(128, &boots);
-        assert_eq!(compared.to_ask(&reach), [2], "3 does not have that entry yet");
-        compared.reported = BTreeMap::from([(1, (4, digests(7, 0))), (2, (9, digests(7, 0)))]);
-        let reach = BTreeMap::from([(2, 130), (3, 130)]);
+        assert_eq!(compared.to_ask(&reach), [NodeId(2)], "3 does not have that entry yet");
+        compared.reported =
+            BTreeMap::from([(NodeId(1), (4, digests(7, 0))), (NodeId(2), (9, digests(7, 0)))]);
+        let reach = BTreeMap::from([(NodeId(2), 130), (NodeId(3), 130)]);
         compared.renew(128, &boots);
-        assert_eq!(compared.to_ask(&reach), [3]);
-        compared.reported.insert(3, (5, digests(8, 0)));
-        compared.record(&BTreeSet::from([3]));
-        assert_eq!(compared.to_ask(&reach), [0_u64; 0], "nothing is new");
+        assert_eq!(compared.to_ask(&reach), [NodeId(3)]);
+        compared.reported.insert(NodeId(3), (5, digests(8, 0)));
+        compared.record(&BTreeSet::from([NodeId(3)]));
+        assert_eq!(compared.to_ask(&reach), [NodeId(0); 0], "nothing is new");
         let odd = |members: &[NodeId], index| {
             Some(Difference { index, majority: true, members: members.to_vec() })
         };
-        assert_eq!(compared.difference(), odd(&[3], 128));
+        assert_eq!(compared.difference(), odd(&[NodeId(3)], 128));
         // A member that has restarted reports its state again, at the same index.
-        compared.renew(128, &BTreeMap::from([(1, 4), (2, 10), (3, 5)]));
-        assert_eq!(compared.to_ask(&reach), [2]);
+        compared.renew(128, &BTreeMap::from([(NodeId(1), 4), (NodeId(2), 10), (NodeId(3), 5)]));
+        assert_eq!(compared.to_ask(&reach), [NodeId(2)]);
         // At the next index, all are asked. A member that is not compared there stays named.
         compared.renew(192, &boots);
-        let reach = BTreeMap::from([(2, 200)]);
-        assert_eq!(compared.to_ask(&reach), [2]);
-        compared.reported = BTreeMap::from([(1, (4, digests(1, 0))), (2, (9, digests(1, 0)))]);
+        let reach = BTreeMap::from([(NodeId(2), 200)]);
+        assert_eq!(compared.to_ask(&reach), [NodeId(2)]);
+        compared.reported =
+            BTreeMap::from([(NodeId(1), (4, digests(1, 0))), (NodeId(2), (9, digests(1, 0)))]);
         compared.record(&BTreeSet::new());
-        assert_eq!(compared.difference(), odd(&[3], 128));
+        assert_eq!(compared.difference(), odd(&[NodeId(3)], 128));
         // It was compared as equal, or removed.
         let mut removed = BTreeMap::clone(&boots);
-        removed.remove(&3);
+        removed.remove(&NodeId(3));
         compared.renew(192, &removed);
         assert_eq!(compared.difference(), None);
     }

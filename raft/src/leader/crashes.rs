@@ -25,7 +25,7 @@ pub(crate) async fn replace_if_crashed(core: Arc<Core>, leader: NodeId) {
     if !core.transport.is_port_closed(leader).await {
         return;
     }
-    tracing::info!(leader, "the leader's port is closed");
+    tracing::info!(leader = leader.0, "the leader's port is closed");
     for pause in [delay, RETRY_DELAY] {
         tokio::time::sleep(pause).await;
         if core.leader() != Some(leader) || core.reach.folder_is_refused() {
@@ -52,10 +52,11 @@ mod tests {
 
     #[test]
     fn surviving_voters_take_turns_from_the_highest_id() {
-        let delay = |node| campaign_delay(&[1, 4, 7, 9], 7, node);
-        assert_eq!(delay(9), Some(LEASE_MARGIN));
-        assert_eq!(delay(4), Some(LEASE_MARGIN + TURN));
-        assert_eq!(delay(1), Some(LEASE_MARGIN + 2 * TURN));
-        assert_eq!(delay(5), None);
+        let delay =
+            |node| campaign_delay(&[NodeId(1), NodeId(4), NodeId(7), NodeId(9)], NodeId(7), node);
+        assert_eq!(delay(NodeId(9)), Some(LEASE_MARGIN));
+        assert_eq!(delay(NodeId(4)), Some(LEASE_MARGIN + TURN));
+        assert_eq!(delay(NodeId(1)), Some(LEASE_MARGIN + 2 * TURN));
+        assert_eq!(delay(NodeId(5)), None);
     }
 }

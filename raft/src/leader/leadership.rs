@@ -41,7 +41,7 @@ pub(crate) async fn watch_disk(core: Arc<Core>) {
             && core.leads()
             && let Some(to) = core.successor()
         {
-            tracing::warn!(to, "leadership: handed over, because the disk hangs");
+            tracing::warn!(to = to.0, "leadership: handed over, because the disk hangs");
             core.hand_over(to, timeout).await;
         }
     }
@@ -70,8 +70,8 @@ impl Core {
             // A single joint change: never a pair of voters of which one sleeps.
             let change = ChangeMembers::ReplaceAllVoters([to].into());
             match self.raft().change_membership(change, true).await {
-                Ok(_) => tracing::info!(to, "membership: the vote was passed on"),
-                Err(error) => tracing::warn!(to, "membership: the vote stays here: {error}"),
+                Ok(_) => tracing::info!(to = to.0, "membership: the vote was passed on"),
+                Err(error) => tracing::warn!(to = to.0, "membership: the vote stays here: {error}"),
             }
         };
         if tokio::time::timeout(timeout, passing).await.is_err() {

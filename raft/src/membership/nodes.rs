@@ -136,17 +136,20 @@ impl Core {
             let command = Command::Cluster(ClusterCommand::Expire { node });
             let proposed = self.propose(Request { actor: Actor::Node, id: None, command }).await;
             if let Err(error) = proposed {
-                tracing::debug!(node, "membership: expiry not recorded: {error}");
+                tracing::debug!(node = node.0, "membership: expiry not recorded: {error}");
                 return;
             }
-            tracing::info!(node, "membership: removed a temporary member");
+            tracing::info!(node = node.0, "membership: removed a temporary member");
         }
     }
 
     /// Records that a member goes to sleep or stops, if this node leads.
     pub(crate) async fn record_leave(&self, node: NodeId, state: NodeState) -> Answer {
         if !self.leads() {
-            return Answer::NotLeader { leader: self.leader().unwrap_or(0), maybe_written: false };
+            return Answer::NotLeader {
+                leader: self.leader().unwrap_or(NodeId(0)),
+                maybe_written: false,
+            };
         }
         if state == NodeState::Down {
             lock(&self.shutdown_notices).insert(node, (Instant::now(), self.boot_of(node)));
@@ -188,7 +191,7 @@ mod tests {
 
     #[test]
     fn silence_is_recorded_after_ten_seconds_and_a_return_at_once() {
-        let recorded = |state, since| Some(NodeRecord { node: 2, state, since });
+        let recorded = |state, since| Some(NodeRecord { node: NodeId(2), state, since });
         for (what, seen, recorded, expected) in [
             ("there", seen(true, true, 0), None, None),
             ("noted as there", seen(true, true, 99_999), recorded(UP, 0), None),
@@ -239,11 +242,18 @@ mod tests {
 
     #[test]
     fn only_members_that_were_seen_are_recorded() {
-        let liveness = [(1, seen(true, true, 0)), (2, seen(false, true, 0))];
-        let liveness = liveness.into_iter().chain([(9, seen(false, true, 0))]).collect();
-        let recorded = BTreeMap::from([(1, NodeRecord { node: 1, state: DOWN, since: 0 })]);
-        let expected =
-            [NodeChange { node: 1, state: UP }, NodeChange { node: 2, state: DOWN }].to_vec();
-        assert_eq!(changes([1, 2, 3], &liveness, &recorded, 20_000), expected);
+        let liveness = [(NodeId(1), seen(true, true, 0)), (NodeId(2), seen(false, true, 0))];
+        let liveness = liveness.into_iter().chain([(NodeId(9), seen(false, true, 0))]).collect();
+        let recorded =
+            BTreeMap::from([(NodeId(1), NodeRecord { node: NodeId(1), state: DOWN, since: 0 })]);
+        let expected = [
+            NodeChange { node: NodeId(1), state: UP },
+            NodeChange { node: NodeId(2), state: DOWN },
+        ]
+        .to_vec();
+        assert_eq!(
+            changes([NodeId(1), NodeId(2), NodeId(3)], &liveness, &recorded, 20_000),
+            expected
+        );
     }
 }

@@ -200,7 +200,7 @@ impl Core {
         }
         match self.signing_authority() {
             Ok(authority) => {
-                tracing::info!(node, "signers: sending the authority's key");
+                tracing::info!(node = node.0, "signers: sending the authority's key");
                 Answer::Key(AuthorityKey {
                     key_pem: authority.key_pem().to_owned(),
                     certificate: authority.certificate().to_vec(),
@@ -288,21 +288,27 @@ mod tests {
     #[test]
     fn signers_are_three_stationary_machines_or_two_with_laptops() {
         let next = |appointed: &[NodeId], members: Vec<Member>| {
-            let view = View { leader: 1, members, ..View::default() };
+            let view = View { leader: NodeId(1), members, ..View::default() };
             next_signer(&view, &Signers { appointed: appointed.to_vec(), ..Signers::default() })
         };
         let (voter, learner) = (Role::Voter, Role::Learner);
-        let laptops = || vec![member(1, voter, false), member(2, voter, true)];
-        assert_eq!(next(&[1], laptops()), Some(2));
-        assert_eq!(next(&[1], vec![member(1, voter, false), member(2, learner, false)]), None);
+        let laptops = || vec![member(NodeId(1), voter, false), member(NodeId(2), voter, true)];
+        assert_eq!(next(&[NodeId(1)], laptops()), Some(NodeId(2)));
+        assert_eq!(
+            next(
+                &[NodeId(1)],
+                vec![member(NodeId(1), voter, false), member(NodeId(2), learner, false)]
+            ),
+            None
+        );
         let mut all = laptops();
-        all.extend((3..6).map(|id| member(id, voter, false)));
-        assert_eq!(next(&[1], all.clone()), Some(3), "one that stays comes first");
-        assert_eq!(next(&[1, 2, 3], all.clone()), None);
-        assert_eq!(next(&[1, 3], all.clone()), Some(4));
+        all.extend((3..6).map(|id| member(NodeId(id), voter, false)));
+        assert_eq!(next(&[NodeId(1)], all.clone()), Some(NodeId(3)), "one that stays comes first");
+        assert_eq!(next(&[NodeId(1), NodeId(2), NodeId(3)], all.clone()), None);
+        assert_eq!(next(&[NodeId(1), NodeId(3)], all.clone()), Some(NodeId(4)));
         all.truncate(3);
-        assert_eq!(next(&[1, 3], all.clone()), None, "a laptop is no third one");
+        assert_eq!(next(&[NodeId(1), NodeId(3)], all.clone()), None, "a laptop is no third one");
         all[2].caught_up = false;
-        assert_eq!(next(&[1], all), Some(2));
+        assert_eq!(next(&[NodeId(1)], all), Some(NodeId(2)));
     }
 }

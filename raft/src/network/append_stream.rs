@@ -166,34 +166,37 @@ impl Answers {
 mod tests {
     use super::*;
     use crate::types::{LogEntry, Payload, Vote, log_id};
+    use nexus_domain::NodeId;
 
     #[test]
     fn only_a_notice_after_acknowledged_entries_needs_no_answer() {
-        let (earlier, last) = (Some(log_id(2, 2, 8)), Some(log_id(2, 2, 9)));
+        let (earlier, last) = (Some(log_id(2, NodeId(2), 8)), Some(log_id(2, NodeId(2), 9)));
         let mut request = Request {
-            vote: Vote::new_committed(2, 2),
+            vote: Vote::new_committed(2, NodeId(2)),
             prev_log_id: last,
             entries: Vec::new(),
             leader_commit: last,
         };
         assert!(!needs_answer(&request, last));
         assert!(needs_answer(&request, None) && needs_answer(&request, earlier));
-        request.entries.push(LogEntry { log_id: log_id(2, 2, 10), payload: Payload::Blank });
+        request
+            .entries
+            .push(LogEntry { log_id: log_id(2, NodeId(2), 10), payload: Payload::Blank });
         assert!(needs_answer(&request, last));
     }
 
     #[test]
     fn commit_of_a_later_leader_is_detected() {
         let notice = |commit| Request {
-            vote: Vote::new_committed(2, 2),
-            prev_log_id: Some(log_id(2, 2, 9)),
+            vote: Vote::new_committed(2, NodeId(2)),
+            prev_log_id: Some(log_id(2, NodeId(2), 9)),
             entries: Vec::new(),
             leader_commit: commit,
         };
         assert!(!commits_for_later_leader(&notice(None)));
-        assert!(!commits_for_later_leader(&notice(Some(log_id(1, 3, 5)))));
-        assert!(!commits_for_later_leader(&notice(Some(log_id(2, 2, 9)))));
-        assert!(commits_for_later_leader(&notice(Some(log_id(2, 3, 8)))));
-        assert!(commits_for_later_leader(&notice(Some(log_id(3, 1, 8)))));
+        assert!(!commits_for_later_leader(&notice(Some(log_id(1, NodeId(3), 5)))));
+        assert!(!commits_for_later_leader(&notice(Some(log_id(2, NodeId(2), 9)))));
+        assert!(commits_for_later_leader(&notice(Some(log_id(2, NodeId(3), 8)))));
+        assert!(commits_for_later_leader(&notice(Some(log_id(3, NodeId(1), 8)))));
     }
 }

@@ -152,13 +152,15 @@ mod tests {
 
     /// A request of the leader of `term`, after the first entry.
     fn request(term: u64, commit: u64, entries: std::ops::Range<u64>) -> Request {
-        let entry =
-            |index| LogEntry { log_id: log_id(term, 1, index), payload: EntryPayload::Blank };
+        let entry = |index| LogEntry {
+            log_id: log_id(term, NodeId(1), index),
+            payload: EntryPayload::Blank,
+        };
         AppendEntriesRequest {
-            vote: Vote::new_committed(term, 1),
-            prev_log_id: Some(log_id(1, 1, 1)),
+            vote: Vote::new_committed(term, NodeId(1)),
+            prev_log_id: Some(log_id(1, NodeId(1), 1)),
             entries: entries.map(entry).collect(),
-            leader_commit: Some(log_id(1, 1, commit)),
+            leader_commit: Some(log_id(1, NodeId(1), commit)),
         }
     }
 
@@ -167,11 +169,11 @@ mod tests {
         let notices = Notices::default();
         let count = requests.len();
         let input = futures::stream::iter(requests).chain(futures::stream::pending());
-        let signal = notices.signal_for(2);
+        let signal = notices.signal_for(NodeId(2));
         let mut joined = Coalesced { wait, is_busy: true, ..Coalesced::new(input, signal) };
         let mut sent = Vec::new();
         if urgent {
-            notices.send_now(2);
+            notices.send_now(NodeId(2));
         }
         for _ in 0..count {
             let next = match joined.next().now_or_never() {

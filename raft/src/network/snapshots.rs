@@ -165,7 +165,7 @@ struct Progress {
 
 impl Progress {
     fn new(to: NodeId, total: u64) -> Self {
-        tracing::info!(to, bytes = total, "snapshot: sending");
+        tracing::info!(to = to.0, bytes = total, "snapshot: sending");
         let now = Instant::now();
         Self { to, total, sent: 0, begun: now, logged_at: now }
     }
@@ -174,7 +174,7 @@ impl Progress {
         self.sent = self.sent.saturating_add(bytes);
         if self.logged_at.elapsed() >= PROGRESS_INTERVAL {
             self.logged_at = Instant::now();
-            tracing::info!(to = self.to, sent = self.sent, of = self.total, "snapshot: sending");
+            tracing::info!(to = self.to.0, sent = self.sent, of = self.total, "snapshot: sending");
         }
         let due = Duration::from_millis(self.sent.saturating_mul(1000) / BYTES_PER_SECOND);
         tokio::time::sleep_until(self.begun + due).await;

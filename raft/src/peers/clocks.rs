@@ -74,12 +74,15 @@ mod tests {
     fn changed_local_clock_disagrees_with_earlier_readings() {
         let own = Arc::new(ManualClock::new(WALL));
         let clocks = Clocks::new(own.clone());
-        assert!(!clocks.agrees(2, u64::MAX), "nothing is known of it");
-        clocks.record(2, WALL + 100);
-        clocks.record(3, WALL + HOUR_MILLIS);
-        let agree = || [2, 3].map(|node| clocks.agrees(node, MINUTE_MILLIS));
+        assert!(!clocks.agrees(NodeId(2), u64::MAX), "nothing is known of it");
+        clocks.record(NodeId(2), WALL + 100);
+        clocks.record(NodeId(3), WALL + HOUR_MILLIS);
+        let agree = || [2, 3].map(|node| clocks.agrees(NodeId(node), MINUTE_MILLIS));
         assert_eq!(agree(), [true, false]);
-        assert_eq!([2, 3, 4].map(|node| clocks.ahead(node)), [Some(100), Some(3_600_000), None]);
+        assert_eq!(
+            [2, 3, 4].map(|node| clocks.ahead(NodeId(node))),
+            [Some(100), Some(3_600_000), None]
+        );
         // A connection may last for weeks without another hello.
         own.advance(24 * 30 * HOUR);
         assert_eq!(agree(), [true, false]);
@@ -91,9 +94,9 @@ mod tests {
         own.set_wall_millis(right);
         assert_eq!(agree(), [true, false]);
         // The other clock was corrected too, and has reported its new time.
-        clocks.record(3, right);
+        clocks.record(NodeId(3), right);
         assert_eq!(agree(), [true, true]);
-        clocks.forget(&[2]);
+        clocks.forget(&[NodeId(2)]);
         assert_eq!(agree(), [false, true]);
     }
 }

@@ -171,7 +171,7 @@ impl PeerDirectory {
         let mut before = std::mem::replace(&mut tables.members, members);
         before.retain(|node, _| !tables.members.contains_key(node));
         // A node's id is the index of the entry that admits it.
-        if applied < self.this_node.node {
+        if applied < self.this_node.node.0 {
             tables.members.append(&mut before);
         }
         before.into_keys().collect()
@@ -182,7 +182,7 @@ impl PeerDirectory {
     /// Until the state contains this node's own admission, it may not know of the authority that
     /// has admitted it.
     pub(crate) fn authority(&self) -> CertificateDer<'static> {
-        let is_admitted = self.applied.load(Ordering::Relaxed) >= self.this_node.node;
+        let is_admitted = self.applied.load(Ordering::Relaxed) >= self.this_node.node.0;
         let tables = lock(&self.tables);
         let recorded = tables.authorities.as_ref().filter(|_| is_admitted);
         recorded.map_or_else(|| self.this_node.authority.clone(), |it| it.current.clone())
@@ -327,7 +327,7 @@ impl Directory for PeerDirectory {
             let text = format!("node {node}: its key is not the one that the cluster recorded");
             return Err(Refusal::new(WRONG_KEY, text));
         }
-        let newer = node > self.applied.load(Ordering::Relaxed);
+        let newer = node.0 > self.applied.load(Ordering::Relaxed);
         match lane {
             Lane::Log | Lane::Heartbeat | Lane::Snapshot | Lane::Relay if newer => Ok(()),
             Lane::Log | Lane::Heartbeat | Lane::Snapshot | Lane::Rpc | Lane::Relay => {
@@ -438,7 +438,7 @@ mod tests {
     fn directory(data: &Path, log: LogStore, starts: Vec<(u64, u64)>) -> PeerDirectory {
         let (boot, nonce) = *starts.last().unwrap();
         let this_node = ThisNode {
-            node: 9,
+            node: NodeId(9),
             cluster: "c".to_owned(),
             boot,
             nonce,
@@ -447,7 +447,7 @@ mod tests {
             authority: CertificateDer::from(vec![0]),
         };
         let known = [1, 2].map(|node| KnownMember {
-            node,
+            node: NodeId(node),
             public_key: vec![1],
             addresses: vec![format!("10.0.0.{node}:5689")],
             name: format!("m-{node}"),
@@ -478,13 +478,13 @@ mod tests {
         let (recorded, there) = ("10.0.0.2:5689", "10.0.0.7:5689");
         let directory = open(folder.path());
         let at = |directory: &PeerDirectory| -> Vec<String> {
-            directory.addresses(2).iter().map(ToString::to_string).collect()
+            directory.addresses(NodeId(2)).iter().map(ToString::to_string).collect()
         };
         assert_eq!(at(&directory), [recorded]);
         // Discovery reported an address, and the node answered there.
-        directory.add_addresses(Some(2), &[there.parse().unwrap()]);
+        directory.add_addresses(Some(NodeId(2)), &[there.parse().unwrap()]);
         assert_eq!(at(&directory), [recorded, there]);
-        directory.reached(2, there.parse().unwrap());
+        directory.reached(NodeId(2), there.parse().unwrap());
         directory.save();
         drop(directory);
         assert_eq!(at(&open(folder.path())), [there, recorded]);
@@ -495,11 +495,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let directory = open(folder.path());
         let (recorded, worked) = ("10.0.0.2:5689", "10.0.0.7:5689");
-        directory.reached(2, worked.parse().unwrap());
+        directory.reached(NodeId(2), worked.parse().unwrap());
         for forged in 1..=200_u8 {
-            directory.add_addresses(Some(2), &[SocketAddr::from(([192, 168, 1, forged], 5689))]);
+            directory
+                .add_addresses(Some(NodeId(2)), &[SocketAddr::from(([192, 168, 1, forged], 5689))]);
         }
-        let known = directory.addresses(2);
+        let known = directory.addresses(NodeId(2));
         assert_eq!(known[..2], [worked, recorded].map(|address| address.parse().unwrap()));
         assert_eq!(known.len(), 2 + HINTS_MAX);
     }
@@ -511,7 +512,7 @@ mod tests {
         let seed: SocketAddr = "10.0.0.9:5689".parse().unwrap();
         directory.add_addresses(None, &[seed]);
         for node in [1, 2, 3] {
-            assert_eq!(directory.addresses(node).last(), Some(&seed));
+            assert_eq!(directory.addresses(NodeId(node)).last(), Some(&seed));
         }
         let told = directory.member_addresses();
         assert_eq!(told.len(), 2);
@@ -527,24 +528,27 @@ mod tests {
             nodes.iter().map(|node| (*node, entry.clone())).collect()
         };
         // The log begins with a cluster of one.
-        assert_eq!(directory.replace_members(8, of_state(&[1])), Vec::<NodeId>::new());
-        assert_eq!(directory.others(), [1, 2]);
-        assert!(directory.admit(2, &[1], Lane::Rpc).is_ok());
-        assert!(directory.admit(1, &[2], Lane::Rpc).is_ok(), "what the state says is newer");
-        assert_eq!(directory.replace_members(9, of_state(&[1, 9])), [2]);
-        assert_eq!(directory.others(), [1]);
-        assert!(directory.admit(2, &[1], Lane::Rpc).is_err());
+        assert_eq!(directory.replace_members(8, of_state(&[NodeId(1)])), Vec::<NodeId>::new());
+        assert_eq!(directory.others(), [NodeId(1), NodeId(2)]);
+        assert!(directory.admit(NodeId(2), &[1], Lane::Rpc).is_ok());
+        assert!(
+            directory.admit(NodeId(1), &[2], Lane::Rpc).is_ok(),
+            "what the state says is newer"
+        );
+        assert_eq!(directory.replace_members(9, of_state(&[NodeId(1), NodeId(9)])), [NodeId(2)]);
+        assert_eq!(directory.others(), [NodeId(1)]);
+        assert!(directory.admit(NodeId(2), &[1], Lane::Rpc).is_err());
         // A node that is not known here yet may open a circuit, but nothing else.
-        assert!(directory.admit(10, &[7], Lane::Relay).is_ok());
-        assert!(directory.admit(10, &[7], Lane::Rpc).is_err());
+        assert!(directory.admit(NodeId(10), &[7], Lane::Relay).is_ok());
+        assert!(directory.admit(NodeId(10), &[7], Lane::Rpc).is_err());
     }
 
     #[tokio::test]
     async fn a_missing_member_is_told_apart_from_a_wrong_key_in_all_versions() {
         let folder = tempfile::tempdir().unwrap();
         let directory = open(folder.path());
-        let stranger = directory.admit(10, &[7], Lane::Rpc).unwrap_err();
-        let wrong_key = directory.admit(2, &[7], Lane::Rpc).unwrap_err();
+        let stranger = directory.admit(NodeId(10), &[7], Lane::Rpc).unwrap_err();
+        let wrong_key = directory.admit(NodeId(2), &[7], Lane::Rpc).unwrap_err();
         // Older nodes match on these words.
         assert!(stranger.text.contains("is not a member of this cluster"), "{stranger}");
         for (Refusal { code, text }, expected) in [(stranger, true), (wrong_key, false)] {

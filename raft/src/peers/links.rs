@@ -88,6 +88,8 @@ mod tests {
             (vec![(2, 30), (3, 0), (4, 7)], Some(7)),
             (vec![(2, 30), (3, 0), (4, 7), (5, 40)], Some(7)),
         ] {
+            let followers: Vec<_> =
+                followers.iter().map(|(id, late)| (NodeId(*id), *late)).collect();
             let ids: Vec<NodeId> = followers.iter().map(|(node, _)| *node).collect();
             let links = links(&followers);
             assert_eq!(links.take(&ids), expected, "{followers:?}");
@@ -97,13 +99,13 @@ mod tests {
 
     #[test]
     fn offline_time_does_not_count_as_late() {
-        let links = links(&[(2, 0)]);
-        (0..=UNANSWERED_MAX).for_each(|_| links.record(2, None));
-        links.record(2, Some(LATE_THRESHOLD / 2));
-        assert_eq!(links.take(&[2]), Some(0));
-        let links = self::links(&[(2, 0)]);
-        (0..UNANSWERED_MAX).for_each(|_| links.record(2, None));
-        links.record(2, Some(LATE_THRESHOLD / 2));
-        assert_eq!(links.take(&[2]), Some(5), "6 of 107");
+        let links = links(&[(NodeId(2), 0)]);
+        (0..=UNANSWERED_MAX).for_each(|_| links.record(NodeId(2), None));
+        links.record(NodeId(2), Some(LATE_THRESHOLD / 2));
+        assert_eq!(links.take(&[NodeId(2)]), Some(0));
+        let links = self::links(&[(NodeId(2), 0)]);
+        (0..UNANSWERED_MAX).for_each(|_| links.record(NodeId(2), None));
+        links.record(NodeId(2), Some(LATE_THRESHOLD / 2));
+        assert_eq!(links.take(&[NodeId(2)]), Some(5), "6 of 107");
     }
 }

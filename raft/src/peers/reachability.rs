@@ -98,7 +98,7 @@ impl Reachability {
         if contacts.lost_leader == Some(node) {
             contacts.lost_leader = None;
             drop(contacts);
-            tracing::info!(leader = node, "the leader answers again");
+            tracing::info!(leader = node.0, "the leader answers again");
         }
     }
 
@@ -106,7 +106,7 @@ impl Reachability {
     pub(crate) fn mark_lost(&self, leader: NodeId) {
         let new = lock(&self.contacts).lost_leader.replace(leader) != Some(leader);
         if new {
-            tracing::info!(leader, "the leader does not answer");
+            tracing::info!(leader = leader.0, "the leader does not answer");
         }
     }
 
@@ -145,7 +145,7 @@ impl Reachability {
     /// Records that a member has founded another cluster.
     pub(crate) fn set_moved_on(&self, node: NodeId) {
         if lock(&self.contacts).moved_on.insert(node) {
-            tracing::warn!(node, "a member has founded another cluster");
+            tracing::warn!(node = node.0, "a member has founded another cluster");
         }
     }
 

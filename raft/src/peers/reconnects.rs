@@ -51,14 +51,14 @@ mod tests {
     #[tokio::test]
     async fn reconnected_member_is_reported_once() {
         let reconnects = Reconnects::default();
-        reconnects.record_contact(2);
+        reconnects.record_contact(NodeId(2));
         assert!(reconnects.next().now_or_never().is_none(), "it was never away");
-        reconnects.record_unreachable(2);
-        reconnects.record_unreachable(3);
+        reconnects.record_unreachable(NodeId(2));
+        reconnects.record_unreachable(NodeId(3));
         assert!(reconnects.next().now_or_never().is_none());
-        reconnects.record_contact(2);
-        reconnects.record_contact(2);
-        assert_eq!(reconnects.next().now_or_never(), Some(BTreeSet::from([2])));
+        reconnects.record_contact(NodeId(2));
+        reconnects.record_contact(NodeId(2));
+        assert_eq!(reconnects.next().now_or_never(), Some(BTreeSet::from([NodeId(2)])));
         assert!(reconnects.next().now_or_never().is_none(), "it has been told");
     }
 }

@@ -179,7 +179,7 @@ impl SecondCopy {
             match (before, *copy_status) {
                 (CopyStatus::Included, CopyStatus::Excluded(..)) => log_exclusion(node),
                 (CopyStatus::Excluded(..), CopyStatus::Included) => {
-                    tracing::info!(node, "second copy: writes wait for this member again");
+                    tracing::info!(node = node.0, "second copy: writes wait for this member again");
                 }
                 (CopyStatus::New | CopyStatus::Included | CopyStatus::Excluded(..), _) => {}
             }
@@ -201,7 +201,7 @@ impl SecondCopy {
 
 fn log_exclusion(node: NodeId) {
     tracing::warn!(
-        node,
+        node = node.0,
         "second copy: the member is not keeping up, so writes stop waiting for it"
     );
 }

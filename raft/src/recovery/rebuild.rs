@@ -335,8 +335,8 @@ async fn rebuild(
     let at_millis = nexus_domain::clock::clock(&*generation).map_err(fault)?.at;
 
     // Node ids are log indexes, so no id is reused across rebuilds.
-    let node = applied.index.saturating_add(1);
-    let id = log_id(applied.leader_id.term.saturating_add(1), node, node);
+    let node = NodeId(applied.index.saturating_add(1));
+    let id = log_id(applied.leader_id.term.saturating_add(1), node, node.0);
     let founding = Founding::new(node, destination.wall_millis)?;
     let new = NewCluster {
         cluster: &founding.cluster,
@@ -350,7 +350,7 @@ async fn rebuild(
     let mut overlay = Overlay::new(&*generation);
     let rebuilt = cluster::rebuild(&mut overlay, node, &new).map_err(fault)?;
     rebuilt.map_err(|refusal| RebuildError::Refused(refusal.to_string()))?;
-    digest::seal(&mut overlay, node).map_err(fault)?;
+    digest::seal(&mut overlay, node.0).map_err(fault)?;
     let alone =
         Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, EmptyNode::new())]))
             .map_err(|error| unusable(io::Error::other(error)))?;

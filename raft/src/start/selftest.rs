@@ -41,7 +41,7 @@ impl Transport for Refusing {
         _request: Bytes,
         _limit: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
-        let vote = WireVote { term: 7, node: 2, committed: true };
+        let vote = WireVote { term: 7, node: NodeId(2), committed: true };
         let answer = Answer::Vote { vote, granted: false, last: None };
         Box::pin(async move { Ok(encode(&answer)) })
     }
@@ -75,12 +75,12 @@ impl Transport for Refusing {
 /// Fails if the network reports it as granted.
 pub(crate) async fn pre_vote_can_be_refused() -> Result<(), String> {
     let (clock, progress) = (Arc::new(SystemClock), Arc::new(Progress::new()));
-    let freshness = Freshness::new(1, 1, clock, progress, RaftView::default());
+    let freshness = Freshness::new(NodeId(1), 1, clock, progress, RaftView::default());
     let (transport, freshness) = (Arc::new(Refusing), Arc::new(freshness));
     let notices = Arc::default();
     let clocks = Arc::new(Clocks::new(Arc::new(SystemClock)));
     let mut factory = Factory {
-        node: 1,
+        node: NodeId(1),
         transport,
         raft: RaftView::default(),
         notices,
@@ -90,8 +90,8 @@ pub(crate) async fn pre_vote_can_be_refused() -> Result<(), String> {
         links: Arc::default(),
         reconnects: Arc::default(),
     };
-    let mut network = factory.new_client(2, &EmptyNode::new()).await;
-    let request = VoteRequest::new(Vote::new(8, 1), Some(log_id(7, 2, 1)));
+    let mut network = factory.new_client(NodeId(2), &EmptyNode::new()).await;
+    let request = VoteRequest::new(Vote::new(8, NodeId(1)), Some(log_id(7, NodeId(2), 1)));
     let option = RPCOption::new(Duration::from_secs(1));
     match network.pre_vote(request, option).await {
         Ok(answer) if answer.vote_granted => {

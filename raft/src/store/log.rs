@@ -303,7 +303,7 @@ pub(super) fn last_entry(db: &DB) -> Result<Option<LogId>, String> {
 /// Returns term and node of the vote in the database.
 pub(super) fn voted(db: &DB) -> Result<(u64, u64), String> {
     match db.get(meta_key("vote")).map_err(rocksdb::Error::into_string)? {
-        Some(bytes) => unseal::<WireVote>(&bytes).map(|vote| (vote.term, vote.node)),
+        Some(bytes) => unseal::<WireVote>(&bytes).map(|vote| (vote.term, vote.node.0)),
         None => Ok((0, 0)),
     }
 }
@@ -405,7 +405,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         failpoint("vote.before");
         let update =
-            MarkUpdate { last: None, vote: Some((vote.leader_id.term, vote.leader_id.node_id)) };
+            MarkUpdate { last: None, vote: Some((vote.leader_id.term, vote.leader_id.node_id.0)) };
         let mut batch = WriteBatch::default();
         batch.put(meta_key("vote"), seal(&WireVote::from(*vote)));
         self.write_durable(batch, update).await?;

@@ -5,16 +5,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use nexus_domain::NodeId;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 use tempfile::TempDir;
 
 use super::{NODE, Script, Stores, names};
-use crate::store::StoreError;
 use crate::store::folder::copy_all;
 use crate::store::log::LogStore;
 use crate::store::mark::Mark;
-use crate::store::rocks;
+use crate::store::{StoreError, rocks};
 use crate::types::{LogData, LogEntry, Payload, Vote, log_id};
 
 /// Entries of the damaged log; the first half counts as synced.
@@ -35,7 +35,7 @@ async fn write_log(vote_at: u64) -> TempDir {
         let payload = Payload::Normal(LogData(Bytes::from(bytes)));
         stores.append(vec![LogEntry::new(log_id(1, NODE, index), payload)]).await;
         if index == vote_at {
-            stores.log.save_vote(&Vote::new(3, 2)).await.unwrap();
+            stores.log.save_vote(&Vote::new(3, NodeId(2))).await.unwrap();
         }
     }
     data

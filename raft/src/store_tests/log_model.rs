@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
+use nexus_domain::NodeId;
 use nexus_domain::testing::Random;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
@@ -57,8 +58,8 @@ impl Trial {
             0 => Payload::Blank,
             1 => Payload::Membership(
                 openraft::Membership::new(
-                    vec![[1, 2, self.random.below(9)].into()],
-                    BTreeMap::from_iter((0..9).map(|id| (id, openraft::EmptyNode::new()))),
+                    vec![[1, 2, self.random.below(9)].map(NodeId).into()],
+                    BTreeMap::from_iter((0..9).map(|id| (NodeId(id), openraft::EmptyNode::new()))),
                 )
                 .unwrap(),
             ),
@@ -178,7 +179,7 @@ impl Trial {
             55..=64 => self.purge().await,
             65..=69 => {
                 self.model.term += 1;
-                let vote = Vote::new_committed(self.model.term, self.random.below(4));
+                let vote = Vote::new_committed(self.model.term, NodeId(self.random.below(4)));
                 self.log.save_vote(&vote).await.unwrap();
                 self.model.vote = Some(vote);
             }

@@ -8,6 +8,7 @@ use std::error::Error;
 use std::path::Path;
 
 use goldenscript::{Command, Context, Runner};
+use nexus_domain::NodeId;
 use nexus_raft::Role;
 use nexus_raft::membership::plan::{Member, Step, View, plan};
 
@@ -26,7 +27,12 @@ struct Scene {
 enum Say {
     /// `cluster leader=1 voters=1,2,3 [learners=4] [joint=1,2] [keep]`: what Raft knows,
     /// and the settings say.
-    Cluster { leader: u64, voters: Vec<BTreeSet<u64>>, learners: BTreeSet<u64>, keeps_votes: bool },
+    Cluster {
+        leader: NodeId,
+        voters: Vec<BTreeSet<NodeId>>,
+        learners: BTreeSet<NodeId>,
+        keeps_votes: bool,
+    },
     /// `member ID [role=voter|learner] [host=NAME] [away] [steady] [asleep]
     /// [portable]`: what the state records.
     Member(Member),
@@ -57,7 +63,7 @@ impl TryFrom<&Command> for Say {
                 Self::Cluster { leader, voters, learners, keeps_votes }
             }
             "member" => {
-                let id: u64 = args.next_pos().ok_or("id is missing")?.parse()?;
+                let id: NodeId = args.next_pos().ok_or("id is missing")?.parse()?;
                 let role = match args.take_key("role") {
                     Some("voter") => Role::Voter,
                     Some("learner") => Role::Learner,
@@ -133,7 +139,7 @@ impl Scene {
     }
 
     fn take(&mut self, step: Step) {
-        let old: BTreeSet<u64> = self.view.voters.iter().flatten().copied().collect();
+        let old: BTreeSet<NodeId> = self.view.voters.iter().flatten().copied().collect();
         match step {
             Step::Finish(voters) | Step::SetVoters(voters) => {
                 self.view.learners.extend(old.difference(&voters));
@@ -151,12 +157,12 @@ impl Scene {
     }
 }
 
-fn ids(text: &str) -> Result<BTreeSet<u64>, Box<dyn Error>> {
+fn ids(text: &str) -> Result<BTreeSet<NodeId>, Box<dyn Error>> {
     text.split(',').map(|id| id.parse().map_err(Into::into)).collect()
 }
 
 fn show(step: Option<&Step>) -> String {
-    let set = |ids: &BTreeSet<u64>| {
+    let set = |ids: &BTreeSet<NodeId>| {
         let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
         ids.join(",")
     };

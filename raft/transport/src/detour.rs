@@ -57,8 +57,10 @@ use self::circuits::{Circuits, address};
 use self::relay::{KIND_RELAY, KIND_RELAYED, RELAYED_MAX};
 use self::route_watch::Watch;
 use super::quic::{QuicConfig, QuicTransport, StartError};
-use super::{CallError, ChannelBinding, Directory, Duplex, Handler, Hello, Lane, NodeId, Peer};
-use super::{Refusal, Transport};
+use super::{
+    CallError, ChannelBinding, Directory, Duplex, Handler, Hello, Lane, NodeId, Peer, Refusal,
+    Transport,
+};
 use crate::identity::NodeIdentity;
 
 /// The number of members that are asked for a circuit at once.
@@ -291,7 +293,7 @@ impl Shared {
             route.failed.insert(by, Instant::now());
             route.suspect = true;
             drop(routes);
-            tracing::debug!(node, by, "no response through this relay");
+            tracing::debug!(node = node.0, by = by.0, "no response through this relay");
             self.circuits.notify();
         }
     }
@@ -361,7 +363,7 @@ impl Shared {
                 Ok(duplex) => {
                     let circuit = self.circuits.add(node, by, true);
                     if self.is_on_detour(node) {
-                        tracing::info!(node, by, "reached through another relay");
+                        tracing::info!(node = node.0, by = by.0, "reached through another relay");
                     }
                     self.jobs.spawn("detour circuit", circuit.carry(duplex));
                     return Ok(());

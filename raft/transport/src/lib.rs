@@ -35,14 +35,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use rustls::pki_types::CertificateDer;
-
 pub use frame::{Duplex, FrameReceiver, FrameSender, StreamError};
+use futures::future::BoxFuture;
 pub use hello::{Hello, PROTOCOL};
-
-/// A node's id, unique in the whole history of a cluster.
-pub type NodeId = u64;
+pub use nexus_ids::NodeId;
+use rustls::pki_types::CertificateDer;
 
 /// Bytes that only the two ends of one connection know; a join proof signs them.
 pub type ChannelBinding = [u8; 32];

@@ -22,11 +22,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::link::Link;
-use super::frame::{Duplex, check_length};
-use super::{CallError, Directory, Handler, Hello, Lane, NodeId, Peer, Refusal, Transport, hello};
-
 pub use self::link::LinkRule;
 pub(crate) use self::stream::{MemoryReceiver, MemorySender};
+use super::frame::{Duplex, check_length};
+use super::{CallError, Directory, Handler, Hello, Lane, NodeId, Peer, Refusal, Transport, hello};
 
 /// A network of nodes in one process; clones share it.
 #[derive(Clone)]
@@ -140,7 +139,7 @@ impl MemoryNet {
     /// Returns the synthetic address at which a node starts.
     #[must_use]
     pub fn address(node: NodeId) -> SocketAddr {
-        let [a, b, c, d] = [node >> 48, node >> 32, node >> 16, node]
+        let [a, b, c, d] = [node.0 >> 48, node.0 >> 32, node.0 >> 16, node.0]
             .map(|part| u16::try_from(part & 0xffff).unwrap_or_default());
         SocketAddr::from((Ipv6Addr::new(0xfd00, 0, 0, 0, a, b, c, d), 1))
     }
@@ -288,7 +287,7 @@ impl MemoryTransport {
             return Err(Self::unreachable(to, "it stopped during the handshake"));
         }
         let connection = self.greet(to, lane, &ours, &theirs).map_err(|refusal| {
-            tracing::warn!(from = self.node, to, %lane, "connection refused: {refusal}");
+            tracing::warn!(from = self.node.0, to = to.0, %lane, "connection refused: {refusal}");
             let Refusal { code, text } = refusal;
             CallError::Refused { node: to, code, text, sent: false }
         })?;

@@ -15,9 +15,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use nexus_transport::memory::{LinkRule, MemoryNet};
-use nexus_transport::{CallError, Lane, StreamError, Transport, code};
+use nexus_transport::{CallError, Lane, NodeId, StreamError, Transport, code};
 use tokio::time::{Instant, timeout};
-
 use transport_world::{
     ANSWER_OF, COUNT, ECHO, ECHO_STREAM, REFUSE, SILENT, World, body, eventually,
 };
@@ -57,26 +56,29 @@ both!(
 );
 
 async fn a_call_is_answered_on_every_lane(world: World) {
-    let one = world.start(1).await;
-    let two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
     for lane in Lane::ALL {
-        let answer = one.call(2, lane, body(ECHO, b"hello"), TIMEOUT).await.unwrap();
+        let answer = one.call(NodeId(2), lane, body(ECHO, b"hello"), TIMEOUT).await.unwrap();
         assert_eq!(answer, body(ECHO, b"hello"), "lane {lane}");
-        two.call(1, lane, body(ECHO, b"back"), TIMEOUT).await.unwrap();
+        two.call(NodeId(1), lane, body(ECHO, b"back"), TIMEOUT).await.unwrap();
     }
     let peers = two.handler.peers();
-    assert!(peers.iter().all(|peer| peer.node == 1 && peer.hello.software == "suite"), "{peers:?}");
-    assert!(one.directory.was_reached(2), "the address that worked was not reported");
+    assert!(
+        peers.iter().all(|peer| peer.node == NodeId(1) && peer.hello.software == "suite"),
+        "{peers:?}"
+    );
+    assert!(one.directory.was_reached(NodeId(2)), "the address that worked was not reported");
 }
 
 async fn concurrent_calls_each_get_their_answer(world: World) {
-    let one = world.start(1).await;
-    let _two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let _two = world.start(NodeId(2)).await;
     let calls = (0..256_u32).map(|number| {
         let transport = one.transport.clone();
         async move {
             let request = body(ECHO, &number.to_le_bytes());
-            let answer = transport.call(2, Lane::Rpc, request.clone(), TIMEOUT).await;
+            let answer = transport.call(NodeId(2), Lane::Rpc, request.clone(), TIMEOUT).await;
             assert_eq!(answer, Ok(request));
         }
     });
@@ -84,42 +86,46 @@ async fn concurrent_calls_each_get_their_answer(world: World) {
 }
 
 async fn frames_up_to_the_limit_pass_and_larger_ones_do_not(world: World) {
-    let one = world.start(1).await;
-    let _two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let _two = world.start(NodeId(2)).await;
     for lane in Lane::ALL {
         let limit = lane.frame_bytes_max();
         let mut whole = vec![7; limit];
         whole[0] = ECHO;
-        let answer = one.call(2, lane, whole.clone().into(), TIMEOUT).await.unwrap();
+        let answer = one.call(NodeId(2), lane, whole.clone().into(), TIMEOUT).await.unwrap();
         assert!(answer == whole, "lane {lane}: the answer differs");
         whole.push(7);
-        let error = one.call(2, lane, whole.into(), TIMEOUT).await.unwrap_err();
-        let expected = CallError::TooLarge { node: 2, bytes: limit + 1, limit, sent: false };
+        let error = one.call(NodeId(2), lane, whole.into(), TIMEOUT).await.unwrap_err();
+        let expected =
+            CallError::TooLarge { node: NodeId(2), bytes: limit + 1, limit, sent: false };
         assert_eq!(error, expected);
         let wanted = u32::try_from(limit + 1).unwrap();
-        let error =
-            one.call(2, lane, body(ANSWER_OF, &wanted.to_le_bytes()), TIMEOUT).await.unwrap_err();
+        let error = one
+            .call(NodeId(2), lane, body(ANSWER_OF, &wanted.to_le_bytes()), TIMEOUT)
+            .await
+            .unwrap_err();
         assert!(!error.certainly_not_sent(), "{error:?}");
         // The connection lives on.
-        one.call(2, lane, body(ECHO, b"on"), TIMEOUT).await.unwrap();
-        let mut stream = one.transport.open(2, lane, ECHO_STREAM, TIMEOUT).await.unwrap();
+        one.call(NodeId(2), lane, body(ECHO, b"on"), TIMEOUT).await.unwrap();
+        let mut stream = one.transport.open(NodeId(2), lane, ECHO_STREAM, TIMEOUT).await.unwrap();
         let error = stream.sender.send(vec![0; limit + 1].into()).await.unwrap_err();
         assert_eq!(error, StreamError::TooLarge { bytes: limit + 1, limit });
     }
 }
 
 async fn a_refusal_carries_code_and_text(world: World) {
-    let one = world.start(1).await;
-    let _two = world.start(2).await;
-    let error = one.call(2, Lane::Rpc, body(REFUSE, b"not today"), TIMEOUT).await.unwrap_err();
+    let one = world.start(NodeId(1)).await;
+    let _two = world.start(NodeId(2)).await;
+    let error =
+        one.call(NodeId(2), Lane::Rpc, body(REFUSE, b"not today"), TIMEOUT).await.unwrap_err();
     let text = "not today".to_owned();
-    assert_eq!(error, CallError::Refused { node: 2, code: 1234, text, sent: true });
+    assert_eq!(error, CallError::Refused { node: NodeId(2), code: 1234, text, sent: true });
 }
 
 async fn a_long_stream_keeps_ten_thousand_frames_in_order(world: World) {
-    let one = world.start(1).await;
-    let _two = world.start(2).await;
-    let stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
+    let one = world.start(NodeId(1)).await;
+    let _two = world.start(NodeId(2)).await;
+    let stream = one.transport.open(NodeId(2), Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     let (mut sender, mut receiver) = (stream.sender, stream.receiver);
     let sending = async {
         for number in 0..10_000_u32 {
@@ -143,9 +149,9 @@ async fn a_long_stream_keeps_ten_thousand_frames_in_order(world: World) {
 }
 
 async fn dropped_stream_ends_and_aborted_stream_fails(world: World) {
-    let one = world.start(1).await;
-    let _two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, COUNT, TIMEOUT).await.unwrap();
+    let one = world.start(NodeId(1)).await;
+    let _two = world.start(NodeId(2)).await;
+    let mut stream = one.transport.open(NodeId(2), Lane::Log, COUNT, TIMEOUT).await.unwrap();
     for _ in 0..10 {
         stream.sender.send(Bytes::from_static(b"frame")).await.unwrap();
     }
@@ -153,7 +159,7 @@ async fn dropped_stream_ends_and_aborted_stream_fails(world: World) {
     let count = timeout(TIMEOUT, stream.receiver.recv()).await.unwrap().unwrap().unwrap();
     assert_eq!(count, Bytes::from_static(b"10 ended"));
 
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
+    let mut stream = one.transport.open(NodeId(2), Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
     stream.sender.abort();
@@ -162,19 +168,19 @@ async fn dropped_stream_ends_and_aborted_stream_fails(world: World) {
 }
 
 async fn a_peer_that_comes_back_is_found_again(world: World) {
-    let one = world.start(1).await;
-    let two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    let mut stream = one.transport.open(NodeId(2), Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
-    one.call(2, Lane::Rpc, body(ECHO, b"first"), TIMEOUT).await.unwrap();
+    one.call(NodeId(2), Lane::Rpc, body(ECHO, b"first"), TIMEOUT).await.unwrap();
 
     two.crash();
-    let two = world.start(2).await;
+    let two = world.start(NodeId(2)).await;
     let timeouts = Cell::new(0);
     eventually("the node answers after its restart", || async {
         let limit = Duration::from_millis(500);
-        let answer = one.call(2, Lane::Rpc, body(ECHO, b"again"), limit).await;
+        let answer = one.call(NodeId(2), Lane::Rpc, body(ECHO, b"again"), limit).await;
         let timed_out = matches!(answer, Err(CallError::TimedOut { .. }));
         timeouts.set(timeouts.get() + u32::from(timed_out));
         answer.map(|_| ())
@@ -191,35 +197,35 @@ async fn a_peer_that_comes_back_is_found_again(world: World) {
         }
     });
     assert!(matches!(ended.await.unwrap(), Some(Err(_)) | None), "the old stream lives");
-    assert_eq!(two.handler.peers().last().map(|peer| peer.node), Some(1));
+    assert_eq!(two.handler.peers().last().map(|peer| peer.node), Some(NodeId(1)));
 }
 
 async fn a_silent_peer_times_out_as_sent(world: World) {
-    let one = world.start(1).await;
-    let _two = world.start(2).await;
-    one.call(2, Lane::Rpc, body(ECHO, b"warm"), TIMEOUT).await.unwrap();
+    let one = world.start(NodeId(1)).await;
+    let _two = world.start(NodeId(2)).await;
+    one.call(NodeId(2), Lane::Rpc, body(ECHO, b"warm"), TIMEOUT).await.unwrap();
     let limit = Duration::from_millis(200);
     // `timeout` polls the call first, so this compares the order of two timers under any load.
-    let ended = timeout(limit * 10, one.call(2, Lane::Rpc, body(SILENT, b""), limit)).await;
-    assert_eq!(ended, Ok(Err(CallError::TimedOut { node: 2, sent: true })));
+    let ended = timeout(limit * 10, one.call(NodeId(2), Lane::Rpc, body(SILENT, b""), limit)).await;
+    assert_eq!(ended, Ok(Err(CallError::TimedOut { node: NodeId(2), sent: true })));
     // A slow handler on a living peer does not cost the connection.
-    one.call(2, Lane::Rpc, body(SILENT, b""), limit).await.unwrap_err();
-    one.call(2, Lane::Rpc, body(SILENT, b""), limit).await.unwrap_err();
-    one.call(2, Lane::Rpc, body(ECHO, b"on"), TIMEOUT).await.unwrap();
+    one.call(NodeId(2), Lane::Rpc, body(SILENT, b""), limit).await.unwrap_err();
+    one.call(NodeId(2), Lane::Rpc, body(SILENT, b""), limit).await.unwrap_err();
+    one.call(NodeId(2), Lane::Rpc, body(ECHO, b"on"), TIMEOUT).await.unwrap();
 }
 
 async fn call_to_an_absent_node_counts_as_not_sent(world: World) {
-    let one = world.start(1).await;
-    let error = one.call(9, Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap_err();
-    assert!(matches!(error, CallError::Unreachable { node: 9, .. }), "{error:?}");
+    let one = world.start(NodeId(1)).await;
+    let error = one.call(NodeId(9), Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap_err();
+    assert!(matches!(error, CallError::Unreachable { node: NodeId(9), .. }), "{error:?}");
     assert!(error.certainly_not_sent());
-    let two = world.start(2).await;
+    let two = world.start(NodeId(2)).await;
     two.crash();
     let limit = Duration::from_millis(300);
-    let error = one.call(2, Lane::Log, body(ECHO, b""), limit).await.unwrap_err();
+    let error = one.call(NodeId(2), Lane::Log, body(ECHO, b""), limit).await.unwrap_err();
     assert!(error.certainly_not_sent(), "{error:?}");
     eventually("the failure is known at once", || async {
-        match one.call(2, Lane::Log, body(ECHO, b""), Duration::from_millis(300)).await {
+        match one.call(NodeId(2), Lane::Log, body(ECHO, b""), Duration::from_millis(300)).await {
             Err(CallError::Unreachable { .. }) => Ok(()),
             other => Err(other),
         }
@@ -228,21 +234,22 @@ async fn call_to_an_absent_node_counts_as_not_sent(world: World) {
 }
 
 async fn a_foreign_cluster_is_refused_by_name(world: World) {
-    let one = world.start(1).await;
-    let foreign = world.foreign("othercluster").start(2).await;
-    world.publish(2, &foreign);
-    let error = one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
+    let one = world.start(NodeId(1)).await;
+    let foreign = world.foreign("othercluster").start(NodeId(2)).await;
+    world.publish(NodeId(2), &foreign);
+    let error = one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     let CallError::Refused { text, sent: false, .. } = &error else { panic!("{error:?}") };
     assert!(text.contains("othercluster") && text.contains("home"), "{text}");
     assert_eq!(foreign.handler.calls(), 0);
 }
 
 async fn another_protocol_version_is_refused_on_both_sides(world: World) {
-    let one = world.start(1).await;
-    let two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
     two.directory.change_hello(|hello| hello.protocol = 7);
     for (caller, called) in [(&one, 2), (&two, 1)] {
-        let error = caller.call(called, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
+        let error =
+            caller.call(NodeId(called), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
         let CallError::Refused { code, text, sent: false, .. } = &error else {
             panic!("{error:?}")
         };
@@ -252,61 +259,61 @@ async fn another_protocol_version_is_refused_on_both_sides(world: World) {
 }
 
 async fn old_boot_is_refused_with_the_directory_message(world: World) {
-    let one = world.start(1).await;
-    let two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
     two.directory.refuse_boots_below(5);
-    let error = one.call(2, Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap_err();
-    let CallError::Refused { node: 2, code: 2001, text, sent: false } = &error else {
+    let error = one.call(NodeId(2), Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap_err();
+    let CallError::Refused { node: NodeId(2), code: 2001, text, sent: false } = &error else {
         panic!("{error:?}")
     };
     assert!(text.contains("in use twice"), "{text}");
     one.directory.change_hello(|hello| hello.boot = 5);
-    one.transport.disconnect(2);
-    one.call(2, Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap();
+    one.transport.disconnect(NodeId(2));
+    one.call(NodeId(2), Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap();
 }
 
 async fn a_removed_member_is_refused_at_once(world: World) {
-    let one = world.start(1).await;
-    let two = world.start(2).await;
-    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
-    two.directory.remove(1);
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    two.directory.remove(NodeId(1));
     let calls = two.handler.calls();
     for _ in 0..2 {
-        let error = one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
+        let error = one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
         let CallError::Refused { code: 2002, text, .. } = &error else { panic!("{error:?}") };
         assert!(text.contains("not a member"), "{text}");
     }
     assert_eq!(two.handler.calls(), calls, "a removed member was listened to");
     // The removed member is not called either.
-    let error = two.call(1, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
+    let error = two.call(NodeId(1), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     assert!(error.certainly_not_sent(), "{error:?}");
 }
 
 async fn disconnect_breaks_streams_and_the_next_call_dials(world: World) {
-    let one = world.start(1).await;
-    let two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    let mut stream = one.transport.open(NodeId(2), Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
-    two.transport.disconnect(1);
+    two.transport.disconnect(NodeId(1));
     let ended = timeout(TIMEOUT, stream.receiver.recv()).await.unwrap();
     assert!(matches!(ended, Some(Err(_))), "{ended:?}");
-    one.call(2, Lane::Log, body(ECHO, b"anew"), TIMEOUT).await.unwrap();
+    one.call(NodeId(2), Lane::Log, body(ECHO, b"anew"), TIMEOUT).await.unwrap();
 }
 
 async fn redial_closes_only_outgoing_connections(world: World) {
-    let one = world.start(1).await;
-    let two = world.start(2).await;
-    let mut out = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
-    let mut back = two.transport.open(1, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    let mut out = one.transport.open(NodeId(2), Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
+    let mut back = two.transport.open(NodeId(1), Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     for stream in [&mut out, &mut back] {
         stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
         stream.receiver.recv().await.unwrap().unwrap();
     }
-    one.transport.redial(2);
+    one.transport.redial(NodeId(2));
     let ended = timeout(TIMEOUT, out.receiver.recv()).await.unwrap();
     assert!(matches!(ended, Some(Err(_))), "{ended:?}");
-    one.call(2, Lane::Log, body(ECHO, b"anew"), TIMEOUT).await.unwrap();
+    one.call(NodeId(2), Lane::Log, body(ECHO, b"anew"), TIMEOUT).await.unwrap();
     back.sender.send(Bytes::from_static(b"still there?")).await.unwrap();
     let answer = timeout(TIMEOUT, back.receiver.recv()).await.unwrap();
     assert!(matches!(answer, Some(Ok(_))), "{answer:?}");

@@ -16,8 +16,8 @@ mod worker;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use nexus_domain::Event;
 use nexus_domain::tasks::Stage;
+use nexus_domain::{CommitId, Event};
 use nexus_raft::Hint;
 use nexus_rt::lock;
 use tokio::sync::broadcast::Receiver;
@@ -89,7 +89,7 @@ async fn follow_board(machine: Machine) {
     }
 }
 
-fn check_board(machine: &Machine, board: &Board, previous_head: &mut Option<String>) {
+fn check_board(machine: &Machine, board: &Board, previous_head: &mut Option<CommitId>) {
     let mut guard = machine.world();
     let world = &mut *guard;
     world.invariants.check_state(&world.commits, board);

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_git::{Checkout, Git, GitError};
+use nexus_ids::{CommitId, RepoId};
 pub use origin::PushOutcome;
 use settings::Settings;
 
@@ -91,7 +92,7 @@ impl OwnerClone {
     ///
     /// # Errors
     /// If git cannot be run.
-    pub fn tip(&self, branch: &str) -> Result<Option<String>, GitError> {
+    pub fn tip(&self, branch: &str) -> Result<Option<CommitId>, GitError> {
         match self.reference(&format!("refs/heads/{branch}"))? {
             None => self.reference(&format!("refs/remotes/origin/{branch}")),
             local => Ok(local),
@@ -102,19 +103,21 @@ impl OwnerClone {
     ///
     /// # Errors
     /// If the revision is not a commit.
-    pub fn repo_id(&self, revision: &str) -> Result<String, GitError> {
+    pub fn repo_id(&self, revision: &str) -> Result<RepoId, GitError> {
         let Some(commit) = self.resolve(revision)? else {
             let why = format!("{revision:?} is not a commit: make one, or name another branch");
             return Err(self.refused(&why));
         };
-        self.git().text(&["rev-list", "--first-parent", "--max-parents=0", &commit, "--"])
+        self.git()
+            .text(&["rev-list", "--first-parent", "--max-parents=0", &commit, "--"])
+            .map(RepoId)
     }
 
     /// Returns whether the clone has a commit.
     ///
     /// # Errors
     /// If git cannot be run.
-    pub fn has_commit(&self, commit: &str) -> Result<bool, GitError> {
+    pub fn has_commit(&self, commit: &CommitId) -> Result<bool, GitError> {
         Ok(self.resolve(commit)?.is_some())
     }
 
@@ -246,13 +249,16 @@ impl OwnerClone {
         self.git().line(&["config", "--get", &format!("remote.{remote}.{key}")])
     }
 
-    fn reference(&self, name: &str) -> Result<Option<String>, GitError> {
-        self.git().line(&["show-ref", "--verify", "--hash", name])
+    fn reference(&self, name: &str) -> Result<Option<CommitId>, GitError> {
+        Ok(self.git().line(&["show-ref", "--verify", "--hash", name])?.map(CommitId))
     }
 
-    fn resolve(&self, revision: &str) -> Result<Option<String>, GitError> {
+    fn resolve(&self, revision: &str) -> Result<Option<CommitId>, GitError> {
         let commit = format!("{revision}^{{commit}}");
-        self.git().line(&["rev-parse", "--verify", "--quiet", "--end-of-options", &commit])
+        Ok(self
+            .git()
+            .line(&["rev-parse", "--verify", "--quiet", "--end-of-options", &commit])?
+            .map(CommitId))
     }
 
     pub(super) fn git(&self) -> Git {

@@ -23,6 +23,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use nexus_git::{Git, GitError, at, check_space, foreground};
+use nexus_ids::RepoId;
 use nexus_rt::disk::{CHECK_INTERVAL_BYTES, Space};
 use nexus_vendors::install::quoted;
 pub use proc_receive::{Push, RefUpdate};
@@ -40,7 +41,7 @@ const NO_LAUNCHER: &str = "error: the remote nexus is not set up: start nexus, a
 #[derive(Debug, Clone)]
 pub struct Remote {
     replica: Replica,
-    repo: String,
+    repo: RepoId,
 }
 
 impl Remote {
@@ -56,7 +57,7 @@ impl Remote {
                 folder.display()
             )));
         };
-        Ok(Self { replica, repo: repo.to_owned() })
+        Ok(Self { replica, repo: repo.into() })
     }
 
     /// Writes a replica's hook, and the launcher that starts `program` for the data folder `data`.
@@ -89,7 +90,7 @@ impl Remote {
     }
 
     /// Returns the repository's id.
-    pub fn repo(&self) -> &str {
+    pub fn repo(&self) -> &RepoId {
         &self.repo
     }
 

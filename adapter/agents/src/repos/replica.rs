@@ -22,6 +22,7 @@ mod tests;
 
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::ops::Deref;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
@@ -30,6 +31,7 @@ pub(super) use incoming::PACK_GIB_MAX;
 pub use large_files::LargeFile;
 pub use log_refs::{LoggedRefs, TaskRefs};
 use nexus_git::{Git, GitError, at, copy_output, records};
+use nexus_ids::{CommitId, RepoId};
 use nexus_rt::CancellationToken;
 pub use packs::Wanted;
 
@@ -111,7 +113,7 @@ impl Replica {
     ///
     /// # Errors
     /// If the folder cannot be created.
-    pub fn open(folder: &Path, repo: &str) -> Result<Self, GitError> {
+    pub fn open(folder: &Path, repo: &RepoId) -> Result<Self, GitError> {
         let folder = std::path::absolute(folder).map_err(at(folder))?;
         if !is_replica(&folder) {
             create(&folder, repo)?;
@@ -155,7 +157,7 @@ impl Replica {
     ///
     /// # Errors
     /// If the id is invalid, or git fails.
-    pub fn has(&self, commit: &str) -> Result<bool, GitError> {
+    pub fn has(&self, commit: &CommitId) -> Result<bool, GitError> {
         Ok(self.missing(&[commit.to_owned()])?.is_empty())
     }
 
@@ -163,7 +165,7 @@ impl Replica {
     ///
     /// # Errors
     /// If one of the commits is not here.
-    pub fn is_ancestor(&self, ancestor: &str, of: &str) -> Result<bool, GitError> {
+    pub fn is_ancestor(&self, ancestor: &CommitId, of: &CommitId) -> Result<bool, GitError> {
         Ok(self.ask_merge_base(&["--is-ancestor", check_id(ancestor)?, check_id(of)?])?.is_some())
     }
 
@@ -171,14 +173,14 @@ impl Replica {
     ///
     /// # Errors
     /// If one of the commits is not here.
-    pub fn merge_base(&self, a: &str, b: &str) -> Result<Option<String>, GitError> {
+    pub fn merge_base(&self, a: &CommitId, b: &CommitId) -> Result<Option<CommitId>, GitError> {
         self.ask_merge_base(&[check_id(a)?, check_id(b)?])
     }
 
-    fn ask_merge_base(&self, arguments: &[&str]) -> Result<Option<String>, GitError> {
+    fn ask_merge_base(&self, arguments: &[&str]) -> Result<Option<CommitId>, GitError> {
         let result = self.git().try_run(&[&["merge-base"], arguments].concat(), &[], u64::MAX)?;
         match result.code {
-            Some(0) => Ok(Some(String::from_utf8_lossy(&result.output).trim().to_owned())),
+            Some(0) => Ok(Some(String::from_utf8_lossy(&result.output).trim().into())),
             Some(1) => Ok(None),
             _ => Err(GitError::Failed { command: "merge-base".to_owned(), stderr: result.errors }),
         }
@@ -190,7 +192,7 @@ impl Replica {
     /// If the commit is not here, or the file has more than `bytes_max` bytes.
     pub fn read_file(
         &self,
-        commit: &str,
+        commit: &CommitId,
         path: &str,
         bytes_max: u64,
     ) -> Result<Option<Vec<u8>>, GitError> {
@@ -210,7 +212,7 @@ impl Replica {
     ///
     /// # Errors
     /// If the id is invalid, or git cannot be run.
-    pub fn tree_at(&self, commit: &str, path: &str) -> Result<Option<String>, GitError> {
+    pub fn tree_at(&self, commit: &CommitId, path: &str) -> Result<Option<String>, GitError> {
         let resolve = |name: String| self.git().line(&["rev-parse", "--verify", "--quiet", &name]);
         let Some(id) = resolve(format!("{}:{path}", check_id(commit)?))? else { return Ok(None) };
         Ok(resolve(format!("{id}^{{tree}}"))?.filter(|tree| *tree == id))
@@ -223,12 +225,12 @@ impl Replica {
     /// If one of the commits is not here.
     pub fn changing_commits(
         &self,
-        tip: &str,
-        known: Option<&str>,
+        tip: &CommitId,
+        known: Option<&CommitId>,
     ) -> Result<Vec<String>, GitError> {
         let (git, mut commits) = (self.git(), Vec::new());
         let mut list = vec!["rev-list", "--parents", check_id(tip)?, "--not"];
-        list.extend(known.map(check_id).transpose()?);
+        list.extend(known.map(|it| check_id(it)).transpose()?);
         for line in git.text(&list)?.lines() {
             let (commit, parents) = line.split_once(' ').unwrap_or((line, ""));
             let own_changes = ["diff-tree", "--cc", "--no-commit-id", "--unified=0", commit];
@@ -255,8 +257,8 @@ impl Replica {
     /// If one of the commits is not here.
     pub fn changes(
         &self,
-        base: &str,
-        commit: &str,
+        base: &CommitId,
+        commit: &CommitId,
         diff_bytes_max: usize,
     ) -> Result<Changes, GitError> {
         let (git, base, commit) = (self.git(), check_id(base)?, check_id(commit)?);
@@ -269,7 +271,11 @@ impl Replica {
     ///
     /// # Errors
     /// If one of the commits is not here.
-    pub fn deleted_files(&self, base: &str, commit: &str) -> Result<Vec<String>, GitError> {
+    pub fn deleted_files(
+        &self,
+        base: &CommitId,
+        commit: &CommitId,
+    ) -> Result<Vec<String>, GitError> {
         let list = ["diff-tree", "-r", "-M", "--diff-filter=D", "--name-only", "-z"];
         let names = self.git().run(&[&list[..], &[check_id(base)?, check_id(commit)?]].concat())?;
         Ok(records(&names).map(|name| String::from_utf8_lossy(name).into()).collect())
@@ -279,7 +285,12 @@ impl Replica {
     ///
     /// # Errors
     /// If one of the commits is not here, or the output fails. A part may have been written.
-    pub fn write_diff(&self, base: &str, commit: &str, to: &mut dyn Write) -> Result<(), GitError> {
+    pub fn write_diff(
+        &self,
+        base: &CommitId,
+        commit: &CommitId,
+        to: &mut dyn Write,
+    ) -> Result<(), GitError> {
         let diff = ["diff-tree", "-p", "-M", "--binary", check_id(base)?, check_id(commit)?];
         self.git().stream(&diff, &self.cancel, io::empty(), |output| copy_output(output, to))
     }
@@ -288,7 +299,7 @@ impl Replica {
     ///
     /// # Errors
     /// If the commit is not here, or git fails.
-    pub fn generated(&self, commit: &str, paths: &[String]) -> Result<Vec<String>, GitError> {
+    pub fn generated(&self, commit: &CommitId, paths: &[String]) -> Result<Vec<String>, GitError> {
         // Before git 2.40, attributes can be read only from an index or a work tree.
         let (git, _index) = self.git().with_index(None)?;
         git.run(&["read-tree", check_id(commit)?])?;
@@ -330,7 +341,7 @@ fn isolated(folder: &Path) -> Git {
 }
 
 /// Builds a replica beside its place and renames it, so that nobody sees half of one.
-fn create(folder: &Path, repo: &str) -> Result<(), GitError> {
+fn create(folder: &Path, repo: &RepoId) -> Result<(), GitError> {
     let parent = folder.parent().unwrap_or(folder);
     fs::create_dir_all(parent).map_err(at(parent))?;
     let staging =
@@ -389,6 +400,6 @@ fn modified_seconds(path: &Path) -> Option<u64> {
 }
 
 /// Encodes lines for git's standard input.
-fn lines<'a>(lines: impl IntoIterator<Item = &'a String>) -> Vec<u8> {
+fn lines<'a, T: Deref<Target = str> + 'a>(lines: impl IntoIterator<Item = &'a T>) -> Vec<u8> {
     lines.into_iter().flat_map(|line| line.bytes().chain([b'\n'])).collect()
 }

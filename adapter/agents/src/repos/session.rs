@@ -16,6 +16,7 @@ use std::time::UNIX_EPOCH;
 
 use nexus_contract::agents::AgentKind;
 use nexus_git::{Entries, Entry, Git, GitError, quoted, scratch_folder};
+use nexus_ids::CommitId;
 use nexus_vendors::Homes;
 use serde::{Deserialize, Serialize};
 pub use summary::summarize;
@@ -57,7 +58,7 @@ impl Manifest {
     ///
     /// # Errors
     /// If the replica lacks the commit, or it is no snapshot.
-    pub fn read(replica: &Replica, commit: &str) -> Result<Self, MoveError> {
+    pub fn read(replica: &Replica, commit: &CommitId) -> Result<Self, MoveError> {
         let text = replica.read_file(commit, MANIFEST, MANIFEST_BYTES_MAX)?;
         serde_json::from_slice(&text.ok_or_else(|| damaged("it has no manifest"))?).map_err(damaged)
     }
@@ -91,8 +92,8 @@ pub fn snapshot(
     replica: &Replica,
     sessions: &Sessions,
     (agent, id): (AgentKind, &str),
-    previous: Option<&str>,
-) -> Result<String, MoveError> {
+    previous: Option<&CommitId>,
+) -> Result<CommitId, MoveError> {
     let (parts, summary) = match transfer::session_parts(sessions, agent, id) {
         Err(error @ MoveError::Agent(_)) => {
             (Vec::new(), Some(summarize(sessions, agent, id).ok_or(error)?))
@@ -149,7 +150,7 @@ pub fn snapshot(
 pub fn restore(
     replica: &Replica,
     sessions: &Sessions,
-    commit: &str,
+    commit: &CommitId,
     folder: &Path,
     aside: &Path,
 ) -> Result<Placed, MoveError> {
@@ -170,7 +171,10 @@ pub fn restore(
 ///
 /// # Errors
 /// If the snapshot is missing or damaged.
-pub fn summarize_snapshot(replica: &Replica, commit: &str) -> Result<Option<String>, MoveError> {
+pub fn summarize_snapshot(
+    replica: &Replica,
+    commit: &CommitId,
+) -> Result<Option<String>, MoveError> {
     if let Some(summary) = Manifest::read(replica, commit)?.summary {
         return Ok(Some(summary));
     }
@@ -195,9 +199,9 @@ fn write_blobs(git: &Git, folder: &Path, names: &[String]) -> Result<Entries, Gi
 fn write_commit(
     git: &Git,
     entries: &Entries,
-    parent: Option<&str>,
+    parent: Option<&CommitId>,
     seconds: u64,
-) -> Result<String, GitError> {
+) -> Result<CommitId, GitError> {
     let line = |(path, entry): (&PathBuf, &Entry)| {
         format!("{} {}\t{}\n", entry.mode, entry.id, path.display())
     };
@@ -207,5 +211,5 @@ fn write_commit(
     let tree = git.text(&["write-tree"])?;
     let mut arguments = vec!["commit-tree", "-m", "Session", tree.as_str()];
     arguments.extend(parent.into_iter().flat_map(|parent| ["-p", parent]));
-    git.env("GIT_COMMITTER_DATE", format!("@{seconds} +0000")).text(&arguments)
+    git.env("GIT_COMMITTER_DATE", format!("@{seconds} +0000")).text(&arguments).map(CommitId)
 }

@@ -52,6 +52,7 @@ pub use merge::Merged;
 pub use message::Message;
 use nexus_git::preserve::is_folder;
 use nexus_git::{GitError, at, files};
+use nexus_ids::CommitId;
 use private_git::{PrivateGit, Record};
 pub use snapshot::Snapshot;
 pub use submodules::MissingSubmodule;
@@ -128,14 +129,14 @@ impl Workspace {
             return Err(self.refused("the workspace does not exist"));
         };
         if !self.private.has_head() {
-            self.configure(&self.private.required(Record::Base)?)?;
+            self.configure(&self.private.commit(Record::Base)?)?;
         }
         self.undo_interrupted_merge()?;
         Ok(lock)
     }
 
     /// Copies the owner's current settings. The length of `commit` decides the object format.
-    fn configure(&self, commit: &str) -> Result<(), GitError> {
+    fn configure(&self, commit: &CommitId) -> Result<(), GitError> {
         let replica = self.replica.folder();
         self.private.configure(
             &self.owner,
@@ -145,7 +146,7 @@ impl Workspace {
     }
 
     /// Points the agent's branch and the node's at a commit, and gives the agent the node's index.
-    fn move_head(&self, branch: &str, commit: &str) -> Result<(), GitError> {
+    fn move_head(&self, branch: &str, commit: &CommitId) -> Result<(), GitError> {
         let agent = self.agent();
         if agent.open()?.is_none() {
             agent.init(&self.owner, commit)?;
@@ -164,15 +165,15 @@ impl Workspace {
     }
 
     /// Returns the name and the commit of the target branch, as far as the replica knows them.
-    fn target(&self) -> Result<Option<(String, String)>, GitError> {
+    fn target(&self) -> Result<Option<(String, CommitId)>, GitError> {
         let git = self.replica.git();
         let name = git.line(&["symbolic-ref", "--quiet", "HEAD"])?.unwrap_or_default();
         let tip = git.line(&["rev-parse", "--verify", "--quiet", "HEAD"])?;
-        Ok(name.strip_prefix("refs/heads/").map(str::to_owned).zip(tip))
+        Ok(name.strip_prefix("refs/heads/").map(str::to_owned).zip(tip.map(CommitId)))
     }
 
     /// Checks that the replica has a commit, and that it is named by its full id.
-    fn check_commit(&self, commit: &str) -> Result<(), GitError> {
+    fn check_commit(&self, commit: &CommitId) -> Result<(), GitError> {
         let name = format!("{commit}^{{commit}}");
         let resolve = ["rev-parse", "--verify", "--quiet", "--end-of-options", &name];
         if self.replica.git().line(&resolve)?.as_deref() == Some(commit) {

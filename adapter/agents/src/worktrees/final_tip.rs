@@ -1,6 +1,7 @@
 //! Keeps unreviewed work off the branch of an accepted task.
 
 use nexus_git::{Git, GitError};
+use nexus_ids::CommitId;
 
 use super::Worktree;
 
@@ -13,7 +14,7 @@ pub enum FinalTip {
     /// The commit that [`Worktree::collect`] returned last.
     Collected,
     /// A result that was made elsewhere. Without its commit, the branch is deleted.
-    Elsewhere(Option<String>),
+    Elsewhere(Option<CommitId>),
 }
 
 impl Worktree {

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use nexus_git::{Checkout, GitError, listed};
+use nexus_ids::CommitId;
 
 use super::Worktree;
 
@@ -11,7 +12,7 @@ impl Worktree {
     pub(super) fn limits(
         &self,
         checkout: &Checkout,
-        base: &str,
+        base: &CommitId,
         files: &[String],
     ) -> Result<Vec<String>, GitError> {
         let Checkout { git, config, common, .. } = checkout;
@@ -41,7 +42,7 @@ impl Worktree {
     fn unshared_commits(
         &self,
         checkout: &Checkout,
-        base: &str,
+        base: &CommitId,
     ) -> Result<Option<String>, GitError> {
         let git = &checkout.git;
         let Some(branch) = self.start_branch(git)? else { return Ok(None) };

@@ -142,7 +142,11 @@ async fn move_ref(
         return Err("the name is not UTF-8: push the target branch or a task's branch".to_owned());
     };
     let path = format!("{}/push", path_of(remote.repo()));
-    let body = PushRequest { name: name.to_owned(), from: from.clone(), to: to.clone() };
+    let body = PushRequest {
+        name: name.to_owned(),
+        from: from.clone().map(String::from),
+        to: to.clone().map(String::from),
+    };
     let request = async { transfer::patient(node).post::<_, Done>(&path, &body).await };
     let result = transfer::follow(node, out, request).await;
     result

@@ -148,6 +148,7 @@ pub(crate) fn expiries_for_write(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nexus_domain::NodeId;
 
     #[test]
     fn expiry_survives_a_restart_and_takes_effect() {
@@ -158,7 +159,7 @@ mod tests {
             Some(Expiry { until, previous, by: "person:anna".to_owned() })
         };
         let grantees =
-            [Grantee::Member(1), Grantee::Person("person:ben".into()), Grantee::Everybody];
+            [Grantee::Member(NodeId(1)), Grantee::Person("person:ben".into()), Grantee::Everybody];
         let expiries = LocalExpiries::open(folder.path());
         for (who, until) in grantees.iter().zip([50, 55, 70]) {
             expiries.set(who, expiry(until)).unwrap();
@@ -203,6 +204,6 @@ mod tests {
         let expiries = LocalExpiries::open(folder.path());
         let after =
             |node| expiries.snapshot().apply(&Grantee::Member(node), Access::Steer.into(), 5).0;
-        assert_eq!([after(7), after(9)], [Access::Read.into(), Terms::default()]);
+        assert_eq!([after(NodeId(7)), after(NodeId(9))], [Access::Read.into(), Terms::default()]);
     }
 }

@@ -43,7 +43,7 @@ impl Permissions {
     /// Returns whether a permission covers a run. `send` covers following and stopping one's own
     /// runs.
     pub(crate) fn covers_run(&self, requester: Requester<'_>, access: Access, run: &Run) -> bool {
-        let is_own = run.from_node == Some(requester.node) && run.by == requester.by;
+        let is_own = run.from_node == Some(requester.node.0) && run.by == requester.by;
         (is_own && self.has(Access::Send)) || self.covers(access, run.agent, &run.workspace)
     }
 

@@ -103,7 +103,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn pending_request_expires_sooner_than_a_denial() {
         let (requests, second) = (AccessRequests::default(), Duration::from_secs(1));
-        let request = AccessRequest { node: 2, by: "person:anna".into(), access: Access::Read };
+        let request =
+            AccessRequest { node: NodeId(2), by: "person:anna".into(), access: Access::Read };
         assert!(!requests.is_denied_or_raise(&request, false) && requests.pending().is_empty());
         assert!(!requests.is_denied_or_raise(&request, true));
         advance(second * 119).await;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use nexus_agents::runs::{ApprovalHandler, ApprovalPrompt, Decision, command_rules};
 use nexus_contract::ApiError;
 use nexus_contract::repos::WorkerRules;
-use nexus_domain::tasks;
+use nexus_domain::{RepoId, tasks};
 use nexus_node_repos::Repos;
 use nexus_raft::Cluster;
 use nexus_vendors::install::quoted;
@@ -52,7 +52,7 @@ impl RepositoryRules {
             .allow(&repo, WorkerRules { commands, ..WorkerRules::default() })?)
     }
 
-    fn rules_for(&self, approval: &str) -> Option<(String, Vec<String>)> {
+    fn rules_for(&self, approval: &str) -> Option<(RepoId, Vec<String>)> {
         let call = self.approvals.upgrade()?.dialogs.call(approval)?;
         let line = command_rules::without_shell(command(&call.tool, &call.input)?);
         let rule =
@@ -69,7 +69,7 @@ impl RepositoryRules {
 
     /// Returns the repository of a task's own session. The log may not know a new session yet, so
     /// the folder names the task.
-    fn repository_of(&self, folder: &Path, session: &str) -> Option<String> {
+    fn repository_of(&self, folder: &Path, session: &str) -> Option<RepoId> {
         let (folder, root) =
             (folder.canonicalize().ok()?, self.repos.folders.tasks.canonicalize().ok()?);
         let name = folder.strip_prefix(root).ok()?.iter().next()?.to_str()?;
@@ -77,7 +77,7 @@ impl RepositoryRules {
         let work = self.cluster.read_local(|view| tasks::task(view, id)).ok()??.work?;
         let is_own =
             work.owner.as_ref().is_none_or(|owner| owner.ends_with(&format!(":{session}")));
-        work.repo().filter(|_| is_own).map(str::to_owned)
+        work.repo().filter(|_| is_own).cloned()
     }
 }
 

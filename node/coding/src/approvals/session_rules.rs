@@ -95,7 +95,7 @@ mod tests {
 
     fn covers(first: &AskCall, second: &AskCall) -> bool {
         let rules = SessionRules::default();
-        rules.add(first, Author { person: "person:ann".to_owned(), node: 1 });
+        rules.add(first, Author { person: "person:ann".to_owned(), node: NodeId(1) });
         let is_covered = rules.covers(second, |_| true);
         rules.end_session("s");
         assert!(!rules.covers(first, |_| true));
@@ -121,10 +121,10 @@ mod tests {
     fn rule_ends_with_the_permission_of_its_own_author() {
         let (rules, make) = (SessionRules::default(), call("Bash", json!({"command": "make"})));
         for node in [1, 2] {
-            rules.add(&make, Author { person: "person:ann".to_owned(), node });
+            rules.add(&make, Author { person: "person:ann".to_owned(), node: NodeId(node) });
         }
-        assert!(rules.covers(&make, |author| author.node == 1));
-        assert!(!rules.covers(&make, |author| author.node == 2));
+        assert!(rules.covers(&make, |author| author.node == NodeId(1)));
+        assert!(!rules.covers(&make, |author| author.node == NodeId(2)));
         assert!(!rules.covers(&make, |_| true));
     }
 

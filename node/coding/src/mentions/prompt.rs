@@ -95,6 +95,7 @@ fn quote(message: &Message, chars_max: usize) -> String {
 #[cfg(test)]
 mod tests {
     use nexus_agents::runs::TEXT_CHARACTERS_MAX;
+    use nexus_domain::NodeId;
     use nexus_domain::command::Category;
     use nexus_domain::limits::profiles::INSTRUCTIONS_CHARS_MAX;
 
@@ -103,7 +104,7 @@ mod tests {
 
     fn message(id: u64, from: &str, text: &str) -> Message {
         let (from, text, category) = (from.to_owned(), text.to_owned(), Category::None);
-        Message { id, from, sender_name: None, text, category, at: 0, node: 1, about: None }
+        Message { id, from, sender_name: None, text, category, at: 0, node: NodeId(1), about: None }
     }
 
     #[test]

@@ -9,6 +9,7 @@ use nexus_contract::agents::Run;
 use nexus_contract::coding::{RunUpdate, SendRequest, Stopped};
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, Reason};
+use nexus_domain::NodeId;
 use nexus_node_core::Context;
 use nexus_vendors::hooks::IdentitySource;
 use tokio::sync::Mutex;
@@ -160,7 +161,8 @@ impl RunControl {
     fn live_runs_of_others(&self) -> impl Iterator<Item = (Run, Permissions)> {
         let live = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
         live.filter_map(|run| {
-            let requester = Requester { node: run.from_node?, by: &run.by, requests_access: false };
+            let requester =
+                Requester { node: NodeId(run.from_node?), by: &run.by, requests_access: false };
             let permissions = self.control.permissions(requester).unwrap_or_default();
             Some((run, permissions))
         })
@@ -179,7 +181,7 @@ impl RunControl {
         }
         let mut own = self.runs.list(usize::MAX);
         own.retain(|run| {
-            if steers { run.by == requester.by } else { run.from_node == Some(requester.node) }
+            if steers { run.by == requester.by } else { run.from_node == Some(requester.node.0) }
         });
         let now = self.context.clock.wall_millis();
         let recent = own.iter().filter(|run| age(now, run.started_at) < RATE_WINDOW);

@@ -16,6 +16,7 @@ use nexus_agents::runs::{RunContainer, RunRequest, RunSandbox, Runs, SOCKET_FOLD
 use nexus_contract::agents::{AgentKind, PermissionMode, Run};
 use nexus_contract::client_url::{ClientUrl, ENV_URL};
 use nexus_contract::{ApiError, Reason};
+use nexus_domain::RepoId;
 use nexus_domain::tasks::WORKTREES;
 use nexus_node_core::{Context, agent_tokens};
 use nexus_node_repos::{ContainerPlan, RepoError, Repos, blocking};
@@ -98,7 +99,7 @@ impl RunIsolation {
     async fn start_on_host(
         &self,
         mut request: RunRequest,
-        workspace: Option<((String, Isolation), PathBuf)>,
+        workspace: Option<((RepoId, Isolation), PathBuf)>,
         start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
     ) -> Result<Run, ApiError> {
         let Some(((repo, isolation), root)) = workspace else { return start(request) };
@@ -128,7 +129,7 @@ impl RunIsolation {
         run
     }
 
-    async fn sandbox(&self, repo: &str, folder: PathBuf) -> Result<RunSandbox, RepoError> {
+    async fn sandbox(&self, repo: &RepoId, folder: PathBuf) -> Result<RunSandbox, RepoError> {
         let Repos { environments, replicas, .. } = &*self.repos;
         let (replica, owner) = (replicas.open(repo).await?, replicas.owner_clone(repo).await?);
         let workspace = Workspace::new(folder.clone(), replica, owner);
@@ -144,7 +145,7 @@ impl RunIsolation {
     }
 
     /// Returns the repository, the isolation and the top of the workspace that a folder lies in.
-    fn find_workspace(&self, folder: &Path) -> Option<((String, Isolation), PathBuf)> {
+    fn find_workspace(&self, folder: &Path) -> Option<((RepoId, Isolation), PathBuf)> {
         // A link in a workspace leads to the agent's choice of folder.
         let roots = [self.workspace_of(folder), self.workspace_of(&canonical(folder))];
         roots.into_iter().flatten().find_map(|root| Some((workspace_isolation(&root)?, root)))
@@ -180,7 +181,7 @@ impl RunIsolation {
         &self,
         agent: AgentKind,
         image: Option<&str>,
-        (repo, isolation): (String, Isolation),
+        (repo, isolation): (RepoId, Isolation),
         root: PathBuf,
     ) -> Result<Option<(Container, Rules)>, RepoError> {
         let Repos { containers, replicas, .. } = &*self.repos;

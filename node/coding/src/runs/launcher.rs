@@ -138,7 +138,9 @@ impl RunLauncher {
             freedom,
             is_restricted,
             by: requester.by.to_owned(),
-            from_node: Some(requester.node).filter(|node| *node != self.context.cluster.node()),
+            from_node: Some(requester.node)
+                .filter(|node| *node != self.context.cluster.node())
+                .map(u64::from),
             prior: prior.map(|origin| self.prior_session(origin)),
         };
         let run = Box::pin(self.start(run_request, request.image.as_deref())).await?;

@@ -79,7 +79,7 @@ impl MoveSource {
         let interrupted_run = running.cloned().map(with_short_output);
         // An older node would send other senders' prompts in its own name.
         let is_carried =
-            |run: &Run| keeps_senders || run.from_node.is_none_or(|it| it == requester.node);
+            |run: &Run| keeps_senders || run.from_node.is_none_or(|it| it == requester.node.0);
         let target = self.owners.remote_owner_name(agent, id);
         let target = target.as_deref().unwrap_or("another machine");
         let reason = format!("the session was being moved to {target}");

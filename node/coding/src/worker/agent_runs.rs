@@ -10,7 +10,7 @@ use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
 use nexus_contract::coding::{SendRequest, Stopped};
 use nexus_contract::{ErrorCode, Reason};
 use nexus_domain::command::board::Observation;
-use nexus_domain::{conversations, tasks};
+use nexus_domain::{Epoch, conversations, tasks};
 use nexus_raft::Cluster;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -67,7 +67,7 @@ impl AgentRuns {
     /// Such a run exists if the node stopped before it had submitted the result.
     pub(crate) fn finished(&self, attempt: &Attempt, folder: &Path, earlier: u64) -> Option<Run> {
         let Assignment { task, work } = &attempt.assignment;
-        let epochs = work.epoch.saturating_sub(earlier)..=work.epoch;
+        let epochs = (work.epoch.0.saturating_sub(earlier)..=work.epoch.0).map(Epoch);
         self.runs.list(usize::MAX).into_iter().find(|run| {
             run.status == RunStatus::Done
                 && Path::new(&run.workspace) == folder

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use nexus_domain::{Fault, Read, bodies, projects, tasks};
+use nexus_domain::{Fault, Read, TaskId, bodies, projects, tasks};
 use nexus_node_format::{attachments, to_u64};
 use nexus_raft::Cluster;
 use tempfile::TempDir;
@@ -14,7 +14,7 @@ use super::attempt::TaskError;
 pub(super) type Attachment = (String, Vec<u8>);
 
 /// Returns the attachments of a task.
-pub(super) fn of(cluster: &Cluster, task: u64) -> Result<Vec<Attachment>, TaskError> {
+pub(super) fn of(cluster: &Cluster, task: TaskId) -> Result<Vec<Attachment>, TaskError> {
     let description = cluster.read_local(|view| tasks::text(view, task))?.unwrap_or_default();
     let load = |(at, name): (usize, &str)| match cluster.read_local(|view| read(view, name))? {
         Some(file) if at < attachments::COUNT_MAX => Ok(file),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use nexus_contract::agents::{PermissionMode, Run};
+use nexus_domain::RepoId;
 use nexus_domain::command::board::{Evidence, Offer, Placement};
 use nexus_domain::limits::team;
 use nexus_domain::profiles::Profile;
@@ -55,7 +56,7 @@ impl Attempt {
     }
 
     /// Returns the added repository of the task.
-    pub(crate) fn repo(&self) -> Result<&str, TaskError> {
+    pub(crate) fn repo(&self) -> Result<&RepoId, TaskError> {
         self.assignment.work.repo().ok_or(TaskError::Abandoned)
     }
 

@@ -102,7 +102,7 @@ impl Checkpoints {
             self.runs.suspend(run).await;
             let last_checkpoint = async {
                 if let Err(error) = Box::pin(self.save(assignment, workspace)).await {
-                    tracing::warn!(task = assignment.task.id, "no last checkpoint: {error}");
+                    tracing::warn!(task = assignment.task.id.0, "no last checkpoint: {error}");
                 }
                 drop(delay);
                 std::future::pending::<Infallible>().await
@@ -135,7 +135,7 @@ impl Checkpoints {
     }
 
     async fn hold(&self, assignment: &Assignment, allow_until: impl Fn(Option<u64>) + Send) {
-        let repo = assignment.work.repo().unwrap_or_default();
+        let repo = &assignment.work.repo().cloned().unwrap_or_default();
         hold_lease(&self.context, repo, |view| assignment.is_current(view), allow_until).await;
     }
 
@@ -163,7 +163,7 @@ impl Checkpoints {
         let same = code.checkpoint.filter(|_| previous.as_ref() == Some(&id));
         let copies = same.map_or(0, |same| same.files.copies.len());
         if copies < 2 {
-            let files = self.replicas.publish(&code.repo, &id.files, id.session.as_deref()).await?;
+            let files = self.replicas.publish(&code.repo, &id.files, id.session.as_ref()).await?;
             if files.copies.len() > copies {
                 locked.update(|record| record.propose(&id)).await?;
                 let checkpoint =
@@ -206,7 +206,7 @@ impl Checkpoints {
             let begun = Instant::now();
             let error = Box::pin(self.save(assignment, workspace)).await.err();
             if let Some(error) = error.as_ref().filter(|_| !has_failed) {
-                tracing::warn!(task = assignment.task.id, "cannot save a checkpoint: {error}");
+                tracing::warn!(task = assignment.task.id.0, "cannot save a checkpoint: {error}");
             }
             has_failed = error.is_some();
             sleep(pause_after(begun.elapsed())).await;

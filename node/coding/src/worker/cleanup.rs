@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use nexus_agents::repos::{Visits, Workspace};
 use nexus_agents::worktrees::FinalTip;
-use nexus_domain::Event;
 use nexus_domain::tasks::{self, Stage, Task, Work};
+use nexus_domain::{CommitId, Event, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
 use tokio::time::{Instant, timeout};
@@ -93,7 +93,7 @@ impl Cleanup {
         task.status.is_finished() || (is_elsewhere && workspace_repo(task, folder).is_some())
     }
 
-    async fn remove(&self, id: u64, project: &str, folder: &Path) -> Result<(), RepoError> {
+    async fn remove(&self, id: TaskId, project: &str, folder: &Path) -> Result<(), RepoError> {
         // A task that has come back keeps the lock for a whole run, and other folders are waiting.
         let in_use = |_elapsed| RepoError::Unavailable("an attempt uses the folder".to_owned());
         let _folder = timeout(RETRY_INTERVAL, self.folders.lock(id)).await.map_err(in_use)?;
@@ -126,7 +126,7 @@ impl Cleanup {
     async fn remove_workspace(
         &self,
         task: &Task,
-        repo: &str,
+        repo: &RepoId,
         folder: &Path,
     ) -> Result<Vec<String>, RepoError> {
         if Visits::of(folder).has_shell() {
@@ -160,7 +160,7 @@ impl Cleanup {
     }
 
     /// Brings a task's result into the offered folder, if that is possible now.
-    async fn fetch_result(&self, work: &Work, project: &str) -> Option<String> {
+    async fn fetch_result(&self, work: &Work, project: &str) -> Option<CommitId> {
         let (settings, code) = (self.settings.own(), work.code.as_ref()?);
         let (offer, result) = (settings.offer_for(project)?, code.result.as_ref()?);
         let cluster = &self.context.cluster;
@@ -173,6 +173,6 @@ impl Cleanup {
 }
 
 /// Returns the repository of a task whose folder is a workspace.
-fn workspace_repo<'a>(task: &'a Task, folder: &Path) -> Option<&'a str> {
+fn workspace_repo<'a>(task: &'a Task, folder: &Path) -> Option<&'a RepoId> {
     task.work.as_ref()?.repo().filter(|_| !is_worktree(folder))
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Stage, Task, Work};
-use nexus_domain::{Fault, NodeId, Read};
+use nexus_domain::{Fault, NodeId, Read, RepoId, TaskId};
 
 use super::prompt::shortened;
 
@@ -30,12 +30,12 @@ impl Dependency {
     }
 
     /// Returns the result, if it is a commit of this repository.
-    pub(crate) fn result_in(&self, repo: &str) -> Option<&Stored> {
-        self.work.code.as_ref().filter(|code| code.repo == repo)?.result.as_ref()
+    pub(crate) fn result_in(&self, repo: &RepoId) -> Option<&Stored> {
+        self.work.code.as_ref().filter(|code| code.repo == *repo)?.result.as_ref()
     }
 
     /// Returns a note if the changes do not belong in a folder of this repository and project.
-    pub(crate) fn exclusion(&self, repo: Option<&str>, project: &str) -> Option<String> {
+    pub(crate) fn exclusion(&self, repo: Option<&RepoId>, project: &str) -> Option<String> {
         // A task without a project has worked in that of its machine's offer.
         let own = self.work.started.as_ref().map_or(&self.work.project, |it| &it.project);
         let has_commit = repo.and_then(|repo| self.result_in(repo)).is_some();
@@ -60,8 +60,8 @@ pub(crate) fn of(state: &dyn Read, work: &Work) -> Result<Vec<Dependency>, Fault
 pub(crate) fn with_gaps(
     state: &dyn Read,
     work: &Work,
-    repo: Option<&str>,
-) -> Result<(Vec<Dependency>, Vec<u64>), Fault> {
+    repo: Option<&RepoId>,
+) -> Result<(Vec<Dependency>, Vec<TaskId>), Fault> {
     let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
     let (mut unread, mut contained) = (BTreeSet::new(), BTreeSet::new());
     let mut next = VecDeque::from(work.needs.clone());
@@ -80,7 +80,7 @@ pub(crate) fn with_gaps(
             tasks::last_submission(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
         let code = work.code.as_ref().filter(|code| code.has_changes());
         let has_commit = code.is_some();
-        if contained.contains(&id) || code.is_some_and(|code| Some(code.repo.as_str()) == repo) {
+        if contained.contains(&id) || code.is_some_and(|code| Some(&code.repo) == repo) {
             contained.extend(work.needs.iter().copied());
         }
         if has_commit || !evidence.diff.is_empty() || !evidence.files.is_empty() {

@@ -24,7 +24,7 @@ use nexus_domain::command::repos::Stored;
 use nexus_domain::limits::team::SCAN_MAX;
 use nexus_domain::profiles::{self, Profile};
 use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{Event, Fault, NodeId, Read};
+use nexus_domain::{CommitId, Epoch, Event, Fault, NodeId, Read, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking, on_this_machine};
 use tokio::sync::Semaphore;
@@ -59,16 +59,16 @@ pub(crate) struct FirstReviews {
 /// A review, as the log assigned it.
 #[derive(Debug)]
 struct Job {
-    task: u64,
-    epoch: u64,
+    task: TaskId,
+    epoch: Epoch,
     title: String,
     description: Option<String>,
     criteria: Vec<String>,
     author: String,
     profile: Profile,
     project: String,
-    repo: String,
-    base: String,
+    repo: RepoId,
+    base: CommitId,
     result: Stored,
 }
 

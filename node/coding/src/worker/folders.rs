@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
 use nexus_agents::worktrees::Worktree;
+use nexus_domain::TaskId;
 use nexus_domain::tasks::{self, Task};
 use nexus_node_core::Context;
 use tokio::sync::OwnedMutexGuard;
@@ -14,7 +15,7 @@ use tokio::sync::OwnedMutexGuard;
 pub(crate) struct Folders {
     context: Context,
     root: PathBuf,
-    locks: Mutex<BTreeMap<u64, Weak<tokio::sync::Mutex<()>>>>,
+    locks: Mutex<BTreeMap<TaskId, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 impl Folders {
@@ -23,7 +24,7 @@ impl Folders {
     }
 
     /// Waits until no earlier attempt and no removal uses a task's folder.
-    pub(crate) async fn lock(&self, task: u64) -> OwnedMutexGuard<()> {
+    pub(crate) async fn lock(&self, task: TaskId) -> OwnedMutexGuard<()> {
         let lock = {
             let mut locks = nexus_rt::lock(&self.locks);
             locks.retain(|_, lock| lock.strong_count() > 0);

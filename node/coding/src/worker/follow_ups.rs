@@ -9,9 +9,9 @@ use std::time::Duration;
 use nexus_agents::GitError;
 use nexus_agents::repos::{Visits, Workspace};
 use nexus_agents::runs::Runs;
-use nexus_domain::Event;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::tasks::{Code, Stage, Task};
+use nexus_domain::{CommitId, Event, TaskId};
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_node_repos::{RepoError, Repos, blocking, propose};
@@ -44,7 +44,7 @@ pub struct FollowUps {
     /// The workspaces in which a terminal's agent is in a turn, with the time of its last hook.
     turns: Mutex<BTreeMap<PathBuf, Instant>>,
     /// The last look at each workspace whose shells have ended, and the edits that it found.
-    looks: Mutex<BTreeMap<u64, (Instant, Option<String>)>>,
+    looks: Mutex<BTreeMap<TaskId, (Instant, Option<CommitId>)>>,
 }
 
 impl FollowUps {
@@ -142,7 +142,7 @@ impl FollowUps {
     async fn inspect_all(&self, waiting: &[(Task, String)]) {
         for (task, project) in waiting.iter().filter(|_| has_outcomes(&self.context.cluster)) {
             if let Err(error) = Box::pin(self.inspect(task, self.folders.of(task, project))).await {
-                tracing::debug!(task = task.id, %error, "cannot report a follow-up yet");
+                tracing::debug!(task = task.id.0, %error, "cannot report a follow-up yet");
             }
         }
     }
@@ -197,7 +197,7 @@ impl FollowUps {
     }
 
     /// Returns a workspace's snapshot if its files, stashes or branches are not in its checkpoint.
-    async fn edits(&self, code: &Code, folder: &Path) -> Result<Option<String>, RepoError> {
+    async fn edits(&self, code: &Code, folder: &Path) -> Result<Option<CommitId>, RepoError> {
         let Some(base) = code.base.as_ref().map(|base| base.commit.clone()) else {
             return Ok(None);
         };

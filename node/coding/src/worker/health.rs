@@ -8,7 +8,7 @@ use nexus_agents::GitError;
 use nexus_agents::programs::Programs;
 use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::{RepoCommand, WorkerProblem};
-use nexus_domain::{Event, VERSION_NOTIFICATIONS, system, tasks};
+use nexus_domain::{Event, RepoId, VERSION_NOTIFICATIONS, system, tasks};
 use nexus_node_core::Context;
 use nexus_node_repos::{
     Checks, Containers, Environments, Replicas, RepoError, blocking, propose, repository,
@@ -79,7 +79,7 @@ impl Health {
     }
 
     /// Records the problem in a repository if it has changed, and returns whether there is none.
-    async fn report(&self, repo: &str, offer: &Offer) -> Result<bool, RepoError> {
+    async fn report(&self, repo: &RepoId, offer: &Offer) -> Result<bool, RepoError> {
         let problem = match self.check_workspaces(repo).await {
             Ok(()) => {
                 let problem = Box::pin(self.agent_problem(repo, offer)).await;
@@ -101,7 +101,7 @@ impl Health {
         Ok(is_healthy)
     }
 
-    async fn check_workspaces(&self, repo: &str) -> Result<(), RepoError> {
+    async fn check_workspaces(&self, repo: &RepoId) -> Result<(), RepoError> {
         self.replicas.owner_clone(repo).await?;
         let folder = self.context.data.join(tasks::WORKTREES);
         let write = move || {
@@ -114,7 +114,7 @@ impl Health {
         blocking(&self.context.jobs, write).await
     }
 
-    async fn agent_problem(&self, repo: &str, offer: &Offer) -> Option<WorkerProblem> {
+    async fn agent_problem(&self, repo: &RepoId, offer: &Offer) -> Option<WorkerProblem> {
         let usable = self.environments.check_usable(repo).await;
         let plan = match usable.and_then(|()| self.containers.plan(repo, None)) {
             Ok(plan) => plan,

@@ -19,6 +19,7 @@ use nexus_contract::agents::Run;
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{Report, Stored, Submission};
 use nexus_domain::limits::team;
+use nexus_domain::{CommitId, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
 use tokio::time::sleep;
@@ -55,7 +56,7 @@ pub(super) struct Prepared {
     /// The task's worktree, or the folder that arrived with its agent.
     folder: PathBuf,
     /// The repository in which the result is published.
-    repo: Option<String>,
+    repo: Option<RepoId>,
     /// The reason why the result cannot be published, in a cluster that would allow it.
     unpublished: Option<String>,
     /// Sentences on the dependencies that the folder lacks.
@@ -219,12 +220,12 @@ impl OfferTasks {
         prepared: &mut Prepared,
     ) -> Result<Vec<DependencyResult>, TaskError> {
         let (cluster, work) = (&self.context.cluster, &attempt.assignment.work);
-        let repo = prepared.repo.as_deref();
+        let repo = prepared.repo.as_ref();
         let mut results = Vec::new();
         let (earlier, gaps) =
             cluster.read_local(|view| dependencies::with_gaps(view, work, repo))?;
         if !gaps.is_empty() {
-            let ids: Vec<_> = gaps.iter().map(u64::to_string).collect();
+            let ids: Vec<_> = gaps.iter().map(TaskId::to_string).collect();
             prepared.notes.push(format!(
                 "The changes of these earlier tasks may be missing, because they have expired or \
                  are too far back: {:.200}.",
@@ -245,7 +246,7 @@ impl OfferTasks {
             let name = dependency.name();
             results.push(DependencyResult {
                 name,
-                revision: commit.or(branch),
+                revision: commit.map(String::from).or(branch),
                 diff: dependency.diff,
             });
         }
@@ -256,9 +257,9 @@ impl OfferTasks {
     async fn fetch_result(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         dependency: &Dependency,
-    ) -> Result<Option<String>, TaskError> {
+    ) -> Result<Option<CommitId>, TaskError> {
         let Some(result) = dependency.result_in(repo) else { return Ok(None) };
         // An earlier try has fetched it, before it created the worktree.
         if attempt.folder.exists() {
@@ -272,7 +273,7 @@ impl OfferTasks {
                 Err(TaskError::from(error).context(&what))
             }
             Err(error) => {
-                tracing::warn!(%error, task = dependency.task.id, "cannot fetch a dependency");
+                tracing::warn!(%error, task = dependency.task.id.0, "cannot fetch a dependency");
                 Ok(None)
             }
         }
@@ -283,7 +284,7 @@ impl OfferTasks {
         &self,
         attempt: &Attempt,
         prepared: &mut Prepared,
-        base: String,
+        base: CommitId,
     ) -> Result<(), TaskError> {
         let assignment = &attempt.assignment;
         let is_known = assignment.work.base.as_ref() == Some(&base);
@@ -341,7 +342,7 @@ impl OfferTasks {
     async fn submit(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         prepared: &Prepared,
         run: &Run,
         changes: &WorktreeChanges,
@@ -362,9 +363,9 @@ impl OfferTasks {
     async fn publish(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         prepared: &Prepared,
-        commit: &str,
+        commit: &CommitId,
     ) -> Result<Stored, RepoError> {
         let replica = self.repos.replicas.open(repo).await?;
         let clone = PathBuf::from(&attempt.offer.folder);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_agents::repos::OwnerClone;
 use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::{RepoCommand, Stored};
-use nexus_domain::{Event, repos};
+use nexus_domain::{Event, RepoId, repos};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking, propose};
 use tokio::time::timeout;
@@ -23,7 +23,7 @@ pub(crate) async fn keep_current(context: &Context, settings: &WorkerSettings) {
     let mut hints = context.cluster.background_hints();
     // The linked folders, and the agents that were last reported for each repository.
     let mut attached = BTreeSet::<String>::new();
-    let mut reported = BTreeMap::<String, Vec<String>>::new();
+    let mut reported = BTreeMap::<RepoId, Vec<String>>::new();
     loop {
         let offers =
             if has_repositories(&context.cluster) { settings.own().offers } else { Vec::new() };
@@ -59,7 +59,7 @@ pub(crate) async fn keep_current(context: &Context, settings: &WorkerSettings) {
 }
 
 /// Makes this machine a holder of an offered folder's repository, and returns its id.
-pub(crate) async fn attach(context: &Context, offer: &Offer) -> Result<String, RepoError> {
+pub(crate) async fn attach(context: &Context, offer: &Offer) -> Result<RepoId, RepoError> {
     let folder = PathBuf::from(&offer.folder);
     let identify = move || {
         let clone = OwnerClone::open(&folder)?;
@@ -84,7 +84,7 @@ pub(crate) async fn attach(context: &Context, offer: &Offer) -> Result<String, R
 pub(crate) async fn export(
     context: &Context,
     repos: &Repos,
-    repo: &str,
+    repo: &RepoId,
     stored: &Stored,
     offer: &Offer,
 ) -> Result<(), RepoError> {

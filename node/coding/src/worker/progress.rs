@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use nexus_domain::command::board::Observation;
+use nexus_domain::{Epoch, TaskId};
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_node_core::presence::Presence;
 
@@ -16,7 +17,7 @@ pub struct Progress {
     presence: Arc<Presence>,
     assignments: Arc<Assignments>,
     /// Flags for tool use since the last check, keyed by owner, task and epoch.
-    used_tools: Mutex<BTreeMap<(String, u64, u64), bool>>,
+    used_tools: Mutex<BTreeMap<(String, TaskId, Epoch), bool>>,
 }
 
 impl Progress {
@@ -32,7 +33,7 @@ impl Progress {
     pub fn on_hook(&self, event: &ParsedHook) {
         if matches!(event.kind(), Kind::BeforeTool | Kind::AfterTool | Kind::AfterTools) {
             let id = self.presence.conversation_of_session(&event.id);
-            let own = (id.clone(), 0, 0)..=(id, u64::MAX, u64::MAX);
+            let own = (id.clone(), TaskId(0), Epoch(0))..=(id, TaskId(u64::MAX), Epoch(u64::MAX));
             nexus_rt::lock(&self.used_tools).range_mut(own).for_each(|(_, used)| *used = true);
         }
     }

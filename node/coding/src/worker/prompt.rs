@@ -3,6 +3,7 @@
 use nexus_agents::runs::TASK_CHARACTERS_MAX;
 use nexus_contract::approvals::AskCall;
 use nexus_domain::tasks::Outcome;
+use nexus_domain::{Epoch, TaskId};
 use serde_json::Value;
 
 use super::attempt::Attempt;
@@ -45,7 +46,7 @@ pub(crate) fn build(attempt: &Attempt, brief: &str, paragraphs: &[String]) -> St
 
 /// Returns whether a prompt is that of an assignment, so that its run is found after a restart. The
 /// title may have been edited since.
-pub(crate) fn is_for(prompt: &str, task: u64, epoch: u64) -> bool {
+pub(crate) fn is_for(prompt: &str, task: TaskId, epoch: Epoch) -> bool {
     let has_heading = prompt.starts_with(&format!("Task {task}: "))
         && prompt.lines().nth(1).is_some_and(|line| line == format!("Attempt {epoch}"));
     // The heading of nexus 0.7, whose runs survive an upgrade.
@@ -109,7 +110,7 @@ pub(crate) fn unanswered(request: &AskCall) -> String {
 }
 
 /// Returns the opening of a prompt. Its first line becomes the session's title.
-fn heading(task: u64, title: &str, epoch: u64) -> String {
+fn heading(task: TaskId, title: &str, epoch: Epoch) -> String {
     format!("Task {task}: {title}\nAttempt {epoch}")
 }
 
@@ -169,11 +170,11 @@ mod tests {
 
     #[test]
     fn prompt_identifies_its_assignment() {
-        let prompt = heading(7, "Add a cart", 12) + "\n\nAttempt 1";
-        assert!(is_for(&prompt, 7, 12));
-        assert!(!is_for(&prompt, 7, 1));
-        assert!(!is_for(&prompt, 70, 12));
-        assert!(is_for("Task 7, epoch 12: Add a cart", 7, 12));
+        let prompt = heading(TaskId(7), "Add a cart", Epoch(12)) + "\n\nAttempt 1";
+        assert!(is_for(&prompt, TaskId(7), Epoch(12)));
+        assert!(!is_for(&prompt, TaskId(7), Epoch(1)));
+        assert!(!is_for(&prompt, TaskId(70), Epoch(12)));
+        assert!(is_for("Task 7, epoch 12: Add a cart", TaskId(7), Epoch(12)));
     }
 
     #[test]

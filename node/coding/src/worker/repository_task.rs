@@ -21,6 +21,7 @@ use nexus_agents::worktrees::FinalTip;
 use nexus_contract::agents::Run;
 use nexus_domain::command::repos::Report;
 use nexus_domain::tasks::Code;
+use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
 
@@ -63,8 +64,8 @@ pub(super) struct Prepared {
 
 /// The commit that was made from an agent's work.
 struct Commit {
-    base: String,
-    id: String,
+    base: CommitId,
+    id: CommitId,
     notes: Vec<String>,
 }
 
@@ -182,7 +183,11 @@ impl RepositoryTasks {
 
     /// Waits for the work that people have started in the workspace. Returns the answer of its last
     /// run, if it had one.
-    async fn follow_up(&self, attempt: &Attempt, repo: &str) -> Result<Option<String>, TaskError> {
+    async fn follow_up(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+    ) -> Result<Option<String>, TaskError> {
         let folder = &attempt.folder;
         let unmarked =
             || self.agents.latest_in(folder).filter(|it| !run_marker(attempt, it).exists());
@@ -204,7 +209,7 @@ impl RepositoryTasks {
     async fn prepare_workspace(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
     ) -> Result<Prepared, TaskError> {
         let assignment = &attempt.assignment;
         if is_worktree(&attempt.folder) {
@@ -246,7 +251,7 @@ impl RepositoryTasks {
     async fn follow_run(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         workspace: &Workspace,
         run: &Run,
     ) -> Result<Run, TaskError> {
@@ -267,12 +272,16 @@ impl RepositoryTasks {
         result
     }
 
-    async fn check_command(&self, repo: &str) -> Result<Option<String>, TaskError> {
+    async fn check_command(&self, repo: &RepoId) -> Result<Option<String>, TaskError> {
         Ok(self.repos.checks.commands(repo).await?.check)
     }
 
     /// Merges the head in if the task needs that, and returns a paragraph for the agent.
-    async fn merge_head(&self, attempt: &Attempt, repo: &str) -> Result<Option<String>, TaskError> {
+    async fn merge_head(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+    ) -> Result<Option<String>, TaskError> {
         if !self.code(attempt)?.must_merge_head {
             return Ok(None);
         }
@@ -290,7 +299,7 @@ impl RepositoryTasks {
         }))
     }
 
-    async fn save(&self, attempt: &Attempt, repo: &str) -> Result<(), TaskError> {
+    async fn save(&self, attempt: &Attempt, repo: &RepoId) -> Result<(), TaskError> {
         let workspace = self.workspace(attempt, repo).await?;
         Ok(self.checkpoints.save(&attempt.assignment, &workspace).await?)
     }
@@ -310,7 +319,7 @@ impl RepositoryTasks {
     }
 
     /// Opens the workspace. Each step does so, because the owner's clone may move meanwhile.
-    async fn workspace(&self, attempt: &Attempt, repo: &str) -> Result<Workspace, TaskError> {
+    async fn workspace(&self, attempt: &Attempt, repo: &RepoId) -> Result<Workspace, TaskError> {
         let replicas = &self.repos.replicas;
         // Another worker can do the task while this machine's clone is missing.
         let unavailable = |error: RepoError| TaskError::Transient(error.to_string());

@@ -233,7 +233,7 @@ impl TaskRunner {
             let Err(error) = Box::pin(write()).await else { return };
             sleep(RETRY_DELAY).await;
             if !error.is_transient() {
-                tracing::warn!(%error, task = assignment.task.id, "a report was refused");
+                tracing::warn!(%error, task = assignment.task.id.0, "a report was refused");
                 return;
             }
         }

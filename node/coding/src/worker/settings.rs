@@ -10,7 +10,7 @@ use nexus_contract::workers::{Offer, Pause, WorkerList, WorkerRequest, WorkerVie
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::command::{BoardCommand, board as command};
-use nexus_domain::{Command, Event, people, repos, tasks};
+use nexus_domain::{Command, Event, RepoId, people, repos, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, names};
@@ -145,7 +145,11 @@ impl WorkerSettings {
     }
 
     /// Returns the further agents that this machine can start for the tasks of a repository.
-    pub(crate) async fn other_agents_in(&self, repo: &str, offer: &command::Offer) -> Vec<String> {
+    pub(crate) async fn other_agents_in(
+        &self,
+        repo: &RepoId,
+        offer: &command::Offer,
+    ) -> Vec<String> {
         let Ok(Some(plan)) = self.containers.plan(repo, None) else {
             return self.other_agents(&offer.agent, offer.skips_approvals);
         };

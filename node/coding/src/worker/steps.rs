@@ -8,7 +8,7 @@ use nexus_domain::command::board::Observation;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::command::repos::Report;
 use nexus_domain::conversations::node_state;
-use nexus_domain::{Fault, NodeId, Read, repos};
+use nexus_domain::{Fault, NodeId, Read, RepoId, repos};
 use nexus_node_repos::on_this_machine;
 use nexus_raft::Cluster;
 use tokio::time::{Instant, sleep};
@@ -127,7 +127,7 @@ impl Steps {
     }
 }
 
-fn has_other_worker(state: &dyn Read, repo: &str, here: NodeId) -> Result<bool, Fault> {
+fn has_other_worker(state: &dyn Read, repo: &RepoId, here: NodeId) -> Result<bool, Fault> {
     for node in repos::workers(state, repo)? {
         if node != here && node_state(state, node)? == NodeState::Up {
             return Ok(true);

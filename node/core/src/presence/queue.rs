@@ -276,6 +276,7 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nexus_domain::NodeId;
 
     const WORKING: Activity = Activity::Status(Status::Working);
     const IDLE: Activity = Activity::Status(Status::Idle);
@@ -291,7 +292,7 @@ mod tests {
             note: String::new(),
             cwd: "/app".into(),
             status,
-            home: 1,
+            home: NodeId(1),
             incarnation: 0,
             registered_at: 0,
             last_active_at: 0,

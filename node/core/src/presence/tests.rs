@@ -8,7 +8,7 @@ use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{ConversationCommand, Status};
 use nexus_domain::conversations::{self, CallerRow};
 use nexus_domain::notices::{self, Fact};
-use nexus_domain::{Actor, Command, Reply, SUPPORTED, system};
+use nexus_domain::{Actor, Command, NodeId, Reply, SUPPORTED, system};
 use nexus_raft::{Config, Request, Start, View};
 use nexus_rt::{Jobs, ManualClock, SystemClock};
 use tokio::time::Instant;
@@ -51,11 +51,11 @@ impl TestNode {
         let since = Instant::now();
         loop {
             let query = |view: &View<'_>| {
-                Ok((voters(view)?, member(view, 1)?, system::state_version(view)?))
+                Ok((voters(view)?, member(view, NodeId(1))?, system::state_version(view)?))
             };
             let (voters, own, version) = cluster.read_local(query).unwrap();
             let has_started = own.as_ref().is_some_and(|own| !own.software.is_empty());
-            if voters == [1] && has_started && version == SUPPORTED {
+            if voters == [NodeId(1)] && has_started && version == SUPPORTED {
                 break;
             }
             assert!(since.elapsed() < TIMEOUT, "voters {voters:?}, {own:?}");
@@ -145,7 +145,10 @@ async fn only_changes_are_written_to_the_log() {
     node.report("claude:a", IDLE);
     node.status("claude:a", Status::Idle).await;
     let row = node.row("claude:a").unwrap();
-    assert_eq!((row.name.as_str(), row.cwd.as_str(), row.home), ("claude@app", "/src/app", 1));
+    assert_eq!(
+        (row.name.as_str(), row.cwd.as_str(), row.home),
+        ("claude@app", "/src/app", NodeId(1))
+    );
     node.presence.record_event(HookEvent { title: "Fix it".into(), ..event("claude:a", WORKING) });
     node.until("a title", "claude:a", |row| row.title == "Fix it").await;
     node.status("claude:a", Status::Working).await;

@@ -7,7 +7,7 @@ use nexus_agents::Executor;
 use nexus_agents::sandbox::{Sandbox, remove_folder};
 use nexus_contract::board::Check;
 use nexus_contract::repos::Baseline;
-use nexus_domain::{Event, tasks};
+use nexus_domain::{CommitId, Event, RepoId, tasks};
 use nexus_node_format::tasks::check_view;
 use nexus_rt::boxed;
 
@@ -20,8 +20,8 @@ use crate::log::{target, wait_for_event};
 /// The commands that are tried, and their place.
 struct Attempt<'a> {
     checks: &'a Checks,
-    repo: &'a str,
-    head: &'a str,
+    repo: &'a RepoId,
+    head: &'a CommitId,
     commands: &'a Commands,
     workspace: CheckWorkspace,
 }
@@ -33,7 +33,7 @@ impl Checks {
     /// # Errors
     /// If the workspace or the sandbox cannot be prepared, or a registry is unreachable.
     #[boxed]
-    pub async fn baseline(&self, repo: &str, may_reuse: bool) -> Result<Baseline, RepoError> {
+    pub async fn baseline(&self, repo: &RepoId, may_reuse: bool) -> Result<Baseline, RepoError> {
         // A running trial must not hold up those who can do with the last one.
         if may_reuse
             && let Some(known) =
@@ -69,7 +69,7 @@ impl Checks {
     #[boxed]
     pub async fn executor(
         &self,
-        repo: &str,
+        repo: &RepoId,
         image: Option<&str>,
         is_check: bool,
     ) -> Result<Executor, RepoError> {
@@ -91,7 +91,7 @@ impl Checks {
     /// new need of the head. Returns true if the trial has repaired it, so that the check may pass.
     pub(super) async fn repair(
         &self,
-        repo: &str,
+        repo: &RepoId,
         failed: &Check,
         check_head: impl Future<Output = Result<bool, RepoError>>,
     ) -> Result<bool, RepoError> {
@@ -109,7 +109,7 @@ impl Checks {
     }
 
     /// Tries the target branch in the sandbox again, so that a temporary fault does not last.
-    async fn still_fails_in(&self, repo: &str, sandbox: Executor) -> Result<bool, RepoError> {
+    async fn still_fails_in(&self, repo: &RepoId, sandbox: Executor) -> Result<bool, RepoError> {
         let slot = self.pool(repo).for_baseline().await;
         let target = target(&self.context.cluster, repo)?;
         let commands = self.commands_at(repo, &target).await?;

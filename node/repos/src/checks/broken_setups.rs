@@ -2,6 +2,7 @@
 //!
 //! The command itself may be wrong, and then every further task would pay an agent in vain.
 
+use nexus_domain::{CommitId, RepoId};
 use nexus_rt::{boxed, lock};
 
 use super::Checks;
@@ -12,7 +13,7 @@ use crate::log::target;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct BrokenSetup {
     command: String,
-    head: String,
+    head: CommitId,
 }
 
 impl Checks {
@@ -24,7 +25,7 @@ impl Checks {
     #[boxed]
     pub async fn pause_if_setup_is_broken(
         &self,
-        repo: &str,
+        repo: &RepoId,
         failed: Option<&str>,
     ) -> Result<Option<String>, RepoError> {
         let Some(setup) = self.current_setup(repo).await? else { return Ok(None) };
@@ -47,7 +48,7 @@ impl Checks {
     /// Returns the reason for the pause while it lasts. Running tasks continue, because one of them
     /// may have the fix.
     #[boxed]
-    pub async fn setup_problem(&self, repo: &str) -> Option<String> {
+    pub async fn setup_problem(&self, repo: &RepoId) -> Option<String> {
         let broken = lock(&self.broken_setups).get(repo).cloned()?;
         // New rules, such as an allowed host, delete the result of the trial.
         let (_, trial) = self.environments.read(repo).ok()?.baseline?;
@@ -56,11 +57,11 @@ impl Checks {
     }
 
     /// Ends the pause, so that the next task can try to fix the setup.
-    pub(crate) fn forget_broken_setup(&self, repo: &str) {
+    pub(crate) fn forget_broken_setup(&self, repo: &RepoId) {
         lock(&self.broken_setups).remove(repo);
     }
 
-    async fn current_setup(&self, repo: &str) -> Result<Option<BrokenSetup>, RepoError> {
+    async fn current_setup(&self, repo: &RepoId) -> Result<Option<BrokenSetup>, RepoError> {
         let target = target(&self.context.cluster, repo)?;
         let command = self.commands_at(repo, &target).await?.setup;
         Ok(command.map(|command| BrokenSetup { command, head: target.head.commit }))

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nexus_agents::GitError;
 use nexus_agents::repos::{ProjectFile, Replica};
+use nexus_domain::CommitId;
 use nexus_domain::command::repos::{Check, RepoSettings};
 use nexus_domain::repos::Target;
 
@@ -63,8 +64,8 @@ impl Commands {
 /// Returns a failed check if `commit` breaks the project file, which would stop all later tasks.
 pub(super) fn validate_file(
     replica: &Replica,
-    head: &str,
-    commit: &str,
+    head: &CommitId,
+    commit: &CommitId,
 ) -> Result<Option<Check>, GitError> {
     let Err(why) = read_file(replica, commit)? else { return Ok(None) };
     if read_file(replica, head)?.is_err_and(|before| before == why) {
@@ -80,7 +81,10 @@ pub(super) fn validate_file(
 }
 
 /// Reads a commit's project file. A missing one counts as empty, and an oversized one as invalid.
-fn read_file(replica: &Replica, commit: &str) -> Result<Result<ProjectFile, String>, GitError> {
+fn read_file(
+    replica: &Replica,
+    commit: &CommitId,
+) -> Result<Result<ProjectFile, String>, GitError> {
     match replica.read_file(commit, ProjectFile::NAME, FILE_BYTES_MAX) {
         Err(GitError::Rejected(why)) => Ok(Err(why)),
         bytes => Ok(ProjectFile::parse(&bytes?.unwrap_or_default())),
@@ -131,7 +135,8 @@ mod tests {
     #[test]
     fn commit_that_breaks_the_file_fails_its_check() {
         let repo = Fixture::new();
-        let validate = |head: &str, commit: &str| validate_file(&repo.replica, head, commit);
+        let validate =
+            |head: &CommitId, commit: &CommitId| validate_file(&repo.replica, head, commit);
         let good = repo.commit(&repo.root, ProjectFile::NAME, "check = 'true'");
         assert_eq!(validate(&repo.root, &good).unwrap(), None);
         for text in ["chek = 'true'".to_owned(), "#".repeat(100_000)] {

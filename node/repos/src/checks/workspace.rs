@@ -10,6 +10,7 @@ use nexus_agents::repos::{Merged, Workspace, run_command};
 use nexus_agents::runs::Fence;
 use nexus_agents::sandbox::{NetworkLog, remove_folder};
 use nexus_agents::{Executor, GitError};
+use nexus_domain::CommitId;
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::team::{NOTE_CHARS_MAX, OUTPUT_CHARS_MAX};
 use nexus_rt::{Jobs, error_chain};
@@ -51,15 +52,15 @@ impl CheckWorkspace {
     }
 
     /// Checks out a commit, and returns notes on what the workspace lacks.
-    pub(super) async fn reset(&self, commit: &str) -> Result<Vec<String>, RepoError> {
+    pub(super) async fn reset(&self, commit: &CommitId) -> Result<Vec<String>, RepoError> {
         let commit = commit.to_owned();
         self.git(move |workspace| reset_or_recreate(workspace, &commit)).await
     }
 
     pub(super) async fn merge(
         &self,
-        onto: &str,
-        commit: &str,
+        onto: &CommitId,
+        commit: &CommitId,
         message: &str,
     ) -> Result<Merged, RepoError> {
         self.reset(onto).await?;
@@ -70,7 +71,7 @@ impl CheckWorkspace {
     /// Runs `setup` and then `check` on a commit, and returns the last command that ran.
     pub(super) async fn check(
         &self,
-        commit: &str,
+        commit: &CommitId,
         setup: Option<&str>,
         check: &str,
         timeout: Duration,
@@ -99,7 +100,7 @@ impl CheckWorkspace {
     /// Runs a command. Its output follows `preface`.
     async fn run(
         &self,
-        commit: &str,
+        commit: &CommitId,
         command: &str,
         timeout: Duration,
         (executor, fence): (&Executor, Option<&Fence>),
@@ -112,7 +113,7 @@ impl CheckWorkspace {
         let ran = ran.map_err(|error| {
             RepoError::Unavailable(format!("cannot start `{command}`: {error}"))
         })?;
-        tracing::info!(commit, exit_code = ran.exit_code, took = ?ran.duration, "setup or check \
+        tracing::info!(%commit, exit_code = ran.exit_code, took = ?ran.duration, "setup or check \
                                                                                  ended");
         Ok(Check {
             command: command.to_owned(),
@@ -140,7 +141,7 @@ impl CheckWorkspace {
 
 /// A killed node or a check may leave any damage behind. The folder is only a cache, so it is
 /// replaced if it cannot be reset.
-fn reset_or_recreate(workspace: &Workspace, commit: &str) -> Result<Vec<String>, GitError> {
+fn reset_or_recreate(workspace: &Workspace, commit: &CommitId) -> Result<Vec<String>, GitError> {
     let folder = workspace.folder();
     let is_reused = folder.exists();
     match workspace.reset(commit) {

@@ -10,6 +10,7 @@ use jsonc_parser::cst::CstRootNode;
 use nexus_agents::GitError;
 use nexus_agents::containers::is_variable_name;
 use nexus_agents::repos::Replica;
+use nexus_domain::CommitId;
 use nexus_vendors::install::quoted;
 use serde_json::{Map, Value};
 
@@ -64,7 +65,10 @@ pub(super) struct Dockerfile {
 
 impl Devcontainer {
     /// Reads the file of a commit. The inner error describes a missing or invalid one.
-    pub(super) fn read(replica: &Replica, commit: &str) -> Result<Result<Self, String>, GitError> {
+    pub(super) fn read(
+        replica: &Replica,
+        commit: &CommitId,
+    ) -> Result<Result<Self, String>, GitError> {
         for (folder, path) in PLACES {
             if let Some(bytes) = replica.read_file(commit, path, FILE_BYTES_MAX)? {
                 let parsed = Self::parse(&String::from_utf8_lossy(&bytes), folder);

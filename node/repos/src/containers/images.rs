@@ -4,13 +4,13 @@
 //! and a build runs with the engine's privileges and the owner's registry logins.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::io;
+use std::{fs, io};
 
 use nexus_agents::GitError;
 use nexus_agents::containers::{Build, Engine, Rules};
 use nexus_agents::repos::Replica;
+use nexus_domain::RepoId;
 use nexus_domain::repos::{NetworkAccess, Target, is_image_name};
 
 use super::devcontainer::{Devcontainer, Dockerfile, ImageSource};
@@ -69,7 +69,7 @@ impl Containers {
     /// Reads `devcontainer.json` at this state of the target branch, whose head it fetches.
     pub(crate) async fn devcontainer(
         &self,
-        repo: &str,
+        repo: &RepoId,
         target: &Target,
     ) -> Result<Devcontainer, RepoError> {
         self.replicas.fetch_stored(repo, &target.head).await?;

@@ -5,6 +5,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nexus_domain::CommitId;
 use nexus_rt::{Jobs, lock};
 use tokio::time::Instant;
 
@@ -17,9 +18,9 @@ const UNREACHABLE_FOR: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Fetched {
     /// The tip that the log had before the fetch began, which origin's branch must still contain.
-    pub(super) recorded_tip: Option<String>,
+    pub(super) recorded_tip: Option<CommitId>,
     /// The tip; absent if there is no origin, or it lacks the branch.
-    pub(super) tip: Option<String>,
+    pub(super) tip: Option<CommitId>,
 }
 
 /// The fetches from one origin.
@@ -85,7 +86,7 @@ mod tests {
     const SHORT: Duration = Duration::from_millis(20);
     const LONG: Duration = Duration::from_secs(60);
 
-    fn at(tip: &str) -> Fetched {
+    fn at(tip: &CommitId) -> Fetched {
         Fetched { recorded_tip: None, tip: Some(tip.to_owned()) }
     }
 
@@ -95,11 +96,15 @@ mod tests {
         let (answer, answered) = mpsc::channel();
         let slow = fetches.fetch(&jobs, SHORT, move || Ok(answered.recv().unwrap())).await;
         assert!(slow.unwrap_err().to_string().contains("did not answer"));
-        let skipped = futures::FutureExt::now_or_never(fetches.fetch(&jobs, SHORT, || Ok(at("x"))));
+        let skipped =
+            futures::FutureExt::now_or_never(fetches.fetch(&jobs, SHORT, || Ok(at(&"x".into()))));
         assert!(skipped.unwrap().is_err());
-        answer.send(at("old")).unwrap();
+        answer.send(at(&"old".into())).unwrap();
         // A caller with more patience waits, and gets a fetch that began after its call.
-        assert_eq!(fetches.fetch(&jobs, LONG, || Ok(at("new"))).await.unwrap(), at("new"));
+        assert_eq!(
+            fetches.fetch(&jobs, LONG, || Ok(at(&"new".into()))).await.unwrap(),
+            at(&"new".into())
+        );
         assert!(lock(&fetches.timed_out).is_none());
     }
 
@@ -108,6 +113,9 @@ mod tests {
         let (fetches, jobs) = (Fetches::default(), Jobs::new());
         let refused = || Err(RepoError::Unavailable("connection refused".to_owned()));
         assert!(fetches.fetch(&jobs, LONG, refused).await.is_err());
-        assert_eq!(fetches.fetch(&jobs, LONG, || Ok(at("new"))).await.unwrap(), at("new"));
+        assert_eq!(
+            fetches.fetch(&jobs, LONG, || Ok(at(&"new".into()))).await.unwrap(),
+            at(&"new".into())
+        );
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use nexus_agents::repos::PushOutcome;
 use nexus_domain::command::repos::LandMode;
 use nexus_domain::repos::{self, Repository, Target};
-use nexus_domain::{Event, Fault, NodeId, Read};
+use nexus_domain::{Event, Fault, NodeId, Read, RepoId};
 use nexus_node_core::machines::Machines;
 use nexus_rt::Backoff;
 
@@ -42,13 +42,13 @@ impl Origins {
     }
 
     /// Returns this machine's turn among the workers, if anything is due.
-    fn turn(&self, repo: &str) -> Option<u32> {
+    fn turn(&self, repo: &RepoId) -> Option<u32> {
         let cluster = &self.context.cluster;
         cluster.read_local(|view| turn(view, repo, cluster.node())).ok().flatten()
     }
 
     /// Works until nothing is due.
-    async fn settle(&self, repo: &str) {
+    async fn settle(&self, repo: &RepoId) {
         let cluster = &self.context.cluster;
         let mut backoff = Backoff::new(RETRY_DELAYS.0, RETRY_DELAYS.1);
         while let Some(turn) = self.turn(repo) {
@@ -71,7 +71,7 @@ impl Origins {
     }
 
     /// Follows origin, and pushes if that is due.
-    async fn synchronize(&self, repo: &str) -> Result<(), RepoError> {
+    async fn synchronize(&self, repo: &RepoId) -> Result<(), RepoError> {
         // The first rejection may only mean that origin has moved since the fetch.
         let mut rejection = None;
         for _ in 0..2 {
@@ -94,7 +94,7 @@ impl Origins {
     }
 
     /// Pushes the head if that is due, never with force. Returns origin's reason for a rejection.
-    async fn push(&self, repo: &str) -> Result<Option<String>, RepoError> {
+    async fn push(&self, repo: &RepoId) -> Result<Option<String>, RepoError> {
         let now = read_confirmed(&self.context.cluster, |view| repos::repository(view, repo));
         let Some(now) = now.await?.and_then(|repo| repo.target).filter(is_push_due) else {
             return Ok(None);
@@ -111,7 +111,7 @@ impl Origins {
     }
 
     /// Records why a push is overdue, unless a more specific problem is known.
-    async fn record_failure(&self, repo: &str, error: &RepoError) -> Result<(), RepoError> {
+    async fn record_failure(&self, repo: &RepoId, error: &RepoError) -> Result<(), RepoError> {
         let cluster = &self.context.cluster;
         let now = target(cluster, repo)?;
         if now.problem.is_some() || !is_push_due(&now) || matches!(error, RepoError::Conflict(_)) {
@@ -135,7 +135,7 @@ pub(crate) fn is_push_due(target: &Target) -> bool {
 
 /// Returns a worker's position, if a push or a retry is due. Workers that had the head when it
 /// moved come first, because they were online then.
-fn turn(state: &dyn Read, repo: &str, node: NodeId) -> Result<Option<u32>, Fault> {
+fn turn(state: &dyn Read, repo: &RepoId, node: NodeId) -> Result<Option<u32>, Fault> {
     let Some(Repository { target: Some(target), .. }) = repos::repository(state, repo)? else {
         return Ok(None);
     };

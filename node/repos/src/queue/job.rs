@@ -7,7 +7,7 @@ use nexus_agents::GitError;
 use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{RepoCommand, Report, Stored};
 use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{Event, Fault, NodeId, Read, repos};
+use nexus_domain::{Epoch, Event, Fault, NodeId, Read, RepoId, TaskId, repos};
 use nexus_raft::Cluster;
 use nexus_rt::{Backoff, lock};
 
@@ -28,9 +28,9 @@ const FAILURES_MAX: u32 = 6;
 /// A merge, as the log assigned it.
 #[derive(Debug)]
 pub(super) struct Job {
-    pub(super) repo: String,
-    pub(super) task: u64,
-    pub(super) epoch: u64,
+    pub(super) repo: RepoId,
+    pub(super) task: TaskId,
+    pub(super) epoch: Epoch,
     pub(super) title: String,
     /// The accepted commit.
     pub(super) result: Stored,
@@ -115,7 +115,7 @@ impl Job {
                 continue;
             }
             failures = failures.saturating_add(1);
-            tracing::debug!(task = self.task, %error, "merge failed");
+            tracing::debug!(task = self.task.0, %error, "merge failed");
             let why = on_this_machine(cluster, &error.to_string());
             let report = if failures == FAILURES_MAX && self.may_pass_on(queue) {
                 Report::Interrupted { why }

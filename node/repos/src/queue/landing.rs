@@ -7,7 +7,7 @@ use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{LandMode, Landing, Report};
 use nexus_domain::repos::Target;
 use nexus_domain::tasks::{self, Commits, Stage};
-use nexus_domain::{Fault, Read};
+use nexus_domain::{CommitId, Fault, Read, TaskId};
 use nexus_node_format::tasks::short_commit;
 
 use super::MergeQueue;
@@ -29,7 +29,7 @@ pub(super) struct Lander<'a> {
     fence: &'a Fence,
     /// The last trial, with its head and commands. If only a later step failed, the next attempt
     /// does not repeat the check.
-    last: Option<(String, Commands, Trial)>,
+    last: Option<(CommitId, Commands, Trial)>,
 }
 
 impl<'a> Lander<'a> {
@@ -45,7 +45,7 @@ impl<'a> Lander<'a> {
     /// Succeeds once the log has the outcome: the task has landed, or went back to its owner.
     pub(super) async fn attempt(&mut self) -> Result<(), RepoError> {
         let (queue, job) = (self.queue, self.job);
-        let (cluster, repo) = (&queue.context.cluster, job.repo.as_str());
+        let (cluster, repo) = (&queue.context.cluster, &job.repo);
         if matches!(target(cluster, repo)?.settings.land, LandMode::Push | LandMode::PullRequest) {
             Box::pin(queue.origins.follow_briefly(repo)).await;
         }
@@ -87,7 +87,7 @@ impl<'a> Lander<'a> {
     }
 
     async fn trial(&mut self, slot: &Slot, target: &Target) -> Result<Trial, RepoError> {
-        let (checks, job, head) = (&self.queue.checks, self.job, target.head.commit.as_str());
+        let (checks, job, head) = (&self.queue.checks, self.job, &target.head.commit);
         let commands = checks.commands_at(&job.repo, target).await?;
         if let Some((last_head, last_commands, trial)) = &self.last
             && last_head == head
@@ -96,7 +96,7 @@ impl<'a> Lander<'a> {
             return Ok(trial.clone());
         }
         let message = format!("Merge task {}: {}", job.task, job.title);
-        let commits = [head, job.result.commit.as_str()];
+        let commits = [head, &job.result.commit];
         let trial = checks
             .try_merge(&job.repo, slot, commits, &message, (&commands, Some(self.fence)))
             .await?;
@@ -114,7 +114,7 @@ impl<'a> Lander<'a> {
         let (result, name) = (job.result.commit.clone(), branch.to_owned());
         let find = move || {
             let origin = owner.fetch_origin(&replica, &name)?;
-            let mut commits = replica.changing_commits(&result, origin.as_deref())?;
+            let mut commits = replica.changing_commits(&result, origin.as_ref())?;
             for review in reviews {
                 if replica.has(&review.result)? {
                     let reviewed = replica.changing_commits(&review.result, Some(&review.base))?;
@@ -188,7 +188,7 @@ impl<'a> Lander<'a> {
 }
 
 /// Returns the approved changes of a task in the queue, and of the tasks that it builds on.
-fn reviews(state: &dyn Read, task: u64) -> Result<Vec<Commits>, Fault> {
+fn reviews(state: &dyn Read, task: TaskId) -> Result<Vec<Commits>, Fault> {
     let (mut pending, mut seen, mut found) = (vec![task], BTreeSet::new(), Vec::new());
     while let Some(id) = pending.pop() {
         let Some(work) = tasks::task(state, id)?.and_then(|task| task.work) else { continue };

@@ -12,7 +12,9 @@ use nexus_contract::repos::{self as contract, AddRequest, Added};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::repos::{AddRepo, LandMode, RepoCommand};
 use nexus_domain::repos::Target;
-use nexus_domain::{Rejection, VERSION_NOTIFICATIONS, VERSION_REPOSITORIES, system, tasks};
+use nexus_domain::{
+    CommitId, Rejection, RepoId, VERSION_NOTIFICATIONS, VERSION_REPOSITORIES, system, tasks,
+};
 use nexus_node_core::{errors, names};
 use nexus_node_format::tasks::short_commit;
 use nexus_raft::ProposeError;
@@ -26,11 +28,11 @@ use crate::text::git_command;
 /// The repository that a clone belongs to.
 #[derive(Debug)]
 struct Identity {
-    id: String,
+    id: RepoId,
     name: String,
     branch: String,
     /// The cluster's head, or the clone's tip if the repository is new.
-    head: String,
+    head: CommitId,
     /// The repository, if the cluster has it already.
     known: Option<Entry>,
 }
@@ -204,7 +206,7 @@ impl Registry {
     /// Gives the replica its refs and the clone its remote, and returns the repository.
     async fn connect(
         &self,
-        id: &str,
+        id: &RepoId,
         clone: &OwnerClone,
         remote: Remote,
     ) -> Result<Entry, ApiError> {
@@ -247,7 +249,7 @@ fn identity_of(
     request: &AddRequest,
     all: &[Entry],
 ) -> Result<Identity, RepoError> {
-    let by_id = |id: &str| all.iter().find(|entry| entry.id == id);
+    let by_id = |id: &RepoId| all.iter().find(|entry| entry.id == *id);
     if let Some(url) = clone.remote_url()? {
         let Some(id) = Remote::repo_of(&url) else {
             return Err(RepoError::Conflict(format!(
@@ -256,8 +258,8 @@ fn identity_of(
                 clone.root().display()
             )));
         };
-        if let Some(known) = by_id(id)
-            && clone.has_commit(id)?
+        if let Some(known) = by_id(&id.into())
+            && clone.has_commit(&id.into())?
         {
             return joining(known, request);
         }
@@ -267,7 +269,7 @@ fn identity_of(
     // A machine that joins needs no branch of that name.
     let any_tip = clone.current_commit()?;
     let id = tip.as_ref().or(any_tip.as_ref()).map(|tip| clone.repo_id(tip)).transpose()?;
-    if let Some(known) = id.as_deref().and_then(by_id) {
+    if let Some(known) = id.as_ref().and_then(by_id) {
         return joining(known, request);
     }
     let (Some(id), Some(head)) = (id, tip) else {
@@ -332,7 +334,7 @@ fn compare_branch(
     replica: &Replica,
     Target { branch, head, .. }: &Target,
 ) -> Result<Option<String>, GitError> {
-    let head = head.commit.as_str();
+    let head = &head.commit;
     let Some(tip) = clone.tip(branch)?.filter(|tip| tip != head) else { return Ok(None) };
     let (pull, push) = (git_command("pull", branch), git_command("push", branch));
     Ok(Some(if clone.descends_from(&tip, head)? {

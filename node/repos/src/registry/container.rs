@@ -7,6 +7,7 @@ use nexus_agents::containers::is_variable_name;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::repos::{self as contract, AddRequest, Added, ContainerRequest, Problem};
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::RepoId;
 use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::ContainerChoice;
 use nexus_domain::repos::{Container, NetworkAccess};
@@ -76,7 +77,9 @@ impl Registry {
     /// Adds the reason why this machine's agent cannot work in the container, and advice.
     pub(super) async fn advise_on_container(&self, added: &mut Added) {
         let Added { repository, notes, .. } = added;
-        let Ok(Some(plan)) = self.containers.plan(&repository.id, None) else { return };
+        let Ok(Some(plan)) = self.containers.plan(&RepoId(repository.id.clone()), None) else {
+            return;
+        };
         let own = repository.machines.iter().find(|machine| machine.is_local);
         // The worker reports the problems of an added model.
         let Some(agent) = own.and_then(|own| own.agent.as_deref()?.parse::<AgentKind>().ok())

@@ -4,6 +4,7 @@ use nexus_agents::repos::{Isolation, OwnerClone};
 use nexus_agents::sandbox;
 use nexus_contract::ApiError;
 use nexus_contract::repos::{AddRequest, Baseline, EnvironmentView, RepoView, WorkerRules};
+use nexus_domain::RepoId;
 use nexus_node_format::tasks::check_text;
 use nexus_rt::boxed;
 use nexus_rt::platform::HAS_BUILT_IN_SANDBOX;
@@ -43,7 +44,7 @@ impl Registry {
     pub(super) async fn choose_environment(
         &self,
         request: &AddRequest,
-        (repo, clone): (&str, &OwnerClone),
+        (repo, clone): (&RepoId, &OwnerClone),
         is_new: bool,
     ) -> Result<Local, RepoError> {
         let mut asked = request.environment.clone().unwrap_or_default();
@@ -84,18 +85,19 @@ impl Registry {
         &self,
         view: &RepoView,
     ) -> Result<EnvironmentView, RepoError> {
-        let (local, mut warnings) = (self.environments.read(&view.id)?, Vec::new());
-        let isolation = self.environments.isolation(&view.id, None)?;
+        let repo = RepoId(view.id.clone());
+        let (local, mut warnings) = (self.environments.read(&repo)?, Vec::new());
+        let isolation = self.environments.isolation(&repo, None)?;
         let is_worker = view.machines.iter().any(|it| it.is_local && it.agent.is_some());
         if is_worker && isolation == Isolation::Host {
-            let clone = self.replicas.owner_clone(&view.id).await?;
+            let clone = self.replicas.owner_clone(&repo).await?;
             let obstacle = self.sandbox_obstacle(clone).await?;
             warnings.extend(obstacle.map(|why| format!("no sandbox is available, because {why}")));
         }
         let (setup, check) = (view.setup.clone(), view.check.clone());
         let baseline = Commands { setup, check, ..Commands::default() }.baseline_in(&local);
         let sandbox = isolation == Isolation::Sandbox;
-        let agent_sandbox = self.environments.fallback(&view.id)? == Some(Fallback::BuiltIn);
+        let agent_sandbox = self.environments.fallback(&repo)? == Some(Fallback::BuiltIn);
         if sandbox || agent_sandbox {
             warnings.extend(self.environments.warnings(&local.allow));
         }

@@ -9,7 +9,7 @@ use nexus_contract::repos::{self as contract, Problem, RepoList, RepoMachine, Re
 use nexus_domain::command::repos::LandMode;
 use nexus_domain::repos::{self, Holder, Target};
 use nexus_domain::tasks::{self, Stage, Work};
-use nexus_domain::{Fault, NodeId, Read};
+use nexus_domain::{Fault, NodeId, Read, RepoId, TaskId};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::machines::{Machines, temporary_members};
 use nexus_node_core::{Call, errors};
@@ -163,7 +163,7 @@ fn holders_problem(holders: &[Holder], temporary: &BTreeSet<NodeId>) -> Option<P
 }
 
 /// Returns the errors after which tasks are being retried.
-fn blocked_tasks(state: &dyn Read, repo: &str) -> Result<Vec<Problem>, Fault> {
+fn blocked_tasks(state: &dyn Read, repo: &RepoId) -> Result<Vec<Problem>, Fault> {
     let mut problems = Vec::new();
     for task in repos::tasks_of(state, repo) {
         let task = task?;
@@ -199,9 +199,9 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
     let is_command = |command: &String| !command.trim().is_empty();
     Ok(RepoView {
         name: entry.name.clone(),
-        id: entry.id.clone(),
+        id: entry.id.to_string(),
         branch,
-        head: head.commit,
+        head: head.commit.0,
         machines: entry.holders.iter().map(machine).collect(),
         land: match settings.land {
             LandMode::Merge => contract::LandMode::Merge,
@@ -216,7 +216,7 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
         reviewer,
         container: entry.container.as_ref().map(container::view),
         environment: None,
-        queue: queue.iter().map(u64::to_string).collect(),
+        queue: queue.iter().map(TaskId::to_string).collect(),
         problems: problem
             .map(|text| Problem { text, fix: None })
             .into_iter()
@@ -236,11 +236,12 @@ mod tests {
         let problem = |nodes: &[NodeId]| {
             let holders: Vec<_> =
                 nodes.iter().map(|node| Holder { node: *node, ..Holder::default() }).collect();
-            holders_problem(&holders, &BTreeSet::from([7, 8])).map(|problem| problem.text)
+            holders_problem(&holders, &BTreeSet::from([NodeId(7), NodeId(8)]))
+                .map(|problem| problem.text)
         };
         assert!(problem(&[]).unwrap().starts_with("no machine"));
-        assert!(problem(&[7, 8]).unwrap().starts_with("only temporary machines"));
-        assert_eq!(problem(&[1, 7]), None);
+        assert!(problem(&[NodeId(7), NodeId(8)]).unwrap().starts_with("only temporary machines"));
+        assert_eq!(problem(&[NodeId(1), NodeId(7)]), None);
     }
 
     #[test]

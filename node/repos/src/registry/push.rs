@@ -5,7 +5,7 @@
 use nexus_contract::ApiError;
 use nexus_contract::repos::PushRequest;
 use nexus_domain::command::repos::RepoCommand;
-use nexus_domain::tasks;
+use nexus_domain::{CommitId, RepoId, TaskId, tasks};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::boxed;
 
@@ -18,7 +18,7 @@ use crate::text::git_command;
 #[derive(Debug, PartialEq, Eq)]
 enum Destination {
     Head,
-    Task(u64),
+    Task(TaskId),
 }
 
 impl Registry {
@@ -35,6 +35,7 @@ impl Registry {
             let text = format!("this machine does not have {}: run `nexus repo add`", entry.name);
             return Err(RepoError::Conflict(text).into());
         }
+        let to = &CommitId::from(to);
         self.check_pushed(&entry.id, to).await?;
         self.replicas.fetch_stored(&entry.id, &entry.target.head).await?;
         let command = match destination {
@@ -55,7 +56,7 @@ impl Registry {
     }
 
     /// Checks that an id names a commit with its whole history.
-    async fn check_pushed(&self, repo: &str, to: &str) -> Result<(), RepoError> {
+    async fn check_pushed(&self, repo: &RepoId, to: &CommitId) -> Result<(), RepoError> {
         let (replica, commit) = (self.replicas.open(repo).await?, to.to_owned());
         if blocking(&self.context.jobs, move || replica.has(&commit)).await? {
             return Ok(());
@@ -71,9 +72,9 @@ impl Registry {
         &self,
         entry: &Entry,
         seen: Option<&str>,
-        to: &str,
+        to: &CommitId,
     ) -> Result<RepoCommand, RepoError> {
-        let (branch, head) = (&entry.target.branch, entry.target.head.commit.as_str());
+        let (branch, head) = (&entry.target.branch, &entry.target.head.commit);
         if !self.checks.is_ancestor(&entry.id, head, to).await? {
             let why = if seen == Some(head) {
                 format!("nexus refuses force pushes, and this one would drop commits of {branch}")
@@ -91,12 +92,12 @@ impl Registry {
     async fn result_command(
         &self,
         entry: &Entry,
-        task: u64,
-        to: &str,
+        task: TaskId,
+        to: &CommitId,
     ) -> Result<RepoCommand, RepoError> {
         let found = self.context.cluster.read_local(|view| tasks::task(view, task))?;
         let is_here = |work: &tasks::Work| {
-            work.repo().map_or_else(|| entry.is_named(&work.project), |repo| repo == entry.id)
+            work.repo().map_or_else(|| entry.is_named(&work.project), |repo| *repo == entry.id)
         };
         let Some(work) = found.and_then(|task| task.work).filter(is_here) else {
             return Err(RepoError::Invalid(format!(
@@ -159,7 +160,7 @@ fn destination<'a>(
         return Ok((Destination::Head, to));
     }
     let digits = branch.and_then(|branch| branch.strip_prefix("task/"));
-    let task = digits.and_then(|digits| digits.parse::<u64>().ok());
+    let task = digits.and_then(|digits| digits.parse::<TaskId>().ok());
     match task.filter(|task| digits == Some(task.to_string().as_str())) {
         Some(task) => Ok((Destination::Task(task), to)),
         None => Err(format!(
@@ -183,7 +184,10 @@ mod tests {
         let moved = "head: has moved to 2222222; fetch main and try again";
         let expected = "main has moved in the meantime: run `git pull nexus main`, and push again";
         assert_eq!(reworded(moved, &Destination::Head, "main"), expected);
-        assert_eq!(reworded("task 4: is done", &Destination::Task(4), "main"), "task 4 is done");
+        assert_eq!(
+            reworded("task 4: is done", &Destination::Task(TaskId(4)), "main"),
+            "task 4 is done"
+        );
     }
 
     #[test]
@@ -191,7 +195,7 @@ mod tests {
         let commit = "a".repeat(40);
         let commit = Some(commit.as_str());
         assert_eq!(parse("refs/heads/release/1", commit), Ok(Destination::Head));
-        assert_eq!(parse("refs/heads/task/12", commit), Ok(Destination::Task(12)));
+        assert_eq!(parse("refs/heads/task/12", commit), Ok(Destination::Task(TaskId(12))));
         for branch in ["main", "task/012", "task/+12", "task/12/x", "task/", "rescued/12-a-b"] {
             let error = parse(&format!("refs/heads/{branch}"), commit).unwrap_err();
             assert!(error.contains("no other branches"), "{branch}: {error}");

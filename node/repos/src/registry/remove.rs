@@ -12,7 +12,7 @@ use nexus_contract::ApiError;
 use nexus_contract::repos::Removed;
 use nexus_domain::command::repos::{RepoCommand, Stored};
 use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{Fault, NodeId, repos};
+use nexus_domain::{CommitId, Fault, NodeId, RepoId, repos};
 use nexus_node_core::errors;
 use nexus_node_core::machines::Machines;
 use nexus_node_format::{join_names, time};
@@ -33,7 +33,7 @@ struct Needed<'a> {
     /// Its description in an error.
     what: String,
     stored: &'a Stored,
-    session: Option<&'a str>,
+    session: Option<&'a CommitId>,
 }
 
 impl Registry {
@@ -111,7 +111,7 @@ impl Registry {
     /// Makes sure that one of the other holders has a commit, unless this machine lacks it too.
     async fn ensure_copy(
         &self,
-        repo: &str,
+        repo: &RepoId,
         Needed { what, stored, session }: &Needed<'_>,
         others: &[NodeId],
         machines: &[String],
@@ -164,12 +164,12 @@ fn needed_commits<'a>(entry: &'a Entry, tasks: &'a [Task]) -> Vec<Needed<'a>> {
     for task in tasks {
         let Some(work) = &task.work else { continue };
         let Some(code) = &work.code else { continue };
-        let mut add = |stored: &'a Stored, session: Option<&'a str>| {
+        let mut add = |stored: &'a Stored, session: Option<&'a CommitId>| {
             all.push(Needed { what: format!("the work of task {}", task.id), stored, session });
         };
         if !task.status.is_finished() {
             if let Some(checkpoint) = &code.checkpoint {
-                add(&checkpoint.files, checkpoint.session.as_deref());
+                add(&checkpoint.files, checkpoint.session.as_ref());
             }
             if let Some(base) = &code.base {
                 add(base, None);
@@ -191,7 +191,7 @@ struct Cleanup {
     /// The place for a copy of the replica, if one has to be kept.
     aside: PathBuf,
     /// The commits that stay in the cluster.
-    elsewhere: BTreeSet<String>,
+    elsewhere: BTreeSet<CommitId>,
     has_offers: bool,
     workspaces: PathBuf,
 }

@@ -3,7 +3,7 @@
 use nexus_contract::ApiError;
 use nexus_contract::repos::AddRequest;
 use nexus_domain::command::ProfileCommand;
-use nexus_domain::{Command, profiles};
+use nexus_domain::{Command, RepoId, profiles};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, errors};
 use nexus_raft::ProposeError;
@@ -23,7 +23,7 @@ impl Registry {
     pub(super) async fn set_reviewer(
         &self,
         request: &AddRequest,
-        repo: &str,
+        repo: &RepoId,
     ) -> Result<(), ApiError> {
         let current = target(&self.context.cluster, repo).ok().and_then(|target| target.reviewer);
         if request.reviewer.is_none() || current.as_deref() == chosen(request) {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use nexus_agents::repos::Replica;
 use nexus_domain::repos::{self, Repository};
-use nexus_domain::{Fault, NodeId, Read, tasks};
+use nexus_domain::{CommitId, Fault, NodeId, Read, RepoId, tasks};
 use nexus_node_format::tasks::short_commit;
 use nexus_raft::Cluster;
 
@@ -73,7 +73,9 @@ pub(super) fn check(
     let logged = cluster.read_local(|view| logged_code(view, &row))?;
     for commit in commits.iter().filter(|commit| !logged.contains(*commit)) {
         // The repository's id is its root commit, from which no session descends.
-        if replica.has(commit)? && !matches!(replica.is_ancestor(repo, commit), Ok(true)) {
+        if replica.has(commit)?
+            && !matches!(replica.is_ancestor(&repo.as_str().into(), commit), Ok(true))
+        {
             let why = format!(
                 "commit {} is not code, and sessions go only to workers",
                 short_commit(commit)
@@ -89,11 +91,16 @@ fn allow(is_allowed: bool, why_not: &str) -> Result<(), RepoError> {
 }
 
 /// Returns whether a task of a repository has this base, and this commit as its work.
-fn is_task_diff(state: &dyn Read, repo: &str, base: &str, commit: &str) -> Result<bool, Fault> {
+fn is_task_diff(
+    state: &dyn Read,
+    repo: &RepoId,
+    base: &CommitId,
+    commit: &CommitId,
+) -> Result<bool, Fault> {
     for task in repos::tasks_of(state, repo) {
         let Some(code) = task?.work.and_then(|work| work.code) else { continue };
         let refs = task_refs(&code, false);
-        let is_work = [refs.result, refs.checkpoint].into_iter().flatten().any(|it| it == commit);
+        let is_work = [refs.result, refs.checkpoint].into_iter().flatten().any(|it| it == *commit);
         if is_work && refs.base.as_deref() == Some(base) {
             return Ok(true);
         }
@@ -102,7 +109,12 @@ fn is_task_diff(state: &dyn Read, repo: &str, base: &str, commit: &str) -> Resul
 }
 
 /// Returns whether a task of a repository has submitted this diff, or both commits on one base.
-fn is_submitted_diff(state: &dyn Read, repo: &str, from: &str, to: &str) -> Result<bool, Fault> {
+fn is_submitted_diff(
+    state: &dyn Read,
+    repo: &RepoId,
+    from: &CommitId,
+    to: &CommitId,
+) -> Result<bool, Fault> {
     for task in repos::tasks_of(state, repo) {
         let mut submitted = Vec::new();
         for step in tasks::steps(state, task?.id) {
@@ -116,15 +128,15 @@ fn is_submitted_diff(state: &dyn Read, repo: &str, from: &str, to: &str) -> Resu
 }
 
 /// Results on different bases do not count: their diff would show changes that are not the task's.
-fn has_diff(submitted: &[tasks::Commits], from: &str, to: &str) -> bool {
-    let has = |base: &str, result: &str| {
-        submitted.iter().any(|it| it.base == base && it.result == result)
+fn has_diff(submitted: &[tasks::Commits], from: &CommitId, to: &CommitId) -> bool {
+    let has = |base: &CommitId, result: &CommitId| {
+        submitted.iter().any(|it| it.base == *base && it.result == *result)
     };
-    has(from, to) || submitted.iter().any(|it| it.result == from && has(&it.base, to))
+    has(from, to) || submitted.iter().any(|it| it.result == *from && has(&it.base, to))
 }
 
 /// Returns the commits that the log records for a repository, without the sessions.
-fn logged_code(state: &dyn Read, row: &Repository) -> Result<BTreeSet<String>, Fault> {
+fn logged_code(state: &dyn Read, row: &Repository) -> Result<BTreeSet<CommitId>, Fault> {
     let mut commits = BTreeSet::from_iter(row.target.as_ref().map(|it| it.head.commit.clone()));
     for task in repos::tasks_of(state, &row.id) {
         if let Some(code) = task?.work.and_then(|work| work.code) {
@@ -145,22 +157,23 @@ mod tests {
         let submitted = [("a", "1"), ("a", "2"), ("b", "3")]
             .map(|(base, result)| tasks::Commits { base: base.into(), result: result.into() });
         for (from, to) in [("a", "1"), ("1", "2"), ("b", "3")] {
-            assert!(has_diff(&submitted, from, to), "{from}..{to}");
+            assert!(has_diff(&submitted, &from.into(), &to.into()), "{from}..{to}");
         }
         for (from, to) in [("a", "b"), ("2", "3"), ("a", "3"), ("1", "x")] {
-            assert!(!has_diff(&submitted, from, to), "{from}..{to}");
+            assert!(!has_diff(&submitted, &from.into(), &to.into()), "{from}..{to}");
         }
     }
 
     #[test]
     fn offered_repository_is_for_its_holders_and_sessions_are_for_workers() {
-        let holders = [1, 2].map(|node| Holder { node, ..Holder::default() }).to_vec();
+        let holders =
+            [1, 2].map(|node| Holder { node: NodeId(node), ..Holder::default() }).to_vec();
         let offered = Repository { holders, ..Repository::default() };
         let each = |row: &Repository, workers: &[NodeId]| {
-            [1, 2, 3].map(|node| Access::of(row, workers, node))
+            [1, 2, 3].map(|node| Access::of(row, workers, NodeId(node)))
         };
         assert_eq!(each(&offered, &[]), [Access::Code, Access::Code, Access::Diffs]);
         let added = Repository { target: Some(Target::default()), ..offered };
-        assert_eq!(each(&added, &[1]), [Access::Sessions, Access::Code, Access::Code]);
+        assert_eq!(each(&added, &[NodeId(1)]), [Access::Sessions, Access::Code, Access::Code]);
     }
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use nexus_agents::repos::Replica;
 use nexus_domain::command::repos::Stored;
+use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::replica_peers::Peer;
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::{boxed, error_chain};
@@ -29,8 +30,8 @@ impl Replicas {
     #[boxed]
     pub async fn diff(
         &self,
-        repo: &str,
-        base: &str,
+        repo: &RepoId,
+        base: &CommitId,
         result: &Stored,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
         let commits = [base.to_owned(), result.commit.clone()];
@@ -62,8 +63,8 @@ impl Replicas {
     #[boxed]
     pub async fn generated(
         &self,
-        repo: &str,
-        commit: &str,
+        repo: &RepoId,
+        commit: &CommitId,
         paths: Vec<String>,
     ) -> Result<Vec<String>, RepoError> {
         let Some(replica) = Replica::existing(&self.folder(repo)?) else { return Ok(Vec::new()) };
@@ -74,7 +75,7 @@ impl Replicas {
     async fn local_diff(
         &self,
         replica: Replica,
-        [base, commit]: [String; 2],
+        [base, commit]: [CommitId; 2],
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
         let permit = server::permit(&self.diffs).await?;
         let (sender, mut receiver) = mpsc::channel(PIECES_MAX);

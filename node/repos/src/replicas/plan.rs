@@ -6,13 +6,13 @@ use nexus_agents::repos::{LoggedRefs, TaskRefs};
 use nexus_domain::command::repos::Stored;
 use nexus_domain::repos::{self, Target};
 use nexus_domain::tasks::{self, Code, Outcome, Stage, Task, Work};
-use nexus_domain::{Fault, NodeId, Read};
+use nexus_domain::{CommitId, Fault, NodeId, Read, RepoId, TaskId};
 
 /// The tasks whose refs may be out of date. The target branch is always compared.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Scope {
     pub(super) has_all_tasks: bool,
-    pub(super) tasks: BTreeSet<u64>,
+    pub(super) tasks: BTreeSet<TaskId>,
 }
 
 impl Scope {
@@ -30,14 +30,14 @@ impl Scope {
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     pub(super) refs: LoggedRefs,
-    copies: BTreeMap<String, Vec<NodeId>>,
+    copies: BTreeMap<CommitId, Vec<NodeId>>,
 }
 
 impl Plan {
     /// Reads the plan of one machine; `None` if the cluster does not have the repository.
     pub(super) fn read(
         state: &dyn Read,
-        repo: &str,
+        repo: &RepoId,
         node: NodeId,
         scope: &Scope,
     ) -> Result<Option<Self>, Fault> {
@@ -62,7 +62,7 @@ impl Plan {
         Ok(Some(plan))
     }
 
-    fn add_task(&mut self, id: u64, task: Option<Task>, repo: &str, is_worker: bool) {
+    fn add_task(&mut self, id: TaskId, task: Option<Task>, repo: &RepoId, is_worker: bool) {
         let tip = task.as_ref().and_then(|task| tip_of(task.work.as_ref()?).cloned());
         let code = task.and_then(|task| code_in(task, repo));
         let tip = tip.filter(|_| code.is_some()).map(|tip| tip.commit);
@@ -78,7 +78,7 @@ impl Plan {
     }
 
     /// Returns the machines that had any of these commits when their refs moved.
-    pub(super) fn copies_of(&self, commits: &[String]) -> Vec<NodeId> {
+    pub(super) fn copies_of(&self, commits: &[CommitId]) -> Vec<NodeId> {
         commits.iter().filter_map(|commit| self.copies.get(commit)).flatten().copied().collect()
     }
 }
@@ -93,8 +93,8 @@ fn tip_of(work: &Work) -> Option<&Stored> {
 }
 
 /// Returns a task's code, if it belongs to this repository.
-pub(super) fn code_in(task: Task, repo: &str) -> Option<Code> {
-    task.work?.code.filter(|code| code.repo == repo)
+pub(super) fn code_in(task: Task, repo: &RepoId) -> Option<Code> {
+    task.work?.code.filter(|code| code.repo == *repo)
 }
 
 /// Returns a task's refs, without its branch. Only a worker's replica has the session.

@@ -13,6 +13,7 @@ use std::io;
 
 use nexus_agents::GitError;
 use nexus_agents::repos::{LargeFile, Replica, Wanted};
+use nexus_domain::{CommitId, RepoId};
 use serde::{Deserialize, Serialize};
 
 use super::channel::{BlockingChannel, STALL_TIMEOUT, WORK_TIMEOUT};
@@ -26,15 +27,15 @@ const LARGE_FILES_MAX: usize = 1_000;
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
     /// Asks the other node to send commits.
-    Fetch { repo: String, wanted: Wanted },
+    Fetch { repo: RepoId, wanted: Wanted },
     /// Asks the other node to fetch commits on this stream.
-    Copy { repo: String, commits: Vec<String> },
+    Copy { repo: RepoId, commits: Vec<CommitId> },
     /// Asks for a diff. The answer is an empty message, and then the patch.
-    Diff { repo: String, base: String, commit: String },
+    Diff { repo: RepoId, base: CommitId, commit: CommitId },
 }
 
 impl Request {
-    pub(super) fn repo(&self) -> &str {
+    pub(super) fn repo(&self) -> &RepoId {
         let (Self::Fetch { repo, .. } | Self::Copy { repo, .. } | Self::Diff { repo, .. }) = self;
         repo
     }
@@ -102,8 +103,8 @@ pub(super) fn send_commits(
 pub(super) fn receive_commits(
     replica: &Replica,
     channel: &mut BlockingChannel,
-) -> Result<Vec<String>, RepoError> {
-    let commits: Vec<String> = channel.receive(STALL_TIMEOUT)?;
+) -> Result<Vec<CommitId>, RepoError> {
+    let commits: Vec<CommitId> = channel.receive(STALL_TIMEOUT)?;
     if commits.is_empty() {
         return Ok(commits);
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use nexus_agents::repos::{Replica, Wanted};
-use nexus_domain::NodeId;
+use nexus_domain::{CommitId, NodeId, RepoId};
 use nexus_raft::StreamHandler;
 use nexus_raft::transport::Duplex;
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
@@ -31,7 +31,7 @@ impl StreamHandler for Server {
             if let Some(replicas) = replicas
                 && let Err(error) = replicas.answer(from, stream).await
             {
-                tracing::debug!(from, "a git transfer failed: {error}");
+                tracing::debug!(from = from.0, "a git transfer failed: {error}");
             }
         })
     }
@@ -49,7 +49,7 @@ struct Admitted {
 enum Work {
     Send(Wanted),
     Receive(Wanted),
-    Diff { base: String, commit: String },
+    Diff { base: CommitId, commit: CommitId },
 }
 
 impl Replicas {
@@ -102,7 +102,7 @@ impl Replicas {
         checked.map_err(|error| RepoError::Unavailable(error.to_string()))?
     }
 
-    fn existing(&self, repo: &str) -> Result<Replica, RepoError> {
+    fn existing(&self, repo: &RepoId) -> Result<Replica, RepoError> {
         Replica::existing(&self.folder(repo)?)
             .ok_or_else(|| RepoError::Unavailable("it has no copy of the repository".to_owned()))
     }

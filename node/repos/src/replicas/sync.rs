@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_agents::repos::Replica;
-use nexus_domain::{Event, repos, tasks};
+use nexus_domain::{CommitId, Event, RepoId, TaskId, repos, tasks};
 use nexus_raft::Hint;
 use nexus_rt::{Backoff, boxed};
 use tokio::sync::Notify;
@@ -69,20 +69,20 @@ impl Replicas {
     /// If the head of the target branch is unavailable. A task's branch whose commit is unavailable
     /// only stays as it is.
     #[boxed]
-    pub async fn sync(&self, repo: &str) -> Result<(), RepoError> {
+    pub async fn sync(&self, repo: &RepoId) -> Result<(), RepoError> {
         self.context.cluster.read(|_| Ok(())).await?;
         repository(&self.context.cluster, repo)?;
         self.reconcile(repo, Scope::all()).await.map(drop)
     }
 
-    fn held(&self) -> Vec<String> {
+    fn held(&self) -> Vec<RepoId> {
         let cluster = &self.context.cluster;
         let rows = cluster.read_local(|view| repos::all(view)).unwrap_or_default().into_iter();
         rows.filter(|row| row.holder(cluster.node()).is_some()).map(|row| row.id).collect()
     }
 
     /// Follows and maintains a repository until this machine stops holding it; returns its id.
-    async fn keep_up(&self, repo: String) -> String {
+    async fn keep_up(&self, repo: RepoId) -> RepoId {
         let changed = Notify::new();
         tokio::select! {
             () = self.follow(&repo, &changed) => {}
@@ -91,7 +91,7 @@ impl Replicas {
         repo
     }
 
-    async fn follow(&self, repo: &str, changed: &Notify) {
+    async fn follow(&self, repo: &RepoId, changed: &Notify) {
         let mut hints = self.context.cluster.background_hints();
         let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
         let mut scope = Scope::all();
@@ -104,7 +104,7 @@ impl Replicas {
             let compared = std::mem::take(&mut scope);
             if let Some(error) = outcome.unwrap_or_else(Some) {
                 if !std::mem::replace(&mut is_reported, true) {
-                    tracing::warn!(repo, "the replica is behind the log, retrying: {error}");
+                    tracing::warn!(%repo, "the replica is behind the log, retrying: {error}");
                 }
                 let first = || (Instant::now() + backoff.next(), Scope::default());
                 retry.get_or_insert_with(first).1.add(compared);
@@ -126,7 +126,7 @@ impl Replicas {
     /// Waits for events that concern a repository, and adds their tasks to the scope.
     async fn next_change(
         &self,
-        repo: &str,
+        repo: &RepoId,
         hints: &mut Receiver<Hint>,
         scope: &mut Scope,
         has_failed: bool,
@@ -163,14 +163,14 @@ impl Replicas {
     }
 
     /// Returns whether a task belongs to a repository, or may have before it expired.
-    fn concerns(&self, task: u64, repo: &str) -> bool {
+    fn concerns(&self, task: TaskId, repo: &RepoId) -> bool {
         let task = self.context.cluster.read_local(|view| tasks::task(view, task));
         task.ok().flatten().is_none_or(|task| code_in(task, repo).is_some())
     }
 
     /// Fetches the commits in a scope, and moves their refs. It fails if the head is unavailable,
     /// and returns the error for tasks' commits that are.
-    async fn reconcile(&self, repo: &str, scope: Scope) -> Result<Option<RepoError>, RepoError> {
+    async fn reconcile(&self, repo: &RepoId, scope: Scope) -> Result<Option<RepoError>, RepoError> {
         let _syncing = self.locks(repo).sync.lock_owned().await;
         let (cluster, id) = (self.context.cluster.clone(), repo.to_owned());
         // A repository may have thousands of tasks.
@@ -195,9 +195,9 @@ impl Replicas {
 
     async fn fetch_planned(
         &self,
-        repo: &str,
+        repo: &RepoId,
         plan: &Plan,
-        commits: &[String],
+        commits: &[CommitId],
     ) -> Result<(), RepoError> {
         if commits.is_empty() {
             return Ok(());
@@ -207,24 +207,24 @@ impl Replicas {
     }
 
     /// Moves the refs whose commits are here, and returns the other commits.
-    async fn move_refs(&self, replica: &Replica, plan: &Plan) -> Result<Vec<String>, RepoError> {
+    async fn move_refs(&self, replica: &Replica, plan: &Plan) -> Result<Vec<CommitId>, RepoError> {
         let (replica, refs) = (replica.clone(), plan.refs.clone());
         blocking(&self.context.jobs, move || replica.follow(&refs)).await
     }
 
     /// Repacks a replica and collects its garbage after changes, if that is due. Never returns.
-    async fn maintain(&self, repo: &str, changed: &Notify) {
+    async fn maintain(&self, repo: &RepoId, changed: &Notify) {
         loop {
             changed.notified().await;
             sleep(MAINTENANCE_DELAY).await;
             if let Err(error) = self.maintain_now(repo).await {
-                tracing::warn!(repo, "cannot repack the replica: {error}");
+                tracing::warn!(%repo, "cannot repack the replica: {error}");
                 sleep(MAINTENANCE_RETRY_DELAY).await;
             }
         }
     }
 
-    async fn maintain_now(&self, repo: &str) -> Result<(), RepoError> {
+    async fn maintain_now(&self, repo: &RepoId) -> Result<(), RepoError> {
         let _only_one = self.maintenance.lock().await;
         let Some(replica) = Replica::existing(&self.folder(repo)?) else { return Ok(()) };
         let token = self.context.jobs.token().child_token();

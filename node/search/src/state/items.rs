@@ -3,7 +3,7 @@
 use nexus_contract::search::Kind;
 use nexus_domain::command::Room;
 use nexus_domain::tasks::StepKind;
-use nexus_domain::{Fault, Read, chat, documents, meetings, projects, rooms, tasks};
+use nexus_domain::{Fault, Read, TaskId, chat, documents, meetings, projects, rooms, tasks};
 use nexus_node_format::names::shown_name;
 
 /// The steps of a task whose text a person or an agent wrote.
@@ -47,7 +47,7 @@ pub(super) fn room(id: &str) -> Room {
     if id == rooms::id_of(&Room::Global) { Room::Global } else { Room::Meeting(id.to_owned()) }
 }
 
-fn task(state: &dyn Read, id: u64) -> Result<Option<Item>, Fault> {
+fn task(state: &dyn Read, id: TaskId) -> Result<Option<Item>, Fault> {
     let Some(task) = tasks::task(state, id)? else { return Ok(None) };
     let mut texts: Vec<String> = tasks::text(state, id)?.into_iter().collect();
     texts.extend(task.work.into_iter().flat_map(|work| work.criteria));

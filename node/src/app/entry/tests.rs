@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 
+use nexus_domain::NodeId;
 use nexus_node_config::{Flags, Folder};
 
 use super::error::full_hint;
@@ -19,7 +20,7 @@ fn config(expected: Option<&str>, flags: Flags) -> (tempfile::TempDir, Config) {
 }
 
 fn member(cluster: &str) -> FolderState {
-    FolderState::Member { cluster: cluster.to_owned(), node: 1, name: "n".to_owned() }
+    FolderState::Member { cluster: cluster.to_owned(), node: NodeId(1), name: "n".to_owned() }
 }
 
 #[test]

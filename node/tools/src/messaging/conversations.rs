@@ -261,6 +261,7 @@ pub fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
 
 #[cfg(test)]
 mod tests {
+    use nexus_domain::NodeId;
     use std::collections::BTreeMap;
 
     use super::*;
@@ -276,7 +277,7 @@ mod tests {
             note: "before".into(),
             cwd: "/app".into(),
             status: command::Status::Offline,
-            home: 2,
+            home: NodeId(2),
             incarnation: 1,
             registered_at: 0,
             last_active_at: 1_000,
@@ -292,8 +293,8 @@ mod tests {
 
     #[test]
     fn unapplied_profile_change_is_merged_locally() {
-        let states = BTreeMap::from([(2, NodeState::Up)]);
-        let machines = Machines::new(BTreeMap::from([(2, "desk".into())]), states);
+        let states = BTreeMap::from([(NodeId(2), NodeState::Up)]);
+        let machines = Machines::new(BTreeMap::from([(NodeId(2), "desk".into())]), states);
         let mut own = OwnConversation { row: known(), unread: 3 };
         apply_change(&mut own.row, "codex@app#2", &change(Some("after"), Some("")));
         let shown = serde_json::to_value(own.profile(&machines).unwrap()).unwrap();
@@ -318,11 +319,11 @@ mod tests {
             (Own::Working, NodeState::Down, Status::Offline),
             (Own::Offline, NodeState::Up, Status::Offline),
         ] {
-            let states = BTreeMap::from([(2, state)]);
+            let states = BTreeMap::from([(NodeId(2), state)]);
             let machines = Machines::new(BTreeMap::new(), states);
             let row = CallerRow { status: own, ..known() };
             assert_eq!(machines.status(&row), shown, "{own:?} on one that is {state:?}");
-            assert_eq!(machines.name(2), "node 2");
+            assert_eq!(machines.name(NodeId(2)), "node 2");
         }
     }
 

@@ -450,6 +450,7 @@ pub(crate) fn parse_message_id(given: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nexus_domain::NodeId;
 
     fn message(incarnation: u64) -> mail::Message {
         mail::Message {
@@ -467,7 +468,7 @@ mod tests {
                 expects_reply: true,
                 wake: false,
                 bytes: 2,
-                node: 1,
+                node: NodeId(1),
                 incarnation,
                 answered_by: None,
             },

@@ -3,7 +3,7 @@
 use nexus_contract::principles::{Action, Lesson, PrinciplesInput, PrinciplesOutput, Rank};
 use nexus_domain::command::PrincipleCommand;
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, Read, Reply, principles};
+use nexus_domain::{Command, Fault, Read, Reply, TaskId, principles};
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
 use super::tasks::parse_task_id;
@@ -68,7 +68,7 @@ pub fn list(state: &dyn Read) -> Result<Vec<Lesson>, Fault> {
         id: row.id,
         text: row.text,
         project: Some(row.project).filter(|project| !project.is_empty()),
-        tasks: row.tasks.iter().map(u64::to_string).collect(),
+        tasks: row.tasks.iter().map(TaskId::to_string).collect(),
         rank: match row.rank {
             principles::Rank::Lesson => Rank::Lesson,
             principles::Rank::Principle => Rank::Principle,

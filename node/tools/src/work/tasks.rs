@@ -24,7 +24,7 @@ use nexus_domain::command::tasks as command;
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, Read, Rejection, Reply, tasks};
+use nexus_domain::{Command, Fault, Read, Rejection, Reply, TaskId, tasks};
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{Call, Context, ToolResult, names};
 use nexus_node_format::time;
@@ -102,14 +102,14 @@ pub(crate) async fn create_task(
 }
 
 /// Returns the sentence about another task with the same target.
-pub(crate) fn duplicate_note(other: u64) -> String {
+pub(crate) fn duplicate_note(other: TaskId) -> String {
     format!(
         " Task {other} has the same target and is not finished: check whether it is the same work."
     )
 }
 
 /// Returns a task with its text and its latest check.
-pub(crate) fn task_with_text(state: &dyn Read, id: u64) -> Result<Option<Task>, Fault> {
+pub(crate) fn task_with_text(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fault> {
     let Some(row) = tasks::task(state, id)? else { return Ok(None) };
     let mut task = Task { text: tasks::text(state, id)?, ..to_task(state, &row)? };
     if let Some(commits) = task.board.as_mut().and_then(|work| work.code.as_mut()) {
@@ -216,10 +216,10 @@ async fn changed_output(
 
 /// A change that the log has confirmed.
 struct ConfirmedChange {
-    id: u64,
+    id: TaskId,
     status: command::TaskStatus,
     updated_at: u64,
-    same_target: Option<u64>,
+    same_target: Option<TaskId>,
     committed: Committed,
 }
 
@@ -327,9 +327,9 @@ pub fn to_task(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
 }
 
 /// Parses the id of a task. Only a number in the form that was shown is valid.
-pub(crate) fn parse_task_id(field: &str, id: &str) -> Result<u64, ApiError> {
+pub(crate) fn parse_task_id(field: &str, id: &str) -> Result<TaskId, ApiError> {
     let digits = id.strip_prefix('#').unwrap_or(id);
-    let number = digits.parse().ok().filter(|number: &u64| number.to_string() == digits);
+    let number = digits.parse().ok().filter(|number: &TaskId| number.to_string() == digits);
     number.ok_or_else(|| task_not_found(field, id))
 }
 

@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{Run, RunStatus, Session, SessionStatus};
 use nexus_contract::conversations::{Profile, Program, Status};
+use nexus_domain::TaskId;
 use nexus_domain::conversations::{self, caller_row};
 use nexus_domain::tasks::{self, Stage};
 use nexus_node_core::machines::Machines;
@@ -62,7 +63,7 @@ impl State {
 /// The task that an agent works or has worked on.
 #[derive(Debug, Clone)]
 pub(super) struct OwnTask {
-    pub(super) id: u64,
+    pub(super) id: TaskId,
     pub(super) title: String,
     pub(super) project: String,
     has_branch: bool,

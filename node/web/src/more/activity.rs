@@ -8,7 +8,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_domain::events::{self, EventRow};
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Fault, Read};
+use nexus_domain::{Fault, Read, TaskId};
 use nexus_node_format::time;
 use sentences::{Entry, Topic};
 
@@ -99,7 +99,7 @@ impl Summary {
         for row in events_since(state, since) {
             let (_, EventRow { action, target, .. }) = row?;
             if DONE.contains(&action.as_str()) {
-                done.extend(target.and_then(|id| id.parse::<u64>().ok()));
+                done.extend(target.and_then(|id| id.parse::<TaskId>().ok()));
             } else if LEFT.contains(&action.as_str()) {
                 left.insert(target);
             } else if action == CHECK_FAILED {
@@ -274,6 +274,7 @@ fn day(millis: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nexus_domain::NodeId;
 
     fn shown(query: &str) -> Vec<&'static str> {
         let address = Address::of(&format!("/activity?{query}").parse().unwrap());
@@ -284,7 +285,7 @@ mod tests {
             action: action.to_owned(),
             target: None,
             detail: None,
-            node: 1,
+            node: NodeId(1),
         };
         let all = ["task.land", "node.offline", "node.promote", "cluster.upgrade"];
         all.into_iter().filter(|action| is_shown(&address, &event(action))).collect()

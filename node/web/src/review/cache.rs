@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use nexus_contract::ApiError;
 use nexus_domain::command::repos::Stored;
+use nexus_domain::{CommitId, RepoId};
 use nexus_node_http::node::Node;
 use nexus_node_tools::work::tasks::reviews::Changes;
 use tokio::sync::watch;
@@ -111,7 +112,7 @@ pub(super) async fn get(
     timeout_at(started_at + patience, waiting).await.ok().flatten().transpose()
 }
 
-async fn load(node: &Node, repo: &str, base: &str, result: &Stored) -> Loaded {
+async fn load(node: &Node, repo: &RepoId, base: &CommitId, result: &Stored) -> Loaded {
     let replicas = &node.agents.repos.replicas;
     let (mut pieces, mut parser) = (replicas.diff(repo, base, result).await?, Parser::default());
     while let Some(piece) = pieces.try_next().await.map_err(ApiError::busy)? {

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::tasks::Task;
 use nexus_contract::workers::{WorkerList, WorkerView};
+use nexus_domain::TaskId;
 use nexus_node_tools::work::tasks::overview::{self, Board, Choices, Filter, Page};
 
 use super::filters::{self, COLUMNS};
@@ -23,7 +24,8 @@ const PROJECT_TASKS: usize = 20;
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let (context, filter) = (&visit.node().context, filters::of(visit));
     if let Some(before) = visit.address.number("before") {
-        let read = context.read(|view| overview::list(view, &filter, Some(before), PAGE_TASKS));
+        let read =
+            context.read(|view| overview::list(view, &filter, Some(TaskId(before)), PAGE_TASKS));
         let older = rows(visit, &fresh_value(visit, read.await?));
         let view = View::new(strings::older_tasks(), older).full_width();
         return Ok(view.parent(strings::tasks(), filters::url(visit, &[])));

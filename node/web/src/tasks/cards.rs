@@ -4,6 +4,7 @@ use icondata_core::Icon;
 use maud::{Markup, html};
 use nexus_contract::board::{Check, Code, Outcome, Risk, Stage, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
+use nexus_domain::TaskId;
 use nexus_node_format::tasks::started_agent_name;
 use nexus_node_tools::work::tasks::overview;
 
@@ -105,7 +106,7 @@ pub(super) fn row(task: &Task) -> Markup {
 /// Renders why a task is in the Inbox, and the controls that answer it.
 pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     let mut task = task.clone();
-    let number = task.id.parse::<u64>().ok();
+    let number = task.id.parse::<TaskId>().ok();
     if let (Some(code), Some(number)) =
         (task.board.as_mut().and_then(|it| it.code.as_mut()), number)
     {

@@ -8,15 +8,16 @@ use crate::{Finding, Tree};
 /// The allowed dependencies between our crates. A crate in `node/` may also use everything that
 /// the `node/` crates in its row may use.
 const ARROWS: &[(&str, &[&str])] = &[
-    ("nexus-domain", &["nexus-domain"]),
+    ("nexus-ids", &[]),
+    ("nexus-domain", &["nexus-domain", "nexus-ids"]),
     ("nexus-rt", &[]),
-    ("nexus-transport", &["nexus-transport", "nexus-rt"]),
+    ("nexus-transport", &["nexus-transport", "nexus-ids", "nexus-rt"]),
     ("nexus-raft", &["nexus-transport", "nexus-domain", "nexus-rt"]),
     ("nexus-discovery", &["nexus-rt"]),
     ("nexus-contract", &["nexus-contract", "nexus-domain"]),
     ("nexus-vendors", &["nexus-contract", "nexus-rt"]),
     ("nexus-git", &["nexus-rt"]),
-    ("nexus-agents", &["nexus-git", "nexus-vendors", "nexus-contract", "nexus-rt"]),
+    ("nexus-agents", &["nexus-git", "nexus-ids", "nexus-vendors", "nexus-contract", "nexus-rt"]),
     ("nexus-adapter", &["nexus-vendors", "nexus-contract", "nexus-rt"]),
     ("nexus-client", &["nexus-adapter", "nexus-vendors", "nexus-contract", "nexus-rt"]),
     ("nexus-ops", &["nexus-rt"]),

@@ -15,12 +15,11 @@ use crate::command::DueKind;
 use crate::command::agents::{End, Level, Verdict};
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
-use crate::{calendar, cluster, events, limits, tables};
+use crate::{NodeId, calendar, cluster, events, limits, tables};
 
 /// An agent's pending or answered request for approval.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -83,7 +82,7 @@ pub fn waiting(state: &dyn Read) -> Result<Vec<Approval>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn approvals(state: &dyn Read, node: NodeId) -> Result<Vec<Approval>, Fault> {
-    let range = tables::APPROVALS.prefix_range::<u64>(node);
+    let range = tables::APPROVALS.prefix_range::<NodeId>(node);
     let rows = tables::APPROVALS.rows(state, range, Direction::Forward);
     rows.map(|row| Ok(row?.1)).collect()
 }
@@ -126,7 +125,7 @@ pub(super) fn ask(
             Rejection::conflict("id: is already used by another approval; use a new one").into()
         );
     }
-    let range = tables::APPROVALS.prefix_range::<u64>(context.node);
+    let range = tables::APPROVALS.prefix_range::<NodeId>(context.node);
     let most = limits::APPROVALS_MAX;
     if tables::APPROVALS.count(context.state, range, most)? >= most {
         let what =

@@ -14,13 +14,12 @@ use minicbor::{Decode, Encode};
 use super::{check_person, is_person, temporary};
 use crate::command::agents::{Grantee, Level, Terms};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::Table;
-use crate::{clock, cluster, conversations, events, limits, tables};
+use crate::{NodeId, clock, cluster, conversations, events, limits, tables};
 
 /// A grant that is in force.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -180,7 +179,7 @@ pub(super) fn forget(context: &mut Context<'_>, member: NodeId) -> Result<(), Fa
 }
 
 /// A table with one row for each machine that has grants.
-type GrantTable<T> = Table<u64, BTreeMap<Grantee, T>>;
+type GrantTable<T> = Table<NodeId, BTreeMap<Grantee, T>>;
 
 fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
     context: &mut Context<'_>,

@@ -11,12 +11,11 @@ use minicbor::{Decode, Encode};
 use super::{check_name, check_person, permissions};
 use crate::command::agents::Level;
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{cluster, events, limits, tables, tasks};
+use crate::{NodeId, cluster, events, limits, tables, tasks};
 
 /// The machine that owns a moved session.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -14,12 +14,11 @@ use super::permissions;
 use crate::alarms::{self, Alarm};
 use crate::command::agents::{Grantee, Terms};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
-use crate::{calendar, cluster, limits, tables};
+use crate::{NodeId, calendar, cluster, limits, tables};
 
 /// A grant that expires as soon as either of two clocks reaches its limit.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -136,7 +135,7 @@ fn change<T>(
     }
     permissions::put(context.state, &tables::TEMPORARY_GRANTS, machine, &after)?;
     // Two grants can expire at the same time, and the alarm that fired for one is already deleted.
-    alarms::set(context, Alarm::Grant, machine, first_expiry(&before), None)?;
-    alarms::set(context, Alarm::Grant, machine, None, first_expiry(&after))?;
+    alarms::set(context, Alarm::Grant, machine.0, first_expiry(&before), None)?;
+    alarms::set(context, Alarm::Grant, machine.0, None, first_expiry(&after))?;
     Ok(result)
 }

@@ -12,7 +12,7 @@ use crate::command::{
 use crate::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 use crate::reply::Reply;
 use crate::store::MemoryStore;
-use crate::{FIRST_VERSION, apply};
+use crate::{FIRST_VERSION, NodeId, apply};
 
 fn run(store: &mut MemoryStore, command: Command) -> Result<Reply, Rejection> {
     let founding = matches!(command, Command::Cluster(_));
@@ -26,7 +26,8 @@ fn run(store: &mut MemoryStore, command: Command) -> Result<Reply, Rejection> {
         not_after: u64::MAX,
         command,
     };
-    let entry = Entry { index: counter, stamp: Stamp { tick: 0, at: 1, node: 1 }, proposal };
+    let entry =
+        Entry { index: counter, stamp: Stamp { tick: 0, at: 1, node: NodeId(1) }, proposal };
     apply(store, &entry, &mut Vec::new()).unwrap()
 }
 

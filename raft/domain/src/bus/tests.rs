@@ -3,8 +3,8 @@
 use super::*;
 use crate::command::{Client, ClusterCommand};
 use crate::{
-    Actor, Answered, Command, Entry, MemoryStore, Proposal, RequestId, Stamp, VERSION_TEAMS, apply,
-    invariants,
+    Actor, Answered, Command, Entry, MemoryStore, NodeId, Proposal, RequestId, Stamp,
+    VERSION_TEAMS, apply, invariants,
 };
 
 /// A single-node cluster in which a minute passes with each entry.
@@ -37,13 +37,13 @@ impl Log {
         let (index, tick) = (self.index, self.index.saturating_mul(team::MINUTE_TICKS));
         let proposal = Proposal {
             version: 1,
-            request: RequestId::Node { node: 1, boot: 0, counter: index },
+            request: RequestId::Node { node: NodeId(1), boot: 0, counter: index },
             actor: if id.is_empty() { Actor::Node } else { Actor::Caller(id.into()) },
             answered: Answered { boot: 0, below: index },
             not_after: u64::MAX,
             command,
         };
-        let entry = Entry { index, stamp: Stamp { tick, at: tick, node: 1 }, proposal };
+        let entry = Entry { index, stamp: Stamp { tick, at: tick, node: NodeId(1) }, proposal };
         apply(&mut self.state, &entry, &mut Vec::new()).unwrap().map_err(|it| it.code())
     }
 

@@ -13,12 +13,11 @@ use crate::clock::Clock;
 use crate::command::{DueKind, Reuse, Role};
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{events, limits, tables};
+use crate::{NodeId, events, limits, tables};
 
 /// The state of an invite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -199,7 +198,7 @@ pub(super) fn open(
     tables::INVITES.put(context.state, id, &invite)?;
     context.arm(&invite.expiry_timer())?;
     events::record(context, "invite.open", Some(id.into()), None)?;
-    context.events.push(Event::Members { node: 0 });
+    context.events.push(Event::Members { node: NodeId(0) });
     Ok(Reply::Done)
 }
 
@@ -225,7 +224,7 @@ fn close(context: &mut Context<'_>, id: &str, to: InviteState) -> Result<Reply, 
     tables::INVITES.put(context.state, id, &invite)?;
     let action = if to == InviteState::Burned { "invite.burn" } else { "invite.withdraw" };
     events::record(context, action, Some(id.into()), None)?;
-    context.events.push(Event::Members { node: 0 });
+    context.events.push(Event::Members { node: NodeId(0) });
     Ok(Reply::Done)
 }
 
@@ -304,6 +303,6 @@ pub(crate) fn expire_invite(context: &mut Context<'_>, fired: &Due) -> Result<Re
     } else {
         forget(context.state, &invite)?;
     }
-    context.events.push(Event::Members { node: 0 });
+    context.events.push(Event::Members { node: NodeId(0) });
     Ok(Reply::Fired { changed: 1 })
 }

@@ -11,13 +11,12 @@ use alloc::vec::Vec;
 
 use super::voters::Voters;
 use super::{ClusterRow, Machine, members, removal};
-use crate::clock;
 use crate::command::Role;
 use crate::context::{CommandError, Context};
-use crate::entry::{Actor, NodeId};
+use crate::entry::Actor;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
-use crate::{events, limits, names, requests, system, tables};
+use crate::{NodeId, clock, events, limits, names, requests, system, tables};
 
 /// The new cluster, and its only member.
 #[derive(Clone, Copy, Debug)]
@@ -59,7 +58,7 @@ pub fn rebuild(
         state: store,
         // There are no waiters yet.
         events: &mut Vec::new(),
-        index: node,
+        index: node.0,
         now,
         version,
         node,
@@ -130,7 +129,7 @@ mod tests {
             }
             let node = log.last().unwrap().index + 1;
             let mut overlay = Overlay::new(&store);
-            rebuild(&mut overlay, node, &NEW).unwrap().unwrap();
+            rebuild(&mut overlay, NodeId(node), &NEW).unwrap().unwrap();
             digest::seal(&mut overlay, node).unwrap();
             let changes = overlay.into_changes();
             for key in [tables::MESSAGES.all(), tables::DOCUMENTS.all(), tables::TEXTS.all()] {
@@ -140,14 +139,14 @@ mod tests {
             store.absorb(changes);
             assert_eq!(invariants::check(&store).unwrap(), Vec::<String>::new(), "seed {seed}");
             let ids: Vec<_> = members(&store).unwrap().iter().map(|member| member.id).collect();
-            assert_eq!(ids, [node], "seed {seed}");
-            assert_eq!(super::super::voters(&store).unwrap(), [node]);
+            assert_eq!(ids, [NodeId(node)], "seed {seed}");
+            assert_eq!(super::super::voters(&store).unwrap(), [NodeId(node)]);
         }
     }
 
     #[test]
     fn state_without_a_cluster_cannot_be_rebuilt() {
-        let refused = rebuild(&mut MemoryStore::default(), 2, &NEW).unwrap().unwrap_err();
+        let refused = rebuild(&mut MemoryStore::default(), NodeId(2), &NEW).unwrap().unwrap_err();
         assert!(format!("{refused}").contains("does not belong to a cluster"), "{refused}");
     }
 }

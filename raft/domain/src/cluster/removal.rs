@@ -10,12 +10,11 @@ use crate::command::DueKind;
 use crate::context::{CommandError, Context};
 use crate::conversations::nodes::Walk;
 use crate::due::Due;
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Fault;
-use crate::{agents, conversations, events, repos, requests, tables, tasks, tokens};
+use crate::{NodeId, agents, conversations, events, repos, requests, tables, tasks, tokens};
 
 /// Removes a member, and records that as the event `action`.
 pub(super) fn remove(

@@ -13,12 +13,11 @@ use minicbor::{Decode, Encode};
 
 use super::{display_name, existing, founder, temporary};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{VERSION_SIGNERS, events, limits, tables};
+use crate::{NodeId, VERSION_SIGNERS, events, limits, tables};
 
 /// The signers of the cluster, and its former authorities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

@@ -15,11 +15,10 @@ use crate::command::Reuse;
 use crate::command::presence::NodeState;
 use crate::context::{CommandError, Context};
 use crate::conversations::nodes;
-use crate::entry::NodeId;
-use crate::limits;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
+use crate::{NodeId, limits};
 
 /// The terms of a temporary membership. They outlast the invite.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

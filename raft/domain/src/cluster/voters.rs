@@ -10,12 +10,11 @@ use minicbor::{Decode, Encode};
 
 use super::{display_name, existing};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{events, limits, tables};
+use crate::{NodeId, events, limits, tables};
 
 /// The recorded set of voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

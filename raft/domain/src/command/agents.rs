@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::Origin;
-use crate::entry::NodeId;
+use crate::NodeId;
 
 /// The grantee of a permission.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 
 use super::Origin;
 use super::tasks::Metadata;
+use crate::{CommitId, Epoch, RepoId, TaskId};
 
 /// A new task for the board.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -29,7 +30,7 @@ pub struct Plan {
     pub approver: Option<String>,
     /// The task's dependencies.
     #[n(5)]
-    pub needs: Vec<u64>,
+    pub needs: Vec<TaskId>,
     /// True if a person must confirm the task before work begins.
     #[n(6)]
     pub is_risky: bool,
@@ -171,7 +172,7 @@ pub enum Move {
     },
     /// Replaces the task's dependencies.
     #[n(8)]
-    Depend(#[n(0)] Vec<u64>),
+    Depend(#[n(0)] Vec<TaskId>),
     /// Cancels the task.
     #[n(9)]
     Cancel,
@@ -239,7 +240,7 @@ pub enum Observation {
     },
     /// The task's worktree is based on this commit.
     #[n(5)]
-    Prepared(#[n(0)] String),
+    Prepared(#[n(0)] CommitId),
 }
 
 /// A folder in which a machine starts agents for tasks.
@@ -262,7 +263,7 @@ pub struct Offer {
     pub skips_approvals: bool,
     /// The id of the repository, if `repo add` made the offer. State version 9.
     #[n(5)]
-    pub repo: Option<String>,
+    pub repo: Option<RepoId>,
     /// The other coding agents that a task may name. State version 9.
     #[n(6)]
     pub other_agents: Option<Vec<String>>,
@@ -286,10 +287,10 @@ pub enum BoardCommand {
     Move {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The expected epoch. The command is refused if the task has another one.
         #[n(1)]
-        epoch: Option<u64>,
+        epoch: Option<Epoch>,
         /// The caller's comment.
         #[n(2)]
         text: String,
@@ -302,10 +303,10 @@ pub enum BoardCommand {
     Observe {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The epoch of the assignment.
         #[n(1)]
-        epoch: u64,
+        epoch: Epoch,
         /// The tokens used so far, if the agent has reported them.
         #[n(2)]
         tokens: Option<u64>,
@@ -327,10 +328,10 @@ pub enum BoardCommand {
     Edit {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The expected epoch.
         #[n(1)]
-        epoch: Option<u64>,
+        epoch: Option<Epoch>,
         /// The change.
         #[n(2)]
         edit: Box<Edit>,
@@ -340,10 +341,10 @@ pub enum BoardCommand {
     Comment {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The expected epoch.
         #[n(1)]
-        epoch: Option<u64>,
+        epoch: Option<Epoch>,
         /// The comment.
         #[n(2)]
         comment: Comment,

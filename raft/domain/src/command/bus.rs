@@ -7,6 +7,7 @@ use minicbor::{Decode, Encode};
 
 use super::board::Move;
 use super::{DecisionCommand, MailCommand, ReminderCommand, Room};
+use crate::{Epoch, TaskId};
 
 /// An agent's acknowledged positions in its inbox and its rooms.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -43,10 +44,10 @@ pub enum BusAction {
     Move {
         /// The task.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The expected epoch.
         #[n(1)]
-        epoch: Option<u64>,
+        epoch: Option<Epoch>,
         /// The agent's comment.
         #[n(2)]
         text: String,

@@ -4,8 +4,8 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
+use crate::NodeId;
 use crate::command::Status;
-use crate::entry::NodeId;
 
 /// The hook reports about a conversation since its node's last entry, with the latest value of each
 /// field. The marks only rise, so a report that comes twice or late does no harm.

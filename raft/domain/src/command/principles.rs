@@ -4,6 +4,8 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
+use crate::TaskId;
+
 /// Commands about lessons and principles.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PrincipleCommand {
@@ -12,7 +14,7 @@ pub enum PrincipleCommand {
     Learn {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The lesson, on one line.
         #[n(1)]
         text: String,

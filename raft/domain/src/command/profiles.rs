@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 
 use super::Origin;
 use super::board::Comment;
-use crate::entry::NodeId;
+use crate::{Epoch, NodeId, RepoId, TaskId};
 
 /// The settings of a profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -124,7 +124,7 @@ pub enum ProfileCommand {
     SetReviewer {
         /// The repository's id.
         #[n(0)]
-        repo: String,
+        repo: RepoId,
         /// The profile's name.
         #[n(1)]
         profile: Option<String>,
@@ -171,10 +171,10 @@ pub enum ProfileCommand {
     Reviewed {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The epoch of the submission.
         #[n(1)]
-        epoch: u64,
+        epoch: Epoch,
         /// The result.
         #[n(2)]
         review: FirstReview,

@@ -10,8 +10,8 @@ use minicbor::{Decode, Encode};
 
 use super::Origin;
 use super::board::Evidence;
-use crate::entry::NodeId;
 use crate::tasks::Remarks;
+use crate::{CommitId, Epoch, NodeId, RepoId, TaskId};
 
 /// The way in which accepted work reaches the target branch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -106,7 +106,7 @@ pub enum ContainerChoice {
 pub struct Stored {
     /// The commit's id.
     #[n(0)]
-    pub commit: String,
+    pub commit: CommitId,
     /// The machines with a copy.
     #[n(1)]
     pub copies: Vec<NodeId>,
@@ -117,7 +117,7 @@ pub struct Stored {
 pub struct AddRepo {
     /// The repository's id: the root commit on the first-parent line of its target branch.
     #[n(0)]
-    pub repo: String,
+    pub repo: RepoId,
     /// The name by which tasks refer to the repository.
     #[n(1)]
     pub name: String,
@@ -129,7 +129,7 @@ pub struct AddRepo {
     pub branch: String,
     /// The first head of that branch. It is ignored if the repository is already added.
     #[n(4)]
-    pub head: String,
+    pub head: CommitId,
     /// The new settings. If absent, the current ones stay.
     #[n(5)]
     pub settings: Option<RepoSettings>,
@@ -158,7 +158,7 @@ pub struct Check {
     pub command: String,
     /// The commit that was checked.
     #[n(1)]
-    pub commit: String,
+    pub commit: CommitId,
     /// The exit code; absent if the command was killed.
     #[n(2)]
     pub exit_code: Option<i32>,
@@ -189,7 +189,7 @@ pub struct Checkpoint {
     pub files: Stored,
     /// The commit that holds the agent's session.
     #[n(1)]
-    pub session: Option<String>,
+    pub session: Option<CommitId>,
     /// The first 100 files that differ from the task's base.
     #[n(2)]
     pub changed: Vec<String>,
@@ -200,7 +200,7 @@ pub struct Checkpoint {
 pub struct Submission {
     /// The commit against which the result is reviewed.
     #[n(0)]
-    pub base: String,
+    pub base: CommitId,
     /// The result; the base itself if no file changed.
     #[n(1)]
     pub result: Stored,
@@ -226,7 +226,7 @@ pub enum Landing {
     Head {
         /// The head onto which the result was merged.
         #[n(0)]
-        from: String,
+        from: CommitId,
         /// The new head.
         #[n(1)]
         to: Stored,
@@ -248,7 +248,7 @@ pub enum Report {
     Prepared {
         /// The repository's id.
         #[n(0)]
-        repo: String,
+        repo: RepoId,
         /// The commit from which the agent starts.
         #[n(1)]
         base: Stored,
@@ -305,7 +305,7 @@ pub enum Report {
     Conflict {
         /// The head.
         #[n(0)]
-        head: String,
+        head: CommitId,
         /// The conflicting files.
         #[n(1)]
         files: Vec<String>,
@@ -315,7 +315,7 @@ pub enum Report {
     MergeCheckFailed {
         /// The head.
         #[n(0)]
-        head: String,
+        head: CommitId,
         /// The check of the merged commit.
         #[n(1)]
         check: Check,
@@ -374,14 +374,14 @@ pub enum RepoCommand {
     Remove {
         /// The repository's id.
         #[n(0)]
-        repo: String,
+        repo: RepoId,
     },
     /// Makes this machine a holder of a repository in which it has an offer.
     #[n(2)]
     Attach {
         /// The repository's id.
         #[n(0)]
-        repo: String,
+        repo: RepoId,
         /// The offer's project.
         #[n(1)]
         name: String,
@@ -394,7 +394,7 @@ pub enum RepoCommand {
     SetAgents {
         /// The repository's id.
         #[n(0)]
-        repo: String,
+        repo: RepoId,
         /// The agents.
         #[n(1)]
         other_agents: Vec<String>,
@@ -404,10 +404,10 @@ pub enum RepoCommand {
     MoveHead {
         /// The repository's id.
         #[n(0)]
-        repo: String,
+        repo: RepoId,
         /// The expected head.
         #[n(1)]
-        from: String,
+        from: CommitId,
         /// The new head.
         #[n(2)]
         to: Stored,
@@ -417,13 +417,13 @@ pub enum RepoCommand {
     PushResult {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The expected tip of the task's branch.
         #[n(1)]
-        from: Option<String>,
+        from: Option<CommitId>,
         /// The merge base of the result and the head.
         #[n(2)]
-        base: String,
+        base: CommitId,
         /// The new result.
         #[n(3)]
         result: Stored,
@@ -433,10 +433,10 @@ pub enum RepoCommand {
     SetOrigin {
         /// The repository's id.
         #[n(0)]
-        repo: String,
+        repo: RepoId,
         /// The tip of the target branch on origin. If absent, the recorded one stays.
         #[n(1)]
-        tip: Option<String>,
+        tip: Option<CommitId>,
         /// The reason why origin cannot be followed or pushed to, if there is one.
         #[n(2)]
         problem: Option<String>,
@@ -446,10 +446,10 @@ pub enum RepoCommand {
     Report {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The epoch of the assignment or of the merge.
         #[n(1)]
-        epoch: u64,
+        epoch: Epoch,
         /// The tokens used so far, if the agent has reported them.
         #[n(2)]
         tokens: Option<u64>,
@@ -462,7 +462,7 @@ pub enum RepoCommand {
     Rescued {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The branch, such as `rescued/12-desk-1a2b3c4`.
         #[n(1)]
         branch: String,
@@ -485,7 +485,7 @@ pub enum RepoCommand {
     SetProblem {
         /// The repository's id.
         #[n(0)]
-        repo: String,
+        repo: RepoId,
         /// The problem; absent once it is fixed.
         #[n(1)]
         problem: Option<WorkerProblem>,

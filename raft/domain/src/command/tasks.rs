@@ -4,6 +4,8 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
+use crate::TaskId;
+
 /// The status of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
@@ -177,7 +179,7 @@ pub enum TaskCommand {
     Update {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The expected current state.
         #[n(1)]
         expected: Expected,
@@ -190,7 +192,7 @@ pub enum TaskCommand {
     Cancel {
         /// The task's number.
         #[n(0)]
-        task: u64,
+        task: TaskId,
         /// The expected current state.
         #[n(1)]
         expected: Expected,

@@ -20,12 +20,11 @@ use minicbor::{Decode, Encode};
 use crate::command::presence::{NodeChange, NodeState};
 use crate::context::{CommandError, Context};
 use crate::conversations::turns;
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{VERSION_NOTIFICATIONS, cluster, events, limits, mail, tables, tasks};
+use crate::{NodeId, VERSION_NOTIFICATIONS, cluster, events, limits, mail, tables, tasks};
 
 /// The stored liveness of a node. A node without a row has always been up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]

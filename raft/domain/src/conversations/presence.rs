@@ -8,11 +8,10 @@ use crate::clock::Clock;
 use crate::command::{Client, Status};
 use crate::context::{CommandError, Context};
 use crate::conversations::{CallerRow, activity, closed, turns};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{limits, mail, names, tables, tokens};
+use crate::{NodeId, limits, mail, names, tables, tokens};
 
 /// Writes a caller's row with its index rows; `before` is the present row.
 pub(super) fn save(

@@ -16,12 +16,11 @@ use crate::command::presence::NodeState;
 use crate::command::{DueKind, Status};
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
-use crate::entry::NodeId;
 use crate::notices::{self, Fact, NewNotice};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{limits, tables};
+use crate::{NodeId, limits, tables};
 
 /// A request to be notified when a conversation's turn ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

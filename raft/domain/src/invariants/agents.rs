@@ -6,11 +6,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::rows;
-use crate::agents;
 use crate::command::DueKind;
 use crate::command::agents::Grantee;
 use crate::store::{Direction, Fault, Read};
-use crate::{clock, due, limits, tables};
+use crate::{NodeId, agents, clock, due, limits, tables};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     access_levels(state, found)?;
@@ -92,7 +91,7 @@ fn is_gone(state: &dyn Read, who: &Grantee) -> Result<bool, Fault> {
 }
 
 fn approvals(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let mut open: BTreeMap<u64, usize> = BTreeMap::new();
+    let mut open: BTreeMap<NodeId, usize> = BTreeMap::new();
     for row in rows!(tables::APPROVALS, state) {
         let ((node, id), approval) = row?;
         let number = open.entry(node).or_default();

@@ -10,7 +10,7 @@ use crate::command::DueKind;
 use crate::limits::team;
 use crate::store::{Direction, Fault, Read};
 use crate::tasks::{self, PromiseStatus, Stage, Work};
-use crate::{people, tables};
+use crate::{Epoch, TaskId, people, tables};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut all, mut wanted) = (BTreeMap::new(), BTreeSet::new());
@@ -53,11 +53,11 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
     let judges = [&work.approver, &work.reviewer];
     let is_timed = work.until_tick.is_some();
     let fits_stage = match work.stage {
-        Stage::Unconfirmed => work.is_risky && work.epoch == 0 && !is_timed,
+        Stage::Unconfirmed => work.is_risky && work.epoch == Epoch(0) && !is_timed,
         Stage::Ready => work.started.is_some() || is_timed != work.former.is_empty(),
         Stage::InProgress => {
             let is_of_person = work.owner.as_deref().is_some_and(people::is_person);
-            work.epoch > 0 && !work.workers().is_empty() && (is_timed || is_of_person)
+            work.epoch > Epoch(0) && !work.workers().is_empty() && (is_timed || is_of_person)
         }
         Stage::Review if work.first_reviewer.is_some() => is_timed && work.reviewer.is_none(),
         Stage::Review => {
@@ -75,7 +75,7 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
         PromiseStatus::Broken => promise.reminders_sent <= team::PROMISE_REMINDERS_MAX,
         PromiseStatus::Kept | PromiseStatus::Void => promise.alarm_at.is_none(),
     });
-    let needs_person = work.started.is_some() || (work.is_risky && work.epoch > 0);
+    let needs_person = work.started.is_some() || (work.is_risky && work.epoch > Epoch(0));
     let is_bounded = (1..=team::CRITERIA_MAX).contains(&work.criteria.len())
         && work.needs.len() <= team::DEPENDENCIES_MAX
         && work.refusals <= team::STRIKES_MAX;
@@ -91,8 +91,8 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
     rules.into_iter().filter(|(holds, _)| !holds).map(|(_, rule)| rule)
 }
 
-fn dependencies(all: &BTreeMap<u64, Work>, found: &mut Vec<String>) {
-    let mut dependents: BTreeMap<u64, usize> = BTreeMap::new();
+fn dependencies(all: &BTreeMap<TaskId, Work>, found: &mut Vec<String>) {
+    let mut dependents: BTreeMap<TaskId, usize> = BTreeMap::new();
     for (id, work) in all {
         let waits =
             work.needs.iter().filter_map(|id| all.get(id)).any(|it| it.stage != Stage::Done);

@@ -8,7 +8,7 @@ use super::{count, rows};
 use crate::command::DueKind;
 use crate::store::{Direction, Fault, Read};
 use crate::tasks::{number, timer};
-use crate::{due, limits, tables};
+use crate::{TaskId, due, limits, tables};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut all, mut targets, mut timers): (u64, u64, u64) = (0, 0, 0);
@@ -16,7 +16,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     for row in rows!(tables::TASKS, state) {
         let (id, task) = row?;
         all = all.saturating_add(1);
-        if task.id != id || id > totals.last {
+        if task.id != id || id > TaskId(totals.last) {
             found.push(format!("task {id}: its row says {}, the last is {}", task.id, totals.last));
         }
         if task.status != task.stage().status() {

@@ -113,12 +113,12 @@ fn alarms(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for row in rows!(tables::TASKS, state) {
         let (id, task) = row?;
         let at = task.work.and_then(|work| work.promise?.alarm_at);
-        wanted.extend(at.map(|at| (at, Alarm::Promise.number(), id)));
+        wanted.extend(at.map(|at| (at, Alarm::Promise.number(), id.0)));
     }
     for row in rows!(tables::TEMPORARY_GRANTS, state) {
         let (machine, grants) = row?;
         let at = crate::agents::first_expiry(&grants);
-        wanted.extend(at.map(|at| (at, Alarm::Grant.number(), machine)));
+        wanted.extend(at.map(|at| (at, Alarm::Grant.number(), machine.0)));
     }
     for token in crate::tokens::open(state)? {
         wanted.extend(token.alarm_at().map(|at| (at, Alarm::Token.number(), token.number)));

@@ -10,7 +10,7 @@ use crate::due::Due;
 use crate::notices::{self, Fact, NewNotice};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Store};
-use crate::{limits, tables};
+use crate::{NodeId, limits, tables};
 
 /// A node's timer: notifies the senders of messages that stayed unread there for a day, one inbox
 /// at a time.
@@ -26,7 +26,7 @@ pub(crate) fn report_unread(context: &mut Context<'_>, due: &Due) -> Result<Repl
     if row.state != NodeState::Up {
         return Ok(Reply::fired(0));
     }
-    let range = tables::UNREAD.prefix_range::<u64>(node);
+    let range = tables::UNREAD.prefix_range::<NodeId>(node);
     let first = tables::UNREAD.keys(context.state, range, Direction::Forward).next().transpose()?;
     let mut changed: usize = 0;
     if let Some((_, due, owner)) = first
@@ -64,7 +64,7 @@ fn notify_senders(context: &mut Context<'_>, owner: &str, awake: u64) -> Result<
 }
 
 /// Returns an inbox that an index or a timer refers to, and its reader's home.
-fn stored(state: &dyn Store, owner: &str) -> Result<(Inbox, u64), Fault> {
+fn stored(state: &dyn Store, owner: &str) -> Result<(Inbox, NodeId), Fault> {
     let inbox = tables::INBOXES.require(state, owner)?;
     Ok((inbox, tables::CALLERS.require(state, owner)?.home))
 }

@@ -15,9 +15,8 @@ use crate::command::presence::NodeState;
 use crate::context::Context;
 use crate::conversations::{CallerRow, nodes};
 use crate::due::{self, Due};
-use crate::entry::NodeId;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{limits, tables};
+use crate::{NodeId, limits, tables};
 
 /// The marks of an inbox: `deleted` <= `swept` <= `sweep_to` <= `seen` <= `taken` <= `offered` <=
 /// `last`; `announced` and `notified` are between `deleted` and `last`.
@@ -234,7 +233,7 @@ pub(crate) fn arm_unread_timer(context: &mut Context<'_>, node: NodeId) -> Resul
     if row.state != NodeState::Up {
         return Ok(());
     }
-    let range = tables::UNREAD.prefix_range::<u64>(node);
+    let range = tables::UNREAD.prefix_range::<NodeId>(node);
     let first = tables::UNREAD.keys(context.state, range, Direction::Forward).next().transpose()?;
     let Some((_, due, _)) = first else { return Ok(()) };
     let wanted = context.now.tick.saturating_add(due.saturating_sub(row.awake(context.now.tick)));

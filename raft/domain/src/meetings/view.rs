@@ -5,13 +5,11 @@ use alloc::vec::Vec;
 
 use super::approvals::{self, Approvals, members_of};
 use super::{Meeting, Phase};
-use crate::chat;
 use crate::command::meetings::{Approver, Mode};
 use crate::command::{Category, Client, Status};
 use crate::conversations::{self, CallerRow};
-use crate::entry::NodeId;
 use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::{limits, tables};
+use crate::{NodeId, chat, limits, tables};
 
 /// A meeting with everything that belongs to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -159,7 +157,7 @@ fn member_views(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
             name: seen.map(|row| row.name.clone()),
             title: seen.map(|row| row.shown_title().into()),
             status,
-            home: row.as_ref().map_or(0, |row: &CallerRow| row.home),
+            home: row.as_ref().map_or(NodeId(0), |row: &CallerRow| row.home),
             id: member.id,
             instance: member.instance,
             mode: member.mode,

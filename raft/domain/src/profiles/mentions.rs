@@ -22,7 +22,6 @@ use crate::command::{Category, DueKind, Room};
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
 use crate::due::{self, Due};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::limits::profiles as limits;
 use crate::rejection::Rejection;
@@ -30,7 +29,7 @@ use crate::reply::Reply;
 use crate::rooms::gates::{self, Gate};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{BUS_AGENTS, MEMBERS, MENTIONS};
-use crate::{cluster, meetings, people, rooms, tally, texts, tokens};
+use crate::{NodeId, cluster, meetings, people, rooms, tally, texts, tokens};
 
 const LOOP_PROTECTION: &str = "loop protection pauses agents here until a person posts";
 

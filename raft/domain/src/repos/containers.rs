@@ -4,8 +4,8 @@
 //! hosts of other machines: their holders still need a container, until their own owners remove it.
 
 use super::Repository;
+use crate::NodeId;
 use crate::command::repos::{Container, ContainerChoice};
-use crate::entry::NodeId;
 use crate::limits::repos::{IMAGE_BYTES_MAX, MEMORY_MIB_MIN, MILLICORES_MIN, PROCESSES_MIN};
 use crate::rejection::Rejection;
 

@@ -13,13 +13,12 @@ use super::{
 use crate::command::board::Offer;
 use crate::command::repos::{AddRepo, LandMode, RepoSettings, Stored, WorkerProblem};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::limits::repos::{CHECK_SECONDS_MAX, COMMAND_CHARS_MAX, REPOS_MAX};
 use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{VERSION_NOTIFICATIONS, cluster, events, people, tables, tasks, texts};
+use crate::{NodeId, RepoId, VERSION_NOTIFICATIONS, cluster, events, people, tables, tasks, texts};
 
 pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
@@ -131,7 +130,7 @@ fn set_target(
     Ok(())
 }
 
-pub(super) fn remove(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
+pub(super) fn remove(context: &mut Context<'_>, id: &RepoId) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
     let mut repo = existing(context.state, id)?;
     let node = context.node;
@@ -157,7 +156,7 @@ pub(super) fn remove(context: &mut Context<'_>, id: &str) -> Result<Reply, Comma
 
 pub(super) fn attach(
     context: &mut Context<'_>,
-    id: &str,
+    id: &RepoId,
     name: &str,
     folder: &str,
 ) -> Result<Reply, CommandError> {
@@ -186,7 +185,7 @@ pub(super) fn attach(
 /// Records this machine's problem. Tasks in progress are not affected.
 pub(super) fn set_problem(
     context: &mut Context<'_>,
-    id: &str,
+    id: &RepoId,
     problem: Option<WorkerProblem>,
 ) -> Result<Reply, CommandError> {
     if let Some(agent) = problem.as_ref().and_then(|problem| problem.agent.as_ref()) {
@@ -200,7 +199,7 @@ pub(super) fn set_problem(
     Ok(Reply::Done)
 }
 
-fn load_or_create(state: &dyn Read, id: &str, name: &str) -> Result<Repository, CommandError> {
+fn load_or_create(state: &dyn Read, id: &RepoId, name: &str) -> Result<Repository, CommandError> {
     check_commit("repo", id)?;
     if let Some(repo) = repository(state, id)? {
         return Ok(repo);
@@ -209,12 +208,12 @@ fn load_or_create(state: &dyn Read, id: &str, name: &str) -> Result<Repository, 
         let what = "repositories: the cluster has 200, which is the limit; remove one first";
         return Err(Rejection::full(what).into());
     }
-    Ok(Repository { id: id.into(), name: name.into(), ..Repository::default() })
+    Ok(Repository { id: id.clone(), name: name.into(), ..Repository::default() })
 }
 
 /// Checks that no added repository with another history has a name.
-fn check_name_is_free(state: &dyn Read, id: &str, name: &str) -> Result<(), CommandError> {
-    if super::by_name(state, name)?.is_none_or(|repo| repo.id == id) {
+fn check_name_is_free(state: &dyn Read, id: &RepoId, name: &str) -> Result<(), CommandError> {
+    if super::by_name(state, name)?.is_none_or(|repo| repo.id == *id) {
         return Ok(());
     }
     let what = format!("name: another repository is already added as {name}; choose another name");
@@ -222,8 +221,8 @@ fn check_name_is_free(state: &dyn Read, id: &str, name: &str) -> Result<(), Comm
 }
 
 /// Checks that no machine offers another history under a name.
-fn check_no_other_offer(state: &dyn Read, id: &str, name: &str) -> Result<(), CommandError> {
-    let others = all(state)?.into_iter().filter(|repo| repo.id != id);
+fn check_no_other_offer(state: &dyn Read, id: &RepoId, name: &str) -> Result<(), CommandError> {
+    let others = all(state)?.into_iter().filter(|repo| repo.id != *id);
     let mut holders = others.flat_map(|repo| repo.holders);
     let Some(holder) = holders.find(|holder| holder.offers.iter().any(|it| it == name)) else {
         return Ok(());
@@ -260,7 +259,7 @@ pub(crate) fn detach_offer(context: &mut Context<'_>, project: &str) -> Result<(
 }
 
 /// Removes the holders whose offers were withdrawn, once no kept task needs their commits.
-pub(crate) fn release_unused(context: &mut Context<'_>, id: &str) -> Result<(), Fault> {
+pub(crate) fn release_unused(context: &mut Context<'_>, id: &RepoId) -> Result<(), Fault> {
     let has_tasks = tasks_of(context.state, id).next().transpose()?.is_some();
     let Some(mut repo) = repository(context.state, id)?.filter(|_| !has_tasks) else {
         return Ok(());

@@ -9,13 +9,12 @@ use crate::command::presence::NodeState;
 use crate::command::repos::Stored;
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
-use crate::entry::NodeId;
 use crate::limits::MEMBERS_MAX;
 use crate::limits::repos::BRANCH_BYTES_MAX;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Read;
-use crate::{cluster, texts};
+use crate::{CommitId, NodeId, RepoId, cluster, texts};
 
 /// Checks the id of a commit: SHA-1 or SHA-256, in lower-case hexadecimal digits.
 pub(crate) fn check_commit(field: &str, commit: &str) -> Result<(), Rejection> {
@@ -96,19 +95,19 @@ pub(crate) fn check_stored(
 /// Moves the head of a repository by compare-and-set.
 pub(crate) fn move_head(
     context: &mut Context<'_>,
-    id: &str,
-    from: &str,
+    id: &RepoId,
+    from: &CommitId,
     to: &Stored,
 ) -> Result<Reply, CommandError> {
     let mut repo = existing(context.state, id)?;
     check_holder(&repo, context.node)?;
     let Target { branch, head, .. } = target(&mut repo)?;
-    if head.commit != from {
+    if head.commit != *from {
         let what = format!("head: has moved to {:.7}; fetch {branch} and try again", head.commit);
         return Err(Rejection::conflict(what).into());
     }
     check_stored(context.state, &repo, to, &[])?;
-    if to.commit != from {
+    if to.commit != *from {
         target(&mut repo)?.head = to.clone();
         save(context, &repo)?;
     }
@@ -117,11 +116,11 @@ pub(crate) fn move_head(
 
 pub(super) fn set_origin(
     context: &mut Context<'_>,
-    id: &str,
-    tip: Option<String>,
+    id: &RepoId,
+    tip: Option<CommitId>,
     problem: Option<String>,
 ) -> Result<Reply, CommandError> {
-    tip.as_deref().map_or(Ok(()), |tip| check_commit("tip", tip))?;
+    tip.as_ref().map_or(Ok(()), |tip| check_commit("tip", tip))?;
     let mut repo = existing(context.state, id)?;
     check_holder(&repo, context.node)?;
     let target = target(&mut repo)?;

@@ -10,9 +10,8 @@ use alloc::vec::Vec;
 
 use super::{Stage, StepKind, Task};
 use crate::context::Context;
-use crate::entry::NodeId;
 use crate::store::Fault;
-use crate::{VERSION_NOTIFICATIONS, cluster, events, tables};
+use crate::{NodeId, VERSION_NOTIFICATIONS, cluster, events, tables};
 
 /// Records the events for a change of a task; `before` is absent for a new task.
 pub(super) fn record(

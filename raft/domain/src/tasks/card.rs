@@ -20,7 +20,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tasks::{self, Task};
-use crate::{VERSION_REPOSITORIES, chat, people, repos, tables, tally};
+use crate::{Epoch, TaskId, VERSION_REPOSITORIES, chat, people, repos, tables, tally};
 
 /// A task with criteria.
 pub(super) struct Card {
@@ -34,7 +34,7 @@ pub(super) struct Card {
 
 impl Card {
     /// Loads a task, or returns the refusal if it has no criteria.
-    pub(super) fn load(context: &Context<'_>, id: u64) -> Result<Self, CommandError> {
+    pub(super) fn load(context: &Context<'_>, id: TaskId) -> Result<Self, CommandError> {
         let task = tasks::task(context.state, id)?;
         let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
         let what = || {
@@ -152,7 +152,7 @@ impl Card {
         self.enter(Stage::InProgress, context.now.tick);
         let work = &mut self.work;
         (work.earlier_tokens, work.latest_tokens) = (work.tokens(), None);
-        work.epoch = work.epoch.saturating_add(1);
+        work.epoch = work.epoch.next();
         (work.began_tick, work.began_at) = (context.now.tick, context.now.at);
         // People have no hooks that would show their progress.
         if !work.owner.as_deref().is_some_and(people::is_person) {
@@ -233,7 +233,7 @@ impl Card {
     /// Records a success or failure in the owner's history.
     pub(super) fn record_outcome(&self, state: &mut dyn Store, is_done: bool) -> Result<(), Fault> {
         let Some(owner) = &self.work.owner else { return Ok(()) };
-        if self.work.epoch == 0 || !tables::CALLERS.has(state, owner)? {
+        if self.work.epoch == Epoch(0) || !tables::CALLERS.has(state, owner)? {
             return Ok(());
         }
         let mut history = tables::HISTORIES.get(state, owner)?.unwrap_or_default();
@@ -309,7 +309,7 @@ impl Card {
 }
 
 /// Returns the stage of a task; `None` if it is gone, or has no criteria.
-pub(super) fn stage_of(state: &dyn Read, id: u64) -> Result<Option<Stage>, Fault> {
+pub(super) fn stage_of(state: &dyn Read, id: TaskId) -> Result<Option<Stage>, Fault> {
     Ok(tasks::task(state, id)?.and_then(|task| task.work).map(|work| work.stage))
 }
 
@@ -328,7 +328,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     if let Some(code) = &work.code {
         let is_active = !code.is_offered && !work.stage.status().is_finished();
         let group = if is_active { repos::ACTIVE_TASKS } else { repos::OTHER_TASKS };
-        keys.push(tables::REPO_TASKS.key((code.repo.as_str(), group, task.id)));
+        keys.push(tables::REPO_TASKS.key((&code.repo, group, task.id)));
     }
     keys
 }
@@ -336,7 +336,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
 /// Deletes the board's rows of a deleted task.
 pub(super) fn forget(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
     let mut keys = index_keys(task);
-    for row in state.scan(tables::STEPS.prefix_range::<u64>(task.id), Direction::Forward) {
+    for row in state.scan(tables::STEPS.prefix_range::<TaskId>(task.id), Direction::Forward) {
         keys.push(row?.0);
     }
     keys.iter().try_for_each(|key| state.delete(key))

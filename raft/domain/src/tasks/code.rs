@@ -10,21 +10,22 @@ use super::card::Card;
 use super::{Action, Commits, Remarks, Stage, StepKind, Task, Work, leases, steps};
 use crate::command::repos::{Check, Checkpoint, Stored};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::limits::repos::RESCUED_MAX;
 use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::wording::RepoText;
-use crate::{VERSION_NOTIFICATIONS, cluster, repos, tables, tasks};
+use crate::{
+    CommitId, NodeId, RepoId, TaskId, VERSION_NOTIFICATIONS, cluster, repos, tables, tasks,
+};
 
 /// The repository and commits of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Code {
     /// The repository's id.
     #[n(0)]
-    pub repo: String,
+    pub repo: RepoId,
     /// True if the task runs under `task offer`, and so neither fails over nor lands.
     #[n(1)]
     pub is_offered: bool,
@@ -42,7 +43,7 @@ pub struct Code {
     pub result: Option<Stored>,
     /// The head that landing the task produced.
     #[n(6)]
-    pub landed: Option<String>,
+    pub landed: Option<CommitId>,
     /// The address of the task's pull request.
     #[n(7)]
     pub pull_request: Option<String>,
@@ -107,8 +108,8 @@ impl Code {
     }
 
     /// Records a result and its base, which is an ancestor and so has the same copies.
-    pub(super) fn set_result(&mut self, base: &str, result: &Stored) {
-        self.base = Some(Stored { commit: base.into(), copies: result.copies.clone() });
+    pub(super) fn set_result(&mut self, base: &CommitId, result: &Stored) {
+        self.base = Some(Stored { commit: base.clone(), copies: result.copies.clone() });
         (self.result, self.is_checkpoint_newer) = (Some(result.clone()), false);
         (self.must_merge_head, self.interruption, self.pushed_from) = (false, None, None);
         self.remarks = None;
@@ -116,7 +117,7 @@ impl Code {
 
     /// Ends the checkpoint, from which a worker would otherwise resume instead of the result. The
     /// result need not contain its changes, so they stay under a rescued branch.
-    fn retire_checkpoint(&mut self, task: u64) {
+    fn retire_checkpoint(&mut self, task: TaskId) {
         self.checkpoint_at = None;
         let Some(Checkpoint { files, changed, .. }) = self.checkpoint.take() else { return };
         let branch = format!("rescued/{task}-checkpoint-{:.7}", files.commit);
@@ -132,8 +133,8 @@ impl Work {
     /// Returns the id of the added repository in which the task was assigned. Only such a task gets
     /// a workspace, fails over and lands.
     #[must_use]
-    pub fn repo(&self) -> Option<&str> {
-        self.code.as_ref().filter(|code| !code.is_offered).map(|code| code.repo.as_str())
+    pub fn repo(&self) -> Option<&RepoId> {
+        self.code.as_ref().filter(|code| !code.is_offered).map(|code| &code.repo)
     }
 
     /// Returns the commit of the task's branch: its newest work, but from review on its result.
@@ -147,9 +148,9 @@ impl Work {
     }
 
     /// Makes the task one of an added repository, unless it already is.
-    pub(super) fn bind(&mut self, repo: &str, name: &str) {
+    pub(super) fn bind(&mut self, repo: &RepoId, name: &str) {
         if self.repo().is_none() {
-            self.code = Some(Code { repo: repo.into(), ..Code::default() });
+            self.code = Some(Code { repo: repo.clone(), ..Code::default() });
             (self.project, self.base) = (name.into(), None);
         }
     }
@@ -159,7 +160,7 @@ impl Work {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn last_check(state: &dyn Read, task: u64) -> Result<Option<Check>, Fault> {
+pub fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault> {
     steps(state, task).find_map(|step| step.map(|step| step.check).transpose()).transpose()
 }
 
@@ -168,7 +169,7 @@ pub fn last_check(state: &dyn Read, task: u64) -> Result<Option<Check>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn overlaps(state: &dyn Read, task: &Task) -> Result<Vec<(u64, Vec<String>)>, Fault> {
+pub fn overlaps(state: &dyn Read, task: &Task) -> Result<Vec<(TaskId, Vec<String>)>, Fault> {
     let mut found = Vec::new();
     let own = changed_files(task);
     let repo = task.work.as_ref().and_then(Work::repo);
@@ -269,9 +270,9 @@ pub(super) fn check_stored(
 /// Sets the result of a task that a person or open agent has in progress.
 pub(crate) fn push_result(
     context: &mut Context<'_>,
-    task: u64,
-    from: Option<&str>,
-    base: &str,
+    task: TaskId,
+    from: Option<&CommitId>,
+    base: &CommitId,
     result: &Stored,
 ) -> Result<Reply, CommandError> {
     repos::check_commit("base", base)?;
@@ -284,8 +285,8 @@ pub(crate) fn push_result(
     // The repository may have been added after the task was assigned.
     bind_by_project(context.state, &mut card.work)?;
     // A push need not continue a checkpoint, which is kept as a rescued branch.
-    let is_from_result = from == of(&mut card)?.result.as_ref().map(|it| it.commit.as_str());
-    if !is_from_result && from != card.work.branch_tip().map(|tip| tip.commit.as_str()) {
+    let is_from_result = from == of(&mut card)?.result.as_ref().map(|it| &it.commit);
+    if !is_from_result && from != card.work.branch_tip().map(|tip| &tip.commit) {
         return Err(card.conflict("its branch has moved, so fetch it and push again").into());
     }
     let code = of(&mut card)?;
@@ -301,7 +302,7 @@ pub(crate) fn push_result(
 /// Keeps work that no checkpoint has under a branch. Repeating this changes nothing.
 pub(crate) fn keep_rescued(
     context: &mut Context<'_>,
-    task: u64,
+    task: TaskId,
     branch: String,
     commit: Stored,
 ) -> Result<Reply, CommandError> {
@@ -336,22 +337,23 @@ mod tests {
 
     #[test]
     fn branch_shows_a_newer_checkpoint_until_review() {
-        let stored = |commit: &str| Stored { commit: commit.into(), copies: Vec::new() };
+        let stored = |commit: &CommitId| Stored { commit: commit.clone(), copies: Vec::new() };
         let tip = |code: &Code, stage| {
             let work = Work { stage, code: Some(code.clone()), ..Work::default() };
             work.branch_tip().unwrap().commit.clone()
         };
-        let checkpoint = Checkpoint { files: stored("files"), session: None, changed: Vec::new() };
+        let checkpoint =
+            Checkpoint { files: stored(&"files".into()), session: None, changed: Vec::new() };
         let mut code = Code { checkpoint: Some(checkpoint), ..Code::default() };
-        assert_eq!(tip(&code, Stage::InProgress), "files");
-        code.set_result("base", &stored("first"));
-        assert_eq!(tip(&code, Stage::InProgress), "first");
+        assert_eq!(tip(&code, Stage::InProgress).0, "files");
+        code.set_result(&"base".into(), &stored(&"first".into()));
+        assert_eq!(tip(&code, Stage::InProgress).0, "first");
         code.is_checkpoint_newer = true;
-        assert_eq!(tip(&code, Stage::InProgress), "files");
+        assert_eq!(tip(&code, Stage::InProgress).0, "files");
         for stage in [Stage::Review, Stage::Merging, Stage::Done] {
-            assert_eq!(tip(&code, stage), "first");
+            assert_eq!(tip(&code, stage).0, "first");
         }
-        code.set_result("base", &stored("second"));
-        assert_eq!(tip(&code, Stage::InProgress), "second");
+        code.set_result(&"base".into(), &stored(&"second".into()));
+        assert_eq!(tip(&code, Stage::InProgress).0, "second");
     }
 }

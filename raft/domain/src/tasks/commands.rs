@@ -13,7 +13,7 @@ use crate::conversations::{self, CallerRow};
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{limits, meetings, tables, texts};
+use crate::{TaskId, limits, meetings, tables, texts};
 
 pub(crate) fn run(context: &mut Context<'_>, command: &TaskCommand) -> Result<Reply, CommandError> {
     match command {
@@ -53,7 +53,11 @@ fn check_title_and_text(title: Option<&str>, text: Option<&str>) -> Result<(), R
 }
 
 /// Writes a task's text; an empty one deletes it.
-pub(super) fn save_text(state: &mut dyn Store, id: u64, text: Option<&str>) -> Result<(), Fault> {
+pub(super) fn save_text(
+    state: &mut dyn Store,
+    id: TaskId,
+    text: Option<&str>,
+) -> Result<(), Fault> {
     match text {
         None => Ok(()),
         Some("") => tables::TASK_TEXTS.delete(state, id),
@@ -107,7 +111,7 @@ pub(crate) fn new(context: &mut Context<'_>, wanted: &NewTask<'_>) -> Result<Tas
     totals.count = totals.count.saturating_add(1);
     tables::TASK_TOTALS.put(context.state, (), &totals)?;
     let task = Task {
-        id,
+        id: TaskId(id),
         status: Stage::Ready.status(),
         progress: 0,
         source_meeting: wanted.source_meeting.map(ToOwned::to_owned),
@@ -127,7 +131,7 @@ pub(crate) fn new(context: &mut Context<'_>, wanted: &NewTask<'_>) -> Result<Tas
         work: None,
     };
     save(context, None, &task)?;
-    save_text(context.state, id, wanted.text)?;
+    save_text(context.state, TaskId(id), wanted.text)?;
     Ok(task)
 }
 
@@ -156,7 +160,7 @@ fn check_change(change: &TaskChange) -> Result<(), Rejection> {
 
 fn update(
     context: &mut Context<'_>,
-    id: u64,
+    id: TaskId,
     expected: &Expected,
     change: &TaskChange,
 ) -> Result<Reply, CommandError> {
@@ -191,7 +195,11 @@ fn update(
     Ok(answer(context.state, &after)?)
 }
 
-fn cancel(context: &mut Context<'_>, id: u64, expected: &Expected) -> Result<Reply, CommandError> {
+fn cancel(
+    context: &mut Context<'_>,
+    id: TaskId,
+    expected: &Expected,
+) -> Result<Reply, CommandError> {
     let before = as_expected(context.state, id, expected)?;
     if before.status.is_finished() {
         return Err(changed(&before).into());
@@ -210,7 +218,7 @@ fn cancel(context: &mut Context<'_>, id: u64, expected: &Expected) -> Result<Rep
 }
 
 /// Returns a task, or a refusal if it does not have the expected state.
-fn as_expected(state: &dyn Read, id: u64, expected: &Expected) -> Result<Task, CommandError> {
+fn as_expected(state: &dyn Read, id: TaskId, expected: &Expected) -> Result<Task, CommandError> {
     let Some(task) = task(state, id)? else {
         return Err(Rejection::not_found(EntityKind::Task, id).into());
     };

@@ -14,13 +14,13 @@ use crate::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{conversations, people, tasks, texts, wording};
+use crate::{Epoch, TaskId, conversations, people, tasks, texts, wording};
 
 /// Changes the given fields. If they already have these values, nothing is recorded.
 pub(super) fn edit(
     context: &mut Context<'_>,
-    task: u64,
-    epoch: Option<u64>,
+    task: TaskId,
+    epoch: Option<Epoch>,
     given: &Edit,
 ) -> Result<Reply, CommandError> {
     let edit = validated(given)?;
@@ -84,7 +84,7 @@ fn set_project(card: &mut Card, given: Option<String>) -> Result<Option<&'static
     if !replace(&mut card.work.project, given) {
         return Ok(None);
     }
-    if card.work.epoch > 0 {
+    if card.work.epoch > Epoch(0) {
         let why = "its project cannot change after work has begun, so add a new task";
         return Err(card.conflict(why));
     }
@@ -170,8 +170,8 @@ fn replace<T: PartialEq>(field: &mut T, value: Option<T>) -> bool {
 /// Adds a comment to the history.
 pub(super) fn comment(
     context: &mut Context<'_>,
-    task: u64,
-    epoch: Option<u64>,
+    task: TaskId,
+    epoch: Option<Epoch>,
     comment: &Comment,
 ) -> Result<Reply, CommandError> {
     check_comment(comment)?;
@@ -206,7 +206,7 @@ pub(super) fn comment(
 }
 
 /// Returns how many more comments a task takes before its next submission.
-pub(super) fn comments_left(state: &dyn Read, task: u64) -> Result<usize, Fault> {
+pub(super) fn comments_left(state: &dyn Read, task: TaskId) -> Result<usize, Fault> {
     Ok(team::COMMENTS_MAX.saturating_sub(recent_comments(state, task)?.steps.len()))
 }
 
@@ -230,7 +230,7 @@ struct RecentComments {
     follow_submission: bool,
 }
 
-fn recent_comments(state: &dyn Read, task: u64) -> Result<RecentComments, Fault> {
+fn recent_comments(state: &dyn Read, task: TaskId) -> Result<RecentComments, Fault> {
     let mut comments = RecentComments { steps: Vec::new(), follow_submission: false };
     for step in steps(state, task) {
         let step = step?;
@@ -253,7 +253,7 @@ fn recent_comments(state: &dyn Read, task: u64) -> Result<RecentComments, Fault>
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn comments_for_owner(state: &dyn Read, task: u64) -> Result<Option<String>, Fault> {
+pub fn comments_for_owner(state: &dyn Read, task: TaskId) -> Result<Option<String>, Fault> {
     let comments = recent_comments(state, task)?;
     let mut named = Vec::new();
     for step in comments.steps {

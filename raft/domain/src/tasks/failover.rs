@@ -15,13 +15,12 @@ use crate::command::presence::NodeState;
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
 use crate::due::Due;
-use crate::entry::NodeId;
 use crate::limits::team;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{IN_PROGRESS, TASKS, WORKER_CONFIGS};
 use crate::wording::{Absence, RepoText};
-use crate::{agents, cluster, repos, tally};
+use crate::{NodeId, TaskId, agents, cluster, repos, tally};
 
 /// Schedules a search for stranded tasks, if any repository is added.
 pub(crate) fn schedule_failover(context: &mut Context<'_>) -> Result<(), Fault> {
@@ -52,7 +51,7 @@ pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError
 }
 
 /// Returns the tasks whose worker is absent, and those whose merger has to change.
-pub(crate) fn stranded(state: &dyn Read) -> Result<Vec<u64>, Fault> {
+pub(crate) fn stranded(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
     let mut stranded = queue::needing_merger(state)?;
     for key in IN_PROGRESS.keys(state, IN_PROGRESS.text_prefix_range("node/"), Direction::Forward) {
         let task = TASKS.require(state, key?.1)?;

@@ -13,11 +13,10 @@ use super::{Code, Step, StepKind, Work, edits, last_submission, leases, review};
 use crate::command::board::{Comment, Placement};
 use crate::command::profiles::{FirstReview, Verdict};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::limits::{profiles as limits, team};
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{chat, profiles, repos, tally, texts, tokens};
+use crate::{Epoch, NodeId, TaskId, chat, profiles, repos, tally, texts, tokens};
 
 /// Returns the machine that has to make a task's first review now, if there is one: a worker that
 /// has the profile's agent, preferably the task's own.
@@ -62,8 +61,8 @@ pub(super) fn request(context: &mut Context<'_>, card: &mut Card) -> Result<bool
 /// Applies the result of a first review.
 pub(crate) fn report_first_review(
     context: &mut Context<'_>,
-    task: u64,
-    epoch: u64,
+    task: TaskId,
+    epoch: Epoch,
     result: &FirstReview,
 ) -> Result<Reply, CommandError> {
     let mut card = Card::load(context, task)?;

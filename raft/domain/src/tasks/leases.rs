@@ -13,10 +13,10 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Fault;
 use crate::wording::Reason;
-use crate::{conversations, tally, texts};
+use crate::{Epoch, TaskId, conversations, tally, texts};
 
 /// Checks that an assignment is the latest.
-pub(super) fn check_epoch(card: &Card, epoch: u64) -> Result<(), Rejection> {
+pub(super) fn check_epoch(card: &Card, epoch: Epoch) -> Result<(), Rejection> {
     if epoch == card.work.epoch {
         return Ok(());
     }
@@ -59,7 +59,11 @@ pub(super) fn over_limit(work: &Work) -> Option<String> {
 }
 
 /// Handles the timer of a task that is not finished.
-pub(super) fn expire(context: &mut Context<'_>, id: u64, due: &Due) -> Result<Reply, CommandError> {
+pub(super) fn expire(
+    context: &mut Context<'_>,
+    id: TaskId,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     let (mut card, tick) = (Card::load(context, id)?, context.now.tick);
     if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !card.work.is_deadline_extended {
         // The cluster was stalled, so no lease could have been renewed.
@@ -89,8 +93,8 @@ pub(super) fn expire(context: &mut Context<'_>, id: u64, due: &Due) -> Result<Re
 /// Applies an observation from the node on which a task is worked on.
 pub(super) fn observe(
     context: &mut Context<'_>,
-    task: u64,
-    epoch: u64,
+    task: TaskId,
+    epoch: Epoch,
     tokens: Option<u64>,
     what: &Observation,
 ) -> Result<Reply, CommandError> {

@@ -11,9 +11,8 @@ use crate::command::board::Offer;
 use crate::command::presence::NodeState;
 use crate::command::repos::WorkerProblem;
 use crate::conversations::node_state;
-use crate::entry::NodeId;
 use crate::store::{Fault, Read};
-use crate::{cluster, repos};
+use crate::{NodeId, RepoId, cluster, repos};
 
 /// The reason why a machine cannot take a task, from the most lasting to the briefest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,14 +38,14 @@ pub(super) struct Machine {
     pub(super) config: WorkerConfig,
     is_up: bool,
     /// Its problems, by the repository's id.
-    problems: BTreeMap<String, WorkerProblem>,
+    problems: BTreeMap<RepoId, WorkerProblem>,
     /// The number of its tasks in progress.
     load: usize,
 }
 
 impl Machine {
     /// Returns the offer for a repository, or else for the task's project.
-    pub(super) fn offer(&self, work: &Work, repo: Option<&str>) -> Option<&Offer> {
+    pub(super) fn offer(&self, work: &Work, repo: Option<&RepoId>) -> Option<&Offer> {
         match repo {
             Some(repo) => self.config.offer_in(repo),
             None => self.config.offer_for(&work.project),
@@ -54,7 +53,7 @@ impl Machine {
     }
 
     /// Returns the offer under which the machine can take a task now.
-    pub(super) fn check(&self, work: &Work, repo: Option<&str>) -> Result<&Offer, Obstacle> {
+    pub(super) fn check(&self, work: &Work, repo: Option<&RepoId>) -> Result<&Offer, Obstacle> {
         let offer = self.offer(work, repo).ok_or(Obstacle::OtherProject)?;
         if work.placed_on().is_some_and(|name| !name.eq_ignore_ascii_case(&self.name)) {
             return Err(Obstacle::OtherMachine);
@@ -102,7 +101,7 @@ impl Machine {
 pub(super) struct Machines {
     pub(super) all: Vec<Machine>,
     /// The id of each added repository, by its name.
-    pub(super) repos: BTreeMap<String, String>,
+    pub(super) repos: BTreeMap<String, RepoId>,
 }
 
 impl Machines {
@@ -136,8 +135,8 @@ impl Machines {
     }
 
     /// Returns the added repository in which a task was assigned, or which its project names.
-    pub(super) fn repo_of<'a>(&'a self, work: &'a Work) -> Option<&'a str> {
-        work.repo().or_else(|| self.repos.get(&work.project).map(String::as_str))
+    pub(super) fn repo_of<'a>(&'a self, work: &'a Work) -> Option<&'a RepoId> {
+        work.repo().or_else(|| self.repos.get(&work.project))
     }
 
     /// Returns whether only a started agent fits a task, unless it is claimed or has an owner.

@@ -8,11 +8,10 @@ use super::card::Card;
 use super::machines::Machines;
 use super::{Stage, StepKind, Work, failover, leases, scheduler};
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::limits::team;
 use crate::store::{Direction, Fault, Read};
 use crate::tasks::Task;
-use crate::{agents, cluster, tables};
+use crate::{NodeId, agents, cluster, tables};
 
 /// Returns the task in progress for which a session was started.
 ///
@@ -64,7 +63,7 @@ pub(crate) fn follow_session(
     };
     if has_capacity {
         // Late reports from the old machine must not count, but tokens and time keep accumulating.
-        card.work.epoch = card.work.epoch.saturating_add(1);
+        card.work.epoch = card.work.epoch.next();
         leases::renew(&mut card, context.now.tick);
     } else {
         card.enter(Stage::Ready, context.now.tick);

@@ -14,7 +14,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::Read;
 use crate::tasks::{self, NewTask};
-use crate::{people, tables, texts, tokens};
+use crate::{TaskId, people, tables, texts, tokens};
 
 pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();
@@ -62,7 +62,7 @@ pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
 pub(super) fn depend(
     context: &mut Context<'_>,
     card: &mut Card,
-    given: &[u64],
+    given: &[TaskId],
 ) -> Result<(), CommandError> {
     card.check_can_manage()?;
     card.check_stage(Action::Depend, "dependencies can only be changed before a task starts")?;
@@ -136,9 +136,9 @@ pub(super) fn criteria(given: &[String]) -> Result<Vec<String>, Rejection> {
     given.iter().enumerate().map(checked).collect()
 }
 
-fn needs(state: &dyn Read, task: u64, given: &[u64]) -> Result<Vec<u64>, CommandError> {
+fn needs(state: &dyn Read, task: TaskId, given: &[TaskId]) -> Result<Vec<TaskId>, CommandError> {
     let refuse = |rule: String| Err(Rejection::invalid("depends_on", rule).into());
-    let needs: BTreeSet<u64> = given.iter().copied().collect();
+    let needs: BTreeSet<TaskId> = given.iter().copied().collect();
     if needs.len() > team::DEPENDENCIES_MAX {
         return refuse("must be at most 16 tasks; group more under an intermediate task".into());
     }

@@ -10,16 +10,16 @@ use super::{StepKind, scheduler};
 use crate::command::board::Placement;
 use crate::context::{CommandError, Context};
 use crate::limits::profiles::FOLLOWING_TASKS_MAX;
-use crate::profiles;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::PROFILE_TASKS;
+use crate::{TaskId, profiles};
 
 /// Returns the oldest unfinished tasks that name a profile, at most `limit`.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn with_profile(state: &dyn Read, name: &str, limit: usize) -> Result<Vec<u64>, Fault> {
+pub fn with_profile(state: &dyn Read, name: &str, limit: usize) -> Result<Vec<TaskId>, Fault> {
     let range = PROFILE_TASKS.prefix_range::<String>(name);
     PROFILE_TASKS.keys(state, range, Direction::Forward).take(limit).map(|key| Ok(key?.1)).collect()
 }

@@ -13,7 +13,7 @@ use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
 use crate::store::Fault;
 use crate::wording::TaskNews;
-use crate::{calendar, people, tally};
+use crate::{TaskId, calendar, people, tally};
 
 /// Promises a date, requests a promise, or confirms one that was requested from the caller.
 pub(super) fn make(
@@ -102,13 +102,16 @@ pub(super) fn settle(context: &mut Context<'_>, card: &mut Card) -> Result<(), F
     }
     promise.alarm_at = promise.alarm_at.filter(|_| !stage.status().is_finished());
     let before = card.task.work.as_ref().and_then(|work| work.promise.as_ref()?.alarm_at);
-    alarms::set(context, Alarm::Promise, card.task.id, before, promise.alarm_at)?;
+    alarms::set(context, Alarm::Promise, card.task.id.0, before, promise.alarm_at)?;
     card.work.promise = Some(promise);
     Ok(())
 }
 
 /// Handles the alarm of a promise: before its date, at it, or after it while others wait.
-pub(crate) fn fire_promise_alarm(context: &mut Context<'_>, task: u64) -> Result<(), CommandError> {
+pub(crate) fn fire_promise_alarm(
+    context: &mut Context<'_>,
+    task: TaskId,
+) -> Result<(), CommandError> {
     let mut card = Card::load(context, task)?;
     let Some(mut promise) = card.work.promise.take() else { return Ok(()) };
     promise.alarm_at = (context.now.at < promise.at).then_some(promise.at);

@@ -14,14 +14,13 @@ use crate::command::presence::NodeState;
 use crate::command::repos::{Check, LandMode, Landing, Report};
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
-use crate::entry::NodeId;
 use crate::limits::TASK_URI_BYTES_MAX;
 use crate::limits::repos::{MERGE_TIMEOUTS_MAX, QUEUE_MAX, QUEUE_RETURNS_MAX};
 use crate::rejection::Rejection;
 use crate::repos::{self, Repository, Target};
 use crate::store::{Fault, Read};
 use crate::wording::RepoText;
-use crate::{chat, tables, tally, texts};
+use crate::{NodeId, TaskId, chat, tables, tally, texts};
 
 /// Returns the target on which a task has to land before it is done, if there is one.
 pub(super) fn target_to_land_on(state: &dyn Read, card: &Card) -> Result<Option<Target>, Fault> {
@@ -51,7 +50,7 @@ pub(super) fn enqueue(
 
 /// Makes the queue follow the stage of a task that is being saved, and corrects the task's merger.
 /// Returns the task that has become first because this one left.
-pub(super) fn update(context: &mut Context<'_>, card: &mut Card) -> Result<Option<u64>, Fault> {
+pub(super) fn update(context: &mut Context<'_>, card: &mut Card) -> Result<Option<TaskId>, Fault> {
     let was_queued = card.task.stage() == Stage::Merging;
     let is_queued = card.work.stage == Stage::Merging;
     let Some(id) = card.work.repo().filter(|_| was_queued || is_queued) else { return Ok(None) };
@@ -75,12 +74,12 @@ pub(super) fn update(context: &mut Context<'_>, card: &mut Card) -> Result<Optio
 }
 
 /// Gives a merger to the task that has become first.
-pub(super) fn advance(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
+pub(super) fn advance(context: &mut Context<'_>, id: TaskId) -> Result<(), CommandError> {
     Card { by: chat::CLUSTER.into(), ..Card::load(context, id)? }.save(context).map(drop)
 }
 
 /// Returns the first task of each queue whose merger is absent, or which lacks one needlessly.
-pub(super) fn needing_merger(state: &dyn Read) -> Result<Vec<u64>, Fault> {
+pub(super) fn needing_merger(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
     let mut found = Vec::new();
     for repo in repos::all(state)? {
         let Some(first) = repo.target.as_ref().and_then(|it| it.queue.first().copied()) else {
@@ -131,7 +130,7 @@ fn choose_merger(card: &mut Card, candidates: &[NodeId], tick: u64) {
     (code.merger, code.blocked) = (merger, None);
     (work.until_tick, work.is_deadline_extended) = (None, false);
     if merger.is_some() {
-        (work.epoch, work.began_tick) = (work.epoch.saturating_add(1), tick);
+        (work.epoch, work.began_tick) = (work.epoch.next(), tick);
         card.set_deadline(tick);
     }
 }

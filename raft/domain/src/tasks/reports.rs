@@ -6,14 +6,14 @@ use super::{Action, Code, Stage, StepKind, code, failover, leases, queue, result
 use crate::command::repos::{Checkpoint, Report, Stored, Submission};
 use crate::context::{CommandError, Context};
 use crate::reply::Reply;
-use crate::repos;
 use crate::wording::RepoText;
+use crate::{Epoch, RepoId, TaskId, repos};
 
 /// Applies a report from a task's worker, checker or merger.
 pub(crate) fn report(
     context: &mut Context<'_>,
-    task: u64,
-    epoch: u64,
+    task: TaskId,
+    epoch: Epoch,
     tokens: Option<u64>,
     report: &Report,
 ) -> Result<Reply, CommandError> {
@@ -102,15 +102,15 @@ fn follow_up(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(
 fn prepare(
     context: &Context<'_>,
     card: &mut Card,
-    repo: &str,
+    repo: &RepoId,
     base: &Stored,
 ) -> Result<bool, CommandError> {
     if card.work.repo().is_some_and(|own| own != repo) {
         return Err(card.conflict("it belongs to another repository").into());
     }
     // The history of an offer's folder is not known until now.
-    card.work.code.take_if(|code| code.repo != repo);
-    let offered = || Code { repo: repo.into(), is_offered: true, ..Code::default() };
+    card.work.code.take_if(|code| code.repo != *repo);
+    let offered = || Code { repo: repo.clone(), is_offered: true, ..Code::default() };
     let code = card.work.code.get_or_insert_with(offered);
     code::check_stored(context.state, code, base)?;
     let is_new = code.base.as_ref().is_none_or(|known| known.commit != base.commit);

@@ -10,12 +10,11 @@ use crate::command::presence::NodeState;
 use crate::command::repos::{Check, Report};
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
-use crate::entry::NodeId;
 use crate::limits::repos::CHECK_FAILURES_MAX;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::wording::RepoText;
-use crate::{VERSION_NOTIFICATIONS, repos, tables, tally};
+use crate::{NodeId, TaskId, VERSION_NOTIFICATIONS, repos, tables, tally};
 
 impl Work {
     /// Returns whether the task is in review, and its result has yet to be checked.
@@ -89,8 +88,8 @@ pub(super) fn report(
 }
 
 /// Stores a check with the latest submission, where a worker's check is too.
-fn add_to_submission(state: &mut dyn Store, task: u64, check: &Check) -> Result<(), Fault> {
-    let range = tables::STEPS.prefix_range::<u64>(task);
+fn add_to_submission(state: &mut dyn Store, task: TaskId, check: &Check) -> Result<(), Fault> {
+    let range = tables::STEPS.prefix_range::<TaskId>(task);
     let latest = tables::STEPS
         .rows(&*state, range, Direction::Reverse)
         .find(|row| !row.as_ref().is_ok_and(|(_, step)| step.kind != StepKind::Submitted))

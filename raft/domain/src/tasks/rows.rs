@@ -9,8 +9,8 @@ use minicbor::{Decode, Encode};
 use super::{Action, Code, Stage};
 use crate::command::board::{Evidence, Offer, Placement};
 use crate::command::repos::Check;
-use crate::entry::NodeId;
 use crate::limits::repos::MERGE_LEASE_TICKS;
+use crate::{CommitId, Epoch, NodeId, TaskId};
 
 /// The criteria, assignment and review of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -29,7 +29,7 @@ pub struct Work {
     pub approver: Option<String>,
     /// The tasks on which it depends.
     #[n(4)]
-    pub needs: Vec<u64>,
+    pub needs: Vec<TaskId>,
     /// True if the task is high-risk.
     #[n(5)]
     pub is_risky: bool,
@@ -41,7 +41,7 @@ pub struct Work {
     pub project: String,
     /// The number of assignments so far.
     #[n(8)]
-    pub epoch: u64,
+    pub epoch: Epoch,
     /// The maximum time without progress from the owner.
     #[n(9)]
     pub lease_ticks: u64,
@@ -101,7 +101,7 @@ pub struct Work {
     pub steps: u64,
     /// The commit from which its started agent began; another machine needs it after a move.
     #[n(28)]
-    pub base: Option<String>,
+    pub base: Option<CommitId>,
     /// The repository and commits, once the task is assigned in a repository. State version 9.
     #[n(29)]
     pub code: Option<Code>,
@@ -238,10 +238,10 @@ pub struct Step {
 pub struct Commits {
     /// The commit before the changes.
     #[n(0)]
-    pub base: String,
+    pub base: CommitId,
     /// The commit after the changes.
     #[n(1)]
-    pub result: String,
+    pub result: CommitId,
 }
 
 /// An action in a task's history.

@@ -23,7 +23,7 @@ use crate::limits::team;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::wording::Reason;
-use crate::{VERSION_TEAMS, cluster, people, tables, tally};
+use crate::{TaskId, VERSION_TEAMS, cluster, people, tables, tally};
 
 /// The folder in which machines keep the worktrees of tasks. An agent that works there was started
 /// for one task, and gets no other.
@@ -42,11 +42,14 @@ pub fn is_in_project(path: &str, project: &str) -> bool {
 
 /// Schedules a scheduler run, if any task is ready.
 pub(crate) fn schedule_assignment(context: &mut Context<'_>) -> Result<(), Fault> {
-    schedule_assignment_from(context, 0)
+    schedule_assignment_from(context, TaskId(0))
 }
 
 /// Schedules a scheduler run that starts at the task `first`.
-pub(super) fn schedule_assignment_from(context: &mut Context<'_>, first: u64) -> Result<(), Fault> {
+pub(super) fn schedule_assignment_from(
+    context: &mut Context<'_>,
+    first: TaskId,
+) -> Result<(), Fault> {
     if context.version < VERSION_TEAMS
         || next(context.state, Stage::Ready.number(), first)?.is_none()
     {
@@ -55,11 +58,11 @@ pub(super) fn schedule_assignment_from(context: &mut Context<'_>, first: u64) ->
     let range = tables::DUE.prefix_range::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
     let set = tables::DUE.keys(context.state, range, Direction::Forward).next().transpose()?;
     match set {
-        Some((.., from)) if from <= first => return Ok(()),
+        Some((.., from)) if from <= first.0 => return Ok(()),
         Some((.., from)) => due::disarm(context.state, &timer(from))?,
         None => {}
     }
-    context.arm(&timer(first))
+    context.arm(&timer(first.0))
 }
 
 /// Returns whether a task is ready, and already has an owner or a started agent, or was given up.
@@ -139,7 +142,7 @@ fn timer(first: u64) -> Due {
 }
 
 /// Returns the oldest task under a number in the index of stages, from this one on.
-fn next(state: &dyn Read, stage: u8, first: u64) -> Result<Option<u64>, Fault> {
+fn next(state: &dyn Read, stage: u8, first: TaskId) -> Result<Option<TaskId>, Fault> {
     let start = tables::STAGES.key((stage, first));
     let range = KeyRange { start, ..tables::STAGES.prefix_range::<u8>(stage) };
     tables::STAGES.keys(state, range, Direction::Forward).next().map(|key| Ok(key?.1)).transpose()
@@ -157,12 +160,12 @@ pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply
     let (mut first, mut assigned) = (due.generation, 0_usize);
     for scanned in 0..=team::SCAN_MAX {
         let among = if candidates.is_any_free() { Stage::Ready.number() } else { PRIORITY_STAGE };
-        let Some(id) = next(context.state, among, first)? else { break };
+        let Some(id) = next(context.state, among, TaskId(first))? else { break };
         if scanned >= team::SCAN_MAX || assigned >= team::ASSIGNED_MAX {
             schedule_assignment_from(context, id)?;
             break;
         }
-        first = id.saturating_add(1);
+        first = id.0.saturating_add(1);
         let mut card = Card::load(context, id)?;
         if card.work.started.is_some() {
             if !resume(context, &mut card, &candidates.machines)? {

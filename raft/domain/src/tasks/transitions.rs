@@ -16,12 +16,12 @@ use crate::reply::Reply;
 use crate::store::Read;
 use crate::tasks::Task;
 use crate::wording::Reason;
-use crate::{VERSION_OUTCOMES, conversations, people, repos, tables, texts};
+use crate::{Epoch, TaskId, VERSION_OUTCOMES, conversations, people, repos, tables, texts};
 
 pub(super) fn run(
     context: &mut Context<'_>,
-    task: u64,
-    epoch: Option<u64>,
+    task: TaskId,
+    epoch: Option<Epoch>,
     text: &str,
     what: &Move,
 ) -> Result<Reply, CommandError> {

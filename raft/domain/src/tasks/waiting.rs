@@ -9,9 +9,8 @@ use super::machines::{Machine, Machines, Obstacle};
 use super::{Stage, Task, Work, checker, first_review_machine, is_in_project, moved_to};
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
-use crate::entry::NodeId;
 use crate::store::{Fault, Read};
-use crate::{cluster, conversations, repos};
+use crate::{NodeId, TaskId, cluster, conversations, repos};
 
 /// The reason why a task makes no progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +18,7 @@ pub enum Waiting {
     /// A person has to confirm the task.
     Confirmation,
     /// These dependencies are not done.
-    Dependencies(Vec<u64>),
+    Dependencies(Vec<TaskId>),
     /// No repository, worker or open agent has the task's project.
     UnknownProject {
         /// The projects of all repositories and workers.
@@ -101,7 +100,7 @@ fn dependencies(state: &dyn Read, work: &Work) -> Result<Waiting, Fault> {
     Ok(Waiting::Dependencies(open))
 }
 
-fn queue(state: &dyn Read, task: u64, work: &Work) -> Result<Option<Waiting>, Fault> {
+fn queue(state: &dyn Read, task: TaskId, work: &Work) -> Result<Option<Waiting>, Fault> {
     let Some(code) = work.code.as_ref().filter(|code| code.merger.is_none()) else {
         return Ok(None);
     };

@@ -12,7 +12,6 @@ use super::{failover, plans, scheduler};
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
 use crate::context::{CommandError, Context};
-use crate::entry::NodeId;
 use crate::event::Event;
 use crate::limits::repos::AGENTS_MAX;
 use crate::limits::{self, team};
@@ -20,7 +19,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::WORKER_CONFIGS;
-use crate::{VERSION_REPOSITORIES, conversations, events, people, repos, texts};
+use crate::{NodeId, RepoId, VERSION_REPOSITORIES, conversations, events, people, repos, texts};
 
 /// The configuration of a worker machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -55,7 +54,7 @@ impl WorkerConfig {
 
     /// Returns the offer for an added repository, by the repository's id.
     #[must_use]
-    pub fn offer_in(&self, repo: &str) -> Option<&Offer> {
+    pub fn offer_in(&self, repo: &RepoId) -> Option<&Offer> {
         self.offers.iter().find(|offer| offer.repo.as_deref() == Some(repo))
     }
 
@@ -154,7 +153,7 @@ fn check_offer(offer: &Offer) -> Result<(), Rejection> {
 pub(crate) fn withdraw_offer_in(
     context: &mut Context<'_>,
     by: &str,
-    repo: &str,
+    repo: &RepoId,
 ) -> Result<Reply, CommandError> {
     let mut config = own_config(context)?;
     config.offers.retain(|offer| offer.repo.as_deref() != Some(repo));
@@ -166,7 +165,7 @@ pub(crate) fn withdraw_offer_in(
 /// Replaces the other agents of this machine's offer for a repository, if it has one.
 pub(crate) fn set_other_agents(
     context: &mut Context<'_>,
-    repo: &str,
+    repo: &RepoId,
     agents: Vec<String>,
 ) -> Result<Reply, CommandError> {
     let mut config = own_config(context)?;

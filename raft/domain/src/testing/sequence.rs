@@ -10,18 +10,17 @@ mod team;
 mod tokens;
 mod work;
 
-use alloc::format;
 use alloc::string::{String, ToString};
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use crate::command::{
     Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
     Reuse, Role, Room, Status, SystemCommand, Timing,
 };
-use crate::entry::{Actor, Answered, Entry, NodeId, Proposal, RequestId, Stamp};
+use crate::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 use crate::store::MemoryStore;
-use crate::{apply, cluster, due};
+use crate::{NodeId, apply, cluster, due};
 
 /// The number of old proposals that a retry can choose from.
 const PAST_MAX: usize = 300;
@@ -153,9 +152,9 @@ impl Sequence {
     fn observe(&mut self, entry: &Entry, done: bool) {
         if done && let Command::Cluster(ClusterCommand::Admit { .. }) = entry.proposal.command {
             let members = cluster::members(&self.state).unwrap_or_default();
-            if members.iter().any(|member| member.id == entry.index) {
+            if members.iter().any(|member| member.id == NodeId(entry.index)) {
                 let id = entry.index;
-                self.nodes.push(Node { id, boot: 1, nonce: id, counter: 0, below: 0 });
+                self.nodes.push(Node { id: NodeId(id), boot: 1, nonce: id, counter: 0, below: 0 });
             }
         }
         if done
@@ -442,7 +441,7 @@ impl Sequence {
             }
             89..=93 => {
                 let position = self.some_node();
-                let node = self.nodes.get(position).map_or(0, |node| node.id);
+                let node = self.nodes.get(position).map_or(NodeId(0), |node| node.id);
                 let expired = cluster::expired_members(&self.state, self.tick).unwrap_or_default();
                 if expired.contains(&node) {
                     return ClusterCommand::Expire { node };
@@ -451,7 +450,7 @@ impl Sequence {
             }
             94 => {
                 let position = self.some_node();
-                let node = self.nodes.get(position).map_or(0, |node| node.id);
+                let node = self.nodes.get(position).map_or(NodeId(0), |node| node.id);
                 ClusterCommand::Appoint { node }
             }
             95..=97 => {
@@ -481,14 +480,14 @@ impl Sequence {
         match self.random.below(7) {
             0 => proposal.version = u32::MAX,
             1 => proposal.request = RequestId::Client(long),
-            2 => proposal.request = RequestId::Node { node: u64::MAX, boot: 1, counter: 1 },
+            2 => proposal.request = RequestId::Node { node: NodeId(u64::MAX), boot: 1, counter: 1 },
             3 => {
                 let counter = u64::MAX;
                 proposal.request = RequestId::Node { node, boot: u64::MAX, counter };
             }
             4 => proposal.answered = Answered { boot: u64::MAX, below: u64::MAX },
             5 => proposal.actor = Actor::Node,
-            _ => return (u64::MAX, proposal),
+            _ => return (NodeId(u64::MAX), proposal),
         }
         (node, proposal)
     }

@@ -10,7 +10,7 @@ use crate::command::board::Evidence;
 use crate::command::repos::Check;
 use crate::limits::team;
 use crate::tasks::{Code, Outcome, Step, StepKind, Task, Work};
-use crate::{calendar, texts};
+use crate::{TaskId, calendar, texts};
 
 /// The length of a task's title in the first line of a notification.
 const TITLE_CHARS_MAX: usize = 40;
@@ -34,7 +34,7 @@ pub(crate) enum TaskNews<'a> {
     Escalated { why: &'a str },
     DueDateRequested { at: u64 },
     DueDateNear { at: u64 },
-    DueDateMissed { at: u64, waiting: &'a [u64] },
+    DueDateMissed { at: u64, waiting: &'a [TaskId] },
     Edited { by: &'a str, summary: &'a str, brief: &'a str },
     Commented { by: &'a str, comment: &'a Step },
 }
@@ -152,7 +152,7 @@ impl TaskNotification<'_> {
 
 /// Returns a paragraph that names the commit under review. A person or open agent writes the
 /// evidence, and may not have pushed the work that it shows.
-fn pushed_paragraph(task: u64, code: &Code) -> String {
+fn pushed_paragraph(task: TaskId, code: &Code) -> String {
     match code.result.as_ref().filter(|_| code.has_changes()) {
         Some(result) => format!(
             "\n\nAn approval applies to commit {:.7} on the branch task/{task}, so review that \

@@ -9,9 +9,9 @@ use nexus_domain::reply::IdRange;
 use nexus_domain::store::Rows;
 use nexus_domain::testing::{self, Sequence};
 use nexus_domain::{
-    Direction, Fault, KeyRange, MemoryStore, Overlay, Read, Store, agents, apply, bodies, chat,
-    cluster, conversations, digest, documents, due, events, invariants, mail, notices, projects,
-    repos, tasks,
+    Direction, Fault, KeyRange, MemoryStore, NodeId, Overlay, Read, Store, agents, apply, bodies,
+    chat, cluster, conversations, digest, documents, due, events, invariants, mail, notices,
+    projects, repos, tasks,
 };
 
 /// A store that works for a number of operations and then fails.
@@ -146,7 +146,7 @@ fn run_queries(state: &dyn Read) -> Result<(), Fault> {
     }
     agents::waiting(state)?;
     agents::approvals(state, cluster::FIRST_NODE)?;
-    agents::level(state, cluster::FIRST_NODE, 0, Some("person:1"))?;
+    agents::level(state, cluster::FIRST_NODE, NodeId(0), Some("person:1"))?;
     due::first(state)?;
     projects::search(state, "web", 200)?;
     for found in projects::topology(state)?.projects {

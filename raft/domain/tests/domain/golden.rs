@@ -18,7 +18,8 @@ use nexus_domain::command::{
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::reply::IdRange;
 use nexus_domain::{
-    KeyRange, MemoryStore, Read, Rejection, Reply, Store, codec, digest, invariants, testing,
+    KeyRange, MemoryStore, NodeId, Read, Rejection, Reply, Store, TaskId, codec, digest,
+    invariants, testing,
 };
 
 use crate::logs::{self, Log};
@@ -240,8 +241,8 @@ fn replies() -> [Reply; 16] {
     let (mode, approver) = (Mode::Async, Approver::Optional);
     [
         Reply::Done,
-        Reply::Admitted { node: 12, name: text() },
-        Reply::Registered { name: text(), from: 1 },
+        Reply::Admitted { node: NodeId(12), name: text() },
+        Reply::Registered { name: text(), from: NodeId(1) },
         Reply::Posted { id: 70_000 },
         Reply::Taken { again: IdRange::default(), fresh: range, first: true },
         Reply::Fired { changed: 7 },
@@ -252,8 +253,18 @@ fn replies() -> [Reply; 16] {
         Reply::Joined { mode, approver, again: true, decision: 300 },
         Reply::Stanced { draft: 3, counted: true, decision: 300 },
         Reply::Sent { id: 300, to: text() },
-        Reply::Task { id: 7, status: TaskStatus::Running, updated_at: 70_000, same_target: None },
-        Reply::Task { id: 7, status: TaskStatus::Failed, updated_at: 1, same_target: Some(300) },
+        Reply::Task {
+            id: TaskId(7),
+            status: TaskStatus::Running,
+            updated_at: 70_000,
+            same_target: None,
+        },
+        Reply::Task {
+            id: TaskId(7),
+            status: TaskStatus::Failed,
+            updated_at: 1,
+            same_target: Some(TaskId(300)),
+        },
         Reply::Pruned { removed: 300, remaining: 7 },
     ]
 }
@@ -280,7 +291,7 @@ fn refusals() -> Vec<Rejection> {
         Rejection::RequestExpired,
         Rejection::RequestReused,
         Rejection::TooManyRequests { limit: 1_000 },
-        Rejection::NotHere { home: 12 },
+        Rejection::NotHere { home: NodeId(12) },
         Rejection::TooLate,
         Rejection::Invalid { field: text(), rule: text() },
         Rejection::Conflict { what: text() },
@@ -288,7 +299,7 @@ fn refusals() -> Vec<Rejection> {
         Rejection::Impossible { what: text() },
         Rejection::Busy { what: text() },
         Rejection::TaskChanged {
-            task: 7,
+            task: TaskId(7),
             status: TaskStatus::Cancelled,
             updated_at: 70_000,
             by: text(),

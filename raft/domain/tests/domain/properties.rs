@@ -3,7 +3,7 @@
 use nexus_domain::command::{BoardCommand, DueKind, Origin};
 use nexus_domain::testing::{self, Random, Sequence};
 use nexus_domain::{
-    Actor, ClusterCommand, Command, Direction, Entry, KeyRange, MemoryStore, Overlay, Read,
+    Actor, ClusterCommand, Command, Direction, Entry, KeyRange, MemoryStore, NodeId, Overlay, Read,
     Rejection, Reply, RequestId, SystemCommand, apply, cluster, codec, conversations, digest, due,
     invariants, tasks,
 };
@@ -200,7 +200,7 @@ fn apply_one(store: &mut MemoryStore, entry: &Entry) -> (Result<Reply, Rejection
 }
 
 /// Returns an entry like another one, with a command that gets as far as its family.
-fn following(last: &Entry, node: u64, actor: Actor, command: Command) -> Entry {
+fn following(last: &Entry, node: NodeId, actor: Actor, command: Command) -> Entry {
     let mut entry = last.clone();
     (entry.index, entry.stamp.node) = (last.index + 1, node);
     let proposal = &mut entry.proposal;

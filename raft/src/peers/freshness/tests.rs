@@ -1,6 +1,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_domain::NodeId;
 use nexus_rt::ManualClock;
 use openraft::{Instant as _, TokioInstant};
 
@@ -25,13 +26,14 @@ fn follower() -> Follower {
     clock.advance(Duration::from_secs(60));
     clock.set_wall_millis(WALL);
     let progress = Arc::new(Progress::new());
-    let freshness = Freshness::new(2, 7, clock.clone(), progress.clone(), RaftView::default());
+    let freshness =
+        Freshness::new(NodeId(2), 7, clock.clone(), progress.clone(), RaftView::default());
     Follower { clock, progress, freshness }
 }
 
 impl Follower {
     fn apply(&self, index: u64) {
-        let applied = Applied { id: Some(log_id(1, 1, index)), ..Applied::default() };
+        let applied = Applied { id: Some(log_id(1, NodeId(1), index)), ..Applied::default() };
         self.progress.applied.send_replace(applied);
     }
 
@@ -118,23 +120,23 @@ fn leader_reports_relative_to_last_acknowledgement_before_quorum() {
     let said = |millis| ClockReading { boot: 3, millis };
     let begun = TokioInstant::now();
     let at = |millis| begun + Duration::from_millis(millis);
-    leader.record_clock_at(4, said(1000), at(10));
-    leader.record_clock_at(4, said(1050), at(60));
+    leader.record_clock_at(NodeId(4), said(1000), at(10));
+    leader.record_clock_at(NodeId(4), said(1050), at(60));
     let quorum = |acknowledged| Quorum { acknowledged, commit: 8, min_replicated: Some(5) };
-    let told = |at| leader.report(4, quorum(at));
+    let told = |at| leader.report(NodeId(4), quorum(at));
     let word =
         WireQuorum { commit: 8, echo: said(1000), after_millis: 30, min_replicated: Some(5) };
     assert_eq!(told(at(40)), Some(word));
     // No clock reading is from before that time, or there is none at all: nothing can be reported.
     assert_eq!(told(at(9)), None);
-    assert_eq!(leader.report(5, quorum(at(40))), None);
+    assert_eq!(leader.report(NodeId(5), quorum(at(40))), None);
     // Old readings are evicted; earlier reports covered them.
     for count in 0..u64::try_from(ECHOES_MAX).unwrap() {
-        leader.record_clock_at(4, said(2000 + count), at(100 + count));
+        leader.record_clock_at(NodeId(4), said(2000 + count), at(100 + count));
     }
     assert_eq!(told(at(40)), None);
     assert!(told(at(500)).is_some());
-    leader.forget(&[4]);
+    leader.forget(&[NodeId(4)]);
     assert_eq!(told(at(500)), None);
 }
 

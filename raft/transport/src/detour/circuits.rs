@@ -35,7 +35,7 @@ const PREFIX: [u16; 4] = [0xfd6e, 0x6578, 0x7573, 0];
 /// Returns the synthetic address of a node.
 pub(super) fn address(node: NodeId) -> SocketAddr {
     let [p, q, r, s] = PREFIX;
-    let [a, b, c, d] = [node >> 48, node >> 32, node >> 16, node]
+    let [a, b, c, d] = [node.0 >> 48, node.0 >> 32, node.0 >> 16, node.0]
         .map(|part| u16::try_from(part & 0xffff).unwrap_or_default());
     SocketAddr::from((Ipv6Addr::new(p, q, r, s, a, b, c, d), 1))
 }
@@ -44,8 +44,8 @@ pub(super) fn address(node: NodeId) -> SocketAddr {
 fn node_at(address: SocketAddr) -> Option<NodeId> {
     let SocketAddr::V6(v6) = address else { return None };
     let [p, q, r, s, parts @ ..] = v6.ip().segments();
-    let node = parts.into_iter().fold(0, |node, part| (node << 16) | NodeId::from(part));
-    ([p, q, r, s] == PREFIX).then_some(node)
+    let node = parts.into_iter().fold(0, |node, part| (node << 16) | u64::from(part));
+    ([p, q, r, s] == PREFIX).then_some(NodeId(node))
 }
 
 /// All circuits of this node.
@@ -171,7 +171,7 @@ impl CircuitEnd {
             ended = receive_packets(receiver, peer, &arrived) => ended,
         };
         if let Err(error) = ended {
-            tracing::debug!(peer, "circuit: {error}");
+            tracing::debug!(peer = peer.0, "circuit: {error}");
         }
     }
 }
@@ -266,7 +266,7 @@ mod tests {
 
     #[test]
     fn synthetic_address_maps_to_one_node() {
-        for node in [1, 2, 0xffff, 0x1_0000, 0x1234_5678_9abc_def0, NodeId::MAX] {
+        for node in [1, 2, 0xffff, 0x1_0000, 0x1234_5678_9abc_def0, u64::MAX].map(NodeId) {
             assert_eq!(node_at(address(node)), Some(node));
         }
         for other in ["127.0.0.1:1", "[fd00::1]:1", "[fd6e:6578:7573:1::1]:1"] {
@@ -276,16 +276,17 @@ mod tests {
 
     #[tokio::test]
     async fn newest_circuit_is_used_and_oldest_is_evicted() {
-        let circuits = Arc::new(Circuits::new(1));
-        let mut ends: Vec<CircuitEnd> = (10..15).map(|by| circuits.add(2, by, true)).collect();
-        assert_eq!(circuits.newest(2).map(|(_, by)| by), Some(14));
-        circuits.send(2, Bytes::from_static(b"packet"));
-        circuits.send(3, Bytes::from_static(b"lost"));
+        let circuits = Arc::new(Circuits::new(NodeId(1)));
+        let mut ends: Vec<CircuitEnd> =
+            (10..15).map(|by| circuits.add(NodeId(2), NodeId(by), true)).collect();
+        assert_eq!(circuits.newest(NodeId(2)).map(|(_, by)| by), Some(NodeId(14)));
+        circuits.send(NodeId(2), Bytes::from_static(b"packet"));
+        circuits.send(NodeId(3), Bytes::from_static(b"lost"));
         assert_eq!(ends[4].packets.recv().await, Some(Bytes::from_static(b"packet")));
         assert_eq!(ends[0].packets.recv().await, None, "pushed out");
         ends.pop();
-        assert_eq!(circuits.newest(2).map(|(_, by)| by), Some(13));
+        assert_eq!(circuits.newest(NodeId(2)).map(|(_, by)| by), Some(NodeId(13)));
         ends.clear();
-        assert_eq!(circuits.newest(2), None);
+        assert_eq!(circuits.newest(NodeId(2)), None);
     }
 }

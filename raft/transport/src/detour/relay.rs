@@ -29,7 +29,7 @@ pub(super) const RELAYED_MAX: usize = 256;
 const TEXT_BYTES_MAX: usize = 400;
 
 fn name(node: NodeId) -> Bytes {
-    Bytes::copy_from_slice(&node.to_be_bytes())
+    Bytes::copy_from_slice(&node.0.to_be_bytes())
 }
 
 /// Reads the frame that names a node.
@@ -39,7 +39,7 @@ async fn read_name(receiver: &mut FrameReceiver) -> Result<NodeId, String> {
         Some(Err(error)) => return Err(error.to_string()),
         None => return Err(StreamError::Truncated.to_string()),
     };
-    frame.try_get_u64().map_err(|_short| "names no node".to_owned())
+    frame.try_get_u64().map(NodeId).map_err(|_short| "names no node".to_owned())
 }
 
 /// Opens a stream, names a node on it, and reads the answer.
@@ -97,7 +97,7 @@ pub(super) async fn relay(shared: &Shared, from: NodeId, duplex: Duplex) {
     }
     let Some(((far, _permit), target)) = far else { return sender.finish() };
     metrics::counter!("nexus_detour_circuits_relayed_total").increment(1);
-    tracing::debug!(from, target, "relaying between two members");
+    tracing::debug!(from = from.0, target = target.0, "relaying between two members");
     tokio::select! {
         biased;
         () = pass(receiver, far.sender) => {}
@@ -143,7 +143,7 @@ pub(super) async fn relayed(shared: &Arc<Shared>, by: NodeId, duplex: Duplex) {
         return sender.finish();
     }
     let Ok(origin) = origin else { return };
-    tracing::debug!(origin, by, "a circuit was opened from the other end");
+    tracing::debug!(origin = origin.0, by = by.0, "a circuit was opened from the other end");
     let circuit = shared.circuits.add(origin, by, false);
     shared.record_alive(origin);
     circuit.carry(Duplex { sender, receiver }).await;

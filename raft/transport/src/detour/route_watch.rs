@@ -43,7 +43,7 @@ impl Watch {
             return self.resume_direct();
         }
         if let Err(text) = &found {
-            tracing::debug!(node, "no relay was found: {text}");
+            tracing::debug!(node = node.0, "no relay was found: {text}");
             return self.pause();
         }
         self.begin();
@@ -52,15 +52,15 @@ impl Watch {
             let probed;
             (probed, found) = futures::join!(shared.probe(node), shared.find(node));
             if probed.is_ok() {
-                tracing::info!(node, "answers directly again");
+                tracing::info!(node = node.0, "answers directly again");
                 return self.resume_direct();
             }
             if self.is_unused() {
-                tracing::debug!(node, "the detour is not used any more");
+                tracing::debug!(node = node.0, "the detour is not used any more");
                 return self.end();
             }
         }
-        tracing::info!(node, "no relay is left: {}", found.err().unwrap_or_default());
+        tracing::info!(node = node.0, "no relay is left: {}", found.err().unwrap_or_default());
         self.end();
         self.pause();
     }
@@ -68,7 +68,11 @@ impl Watch {
     /// Begins the detour, and cancels the calls that still wait on the direct route.
     fn begin(&self) {
         let by = self.shared.circuits.newest(self.node).map(|(_, by)| by);
-        tracing::info!(node = self.node, by, "does not answer directly: reached through a relay");
+        tracing::info!(
+            node = self.node.0,
+            by = by.map(u64::from),
+            "does not answer directly: reached through a relay"
+        );
         metrics::counter!("nexus_detours_total").increment(1);
         {
             let mut routes = lock(&self.shared.routes);

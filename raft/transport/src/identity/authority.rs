@@ -16,6 +16,7 @@ use rustls::pki_types::CertificateDer;
 
 use super::file::{self, FileError};
 use super::pin::{Fingerprint, SubjectError, node_uri};
+use crate::NodeId;
 
 const KEY_FILE: &str = "authority.key";
 const CERTIFICATE_FILE: &str = "authority.crt";
@@ -180,7 +181,7 @@ impl Authority {
     /// [`AuthorityError`] when the key or the cluster id cannot be certified.
     pub fn issue(
         &self,
-        node: u64,
+        node: NodeId,
         cluster: &str,
         public_key: &[u8],
         wall_millis: u64,

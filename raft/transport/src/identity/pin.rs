@@ -9,6 +9,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::invite::base32;
+use crate::NodeId;
 
 /// The time after expiry during which a certificate still opens connections, so that a machine that
 /// slept through its renewal can request a new one. Membership still decides admission.
@@ -70,7 +71,7 @@ pub struct Subject {
     /// The cluster that the node belongs to.
     pub cluster: String,
     /// The node's id.
-    pub node: u64,
+    pub node: NodeId,
     /// The node's public key, SPKI DER.
     pub spki: Vec<u8>,
     /// Start of validity, seconds since 1970.
@@ -91,7 +92,7 @@ impl Subject {
         let validity = parsed.validity();
         Ok(Self {
             cluster,
-            node,
+            node: NodeId(node),
             spki: parsed.tbs_certificate.subject_pki.raw.to_vec(),
             not_before: u64::try_from(validity.not_before.timestamp()).unwrap_or(0),
             not_after: u64::try_from(validity.not_after.timestamp()).unwrap_or(0),
@@ -107,7 +108,7 @@ impl Subject {
 }
 
 /// Returns the URI by which a certificate names its node.
-pub(super) fn node_uri(cluster: &str, node: u64) -> String {
+pub(super) fn node_uri(cluster: &str, node: NodeId) -> String {
     format!("{SCHEME}{cluster}/{node}")
 }
 

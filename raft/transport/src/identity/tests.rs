@@ -5,6 +5,7 @@ use std::time::Duration;
 use rustls::pki_types::UnixTime;
 
 use super::*;
+use crate::NodeId;
 
 /// Some time in 2026.
 const NOW: u64 = 1_780_000_000_000;
@@ -16,9 +17,9 @@ fn authority() -> Authority {
 #[test]
 fn a_certificate_names_key_node_and_cluster() {
     let key = NodeKey::generate().unwrap();
-    let certificate = authority().issue(42, "c1", &key.public_key(), NOW).unwrap();
+    let certificate = authority().issue(NodeId(42), "c1", &key.public_key(), NOW).unwrap();
     let subject = Subject::read(&certificate).unwrap();
-    assert_eq!((subject.cluster.as_str(), subject.node), ("c1", 42));
+    assert_eq!((subject.cluster.as_str(), subject.node), ("c1", NodeId(42)));
     assert_eq!(subject.spki, key.public_key());
     assert_eq!(subject.not_before, NOW / 1000 - 24 * 3600);
     assert_eq!(subject.not_after, NOW / 1000 + 365 * 24 * 3600);
@@ -39,7 +40,7 @@ fn an_authority_and_a_node_survive_on_disk() {
     let key = NodeKey::generate().unwrap();
     key.save(folder.path()).unwrap();
     let key = NodeKey::load(folder.path()).unwrap();
-    let own = second.issue(3, "c1", &key.public_key(), NOW).unwrap();
+    let own = second.issue(NodeId(3), "c1", &key.public_key(), NOW).unwrap();
     let identity = NodeIdentity::new(key, vec![own, first.certificate().clone()]).unwrap();
     identity.save(folder.path()).unwrap();
     let again = NodeIdentity::load(folder.path()).unwrap();
@@ -78,7 +79,7 @@ fn missing_and_damaged_files_are_told_apart() {
     std::fs::write(folder.path().join("node.crt"), "no certificate here").unwrap();
     assert!(matches!(NodeIdentity::load(folder.path()), Err(IdentityError::File(_))));
     let other = NodeKey::generate().unwrap();
-    let foreign = authority().issue(3, "c1", &other.public_key(), NOW).unwrap();
+    let foreign = authority().issue(NodeId(3), "c1", &other.public_key(), NOW).unwrap();
     let error = NodeIdentity::new(key, vec![foreign]).unwrap_err();
     assert!(matches!(error, IdentityError::OtherKey), "{error:?}");
 }
@@ -98,10 +99,10 @@ fn an_authority_with_the_key_of_another_is_refused() {
 fn only_plain_cluster_ids_and_real_keys_are_certified() {
     let key = NodeKey::generate().unwrap();
     for bad in ["", "a/b", "a b", "ü", &"x".repeat(65)] {
-        let error = authority().issue(1, bad, &key.public_key(), NOW).unwrap_err();
+        let error = authority().issue(NodeId(1), bad, &key.public_key(), NOW).unwrap_err();
         assert!(matches!(error, AuthorityError::ClusterId(_)), "{bad:?}: {error:?}");
     }
-    let error = authority().issue(1, "c1", b"no key", NOW).unwrap_err();
+    let error = authority().issue(NodeId(1), "c1", b"no key", NOW).unwrap_err();
     assert!(matches!(error, AuthorityError::PublicKey(_)), "{error:?}");
 }
 
@@ -123,7 +124,7 @@ fn join_proof_is_bound_to_key_and_connection() {
 fn lenient_time_ends_with_the_grace_period() {
     let subject = Subject {
         cluster: "c1".to_owned(),
-        node: 1,
+        node: NodeId(1),
         spki: Vec::new(),
         not_before: 1_000_000_000,
         not_after: 1_100_000_000,

@@ -42,8 +42,8 @@ impl Link {
     pub(super) fn new(seed: u64, from: NodeId, to: NodeId) -> Self {
         // Odd factors keep (1, 2) and (2, 1) apart, and both from the bare seed.
         let mixed = seed
-            ^ from.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
-            ^ to.wrapping_add(1).wrapping_mul(0xc2b2_ae3d_27d4_eb4f);
+            ^ from.0.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+            ^ to.0.wrapping_add(1).wrapping_mul(0xc2b2_ae3d_27d4_eb4f);
         Self { rule: None, random: StdRng::seed_from_u64(mixed) }
     }
 

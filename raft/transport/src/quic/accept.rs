@@ -164,7 +164,7 @@ impl Acceptor {
     fn follow_moves(&self) {
         let moved = self.with_inbound(Inbound::moved);
         for (&node, &address) in &moved {
-            tracing::info!(node, %address, "a member has moved");
+            tracing::info!(node = node.0, %address, "a member has moved");
             self.shared.directory.reached(node, address);
         }
         if !moved.is_empty() {
@@ -259,9 +259,9 @@ impl Acceptor {
         self.with_inbound(|inbound| inbound.add(key, &connection, from));
         self.shared.pool.record_hello(&peer.hello);
         self.shared.directory.connected_from(peer.node, from);
-        tracing::debug!(node = peer.node, %lane, %from, boot = peer.hello.boot, "peer connected");
+        tracing::debug!(node = peer.node.0, %lane, %from, boot = peer.hello.boot, "peer connected");
         let reason = self.streams(&connection, peer, lane, &spki).await;
-        tracing::debug!(node = key.0, %lane, %from, "peer is gone: {reason}");
+        tracing::debug!(node = u64::from(key.0), %lane, %from, "peer is gone: {reason}");
         self.with_inbound(|inbound| inbound.remove(key, &connection));
     }
 
@@ -340,7 +340,7 @@ impl Acceptor {
                     served = acceptor.stream(sender, receiver, &peer, lane) => served,
                 };
                 if let Err(error) = served {
-                    tracing::debug!(node, %lane, "stream ended: {error}");
+                    tracing::debug!(node = node.0, %lane, "stream ended: {error}");
                 }
             });
         }

@@ -113,7 +113,7 @@ pub(super) async fn dial(
         Ok((link, address)) => {
             shared.directory.reached(node, address);
             shared.failures.dialled(node, lane);
-            tracing::debug!(node, %lane, %address, boot = link.hello.boot, "connected");
+            tracing::debug!(node = node.0, %lane, %address, boot = link.hello.boot, "connected");
             Ok(link)
         }
         Err(failures) => {

@@ -46,9 +46,11 @@ impl FailureLog {
         let is_new = is_new(dials.entry((node, lane)).or_default(), &text);
         drop(dials);
         match (is_new, refused) {
-            (false, _) => tracing::debug!(node, %lane, "node still cannot be reached: {text}"),
-            (true, true) => tracing::warn!(node, %lane, "connection refused: {text}"),
-            (true, false) => tracing::info!(node, %lane, "node cannot be reached: {text}"),
+            (false, _) => {
+                tracing::debug!(node = node.0, %lane, "node still cannot be reached: {text}");
+            }
+            (true, true) => tracing::warn!(node = node.0, %lane, "connection refused: {text}"),
+            (true, false) => tracing::info!(node = node.0, %lane, "node cannot be reached: {text}"),
         }
     }
 
@@ -67,9 +69,10 @@ impl FailureLog {
         let is_new = is_new(sources.entry(from).or_default(), &text);
         drop(sources);
         if is_new {
-            tracing::warn!(%from, node, "connection from a peer refused: {text}");
+            tracing::warn!(%from, node = node.map(u64::from), "connection from a peer refused: \
+                                                               {text}");
         } else {
-            tracing::debug!(%from, node, "connection refused again: {text}");
+            tracing::debug!(%from, node = node.map(u64::from), "connection refused again: {text}");
         }
     }
 }

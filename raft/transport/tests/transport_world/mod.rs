@@ -321,7 +321,7 @@ impl World {
             cluster: self.cluster.name.clone(),
             node: id,
             boot: *boot,
-            nonce: *boot * 100 + id,
+            nonce: *boot * 100 + id.0,
             last_log: Some((1, 2)),
             software: "suite".to_owned(),
             ..Hello::default()

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nexus_rt::{Clock as _, Jobs, ManualClock, SystemClock};
+use nexus_transport::NodeId;
 use nexus_transport::identity::{
     Authority, InviteCode, InviteRole, NodeIdentity, NodeKey, join_proof_is_valid,
 };
@@ -15,12 +16,12 @@ use super::*;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_node_at_the_address_is_not_called() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let two = world.start(2).await;
-    world.publish(3, &two);
-    let error = one.call(3, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    world.publish(NodeId(3), &two);
+    let error = one.call(NodeId(3), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     // The address is wrong; node 3 has refused nothing.
-    let CallError::Unreachable { node: 3, cause } = &error else { panic!("{error:?}") };
+    let CallError::Unreachable { node: NodeId(3), cause } = &error else { panic!("{error:?}") };
     assert!(cause.contains("node 2 answered where node 3 was dialled"), "{cause}");
     assert_eq!(two.handler.calls(), 0);
 }
@@ -28,16 +29,17 @@ async fn another_node_at_the_address_is_not_called() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ping_has_a_stream_beside_all_pending_calls() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let two = world.start(2).await;
-    let waiting = join_all((0..4_096).map(|_| one.call(2, Lane::Rpc, body(SILENT, b""), TIMEOUT)));
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    let waiting =
+        join_all((0..4_096).map(|_| one.call(NodeId(2), Lane::Rpc, body(SILENT, b""), TIMEOUT)));
     let ping = async {
         eventually("all calls", || async {
             let calls = two.handler.calls();
             if calls == 4_096 { Ok(()) } else { Err(calls) }
         })
         .await;
-        one.call(2, Lane::Rpc, body(ECHO, b"there?"), TIMEOUT).await.unwrap()
+        one.call(NodeId(2), Lane::Rpc, body(ECHO, b"there?"), TIMEOUT).await.unwrap()
     };
     tokio::select! {
         ended = waiting => panic!("calls that nobody answers have ended: {:?}", ended.first()),
@@ -63,16 +65,16 @@ async fn duplicate_datagrams(socket: &tokio::net::UdpSocket, server: SocketAddr)
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_in_duplicated_datagrams_is_handled_once() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
     let proxy = tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    world.cluster.addresses.lock().unwrap().insert(2, vec![proxy.local_addr().unwrap()]);
+    world.cluster.addresses.lock().unwrap().insert(NodeId(2), vec![proxy.local_addr().unwrap()]);
     let calls = async {
         for number in 1..=100 {
             if number % 10 == 0 {
-                one.transport.redial(2);
+                one.transport.redial(NodeId(2));
             }
-            one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+            one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
             assert_eq!(two.handler.calls(), number);
         }
     };
@@ -172,7 +174,7 @@ fn closed_with(error: &quinn::ConnectionError) -> (u32, String) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_connection_without_certificate_is_closed() {
     let world = World::quic();
-    let one = world.start(1).await;
+    let one = world.start(NodeId(1)).await;
     let address = one.transport.local_address().unwrap();
     let (code, text) = closed_with(&dial_raw(address, b"nexus/1", None).await);
     assert_eq!(code, code::NO_CERTIFICATE);
@@ -183,14 +185,14 @@ async fn a_member_connection_without_certificate_is_closed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_certificate_of_another_authority_is_refused() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let _two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let _two = world.start(NodeId(2)).await;
     let address = one.transport.local_address().unwrap();
     // The same names, signed by somebody else.
     let forger = Authority::generate("home", SystemClock.wall_millis()).unwrap();
     let key = NodeKey::generate().unwrap();
     let now = SystemClock.wall_millis();
-    let forged = forger.issue(2, "home", &key.public_key(), now).unwrap();
+    let forged = forger.issue(NodeId(2), "home", &key.public_key(), now).unwrap();
     let identity = NodeIdentity::new(key, vec![forged]).unwrap();
     let error = dial_raw(address, b"nexus/1", Some(&identity)).await;
     let quinn::ConnectionError::ConnectionClosed(closed) = &error else { panic!("{error:?}") };
@@ -198,7 +200,7 @@ async fn a_certificate_of_another_authority_is_refused() {
     assert!(reason.contains("not signed by an authority of cluster home"), "{reason}");
     // The right authority and the right id, with a key that membership does not know.
     let key = NodeKey::generate().unwrap();
-    let other = world.cluster.authority.issue(2, "home", &key.public_key(), now).unwrap();
+    let other = world.cluster.authority.issue(NodeId(2), "home", &key.public_key(), now).unwrap();
     let identity = NodeIdentity::new(key, vec![other]).unwrap();
     let error = dial_raw(address, b"nexus/1", Some(&identity)).await;
     let (code, _text) = closed_with(&error);
@@ -210,10 +212,10 @@ async fn a_certificate_of_another_authority_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_a_replaced_key_is_refused() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let two = world.start(2).await;
-    world.cluster.keys.lock().unwrap().insert(1, b"another key".to_vec());
-    let error = one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    world.cluster.keys.lock().unwrap().insert(NodeId(1), b"another key".to_vec());
+    let error = one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
     assert!(matches!(error, CallError::Refused { code: 2002, sent: false, .. }), "{error:?}");
     assert_eq!(two.handler.calls(), 0);
 }
@@ -221,7 +223,7 @@ async fn a_node_with_a_replaced_key_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unknown_protocol_is_refused() {
     let world = World::quic();
-    let one = world.start(1).await;
+    let one = world.start(NodeId(1)).await;
     let address = one.transport.local_address().unwrap();
     let error = dial_raw(address, b"h3", None).await;
     assert!(matches!(error, quinn::ConnectionError::ConnectionClosed(_)), "{error:?}");
@@ -230,9 +232,9 @@ async fn an_unknown_protocol_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_certificate_on_a_join_does_no_harm() {
     let world = World::quic();
-    let one = world.start(1).await;
+    let one = world.start(NodeId(1)).await;
     let address = one.transport.local_address().unwrap();
-    let identity = world.identity(2);
+    let identity = world.identity(NodeId(2));
     // It sends no frame that can be read, so it is closed with that, not with its certificate.
     let (code, text) = closed_with(&dial_raw(address, b"nexus-join/1", Some(&identity)).await);
     assert!(code == code::MALFORMED || code == code::DONE, "{code} {text}");
@@ -241,7 +243,7 @@ async fn a_certificate_on_a_join_does_no_harm() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_join_proves_its_key_and_is_answered() {
     let world = World::quic();
-    let one = world.start(1).await;
+    let one = world.start(NodeId(1)).await;
     let address = one.transport.local_address().unwrap();
     let authority = world.cluster.authority.fingerprint();
     let code = InviteCode::generate(InviteRole::Voter, authority).unwrap();
@@ -265,7 +267,7 @@ async fn a_join_proves_its_key_and_is_answered() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_join_to_another_cluster_sends_nothing() {
     let world = World::quic();
-    let one = world.start(1).await;
+    let one = world.start(NodeId(1)).await;
     let address = one.transport.local_address().unwrap();
     let other = Authority::generate("other", SystemClock.wall_millis()).unwrap();
     let code = InviteCode::generate(InviteRole::Auto, other.fingerprint()).unwrap();
@@ -285,8 +287,8 @@ async fn a_join_to_another_cluster_sends_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn join_skips_foreign_nodes_and_dead_addresses() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let foreign = world.foreign("other").start(1).await;
+    let one = world.start(NodeId(1)).await;
+    let foreign = world.foreign("other").start(NodeId(1)).await;
     let code =
         InviteCode::generate(InviteRole::Learner, world.cluster.authority.fingerprint()).unwrap();
     let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -310,10 +312,10 @@ async fn join_skips_foreign_nodes_and_dead_addresses() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn garbage_on_the_port_is_ignored() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
     let address = two.transport.local_address().unwrap();
-    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let mut state = 1_u32;
     for round in 0..3000_usize {
@@ -335,49 +337,49 @@ async fn garbage_on_the_port_is_ignored() {
         }
         socket.send_to(&packet, address).unwrap();
         if round % 500 == 0 {
-            one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+            one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
         }
     }
-    let three = world.start(3).await;
-    three.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    let three = world.start(NodeId(3)).await;
+    three.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_port_in_use_is_a_clear_error() {
     let world = World::quic();
-    let one = world.start(1).await;
+    let one = world.start(NodeId(1)).await;
     let bind = one.transport.local_address().unwrap();
     let config = QuicConfig {
         bind,
-        identity: world.identity(2),
+        identity: world.identity(NodeId(2)),
         jobs: Jobs::new(),
         clock: Arc::new(SystemClock),
     };
-    let error = QuicTransport::bind(config, world.directory(2)).unwrap_err();
+    let error = QuicTransport::bind(config, world.directory(NodeId(2))).unwrap_err();
     assert!(matches!(error, StartError::Bind { address, .. } if address == bind), "{error:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wildcard_address_serves_ipv4_peers() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let directory = world.directory(2);
+    let one = world.start(NodeId(1)).await;
+    let directory = world.directory(NodeId(2));
     let handler = Arc::new(transport_world::TestHandler::default());
     let config = QuicConfig {
         bind: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
-        identity: world.identity(2),
+        identity: world.identity(NodeId(2)),
         jobs: Jobs::new(),
         clock: Arc::new(SystemClock),
     };
     let two = QuicTransport::bind(config, directory).unwrap();
     two.serve(handler);
     let port = two.local_address().unwrap().port();
-    let key = world.identity(2).key().public_key();
-    world.cluster.keys.lock().unwrap().insert(2, key);
+    let key = world.identity(NodeId(2)).key().public_key();
+    world.cluster.keys.lock().unwrap().insert(NodeId(2), key);
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    world.cluster.addresses.lock().unwrap().insert(2, vec![address]);
-    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
-    two.call(1, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    world.cluster.addresses.lock().unwrap().insert(NodeId(2), vec![address]);
+    one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    two.call(NodeId(1), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     two.close(code::SHUTDOWN, "done").await;
 }
 
@@ -393,22 +395,22 @@ async fn the_address_that_answers_wins() {
 
 async fn first_call_past_a_silent_address() -> Duration {
     let world = World::quic();
-    let one = world.start(1).await;
-    let two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
     let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let addresses = vec![silent.local_addr().unwrap(), two.transport.local_address().unwrap()];
-    world.cluster.addresses.lock().unwrap().insert(2, addresses);
+    world.cluster.addresses.lock().unwrap().insert(NodeId(2), addresses);
     let began = Instant::now();
-    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     began.elapsed()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopping_node_notifies_peers_and_calls_fail() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    let mut stream = one.transport.open(NodeId(2), Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
     two.transport.close(code::SHUTDOWN, "node 2 is stopping").await;
@@ -416,7 +418,7 @@ async fn stopping_node_notifies_peers_and_calls_fail() {
     let Some(Err(StreamError::Broken(text))) = ended else { panic!("{ended:?}") };
     assert!(text.contains("node 2 is stopping"), "{text}");
     let limit = Duration::from_millis(300);
-    let error = one.call(2, Lane::Log, body(ECHO, b""), limit).await.unwrap_err();
+    let error = one.call(NodeId(2), Lane::Log, body(ECHO, b""), limit).await.unwrap_err();
     assert!(error.certainly_not_sent(), "{error:?}");
     assert!(two.jobs.shutdown(TIMEOUT).await.is_empty());
 }
@@ -424,7 +426,7 @@ async fn stopping_node_notifies_peers_and_calls_fail() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clock_skew_does_not_reject_certificates() {
     let world = World::quic();
-    let one = world.start(1).await;
+    let one = world.start(NodeId(1)).await;
     let address = one.transport.local_address().unwrap();
     let code =
         InviteCode::generate(InviteRole::Voter, world.cluster.authority.fingerprint()).unwrap();
@@ -442,25 +444,25 @@ async fn clock_skew_does_not_reject_certificates() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_endpoint_moves_from_loopback_to_all_on_its_port() {
     let world = World::quic();
-    let one = world.start(1).await;
+    let one = world.start(NodeId(1)).await;
     let config = QuicConfig {
         bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
-        identity: world.identity(2),
+        identity: world.identity(NodeId(2)),
         jobs: Jobs::new(),
         clock: Arc::new(SystemClock),
     };
-    let two = QuicTransport::bind(config, world.directory(2)).unwrap();
+    let two = QuicTransport::bind(config, world.directory(NodeId(2))).unwrap();
     two.serve(Arc::new(transport_world::TestHandler::default()));
     let before = two.local_address().unwrap();
-    let key = world.identity(2).key().public_key();
-    world.cluster.keys.lock().unwrap().insert(2, key);
-    world.cluster.addresses.lock().unwrap().insert(2, vec![before]);
-    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    let key = world.identity(NodeId(2)).key().public_key();
+    world.cluster.keys.lock().unwrap().insert(NodeId(2), key);
+    world.cluster.addresses.lock().unwrap().insert(NodeId(2), vec![before]);
+    one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
 
     let found = || {
         eventually("the node is found after its move", || async {
             let limit = Duration::from_secs(1);
-            one.call(2, Lane::Rpc, body(ECHO, b""), limit).await
+            one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), limit).await
         })
     };
     let everywhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, before.port()));
@@ -475,7 +477,7 @@ async fn an_endpoint_moves_from_loopback_to_all_on_its_port() {
     found().await;
     let moved = two.rebind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await.unwrap();
     assert_ne!(moved.port(), before.port());
-    world.cluster.addresses.lock().unwrap().insert(2, vec![moved]);
+    world.cluster.addresses.lock().unwrap().insert(NodeId(2), vec![moved]);
     found().await;
     two.close(code::SHUTDOWN, "done").await;
 }
@@ -483,24 +485,24 @@ async fn an_endpoint_moves_from_loopback_to_all_on_its_port() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_peer_is_noticed_by_silence() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let two = world.start(2).await;
-    let mut stream = one.transport.open(2, Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    let mut stream = one.transport.open(NodeId(2), Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
     stream.sender.send(Bytes::from_static(b"there?")).await.unwrap();
     stream.receiver.recv().await.unwrap().unwrap();
-    one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
+    one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap();
     two.crash();
     // Two calls without any reply end the connection; the next one dials, and finds nobody. What
     // was under way when the node died may still count as a sign of life.
     let limit = Duration::from_millis(150);
     let mut sent = 0;
     while let Err(CallError::TimedOut { sent: true, .. }) =
-        one.call(2, Lane::Rpc, body(ECHO, b""), limit).await
+        one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), limit).await
     {
         sent += 1;
     }
     assert!((2..=4).contains(&sent), "{sent} calls were sent into silence");
-    let error = one.call(2, Lane::Rpc, body(ECHO, b""), limit).await.unwrap_err();
+    let error = one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), limit).await.unwrap_err();
     assert!(error.certainly_not_sent(), "{error:?}");
     // No call times out on an idle stream, so the keep-alive has to detect the failure.
     let ended = timeout(TIMEOUT, stream.receiver.recv()).await.unwrap();
@@ -510,14 +512,14 @@ async fn a_dead_peer_is_noticed_by_silence() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unauthenticated_connections_leave_room_for_members() {
     let world = World::quic();
-    let one = world.start(1).await;
-    let two = world.start(2).await;
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
     let address = two.transport.local_address().unwrap();
     let crowd = join_all((0..100).map(|_| dial_raw(address, b"nexus/1", None)));
-    let call = one.call(2, Lane::Rpc, body(ECHO, b""), TIMEOUT);
+    let call = one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT);
     let (ends, answer) = tokio::join!(crowd, call);
     answer.unwrap();
     assert_eq!(ends.len(), 100);
-    one.call(2, Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap();
+    one.call(NodeId(2), Lane::Log, body(ECHO, b""), TIMEOUT).await.unwrap();
     assert_eq!(two.handler.calls(), 2);
 }

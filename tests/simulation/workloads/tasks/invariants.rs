@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use nexus_domain::Reply;
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{Code, Stage};
+use nexus_domain::{CommitId, Epoch, Reply, TaskId};
 
 use super::commits::Commits;
 use super::machine::{Assignment, Board};
@@ -14,9 +14,9 @@ use crate::workload::Violation;
 #[derive(Default)]
 pub(super) struct Invariants {
     /// The assignments, by task and epoch.
-    assignments: BTreeMap<(u64, u64), Assignment>,
+    assignments: BTreeMap<(TaskId, Epoch), Assignment>,
     /// The newest head that any node has shown.
-    newest_head: Option<String>,
+    newest_head: Option<CommitId>,
     violation: Option<Violation>,
 }
 
@@ -46,7 +46,7 @@ impl Invariants {
     }
 
     /// Checks that a head descends from an earlier one.
-    pub(super) fn check_advance(&mut self, commits: &Commits, from: &str, to: &str) {
+    pub(super) fn check_advance(&mut self, commits: &Commits, from: &CommitId, to: &CommitId) {
         if !commits.is_ancestor(from, to) {
             self.fail("a branch head only advances", format!("it moved from {from:.7} to {to:.7}"));
         }
@@ -68,7 +68,7 @@ impl Invariants {
         reply: &Reply,
         may_reassign: bool,
     ) {
-        let allowed = assignment.epoch..=assignment.epoch + u64::from(may_reassign);
+        let allowed = assignment.epoch..=Epoch(assignment.epoch.0 + u64::from(may_reassign));
         if !matches!(reply, Reply::Moved { epoch, .. } if allowed.contains(epoch)) {
             let detail = format!("a report for {assignment:?} got {reply:?}");
             self.fail("an old epoch has no effect", detail);
@@ -94,12 +94,12 @@ impl Invariants {
     }
 
     /// Checks that the head has one merge of each task that is done, and none of the others.
-    fn check_landings(&mut self, commits: &Commits, board: &Board, head: &str) {
+    fn check_landings(&mut self, commits: &Commits, board: &Board, head: &CommitId) {
         let merges = commits.merges(head);
         for (id, work) in &board.tasks {
             let own = merges.iter().filter(|(task, _)| task == id);
-            let found: Vec<&str> = own.map(|(_, commit)| *commit).collect();
-            let landed = work.code.as_ref().and_then(|code| code.landed.as_deref());
+            let found: Vec<_> = own.map(|(_, commit)| *commit).collect();
+            let landed = work.code.as_ref().and_then(|code| code.landed.as_ref());
             let is_done = work.stage == Stage::Done;
             if found.len() != usize::from(is_done) || found.first().copied() != landed {
                 let stage = work.stage.words();

@@ -8,7 +8,7 @@ use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{Check, RepoCommand, Report, Stored};
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::tasks::{self, Stage, Work};
-use nexus_domain::{Actor, Command, Fault, NodeId, Read, Reply};
+use nexus_domain::{Actor, Command, CommitId, Epoch, Fault, NodeId, Read, Reply, TaskId};
 use nexus_raft::{ProposeError, Request};
 use nexus_rt::lock;
 
@@ -32,13 +32,14 @@ pub(super) struct World {
 /// The repository and its tasks in one state of the log.
 pub(super) struct Board {
     pub(super) repo: Option<Repository>,
-    pub(super) tasks: BTreeMap<u64, Work>,
+    pub(super) tasks: BTreeMap<TaskId, Work>,
 }
 
 impl Board {
     pub(super) fn read(state: &dyn Read) -> Result<Self, Fault> {
-        let mut board = Self { repo: repos::repository(state, ROOT)?, tasks: BTreeMap::new() };
-        for id in 1..u64::MAX {
+        let mut board =
+            Self { repo: repos::repository(state, &ROOT.into())?, tasks: BTreeMap::new() };
+        for id in (1..u64::MAX).map(TaskId) {
             let Some(task) = tasks::task(state, id)? else { break };
             board.tasks.extend(task.work.filter(|it| it.project == PROJECT).map(|it| (id, it)));
         }
@@ -59,15 +60,15 @@ impl Board {
 /// One epoch of a task, in which a machine runs its agent or merges it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Assignment {
-    pub(super) task: u64,
-    pub(super) epoch: u64,
+    pub(super) task: TaskId,
+    pub(super) epoch: Epoch,
     pub(super) node: NodeId,
     pub(super) is_merge: bool,
 }
 
 impl Assignment {
     /// Returns a task's current assignment, if it has one.
-    pub(super) fn of(task: u64, work: &Work) -> Option<Self> {
+    pub(super) fn of(task: TaskId, work: &Work) -> Option<Self> {
         let is_merge = work.stage == Stage::Merging;
         let node = if is_merge {
             work.code.as_ref()?.merger?
@@ -111,16 +112,16 @@ impl Machine {
     }
 
     /// Makes a commit on this machine.
-    pub(super) fn commit(&self, parents: &[&str], merged_task: Option<u64>) -> String {
+    pub(super) fn commit(&self, parents: &[&CommitId], merged_task: Option<TaskId>) -> CommitId {
         self.world().commits.create(self.id(), parents, merged_task)
     }
 
-    pub(super) fn is_ancestor(&self, ancestor: &str, commit: &str) -> bool {
+    pub(super) fn is_ancestor(&self, ancestor: &CommitId, commit: &CommitId) -> bool {
         self.world().commits.is_ancestor(ancestor, commit)
     }
 
     /// Runs the repository's check on a commit.
-    pub(super) async fn check(&self, commit: &str) -> Check {
+    pub(super) async fn check(&self, commit: &CommitId) -> Check {
         self.host.pause(200..2_500).await;
         Check {
             command: CHECK_COMMAND.to_owned(),

@@ -20,7 +20,7 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
         return machine.report(assignment, Report::Conflict { head, files }).await;
     }
     // A real merger skips a result that the head contains, which would hide a second landing.
-    let merged = machine.commit(&[head.as_str(), result.commit.as_str()], Some(assignment.task));
+    let merged = machine.commit(&[&head, &result.commit], Some(assignment.task));
     let check = machine.check(&merged).await;
     if !check.passed() {
         return machine.report(assignment, Report::MergeCheckFailed { head, check }).await;

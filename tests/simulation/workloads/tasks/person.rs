@@ -68,11 +68,11 @@ fn add_repository() -> Command {
     let settings =
         RepoSettings { check: Some(CHECK_COMMAND.to_owned()), ..RepoSettings::default() };
     Command::Repo(RepoCommand::Add(Box::new(AddRepo {
-        repo: ROOT.to_owned(),
+        repo: ROOT.into(),
         name: PROJECT.to_owned(),
         folder: format!("/clones/{PROJECT}"),
         branch: "main".to_owned(),
-        head: ROOT.to_owned(),
+        head: ROOT.into(),
         settings: Some(settings),
         agent: "codex".to_owned(),
         max_agents: 1,
@@ -83,9 +83,9 @@ fn add_repository() -> Command {
 /// Pushes a commit to the target branch, in a race with the merge queue.
 async fn push(machine: &Machine, head: &Stored) -> Result<(), String> {
     fetch(machine, head).await?;
-    let commit = machine.commit(&[head.commit.as_str()], None);
+    let commit = machine.commit(&[&head.commit], None);
     let to = publish(machine, &commit).await?;
-    let command = RepoCommand::MoveHead { repo: ROOT.to_owned(), from: head.commit.clone(), to };
+    let command = RepoCommand::MoveHead { repo: ROOT.into(), from: head.commit.clone(), to };
     machine.propose(Command::Repo(command)).await.map(drop)
 }
 

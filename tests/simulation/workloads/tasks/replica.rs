@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use nexus_domain::NodeId;
 use nexus_domain::command::repos::Stored;
+use nexus_domain::{CommitId, NodeId};
 use nexus_node_core::replica_peers::{Peer, Peers};
 use nexus_raft::{AskError, AskHandler};
 use nexus_rt::lock;
@@ -47,6 +47,7 @@ impl AskHandler for Server {
         let (node, world) = (self.node, Arc::clone(&self.world));
         Box::pin(async move {
             let (request, commit) = str::from_utf8(&question).unwrap().split_once(' ').unwrap();
+            let commit = &commit.into();
             if request == COPY {
                 tokio::time::sleep(WRITE_DURATION).await;
                 lock(&world).commits.store(node, commit);
@@ -64,7 +65,7 @@ pub(super) fn serve(machine: &Machine) {
 }
 
 /// Copies a commit of this machine to a second one, as `Replicas::publish` does.
-pub(super) async fn publish(machine: &Machine, commit: &str) -> Result<Stored, String> {
+pub(super) async fn publish(machine: &Machine, commit: &CommitId) -> Result<Stored, String> {
     let peers = peers(machine, &[])?;
     let send = |peer: Peer| transfer(machine, peer.node, format!("{COPY} {commit}"));
     let copies = peers.copy(machine.id(), send).await.map_err(|failures| {
@@ -77,7 +78,7 @@ pub(super) async fn publish(machine: &Machine, commit: &str) -> Result<Stored, S
 
 /// Brings a commit to this machine, as `Replicas::fetch_stored` does.
 pub(super) async fn fetch(machine: &Machine, stored: &Stored) -> Result<(), String> {
-    let commit = stored.commit.as_str();
+    let commit = &stored.commit;
     if machine.world().commits.has(machine.id(), commit) {
         return Ok(());
     }
@@ -103,8 +104,10 @@ pub(super) async fn fetch(machine: &Machine, stored: &Stored) -> Result<(), Stri
 
 fn peers(machine: &Machine, first: &[NodeId]) -> Result<Peers, String> {
     let unresponsive = lock(&machine.unresponsive).clone();
-    read(&machine.host.node, |view| Peers::read(view, ROOT, machine.id(), first, &unresponsive))
-        .ok_or_else(|| "cannot read the holders".to_owned())
+    read(&machine.host.node, |view| {
+        Peers::read(view, &ROOT.into(), machine.id(), first, &unresponsive)
+    })
+    .ok_or_else(|| "cannot read the holders".to_owned())
 }
 
 /// Sends a request, and succeeds if the other machine has the commit afterwards.

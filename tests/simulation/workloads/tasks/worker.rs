@@ -1,5 +1,6 @@
 //! One attempt at a task, with the reports of `node/coding/src/worker/repository_task.rs`.
 
+use nexus_domain::CommitId;
 use nexus_domain::command::board::{Evidence, Observation};
 use nexus_domain::command::repos::{Checkpoint, Report, Stored, Submission};
 use nexus_domain::tasks::Code;
@@ -10,9 +11,9 @@ use super::replica::{fetch, publish};
 
 /// The commits that a workspace starts from.
 struct Workspace {
-    base: String,
+    base: CommitId,
     /// The latest snapshot of the files.
-    tip: String,
+    tip: CommitId,
 }
 
 /// Prepares a workspace, runs an agent with checkpoints, and submits its checked result.
@@ -31,9 +32,9 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
         // A stalled machine loses its lease, and does not notice.
         machine.host.pause(if machine.has_setback(6) { 12_000..20_000 } else { 200..2_500 }).await;
         tip = if machine.is_ancestor(&base, &tip) {
-            machine.commit(&[tip.as_str()], None)
+            machine.commit(&[&tip], None)
         } else {
-            machine.commit(&[tip.as_str(), base.as_str()], None)
+            machine.commit(&[&tip, &base], None)
         };
         let files = publish(machine, &tip).await?;
         let checkpoint = Checkpoint { files, session: None, changed: changed_files(assignment) };
@@ -76,7 +77,7 @@ async fn prepare(
     }
     fetch(machine, head).await?;
     let base = publish(machine, &head.commit).await?;
-    let prepared = Report::Prepared { repo: ROOT.to_owned(), base, notes: Vec::new() };
+    let prepared = Report::Prepared { repo: ROOT.into(), base, notes: Vec::new() };
     machine.report(assignment, prepared).await?;
     Ok(Workspace { base: head.commit.clone(), tip: head.commit.clone() })
 }

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use nexus_git::{Git, GitError, capture, quoted};
+use nexus_ids::CommitId;
 
 use super::{OwnerClone, REMOTE};
 use crate::repos::{Replica, lfs_objects};
@@ -68,7 +69,7 @@ impl OwnerClone {
         &self,
         replica: &Replica,
         branch: &str,
-    ) -> Result<Option<String>, GitError> {
+    ) -> Result<Option<CommitId>, GitError> {
         if !self.has_origin()? {
             return Ok(None);
         }
@@ -79,7 +80,7 @@ impl OwnerClone {
             }
             result => result?,
         }
-        let tip = self.git().text(&["show-ref", "--verify", "--hash", &fetched])?;
+        let tip = CommitId(self.git().text(&["show-ref", "--verify", "--hash", &fetched])?);
         if !replica.has(&tip)? {
             replica.import(self.root(), &tip)?;
         }
@@ -96,7 +97,7 @@ impl OwnerClone {
     pub fn push_origin(
         &self,
         replica: &Replica,
-        commit: &str,
+        commit: &CommitId,
         branch: &str,
     ) -> Result<PushOutcome, GitError> {
         self.origin_url()?;
@@ -153,19 +154,19 @@ impl OwnerClone {
     }
 
     /// Fetches a commit of a submodule from its origin, without changing any reference.
-    pub(crate) fn fetch_commit(&self, commit: &str) -> Result<(), GitError> {
+    pub(crate) fn fetch_commit(&self, commit: &CommitId) -> Result<(), GitError> {
         self.fetch(commit, DOWNLOAD_TIMEOUT)
     }
 
     /// Downloads into the clone the Git LFS objects of a commit that is in the folder `objects`.
-    pub(crate) fn fetch_lfs(&self, objects: &Path, commit: &str) -> Result<(), GitError> {
+    pub(crate) fn fetch_lfs(&self, objects: &Path, commit: &CommitId) -> Result<(), GitError> {
         self.origin_url()?;
         let git = self.connecting().env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(objects));
         git.timeout(DOWNLOAD_TIMEOUT).run(&["lfs", "fetch", "origin", commit]).map(drop)
     }
 
     /// Uploads the Git LFS objects that origin needs for a commit, if it uses Git LFS.
-    fn push_lfs(&self, replica: &Replica, commit: &str) -> Result<(), GitError> {
+    fn push_lfs(&self, replica: &Replica, commit: &CommitId) -> Result<(), GitError> {
         let search = ["grep", "--quiet", "filter=lfs", commit, "--", ":(glob)**/.gitattributes"];
         if self.git().line(&search)?.is_none() {
             return Ok(());

@@ -1,6 +1,7 @@
 //! Reads what `nexus repo add` needs to know about a clone before there is a replica.
 
 use nexus_git::{Git, GitError};
+use nexus_ids::CommitId;
 
 use crate::repos::{OwnerClone, ProjectFile};
 
@@ -12,8 +13,10 @@ impl OwnerClone {
     ///
     /// # Errors
     /// If git cannot be run.
-    pub fn current_commit(&self) -> Result<Option<String>, GitError> {
-        Git::unconfined(self.root()).line(&["rev-parse", "--verify", "--quiet", "HEAD^{commit}"])
+    pub fn current_commit(&self) -> Result<Option<CommitId>, GitError> {
+        Ok(Git::unconfined(self.root())
+            .line(&["rev-parse", "--verify", "--quiet", "HEAD^{commit}"])?
+            .map(CommitId))
     }
 
     /// Returns the URL of the remote `nexus`, even if the user added it.
@@ -28,7 +31,7 @@ impl OwnerClone {
     ///
     /// # Errors
     /// If git cannot be run.
-    pub fn descends_from(&self, commit: &str, ancestor: &str) -> Result<bool, GitError> {
+    pub fn descends_from(&self, commit: &CommitId, ancestor: &CommitId) -> Result<bool, GitError> {
         let question = ["merge-base", "--is-ancestor", "--end-of-options", ancestor, commit];
         Ok(Git::unconfined(self.root()).line(&question)?.is_some())
     }
@@ -37,7 +40,7 @@ impl OwnerClone {
     ///
     /// # Errors
     /// If git cannot be run, or the file is too large.
-    pub fn project_file_at(&self, commit: &str) -> Result<Option<Vec<u8>>, GitError> {
+    pub fn project_file_at(&self, commit: &CommitId) -> Result<Option<Vec<u8>>, GitError> {
         let file = format!("{commit}:{}", ProjectFile::NAME);
         let result = Git::unconfined(self.root()).try_run(
             &["cat-file", "blob", &file],

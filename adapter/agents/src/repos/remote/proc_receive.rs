@@ -4,6 +4,7 @@
 
 use std::io::{self, Read, Write};
 
+use nexus_ids::CommitId;
 use nexus_rt::terminal::plain;
 
 use super::pkt_line::{invalid, read_section, write_section};
@@ -19,9 +20,9 @@ pub struct RefUpdate {
     /// The ref's full name. git allows names that are not UTF-8.
     pub name: Vec<u8>,
     /// The object that the pusher saw; `None` for a new ref.
-    pub from: Option<String>,
+    pub from: Option<CommitId>,
     /// The pushed object; `None` for a deletion.
-    pub to: Option<String>,
+    pub to: Option<CommitId>,
 }
 
 /// The refs of one `git push`.
@@ -86,7 +87,7 @@ fn parse_update(line: &[u8]) -> Option<RefUpdate> {
     };
     let (from, to) = (object()?, object()?);
     let name = fields.next().filter(|name| !name.is_empty())?.to_vec();
-    Some(RefUpdate { name, from, to })
+    Some(RefUpdate { name, from: from.map(CommitId), to: to.map(CommitId) })
 }
 
 #[cfg(test)]
@@ -109,8 +110,11 @@ mod tests {
         let push = push.unwrap();
         assert_eq!(greeting, b"000eversion=1\n0000");
         assert!(push.is_atomic);
-        assert_eq!((&push.updates[0].from, &push.updates[0].to), (&None, &Some(one.clone())));
-        assert_eq!((&push.updates[1].from, &push.updates[1].to), (&Some(one), &None));
+        assert_eq!(
+            (&push.updates[0].from, &push.updates[0].to),
+            (&None, &Some(CommitId(one.clone())))
+        );
+        assert_eq!((&push.updates[1].from, &push.updates[1].to), (&Some(CommitId(one)), &None));
 
         let mut report = Vec::new();
         push.report(&[Ok(()), Err("two\nlines".to_owned())], &mut report).unwrap();

@@ -2,6 +2,7 @@
 
 use std::process::{Command, Output};
 
+use nexus_ids::CommitId;
 use tempfile::TempDir;
 
 use super::*;
@@ -12,7 +13,7 @@ struct Fixture {
     clone: PathBuf,
     data: PathBuf,
     replica: Replica,
-    head: String,
+    head: CommitId,
 }
 
 /// Runs git with the folder `bin` beside its working folder first on the `PATH`.
@@ -40,8 +41,9 @@ fn fixture() -> Fixture {
     fs::create_dir(&clone).unwrap();
     text(&clone, &["init", "--initial-branch=main"]);
     text(&clone, &["commit", "--allow-empty", "-m", "first"]);
-    let head = text(&clone, &["rev-parse", "HEAD"]);
-    let replica = Replica::open(&data.join(format!("repos/{head}.git")), &head).unwrap();
+    let head = CommitId(text(&clone, &["rev-parse", "HEAD"]));
+    let replica =
+        Replica::open(&data.join(format!("repos/{head}.git")), &head.as_str().into()).unwrap();
     replica.import(&clone, &head).unwrap();
     replica.git().run(&["update-ref", "refs/heads/main", &head]).unwrap();
     Fixture { root, clone, data, replica, head }
@@ -55,7 +57,7 @@ fn launcher_passes_the_data_folder_and_follows_the_binary() {
     assert_eq!(Remote::repo_of(&remote.url()), Some(head.as_str()));
 
     let listed = git(&clone, &["ls-remote", "nexus"]);
-    assert!(String::from_utf8_lossy(&listed.stdout).contains(&head), "{listed:?}");
+    assert!(String::from_utf8_lossy(&listed.stdout).contains(head.as_str()), "{listed:?}");
     assert!(String::from_utf8_lossy(&listed.stderr).contains("may be outdated"), "{listed:?}");
     let pushed = git(&clone, &["push", "nexus", "main:other"]);
     assert!(String::from_utf8_lossy(&pushed.stderr).contains("nothing was pushed"), "{pushed:?}");

@@ -11,6 +11,7 @@ use std::os::unix::fs::{FileExt as _, symlink};
 use std::path::Path;
 
 use nexus_git::{GitError, at, check_space, copy_output};
+use nexus_ids::CommitId;
 use nexus_rt::disk::CheckedWriter;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -27,7 +28,7 @@ const LINE_BYTES_MAX: u64 = 32 << 20;
 #[derive(Debug, Serialize, Deserialize)]
 struct Contents {
     /// The commits that the pack has with their whole history, including those of the branches.
-    commits: Vec<String>,
+    commits: Vec<CommitId>,
     /// The replica's branches. The log forgets old tasks, whose unmerged branches are only here.
     branches: Refs,
 }
@@ -41,9 +42,9 @@ impl Replica {
     /// written.
     pub fn write_archive(
         &self,
-        commits: &[String],
+        commits: &[CommitId],
         to: &mut File,
-    ) -> Result<Vec<String>, GitError> {
+    ) -> Result<Vec<CommitId>, GitError> {
         check_space(&self.folder, self.stored_bytes())?;
         let mut branches = self.refs()?;
         let missing = self.missing_given(&branches, commits)?;

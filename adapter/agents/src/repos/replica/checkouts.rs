@@ -10,6 +10,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use nexus_git::{Git, GitError, at, quoted};
+use nexus_ids::CommitId;
 use nexus_rt::no_follow::Folder;
 
 use super::packs::{haves, revisions};
@@ -22,7 +23,7 @@ impl Replica {
     /// # Errors
     /// If the clone lacks the commit or a part of its history, borrows objects from another
     /// replica, or as for [`Self::receive`].
-    pub fn import(&self, clone: &Path, commit: &str) -> Result<(), GitError> {
+    pub fn import(&self, clone: &Path, commit: &CommitId) -> Result<(), GitError> {
         let commits = self.keep(&[commit.to_owned()])?;
         if commits.is_empty() {
             return Ok(());
@@ -48,7 +49,7 @@ impl Replica {
     ///
     /// # Errors
     /// If that `.git` lacks the commit or contains links, or as for [`Self::receive`].
-    pub fn import_own(&self, workspace: &Path, commit: &str) -> Result<(), GitError> {
+    pub fn import_own(&self, workspace: &Path, commit: &CommitId) -> Result<(), GitError> {
         let commits = self.keep(&[commit.to_owned()])?;
         if commits.is_empty() {
             return Ok(());
@@ -73,7 +74,7 @@ impl Replica {
         git.env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(objects))
     }
 
-    fn receive_from(&self, git: &Git, commits: &[String]) -> Result<Incoming, GitError> {
+    fn receive_from(&self, git: &Git, commits: &[CommitId]) -> Result<Incoming, GitError> {
         let haves = haves(&self.refs()?);
         self.pack(git, commits, &haves, |pack| self.receive(commits, pack))
     }
@@ -113,11 +114,11 @@ impl Replica {
     ///
     /// # Errors
     /// If the commit is not here, or the clone cannot be written.
-    pub fn export(&self, checkout: &Path, commit: &str) -> Result<(), GitError> {
+    pub fn export(&self, checkout: &Path, commit: &CommitId) -> Result<(), GitError> {
         let common = common_folder(checkout)?;
         let tips = Git::unconfined(checkout).text(&["for-each-ref", "--format=%(objectname)"])?;
-        let tips: Vec<_> = tips.lines().map(str::to_owned).collect();
-        let revisions = revisions(&[check_id(commit)?.to_owned()], &tips);
+        let tips: Vec<_> = tips.lines().map(CommitId::from).collect();
+        let revisions = revisions(&[check_id(commit)?.into()], &tips);
         let git = self
             .git()
             .env("GIT_OBJECT_DIRECTORY", common.join("objects"))

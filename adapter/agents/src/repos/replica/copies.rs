@@ -9,6 +9,7 @@ use std::fs;
 use std::path::Path;
 
 use nexus_git::{GitError, at};
+use nexus_ids::CommitId;
 use tempfile::TempDir;
 
 use super::{Replica, files_below};
@@ -24,7 +25,7 @@ impl Replica {
     ///
     /// # Errors
     /// If git fails.
-    pub fn branch_tips(&self) -> Result<BTreeSet<String>, GitError> {
+    pub fn branch_tips(&self) -> Result<BTreeSet<CommitId>, GitError> {
         let branches = self.refs()?.into_iter().filter(|(name, _)| name.starts_with("refs/heads/"));
         Ok(branches.map(|(_, commit)| commit).collect())
     }

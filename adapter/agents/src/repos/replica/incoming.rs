@@ -7,6 +7,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use nexus_git::{GitError, at, check_space, quoted};
+use nexus_ids::CommitId;
 use nexus_rt::disk::CHECK_INTERVAL_BYTES;
 use tempfile::TempDir;
 
@@ -20,7 +21,7 @@ pub(crate) const PACK_GIB_MAX: u64 = 4;
 pub struct Incoming {
     replica: Replica,
     quarantine: TempDir,
-    commits: Vec<String>,
+    commits: Vec<CommitId>,
     large_files: Vec<LargeFile>,
 }
 
@@ -32,7 +33,7 @@ impl Replica {
     /// fails.
     pub fn receive(
         &self,
-        commits: &[String],
+        commits: &[CommitId],
         pack: impl Read + Send,
     ) -> Result<Incoming, GitError> {
         self.receive_at_most(commits, pack, PACK_GIB_MAX << 30)
@@ -40,7 +41,7 @@ impl Replica {
 
     pub(super) fn receive_at_most(
         &self,
-        commits: &[String],
+        commits: &[CommitId],
         pack: impl Read + Send,
         bytes_max: u64,
     ) -> Result<Incoming, GitError> {

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use nexus_git::GitError;
+use nexus_ids::{CommitId, TaskId};
 
 use super::Replica;
 use super::refs::{RefUpdates, Refs};
@@ -28,9 +29,9 @@ const TASK_REFS: &str = "refs/nexus/tasks/";
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LoggedRefs {
     /// The target branch and its head.
-    pub target: Option<(String, String)>,
+    pub target: Option<(String, CommitId)>,
     /// The refs of tasks, by number. A task that has expired has an empty entry.
-    pub tasks: BTreeMap<u64, TaskRefs>,
+    pub tasks: BTreeMap<TaskId, TaskRefs>,
     /// True if any task without an entry has expired. Otherwise its refs stay as they are.
     pub has_all_tasks: bool,
 }
@@ -39,17 +40,17 @@ pub struct LoggedRefs {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TaskRefs {
     /// The commit from which it started.
-    pub base: Option<String>,
+    pub base: Option<CommitId>,
     /// The latest snapshot of its files.
-    pub checkpoint: Option<String>,
+    pub checkpoint: Option<CommitId>,
     /// The latest snapshot of its agent's session.
-    pub session: Option<String>,
+    pub session: Option<CommitId>,
     /// The submitted commit.
-    pub result: Option<String>,
+    pub result: Option<CommitId>,
     /// The commit of its branch: the result or the checkpoint.
-    pub tip: Option<String>,
+    pub tip: Option<CommitId>,
     /// The branches with rescued work, and their commits.
-    pub rescued: Vec<(String, String)>,
+    pub rescued: Vec<(String, CommitId)>,
 }
 
 impl LoggedRefs {
@@ -71,7 +72,7 @@ impl LoggedRefs {
 
     /// Returns whether these records decide about a ref of a task.
     fn covers(&self, name: &str) -> bool {
-        let is_target = |(branch, _): &(String, String)| name == format!("{BRANCHES}{branch}");
+        let is_target = |(branch, _): &(String, CommitId)| name == format!("{BRANCHES}{branch}");
         let is_listed = task_of(name).is_some_and(|task| self.tasks.contains_key(&task));
         is_task_ref(name)
             && (self.has_all_tasks || is_listed)
@@ -87,7 +88,7 @@ impl Replica {
     ///
     /// # Errors
     /// If git fails.
-    pub fn follow(&self, log: &LoggedRefs) -> Result<Vec<String>, GitError> {
+    pub fn follow(&self, log: &LoggedRefs) -> Result<Vec<CommitId>, GitError> {
         let (refs, wanted) = (self.refs()?, log.task_refs());
         let head = log.target.as_ref().map(|(_, head)| head);
         let commits: Vec<_> = wanted.values().chain(head).cloned().collect();
@@ -120,7 +121,12 @@ impl Replica {
     }
 
     /// Points `HEAD` to the target branch, and moves that if its head is here.
-    fn set_target(&self, refs: &Refs, branch: &str, head: Option<&String>) -> Result<(), GitError> {
+    fn set_target(
+        &self,
+        refs: &Refs,
+        branch: &str,
+        head: Option<&CommitId>,
+    ) -> Result<(), GitError> {
         let name = format!("{BRANCHES}{branch}");
         let current = fs::read_to_string(self.folder.join("HEAD")).unwrap_or_default();
         if current.trim_end().strip_prefix("ref: ") != Some(name.as_str()) {
@@ -147,7 +153,7 @@ pub(super) fn is_task_ref(name: &str) -> bool {
 }
 
 /// Returns the task that a ref belongs to.
-pub(super) fn task_of(name: &str) -> Option<u64> {
+pub(super) fn task_of(name: &str) -> Option<TaskId> {
     after_task_prefix(name)?.split(['/', '-']).next()?.parse().ok()
 }
 

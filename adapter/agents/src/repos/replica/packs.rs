@@ -9,6 +9,7 @@ use std::io::Write;
 use std::process::ChildStdout;
 
 use nexus_git::{Git, GitError, copy_output};
+use nexus_ids::CommitId;
 use serde::{Deserialize, Serialize};
 
 use super::log_refs::{is_target_branch, task_of};
@@ -24,11 +25,11 @@ const ANCESTOR_DISTANCES: [u32; 5] = [1, 4, 16, 64, 256];
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wanted {
     /// The commits that it lacks.
-    pub commits: Vec<String>,
+    pub commits: Vec<CommitId>,
     /// Complete commits that it has, the most similar first. Only an empty replica has none.
-    pub haves: Vec<String>,
+    pub haves: Vec<CommitId>,
     /// Ancestors of its head, the nearest first, for a sender that is behind it.
-    pub ancestors: Vec<String>,
+    pub ancestors: Vec<CommitId>,
 }
 
 impl Replica {
@@ -37,7 +38,7 @@ impl Replica {
     ///
     /// # Errors
     /// If an id is invalid, or git fails.
-    pub fn wanted(&self, commits: &[String]) -> Result<Wanted, GitError> {
+    pub fn wanted(&self, commits: &[CommitId]) -> Result<Wanted, GitError> {
         let commits = self.keep(commits)?;
         if commits.is_empty() {
             return Ok(Wanted::default());
@@ -69,8 +70,8 @@ impl Replica {
     pub(super) fn pack<T>(
         &self,
         git: &Git,
-        commits: &[String],
-        haves: &[String],
+        commits: &[CommitId],
+        haves: &[CommitId],
         read_pack: impl FnOnce(&mut ChildStdout) -> Result<T, GitError>,
     ) -> Result<T, GitError> {
         let mut arguments = vec!["pack-objects", "--revs", "--stdout", "-q", "--delta-base-offset"];
@@ -85,7 +86,7 @@ impl Replica {
 
 /// Returns the commits of refs, ordered by how likely they are to share objects with a new commit:
 /// the latest arrivals, then the target branch, then the newest tasks.
-pub(super) fn haves(refs: &Refs) -> Vec<String> {
+pub(super) fn haves(refs: &Refs) -> Vec<CommitId> {
     let (recent, mut others): (Vec<_>, Vec<_>) =
         refs.iter().partition(|(name, _)| name.starts_with(RECENT));
     others.sort_by_key(|(name, _)| task_of(name).map(Reverse));
@@ -95,7 +96,7 @@ pub(super) fn haves(refs: &Refs) -> Vec<String> {
 }
 
 /// Encodes the input of `--revs` or `--stdin`: the commits, without the history of `haves`.
-pub(super) fn revisions(commits: &[String], haves: &[String]) -> Vec<u8> {
+pub(super) fn revisions(commits: &[CommitId], haves: &[CommitId]) -> Vec<u8> {
     let excluded: Vec<_> = haves.iter().map(|commit| format!("^{commit}")).collect();
-    lines(commits.iter().chain(&excluded))
+    lines(commits.iter().map(|commit| &commit.0).chain(&excluded))
 }

@@ -5,8 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::ops::Deref;
 
 use nexus_git::{Git, GitError};
+use nexus_ids::CommitId;
 use nexus_rt::{Clock as _, SystemClock};
 
 use super::{Replica, check_id, files_below, lines, modified_seconds};
@@ -19,16 +21,16 @@ const RECENT_MAX: usize = 32;
 const STALE_LOCK_SECONDS: u64 = 60;
 
 /// Commits by the full name of their ref.
-pub(super) type Refs = BTreeMap<String, String>;
+pub(super) type Refs = BTreeMap<String, CommitId>;
 /// New values of refs; `None` deletes one.
-pub(super) type RefUpdates = BTreeMap<String, Option<String>>;
+pub(super) type RefUpdates = BTreeMap<String, Option<CommitId>>;
 
 impl Replica {
     /// Returns those of the commits that are not here with all of their history and trees.
     ///
     /// # Errors
     /// If an id is invalid, or git fails.
-    pub fn missing(&self, commits: &[String]) -> Result<Vec<String>, GitError> {
+    pub fn missing(&self, commits: &[CommitId]) -> Result<Vec<CommitId>, GitError> {
         self.missing_given(&self.refs()?, commits)
     }
 
@@ -36,7 +38,7 @@ impl Replica {
     ///
     /// # Errors
     /// If an id is invalid, or git fails.
-    pub fn keep(&self, commits: &[String]) -> Result<Vec<String>, GitError> {
+    pub fn keep(&self, commits: &[CommitId]) -> Result<Vec<CommitId>, GitError> {
         let refs = self.refs()?;
         let missing = self.missing_given(&refs, commits)?;
         let complete: Vec<_> = commits.iter().filter(|it| !missing.contains(it)).cloned().collect();
@@ -58,15 +60,15 @@ impl Replica {
         }
         let list = String::from_utf8_lossy(&result.output);
         let pairs = list.lines().filter_map(|line| line.split_once(' '));
-        Ok(pairs.map(|(name, commit)| (name.to_owned(), commit.to_owned())).collect())
+        Ok(pairs.map(|(name, commit)| (name.to_owned(), commit.into())).collect())
     }
 
     /// Like [`Self::missing`], for refs that have been read. It runs no git for their commits.
     pub(super) fn missing_given(
         &self,
         refs: &Refs,
-        commits: &[String],
-    ) -> Result<Vec<String>, GitError> {
+        commits: &[CommitId],
+    ) -> Result<Vec<CommitId>, GitError> {
         commits.iter().try_for_each(|commit| check_id(commit).map(drop))?;
         let tips: BTreeSet<_> = refs.values().collect();
         let others: BTreeSet<_> = commits.iter().filter(|it| !tips.contains(it)).cloned().collect();
@@ -84,14 +86,14 @@ impl Replica {
         Ok(missing)
     }
 
-    fn are_complete(&self, commits: &[String]) -> Result<bool, GitError> {
+    fn are_complete(&self, commits: &[CommitId]) -> Result<bool, GitError> {
         let walk = ["rev-list", "--objects", "--quiet", "--stdin", "--not", "--all"];
         Ok(self.git().try_run(&walk, &lines(commits), u64::MAX)?.code == Some(0))
     }
 
     /// Gives a ref to each of these complete commits that has none, and deletes the oldest such
     /// refs.
-    pub(super) fn add_recent(&self, refs: &Refs, commits: &[String]) -> Result<(), GitError> {
+    pub(super) fn add_recent(&self, refs: &Refs, commits: &[CommitId]) -> Result<(), GitError> {
         let tips: BTreeSet<_> = refs.values().collect();
         let new: Vec<_> = commits.iter().filter(|it| !tips.contains(it)).take(RECENT_MAX).collect();
         if new.is_empty() {
@@ -148,7 +150,10 @@ impl Replica {
 }
 
 /// Returns the ids of those revisions that exist as commits, in order. They may be incomplete.
-pub(super) fn existing_commits(git: &Git, revisions: &[String]) -> Result<Vec<String>, GitError> {
+pub(super) fn existing_commits(
+    git: &Git,
+    revisions: &[impl Deref<Target = str>],
+) -> Result<Vec<CommitId>, GitError> {
     if revisions.is_empty() {
         return Ok(Vec::new());
     }

@@ -2,6 +2,7 @@
 
 use std::io::Read as _;
 
+use nexus_ids::{CommitId, TaskId};
 use nexus_rt::{Clock as _, SystemClock, error_chain};
 use ring::digest::{SHA256, digest};
 use tempfile::TempDir;
@@ -13,7 +14,7 @@ use super::*;
 struct Fixture {
     root: TempDir,
     clone: PathBuf,
-    first: String,
+    first: CommitId,
     replica: Replica,
 }
 
@@ -27,7 +28,7 @@ impl Fixture {
         isolated(root.path()).run(&["init", "-q", format, "clone"]).unwrap();
         let clone = root.path().join("clone");
         let first = commit_in(&clone, None, &[("a.txt", b"one\n")]);
-        let replica = Replica::open(&root.path().join("one.git"), &first).unwrap();
+        let replica = Replica::open(&root.path().join("one.git"), &first.as_str().into()).unwrap();
         replica.import(&clone, &first).unwrap();
         Self { root, clone, first, replica }
     }
@@ -37,7 +38,7 @@ impl Fixture {
     }
 
     /// Commits files in the clone, and imports the commit.
-    fn commit(&self, parent: &str, files: &[(&str, &[u8])]) -> String {
+    fn commit(&self, parent: &CommitId, files: &[(&str, &[u8])]) -> CommitId {
         let commit = commit_in(&self.clone, Some(parent), files);
         self.replica.import(&self.clone, &commit).unwrap();
         commit
@@ -53,35 +54,37 @@ impl Fixture {
     }
 
     /// Writes a commit whose tree has one entry, and whose author has this time zone.
-    fn raw_commit(&self, entry: &str, zone: &str) -> String {
+    fn raw_commit(&self, entry: &str, zone: &str) -> CommitId {
         let blob = self.object("blob", b"text");
         let byte = |at: usize| u8::from_str_radix(&blob[at..at + 2], 16).unwrap();
         let id: Vec<_> = (0..blob.len()).step_by(2).map(byte).collect();
         let tree = self.object("tree", &[entry.as_bytes(), b"\0", &id].concat());
         let people = format!("author a <a@b> 1 {zone}\ncommitter a <a@b> 1 +0000");
-        self.object("commit", format!("tree {tree}\n{people}\n\nold\n").as_bytes())
+        CommitId(self.object("commit", format!("tree {tree}\n{people}\n\nold\n").as_bytes()))
     }
 
     fn second_replica(&self) -> Replica {
-        Replica::open(&self.root.path().join("two.git"), &self.first).unwrap()
+        Replica::open(&self.root.path().join("two.git"), &self.first.as_str().into()).unwrap()
     }
 
-    fn pack_for(&self, receiver: &Replica, commit: &str) -> Vec<u8> {
+    fn pack_for(&self, receiver: &Replica, commit: &CommitId) -> Vec<u8> {
         let mut pack = Vec::new();
-        self.replica.write_pack(&receiver.wanted(&[commit.into()]).unwrap(), &mut pack).unwrap();
+        self.replica
+            .write_pack(&receiver.wanted(std::slice::from_ref(commit)).unwrap(), &mut pack)
+            .unwrap();
         pack
     }
 
     /// Sends a commit to another replica, and returns the size of the pack.
-    fn send(&self, receiver: &Replica, commit: &str) -> usize {
+    fn send(&self, receiver: &Replica, commit: &CommitId) -> usize {
         let pack = self.pack_for(receiver, commit);
-        receiver.receive(&[commit.into()], pack.as_slice()).unwrap().accept().unwrap();
+        receiver.receive(std::slice::from_ref(commit), pack.as_slice()).unwrap().accept().unwrap();
         assert!(receiver.has(commit).unwrap());
         pack.len()
     }
 
     /// Commits a Git LFS pointer, with this content in the clone's storage.
-    fn commit_large_file(&self, content: &[u8], stored: &[u8]) -> (String, PathBuf) {
+    fn commit_large_file(&self, content: &[u8], stored: &[u8]) -> (CommitId, PathBuf) {
         let id: String =
             digest(&SHA256, content).as_ref().iter().map(|it| format!("{it:02x}")).collect();
         let path = Path::new("lfs/objects").join(&id[..2]).join(&id[2..4]).join(&id);
@@ -100,8 +103,8 @@ impl Fixture {
         self.replica.update_refs(&recent.map(|name| (name, None)).collect()).unwrap();
     }
 
-    fn log(&self, head: &str, tasks: &[(u64, &str)]) -> LoggedRefs {
-        let refs = |result: &str| TaskRefs {
+    fn log(&self, head: &CommitId, tasks: &[(u64, &CommitId)]) -> LoggedRefs {
+        let refs = |result: &CommitId| TaskRefs {
             base: Some(self.first.clone()),
             result: Some(result.to_owned()),
             tip: Some(result.to_owned()),
@@ -109,7 +112,7 @@ impl Fixture {
         };
         LoggedRefs {
             target: Some(("trunk".to_owned(), head.to_owned())),
-            tasks: tasks.iter().map(|(task, result)| (*task, refs(result))).collect(),
+            tasks: tasks.iter().map(|(task, result)| (TaskId(*task), refs(result))).collect(),
             has_all_tasks: true,
         }
     }
@@ -122,7 +125,7 @@ impl Fixture {
     }
 }
 
-fn commit_in(clone: &Path, parent: Option<&str>, files: &[(&str, &[u8])]) -> String {
+fn commit_in(clone: &Path, parent: Option<&CommitId>, files: &[(&str, &[u8])]) -> CommitId {
     let git = isolated(clone);
     if let Some(parent) = parent {
         git.run(&["checkout", "-q", "--detach", parent]).unwrap();
@@ -132,7 +135,7 @@ fn commit_in(clone: &Path, parent: Option<&str>, files: &[(&str, &[u8])]) -> Str
     }
     git.run(&["add", "--all"]).unwrap();
     git.run(&["commit", "-q", "-m", "change"]).unwrap();
-    git.text(&["rev-parse", "HEAD"]).unwrap()
+    CommitId(git.text(&["rev-parse", "HEAD"]).unwrap())
 }
 
 /// Returns bytes that do not compress.
@@ -157,10 +160,10 @@ fn queries_work_with_both_hash_algorithms() {
         assert_eq!(replica.read_file(&left, "a [*].txt", 5).unwrap().unwrap(), b"left\n");
         assert_eq!(replica.read_file(&left, "b.txt", 5).unwrap(), None);
         assert!(matches!(replica.read_file(&left, "a.txt", 3), Err(GitError::Rejected(_))));
-        let unknown = "1".repeat(first.len());
+        let unknown = CommitId("1".repeat(first.len()));
         assert!(!replica.has(&unknown).unwrap());
         assert!(replica.is_ancestor(&unknown, &left).is_err());
-        assert!(matches!(replica.has("--all"), Err(GitError::Rejected(_))));
+        assert!(matches!(replica.has(&"--all".into()), Err(GitError::Rejected(_))));
     }
 }
 
@@ -249,7 +252,7 @@ fn import_takes_no_objects_from_another_replica() {
 fn import_from_an_agent_takes_large_files_only_from_its_own_folder() {
     let fixture = Fixture::new();
     let (own, elsewhere) = (fixture.clone.join(".git/lfs"), fixture.root.path().join("private"));
-    let is_imported = |(commit, path): (String, PathBuf)| {
+    let is_imported = |(commit, path): (CommitId, PathBuf)| {
         fixture.replica.import_own(&fixture.clone, &commit).unwrap();
         fixture.replica.folder.join(path).exists()
     };
@@ -331,7 +334,7 @@ fn refs_follow_the_log_and_unmerged_branches_stay() {
     let (replica, first) = (&fixture.replica, &fixture.first);
     let landed = fixture.commit(first, &[("b.txt", b"landed\n")]);
     let cancelled = fixture.commit(first, &[("c.txt", b"cancelled\n")]);
-    let absent = "1".repeat(40);
+    let absent = CommitId("1".repeat(40));
     let log = fixture.log(first, &[(1, &landed), (2, &cancelled), (3, &absent)]);
     assert_eq!(replica.follow(&log).unwrap(), [absent]);
     let branches = ["HEAD", "refs/heads/task/1", "refs/heads/task/2", "refs/heads/trunk"];
@@ -404,11 +407,11 @@ fn archive_has_branches_and_large_files_but_no_sessions() {
     fixture.replica.import(&fixture.clone, &head).unwrap();
     let [expired, checkpoint, session] = ["expired", "checkpoint", "session"]
         .map(|name| fixture.commit(&fixture.first, &[(name, b"text")]));
-    let mut log = fixture.log(&head, &[(1, expired.as_str())]);
-    log.tasks.insert(2, TaskRefs { session: Some(session.clone()), ..TaskRefs::default() });
+    let mut log = fixture.log(&head, &[(1, &expired)]);
+    log.tasks.insert(TaskId(2), TaskRefs { session: Some(session.clone()), ..TaskRefs::default() });
     fixture.replica.follow(&log).unwrap();
     let (path, absent) = (fixture.root.path().join("archive"), "0123456789".repeat(4));
-    let commits = [checkpoint.clone(), absent.clone()];
+    let commits = [checkpoint.clone(), CommitId(absent.clone())];
     let left_out = fixture.replica.write_archive(&commits, &mut File::create(&path).unwrap());
     assert_eq!(left_out.unwrap(), [absent]);
 

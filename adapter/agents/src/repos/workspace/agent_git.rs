@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_git::preserve::is_folder;
 use nexus_git::{Checkout, Git, GitError, at, files, quoted};
+use nexus_ids::CommitId;
 
 use super::private_git::{self, PrivateGit};
 use crate::repos::OwnerClone;
@@ -37,7 +38,7 @@ pub(super) struct AgentGit<'a>(pub(super) &'a PrivateGit);
 
 impl AgentGit<'_> {
     /// Creates or repairs the git directory. It borrows the same objects as the node's.
-    pub(super) fn init(self, owner: &OwnerClone, commit: &str) -> Result<(), GitError> {
+    pub(super) fn init(self, owner: &OwnerClone, commit: &CommitId) -> Result<(), GitError> {
         let directory = self.directory();
         if !is_folder(&directory) {
             files::remove(&directory)?;
@@ -85,12 +86,12 @@ impl AgentGit<'_> {
     }
 
     /// Sets `HEAD`, on a branch or detached, with no merge in progress.
-    pub(super) fn set_head(self, branch: Option<&str>, commit: &str) -> Result<(), GitError> {
+    pub(super) fn set_head(self, branch: Option<&str>, commit: &CommitId) -> Result<(), GitError> {
         private_git::set_head(&self.directory(), branch, commit)
     }
 
     /// Marks a merge of this commit as in progress.
-    pub(super) fn set_merge(self, commit: &str) -> Result<(), GitError> {
+    pub(super) fn set_merge(self, commit: &CommitId) -> Result<(), GitError> {
         self.write("MERGE_MSG", "Merge the target branch")?;
         self.write("MERGE_HEAD", commit)
     }
@@ -105,17 +106,17 @@ impl AgentGit<'_> {
     }
 
     /// Returns the object id in the first line of a file such as `MERGE_HEAD`.
-    pub(super) fn id_in(self, name: &str) -> Option<String> {
+    pub(super) fn id_in(self, name: &str) -> Option<CommitId> {
         let bytes = files::read(&self.directory().join(name), REFERENCE_BYTES_MAX)?;
         let id = str::from_utf8(&bytes).ok()?.lines().next()?;
-        id.bytes().all(|byte| byte.is_ascii_hexdigit()).then(|| id.to_owned())
+        id.bytes().all(|byte| byte.is_ascii_hexdigit()).then(|| id.into())
     }
 
     /// Returns whether the git directory may have commits, stashes or staged content that `saved`
     /// lacks. The target branch does not count.
     pub(super) fn has_unsaved_work(
         self,
-        saved: &str,
+        saved: &CommitId,
         target: Option<&str>,
     ) -> Result<bool, GitError> {
         let Some(git) = self.open()? else { return Ok(files::exists(&self.directory())) };
@@ -127,11 +128,11 @@ impl AgentGit<'_> {
                 return Ok(true);
             }
         }
-        let staged = |commit: &str| {
+        let staged = |commit: &CommitId| {
             let compare = ["diff-index", "--cached", "-z", "--name-only", "--diff-filter=AMT"];
             git.paths(&[&compare[..], &["--ignore-submodules=all", commit, "--"]].concat())
         };
-        match staged("HEAD").and_then(|new| Ok(!new.is_disjoint(&staged(saved)?))) {
+        match staged(&"HEAD".into()).and_then(|new| Ok(!new.is_disjoint(&staged(saved)?))) {
             Err(error) if !error.is_transient() => Ok(true),
             result => result,
         }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use nexus_git::index::Change;
 use nexus_git::{GitError, at, check_space, files, index, records};
+use nexus_ids::CommitId;
 use nexus_rt::disk::Space;
 
 use super::history::History;
@@ -26,7 +27,7 @@ impl Workspace {
     ///
     /// # Errors
     /// If the replica lacks the commit, the folder has other files, or git fails.
-    pub fn create(&self, branch: &str, base: &str) -> Result<Vec<String>, GitError> {
+    pub fn create(&self, branch: &str, base: &CommitId) -> Result<Vec<String>, GitError> {
         let _lock = self.lock()?;
         if self.exists() {
             return Ok(Vec::new());
@@ -42,12 +43,12 @@ impl Workspace {
     pub fn restore(
         &self,
         branch: &str,
-        base: &str,
-        snapshot: &str,
+        base: &CommitId,
+        snapshot: &CommitId,
     ) -> Result<Vec<String>, GitError> {
         let _lock = self.lock()?;
         if self.exists() {
-            if self.private.required(Record::Saved)? == snapshot {
+            if self.private.commit(Record::Saved)? == *snapshot {
                 return Ok(Vec::new());
             }
             return Err(self.refused("the workspace exists: remove it before restoring another"));
@@ -61,7 +62,7 @@ impl Workspace {
     ///
     /// # Errors
     /// If the replica lacks the commit, or git fails.
-    pub fn reset(&self, commit: &str) -> Result<Vec<String>, GitError> {
+    pub fn reset(&self, commit: &CommitId) -> Result<Vec<String>, GitError> {
         let _lock = self.lock()?;
         let _commands = self.exclude_commands()?;
         if !self.exists() {
@@ -86,15 +87,15 @@ impl Workspace {
     pub fn complete_submodules(&self) -> Result<Vec<MissingSubmodule>, GitError> {
         let _lock = self.open()?;
         let _commands = self.exclude_commands()?;
-        submodules::complete(&self.private, &self.owner, &self.private.required(Record::Base)?)
+        submodules::complete(&self.private, &self.owner, &self.private.commit(Record::Base)?)
     }
 
     /// Creates the workspace from nothing, with the files of `commit`.
     fn build(
         &self,
         branch: &str,
-        base: &str,
-        commit: &str,
+        base: &CommitId,
+        commit: &CommitId,
         history: &History,
     ) -> Result<Vec<String>, GitError> {
         self.check_commit(base)?;
@@ -115,7 +116,7 @@ impl Workspace {
         notes.extend(self.restore_other_work(history)?);
         if let Some(merge) = &history.merge {
             self.agent().set_merge(merge)?;
-        } else if history.head != commit {
+        } else if history.head != *commit {
             self.unstage(&history.head, commit)?;
         }
         if let Some(rebased) = &history.rebased {
@@ -133,7 +134,7 @@ impl Workspace {
     }
 
     /// Fails if the files of a commit would use the disk's reserve.
-    fn check_space_for(&self, commit: &str) -> Result<(), GitError> {
+    fn check_space_for(&self, commit: &CommitId) -> Result<(), GitError> {
         if Space::of(self.folder()).is_none_or(|space| space.usable_bytes() >= AMPLE_BYTES) {
             return Ok(());
         }
@@ -165,7 +166,7 @@ impl Workspace {
     }
 
     /// Adds the content that a checkout of `commit` lacks.
-    fn add_local_content(&self, commit: &str) -> Result<Vec<String>, GitError> {
+    fn add_local_content(&self, commit: &CommitId) -> Result<Vec<String>, GitError> {
         let mut notes = Vec::from_iter(lfs::fill(&self.private, &self.owner, commit)?);
         notes.extend(submodules::update(&self.private, &self.owner, true)?);
         notes.extend(self.copy_included()?);
@@ -174,7 +175,7 @@ impl Workspace {
 
     /// Shows the agent a snapshot's changes as not staged. Submodules and ignored files stay
     /// staged, because only the index says that they belong to the work.
-    fn unstage(&self, head: &str, snapshot: &str) -> Result<(), GitError> {
+    fn unstage(&self, head: &CommitId, snapshot: &CommitId) -> Result<(), GitError> {
         let (git, index) = self.private.git().with_index(Some(&self.private.index()))?;
         let changes = index::changes(&git, head, snapshot)?;
         let added = changes.iter().filter(|change| change.old.is_none()).map(|change| &change.path);

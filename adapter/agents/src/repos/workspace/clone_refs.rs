@@ -3,13 +3,14 @@
 use std::fs;
 
 use nexus_git::{GitError, at, quoted};
+use nexus_ids::CommitId;
 
 use super::Workspace;
 use crate::sandbox::without_credentials;
 
 impl Workspace {
     /// Copies the owner's tags of `commit` and its ancestors into the agent's new git directory.
-    pub(super) fn copy_clone_refs(&self, commit: &str) -> Result<(), GitError> {
+    pub(super) fn copy_clone_refs(&self, commit: &CommitId) -> Result<(), GitError> {
         let (agent, objects) = (self.agent(), self.private.directory.join("objects"));
         let owner = self.owner.git().env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(&objects));
         if let Some(url) = owner.line(&["config", "--get", "remote.origin.url"])? {

@@ -4,6 +4,7 @@ use std::fs;
 
 use nexus_git::snapshot::Differences;
 use nexus_git::{Git, GitError, at, files, index, listed, scratch_folder};
+use nexus_ids::CommitId;
 
 use super::Workspace;
 use super::hooks::Hooked;
@@ -24,9 +25,9 @@ pub enum Committed {
     /// The files are committed.
     Done {
         /// The commit's parent: the task's base, or a newer head that was merged.
-        base: String,
+        base: CommitId,
         /// The commit, which is in the replica. It equals `base` if nothing changed.
-        commit: String,
+        commit: CommitId,
         /// Sentences on content that the commit lacks.
         notes: Vec<String>,
     },
@@ -42,8 +43,8 @@ impl Workspace {
     /// If the workspace does not exist, signing fails, or git fails for another reason.
     pub fn commit<'a>(
         &self,
-        base: &str,
-        head: &str,
+        base: &CommitId,
+        head: &CommitId,
         message: impl Into<Message<'a>>,
     ) -> Result<Committed, GitError> {
         let _lock = self.open()?;
@@ -71,7 +72,7 @@ impl Workspace {
         let mut notes = Vec::new();
         if !index::changes(&git, &parent, &tree)?.is_empty() {
             // The base may have dependencies that the head lacks. They must stay ancestors.
-            if parent != base && !self.replica.is_ancestor(base, &parent)? {
+            if parent != *base && !self.replica.is_ancestor(base, &parent)? {
                 files::write(
                     &self.private.directory,
                     "MERGE_HEAD",
@@ -91,7 +92,7 @@ impl Workspace {
                 return Ok(Committed::Refused(why));
             }
         }
-        let commit = git.text(&["rev-parse", "--verify", "HEAD"])?;
+        let commit = CommitId(git.text(&["rev-parse", "--verify", "HEAD"])?);
         if let Some(why) = self.find_fault(&parent, &commit)? {
             return Ok(Committed::Refused(why));
         }
@@ -122,7 +123,7 @@ impl Workspace {
     fn left_out(&self) -> Result<Differences, GitError> {
         let git = self.private.git();
         git.line(&["update-index", "-q", "--ignore-submodules", "--refresh"])?;
-        let base = self.private.required(Record::Base)?;
+        let base = self.private.commit(Record::Base)?;
         Ok(Differences::find(&git, &base)?.without(&self.included()?))
     }
 
@@ -164,7 +165,7 @@ impl Workspace {
     }
 
     /// Returns why a commit must not leave this machine, or why other machines would refuse it.
-    fn find_fault(&self, parent: &str, commit: &str) -> Result<Option<String>, GitError> {
+    fn find_fault(&self, parent: &CommitId, commit: &CommitId) -> Result<Option<String>, GitError> {
         let (git, included) = (self.private.git(), self.included()?);
         let changes = index::changes(&git, parent, commit)?;
         let mut paths = changes.iter().map(|change| &change.path);

@@ -1,6 +1,7 @@
 //! Reads where the agent's git stands, and copies the agent's commits into the replica.
 
 use nexus_git::{Git, GitError};
+use nexus_ids::CommitId;
 
 use super::Workspace;
 
@@ -17,11 +18,11 @@ const OPERATIONS: [(&str, &str); 6] = [
 /// The commits on which a workspace's files build.
 #[derive(Debug)]
 pub(super) struct History {
-    pub(super) head: String,
+    pub(super) head: CommitId,
     /// The other side of a merge in progress.
-    pub(super) merge: Option<String>,
+    pub(super) merge: Option<CommitId>,
     /// The tip from before a rebase in progress.
-    pub(super) rebased: Option<String>,
+    pub(super) rebased: Option<CommitId>,
     /// The lines of a snapshot's message that describe stashes and branches.
     pub(super) other_work: String,
     /// Reads these commits, which the replica may lack; `None` if the agent's git is broken.
@@ -30,7 +31,7 @@ pub(super) struct History {
 
 impl History {
     /// Returns a history with nothing in progress.
-    pub(super) fn at(head: &str) -> Self {
+    pub(super) fn at(head: &CommitId) -> Self {
         Self {
             head: head.to_owned(),
             merge: None,
@@ -41,27 +42,28 @@ impl History {
     }
 
     /// Returns `HEAD`, and the other side of a merge in progress.
-    pub(super) fn tips(&self) -> Vec<&str> {
-        std::iter::once(self.head.as_str()).chain(self.merge.as_deref()).collect()
+    pub(super) fn tips(&self) -> Vec<&CommitId> {
+        std::iter::once(&self.head).chain(&self.merge).collect()
     }
 }
 
 impl Workspace {
     /// Reads the agent's history. If the agent has broken its git, the files build on `base`.
-    pub(super) fn history(&self, base: &str) -> Result<History, GitError> {
+    pub(super) fn history(&self, base: &CommitId) -> Result<History, GitError> {
         let agent = self.agent();
         let Some(git) = agent.open()? else { return Ok(History::at(base)) };
-        let resolve = |name: Option<String>| match name {
-            Some(name) => {
-                git.line(&["rev-parse", "--verify", "--quiet", &format!("{name}^{{commit}}")])
-            }
+        let resolve = |name: Option<&str>| match name {
+            Some(name) => git
+                .line(&["rev-parse", "--verify", "--quiet", &format!("{name}^{{commit}}")])
+                .map(|id| id.map(CommitId)),
             None => Ok(None),
         };
-        let head = resolve(Some("HEAD".to_owned()))?.unwrap_or_else(|| base.to_owned());
-        let merge = resolve(agent.id_in("MERGE_HEAD"))?.filter(|merge| *merge != head);
+        let head = resolve(Some("HEAD"))?.unwrap_or_else(|| base.to_owned());
+        let merge = resolve(agent.id_in("MERGE_HEAD").as_deref())?.filter(|merge| *merge != head);
         let rebased = agent.id_in("rebase-merge/orig-head");
-        let rebased = resolve(rebased.or_else(|| agent.id_in("rebase-apply/orig-head")))?
-            .filter(|tip| *tip != head && Some(tip) != merge.as_ref());
+        let rebased =
+            resolve(rebased.or_else(|| agent.id_in("rebase-apply/orig-head")).as_deref())?
+                .filter(|tip| *tip != head && Some(tip) != merge.as_ref());
         Ok(History { merge, rebased, git: Some(git), ..History::at(&head) })
     }
 
@@ -74,18 +76,22 @@ impl Workspace {
     pub(super) fn merged_base(
         &self,
         history: &History,
-        base: &str,
-        head: &str,
-    ) -> Result<String, GitError> {
+        base: &CommitId,
+        head: &CommitId,
+    ) -> Result<CommitId, GitError> {
         let tips = history.tips();
         let found = match &history.git {
-            Some(git) if tips != [base] => {
-                git.line(&[&["merge-base", head], &tips[..]].concat())?
-            }
+            Some(git) if tips != [base] => git.line(
+                &[
+                    &["merge-base", head],
+                    &tips.iter().map(|tip| tip.as_str()).collect::<Vec<_>>()[..],
+                ]
+                .concat(),
+            )?,
             Some(_) | None => None,
         };
         // The agent can forge its objects, so the replica has to confirm the answer.
-        if let Some(found) = found.filter(|found| found != base)
+        if let Some(found) = found.map(CommitId).filter(|found| found != base)
             && self.replica.has(&found)?
             && self.replica.is_ancestor(&found, head)?
             && !self.replica.is_ancestor(&found, base)?
@@ -100,22 +106,27 @@ impl Workspace {
     pub(super) fn import_history(
         &self,
         history: &History,
-        base: &str,
+        base: &CommitId,
     ) -> Result<History, GitError> {
-        let import = |commit: Option<&String>| -> Result<Option<String>, GitError> {
+        let import = |commit: Option<&CommitId>| -> Result<Option<CommitId>, GitError> {
             match commit.zip(history.git.as_ref()) {
                 Some((commit, git)) if self.import(git, commit, base)? => Ok(Some(commit.clone())),
                 Some(_) | None => Ok(None),
             }
         };
         let head = import(Some(&history.head))?.unwrap_or_else(|| base.to_owned());
-        let other = |commit: &String| *commit != head;
+        let other = |commit: &CommitId| *commit != head;
         let merge = import(history.merge.as_ref())?.filter(other);
         let rebased = import(history.rebased.as_ref())?.filter(other);
         Ok(History { merge, rebased, ..History::at(&head) })
     }
 
-    pub(super) fn import(&self, git: &Git, commit: &str, base: &str) -> Result<bool, GitError> {
+    pub(super) fn import(
+        &self,
+        git: &Git,
+        commit: &CommitId,
+        base: &CommitId,
+    ) -> Result<bool, GitError> {
         if commit == base || self.replica.has(commit)? {
             return Ok(true);
         }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use nexus_git::{GitError, at, capture, files};
+use nexus_ids::CommitId;
 
 use super::Workspace;
 use super::agent_git::AgentGit;
@@ -54,7 +55,7 @@ pub(super) enum Hooked {
 
 impl Workspace {
     /// Runs the hooks, if there are any, for a commit of the node's index on top of `parent`.
-    pub(super) fn run_hooks(&self, parent: &str, message: String) -> Result<Hooked, GitError> {
+    pub(super) fn run_hooks(&self, parent: &CommitId, message: String) -> Result<Hooked, GitError> {
         let configured = self.owner.hooks_setting()?;
         let owners = Some(self.owner.root().join(&configured)).filter(|hooks| hooks.is_dir());
         let hooks = owners.clone().unwrap_or_else(|| self.folder().join(&configured));
@@ -75,7 +76,7 @@ impl Workspace {
     }
 
     /// Creates the temporary git directory in `scratch`, and a place that has it.
-    fn prepare_hooks(&self, scratch: &Path, parent: &str) -> Result<Started, GitError> {
+    fn prepare_hooks(&self, scratch: &Path, parent: &CommitId) -> Result<Started, GitError> {
         let twin = PrivateGit { folder: scratch.to_owned(), ..self.private.clone() };
         let git = AgentGit(&twin);
         git.init(&self.owner, parent)?;
@@ -93,7 +94,7 @@ impl Workspace {
         instance: Started,
         hooks: &Path,
         message: &str,
-    ) -> Result<Result<String, String>, GitError> {
+    ) -> Result<Result<CommitId, String>, GitError> {
         let folder = self.folder().canonicalize().map_err(at(self.folder()))?;
         let mut command = instance.command("hooks", &folder, "/bin/sh".as_ref());
         command.args(["-c", SCRIPT, "sh", GIT_DIRECTORY]).arg(hooks).process_group(0);
@@ -112,14 +113,19 @@ impl Workspace {
             return Err(GitError::Run(io::Error::other(error)));
         }
         match result.code {
-            Some(0) => Ok(Ok(String::from_utf8_lossy(&result.output).trim().to_owned())),
+            Some(0) => Ok(Ok(String::from_utf8_lossy(&result.output).trim().into())),
             Some(NO_GIT) => Err(self.refused("commit hooks need git: add it to the image")),
             _ => Ok(Err(format!("a commit hook refused the commit:\n{}", result.errors))),
         }
     }
 
     /// Puts the tree of the container's commit into the node's index.
-    fn adopt(&self, scratch: &Path, commit: &str, parent: &str) -> Result<Hooked, GitError> {
+    fn adopt(
+        &self,
+        scratch: &Path,
+        commit: &CommitId,
+        parent: &CommitId,
+    ) -> Result<Hooked, GitError> {
         match self.replica.import_own(scratch, commit) {
             Err(error) if !error.is_transient() => {
                 return Ok(Hooked::Refused(format!("the commit is invalid: {error}")));

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_git::preserve::is_folder;
 use nexus_git::{Git, GitError, at, files, index, joined, listed, snapshot};
+use nexus_ids::CommitId;
 
 use super::private_git::{PrivateGit, Record};
 use super::{Workspace, removal};
@@ -83,7 +84,11 @@ impl Workspace {
     }
 
     /// Returns the paths that the `.gitignore` files of a commit ignore.
-    fn ignored_at(&self, commit: &str, names: &[&PathBuf]) -> Result<BTreeSet<PathBuf>, GitError> {
+    fn ignored_at(
+        &self,
+        commit: &CommitId,
+        names: &[&PathBuf],
+    ) -> Result<BTreeSet<PathBuf>, GitError> {
         let directory = self.private.directory.clone();
         let scratch = PrivateGit { folder: directory.join("nexus-ignores"), directory };
         files::remove(&scratch.folder)?;

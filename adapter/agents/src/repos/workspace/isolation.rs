@@ -13,6 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use nexus_git::{GitError, at, files, index};
+use nexus_ids::{CommitId, RepoId};
 
 use super::private_git::{PrivateGit, Record};
 use super::{Workspace, borrowed_folder, exports, is_state_folder, state_folder, submodules};
@@ -54,8 +55,8 @@ pub enum Isolation {
 
 /// Returns the repository's id and the recorded isolation, if a folder is a workspace. The folder's
 /// parent must be out of the reach of agents.
-pub fn workspace_isolation(folder: &Path) -> Option<(String, Isolation)> {
-    let repo = borrowed_folder(folder)?.parent()?.file_stem()?.to_str()?.to_owned();
+pub fn workspace_isolation(folder: &Path) -> Option<(RepoId, Isolation)> {
+    let repo = borrowed_folder(folder)?.parent()?.file_stem()?.to_str()?.into();
     let marker = state_folder(folder).join(MARKER);
     if !marker.exists() {
         return Some((repo, Isolation::Host));
@@ -96,7 +97,7 @@ impl Workspace {
             return Ok(executor);
         }
         // The workspace may have been created for the host.
-        self.configure(&self.private.required(Record::Base)?)?;
+        self.configure(&self.private.commit(Record::Base)?)?;
         self.add_mounts(executor)
     }
 
@@ -136,8 +137,8 @@ impl Workspace {
         executor.add_mount(Mount { source: folder.clone(), target: folder, is_writable: true });
         let mut needed = vec![(self.private.clone(), self.needed_objects()?)];
         for (_, submodule) in submodules::checked_out(&self.private)? {
-            let commit = submodule.required(Record::Saved)?;
-            needed.push((submodule, vec![commit]));
+            let commit = submodule.commit(Record::Saved)?;
+            needed.push((submodule, vec![commit.0]));
         }
         for (private, objects) in needed {
             let (source, target) = exports::export(&private, &self.replica, &objects)?;
@@ -148,16 +149,17 @@ impl Workspace {
 
     /// Returns the commits and the staged files to which the node has pointed the agent's git.
     fn needed_objects(&self) -> Result<Vec<String>, GitError> {
-        let (git, base) = (self.private.git(), self.private.required(Record::Base)?);
+        let (git, base) = (self.private.git(), self.private.commit(Record::Base)?);
         let mut needed = vec![self.private.required(Record::Saved)?];
         needed.push(git.text(&["rev-parse", "--verify", "HEAD"])?);
-        needed.extend(self.target()?.map(|(_, tip)| tip));
+        needed.extend(self.target()?.map(|(_, tip)| tip.0));
         // The agent could name any commit, but a session shares no history with the code.
-        let is_code = |id: &String| self.replica.merge_base(id, &base).is_ok_and(|it| it.is_some());
-        needed.extend(self.agent().id_in("MERGE_HEAD").filter(is_code));
+        let is_code =
+            |id: &CommitId| self.replica.merge_base(id, &base).is_ok_and(|it| it.is_some());
+        needed.extend(self.agent().id_in("MERGE_HEAD").filter(is_code).map(String::from));
         let staged = index::staged(&git)?.into_iter().filter_map(|change| change.new);
         needed.extend(staged.filter(|entry| !entry.is_gitlink()).map(|entry| entry.id));
-        needed.push(base);
+        needed.push(base.0);
         Ok(needed)
     }
 

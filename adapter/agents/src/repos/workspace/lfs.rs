@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use nexus_git::{GitError, files, joined, listed};
+use nexus_ids::CommitId;
 
 use super::private_git::PrivateGit;
 use crate::repos::{OwnerClone, lfs_objects};
@@ -17,7 +18,7 @@ const POINTER_BYTES_MAX: u64 = 1_024;
 pub(super) fn fill(
     private: &PrivateGit,
     owner: &OwnerClone,
-    commit: &str,
+    commit: &CommitId,
 ) -> Result<Option<String>, GitError> {
     let (git, storage) = (private.git(), private.directory.join("lfs"));
     let object_of = |name: &Path| {

@@ -9,6 +9,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
 use nexus_git::{Git, GitError, files, index, joined};
+use nexus_ids::CommitId;
 
 use super::Workspace;
 use super::history::History;
@@ -30,7 +31,7 @@ impl Workspace {
     pub(super) fn unresolved(
         &self,
         history: &History,
-        base: &str,
+        base: &CommitId,
         tree: &str,
     ) -> Result<Vec<PathBuf>, GitError> {
         let git = self.private.git();
@@ -72,13 +73,13 @@ impl Workspace {
 pub(super) fn before_first_merge(
     git: &Git,
     history: &History,
-    base: &str,
+    base: &CommitId,
 ) -> Result<Option<String>, GitError> {
     let list = ["rev-list", "--merges", "--first-parent", &history.head, "--not", base, "--"];
     let merges = git.line(&list)?.unwrap_or_default();
     Ok(match merges.lines().next_back() {
         Some(first) => Some(format!("{first}^")),
-        None => history.merge.as_ref().map(|_| history.head.clone()),
+        None => history.merge.as_ref().map(|_| history.head.to_string()),
     })
 }
 

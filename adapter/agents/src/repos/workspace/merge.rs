@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use nexus_git::{Git, GitError, index};
+use nexus_ids::CommitId;
 
 use super::private_git::Record;
 use super::{Workspace, lfs, submodules};
@@ -17,7 +18,7 @@ const MERGE_MESSAGE: &str = "Merge the target branch";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Merged {
     /// This commit, which is in the replica, contains both sides.
-    Commit(String),
+    Commit(CommitId),
     /// These files conflict. The workspace is as it was.
     Conflict(Vec<String>),
 }
@@ -28,12 +29,12 @@ impl Workspace {
     ///
     /// # Errors
     /// If the replica lacks the commit, signing fails, or git fails for another reason.
-    pub fn merge(&self, commit: &str, message: &str) -> Result<Merged, GitError> {
+    pub fn merge(&self, commit: &CommitId, message: &str) -> Result<Merged, GitError> {
         let _lock = self.open()?;
         let _commands = self.exclude_commands()?;
         self.check_commit(commit)?;
         let (branch, ours) =
-            (self.private.required(Record::Branch)?, self.private.required(Record::Base)?);
+            (self.private.required(Record::Branch)?, self.private.commit(Record::Base)?);
         self.configure(commit)?;
         self.private.set_head(&branch, &ours)?;
         let git = self.private.git_as_owner(&self.owner)?.0;
@@ -43,7 +44,7 @@ impl Workspace {
             lfs::fill(&self.private, &self.owner, &ours)?;
             return Ok(Merged::Conflict(names(conflicts?)));
         }
-        let merged = git.text(&["rev-parse", "--verify", "HEAD"])?;
+        let merged = CommitId(git.text(&["rev-parse", "--verify", "HEAD"])?);
         self.update_content(&merged)?;
         self.move_head(&branch, &merged)?;
         self.private.write(Record::Base, merged.as_bytes())?;
@@ -55,7 +56,7 @@ impl Workspace {
     ///
     /// # Errors
     /// If the replica lacks the commit, or git fails. The files then stay as they were.
-    pub fn start_merge(&self, head: &str) -> Result<Vec<String>, GitError> {
+    pub fn start_merge(&self, head: &CommitId) -> Result<Vec<String>, GitError> {
         let _lock = self.open()?;
         let _commands = self.exclude_commands()?;
         self.check_commit(head)?;
@@ -63,7 +64,7 @@ impl Workspace {
             return Ok(Vec::new());
         }
         self.configure(head)?;
-        let base = self.private.required(Record::Base)?;
+        let base = self.private.commit(Record::Base)?;
         let history = self.history(&base)?;
         let base = self.merged_base(&history, &base, head)?;
         let tree = self.stage(&base)?;
@@ -89,7 +90,9 @@ impl Workspace {
 
     /// Returns to the state before a [`Self::start_merge`] that did not finish, if there is one.
     pub(super) fn undo_interrupted_merge(&self) -> Result<(), GitError> {
-        let Some(ours) = self.private.text(Record::BeforeMerge)? else { return Ok(()) };
+        let Some(ours) = self.private.text(Record::BeforeMerge)?.map(CommitId) else {
+            return Ok(());
+        };
         // Staging first lets the reset delete the files that the merge had already added.
         self.stage(&ours)?;
         self.private.git().run(&["read-tree", "--reset", "-u", &ours])?;
@@ -98,7 +101,11 @@ impl Workspace {
         self.private.delete(Record::BeforeMerge)
     }
 
-    fn merge_for_agent(&self, ours: &str, head: &str) -> Result<BTreeSet<PathBuf>, GitError> {
+    fn merge_for_agent(
+        &self,
+        ours: &CommitId,
+        head: &CommitId,
+    ) -> Result<BTreeSet<PathBuf>, GitError> {
         let branch = self.private.required(Record::Branch)?;
         self.private.set_head(&branch, ours)?;
         let git = self.private.git().inherit(&["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"]);
@@ -112,7 +119,7 @@ impl Workspace {
             index::set_entries(&git, links.map(|(path, entry)| (path, Some(entry))), head)?;
         }
         self.update_content(head)?;
-        self.move_head(&branch, &git.text(&["rev-parse", "--verify", "HEAD"])?)?;
+        self.move_head(&branch, &CommitId(git.text(&["rev-parse", "--verify", "HEAD"])?))?;
         if !conflicts.is_empty() {
             self.agent().set_merge(head)?;
         }
@@ -120,7 +127,7 @@ impl Workspace {
     }
 
     /// Brings Git LFS files and submodules up to date with the index.
-    fn update_content(&self, commit: &str) -> Result<(), GitError> {
+    fn update_content(&self, commit: &CommitId) -> Result<(), GitError> {
         let mut notes = Vec::from_iter(lfs::fill(&self.private, &self.owner, commit)?);
         notes.extend(submodules::update(&self.private, &self.owner, false)?);
         for note in notes {
@@ -131,7 +138,7 @@ impl Workspace {
 }
 
 /// Runs `git merge`, and returns the files that conflict.
-fn run_merge(git: &Git, commit: &str, message: &str) -> Result<BTreeSet<PathBuf>, GitError> {
+fn run_merge(git: &Git, commit: &CommitId, message: &str) -> Result<BTreeSet<PathBuf>, GitError> {
     let message = format!("--message={}", message.replace('\0', ""));
     let merge = [
         "merge",

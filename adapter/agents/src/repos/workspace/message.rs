@@ -1,6 +1,7 @@
 //! The message of a task's result, which keeps what the agent wrote in its own commits.
 
 use nexus_git::GitError;
+use nexus_ids::CommitId;
 
 use super::Workspace;
 use super::history::History;
@@ -31,7 +32,7 @@ impl Workspace {
     pub(super) fn message(
         &self,
         history: &History,
-        [base, parent]: [&str; 2],
+        [base, parent]: [&CommitId; 2],
         start: Message<'_>,
     ) -> Result<String, GitError> {
         // A confined agent could point its git at another repository of the host, so only commits

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use nexus_git::{Entry, Git, GitError, index, joined};
+use nexus_ids::CommitId;
 
 use super::Workspace;
 use super::history::History;
@@ -28,7 +29,7 @@ impl Workspace {
     pub(super) fn record_one_sided(
         &self,
         history: &History,
-        [base, parent]: [&str; 2],
+        [base, parent]: [&CommitId; 2],
         tree: &str,
     ) -> Result<(), GitError> {
         let mut found: BTreeSet<_> = self.private.paths(Record::OneSided)?;

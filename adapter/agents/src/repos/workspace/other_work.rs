@@ -3,6 +3,7 @@
 //! A snapshot carries it to another machine, and a result names what it leaves out.
 
 use nexus_git::{Git, GitError, files};
+use nexus_ids::CommitId;
 
 use super::Workspace;
 use super::history::History;
@@ -25,7 +26,7 @@ const REFS_MAX: usize = 32;
 /// A stash or a branch.
 #[derive(Debug)]
 pub(super) struct Ref {
-    pub(super) commit: String,
+    pub(super) commit: CommitId,
     name: String,
 }
 
@@ -54,8 +55,8 @@ impl Workspace {
         let log = files::read(&self.agent().directory().join("logs/HEAD"), LOG_BYTES_MAX);
         for commit in abandoned_tips(&String::from_utf8_lossy(&log.unwrap_or_default())) {
             let name = format!("{LEFT_BEHIND}{commit:.7}");
-            if refs.iter().all(|known| known.name != name && known.commit != commit) {
-                refs.push(Ref { commit: commit.to_owned(), name });
+            if refs.iter().all(|known| known.name != name && known.commit.as_str() != commit) {
+                refs.push(Ref { commit: commit.into(), name });
             }
         }
         Ok(refs)
@@ -65,7 +66,7 @@ impl Workspace {
     pub(super) fn save_other_work(
         &self,
         history: &History,
-        base: &str,
+        base: &CommitId,
     ) -> Result<(Vec<Ref>, String), GitError> {
         let (mut saved, mut lines) = (Vec::new(), String::new());
         let Some(git) = &history.git else { return Ok((saved, lines)) };
@@ -116,7 +117,7 @@ impl Workspace {
                     git.text(&["log", "-1", "--format=%cn <%ce> %ct +0000%x09%s", &commit])?;
                 stashes.push(format!("{previous} {commit} {entry}"));
                 agent.write("logs/refs/stash", &stashes.join("\n"))?;
-                previous = commit;
+                previous = commit.0;
             }
         }
         if let Some(name) = lines(HEAD_LINE).next() {
@@ -130,13 +131,17 @@ impl Workspace {
 
     /// Prepares the agent's branches for a result that replaces its `HEAD`. Those that the result
     /// contains move to it, and the commits of the others stay reachable.
-    pub(super) fn settle_branches(&self, history: &History, result: &str) -> Result<(), GitError> {
+    pub(super) fn settle_branches(
+        &self,
+        history: &History,
+        result: &CommitId,
+    ) -> Result<(), GitError> {
         let Some(git) = &history.git else { return Ok(()) };
         let own = self.private.required(Record::Branch)?;
         let target = self.target()?.map(|(name, _)| name);
         for Ref { commit, name } in self.agent_refs(git)? {
             let Some(branch) = name.strip_prefix(BRANCHES) else { continue };
-            if history.tips().iter().any(|tip| *tip == commit || contains(git, tip, &commit)) {
+            if history.tips().iter().any(|tip| **tip == commit || contains(git, tip, &commit)) {
                 self.agent().write(&name, result)?;
             } else if branch == own
                 || Some(branch) == target.as_deref()
@@ -157,7 +162,7 @@ impl Workspace {
         let Some(git) = self.agent().open()? else { return Ok(Vec::new()) };
         let (stashes, mut branches): (Vec<_>, Vec<_>) =
             self.agent_refs(&git)?.into_iter().partition(|found| found.name == STASH);
-        branches.retain(|found| !contains(&git, "HEAD", &found.commit));
+        branches.retain(|found| !contains(&git, &"HEAD".into(), &found.commit));
         let mut names: Vec<_> = (0..stashes.len()).map(|at| format!("stash@{{{at}}}")).collect();
         names.extend(branches.iter().map(|found| found.name.replacen(BRANCHES, "the branch ", 1)));
         names.extend(self.has_worktrees().then(|| WORKTREE_FILES.to_owned()));
@@ -180,6 +185,6 @@ fn parse(line: &str) -> Option<Ref> {
     line.split_once(' ').map(|(commit, name)| Ref { commit: commit.into(), name: name.into() })
 }
 
-fn contains(git: &Git, tip: &str, commit: &str) -> bool {
+fn contains(git: &Git, tip: &CommitId, commit: &CommitId) -> bool {
     matches!(git.line(&["merge-base", "--is-ancestor", commit, tip]), Ok(Some(_)))
 }

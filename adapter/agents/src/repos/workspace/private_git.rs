@@ -8,6 +8,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use nexus_git::{Git, GitError, at, files, records};
+use nexus_ids::CommitId;
 
 use super::isolation;
 use crate::repos::OwnerClone;
@@ -107,7 +108,7 @@ impl PrivateGit {
         &self,
         owner: &OwnerClone,
         (objects, lfs): (&Path, &Path),
-        commit: &str,
+        commit: &CommitId,
     ) -> Result<(), GitError> {
         let directory = &self.directory;
         fs::create_dir_all(directory.join("refs")).map_err(at(directory))?;
@@ -167,7 +168,7 @@ impl PrivateGit {
     }
 
     /// Puts `HEAD` on a branch at this commit, with no merge in progress.
-    pub(super) fn set_head(&self, branch: &str, commit: &str) -> Result<(), GitError> {
+    pub(super) fn set_head(&self, branch: &str, commit: &CommitId) -> Result<(), GitError> {
         set_head(&self.directory, Some(branch), commit)
     }
 
@@ -202,6 +203,11 @@ impl PrivateGit {
         self.text(record)?.ok_or_else(|| at(&self.path(record))(ErrorKind::NotFound.into()))
     }
 
+    /// Returns a record that must exist, and names a commit.
+    pub(super) fn commit(&self, record: Record) -> Result<CommitId, GitError> {
+        self.required(record).map(CommitId)
+    }
+
     /// Returns a record of paths, each followed by a zero byte.
     pub(super) fn paths(&self, record: Record) -> Result<BTreeSet<PathBuf>, GitError> {
         let list = self.read(record)?.unwrap_or_default();
@@ -228,7 +234,7 @@ impl PrivateGit {
 }
 
 /// Returns the settings that describe a repository whose object ids are as long as `commit`.
-pub(super) fn format_config(commit: &str) -> &'static str {
+pub(super) fn format_config(commit: &CommitId) -> &'static str {
     if commit.len() == SHA256_ID_CHARS {
         "[core]\n\trepositoryformatversion = 1\n\tbare = false\n\
          [extensions]\n\tobjectformat = sha256\n"
@@ -254,7 +260,7 @@ pub(super) fn copy_local_files(owner: &OwnerClone, directory: &Path) -> Result<(
 pub(super) fn set_head(
     directory: &Path,
     branch: Option<&str>,
-    commit: &str,
+    commit: &CommitId,
 ) -> Result<(), GitError> {
     let mut head = format!("{commit}\n");
     if let Some(branch) = branch {

@@ -128,7 +128,7 @@ impl Workspace {
         aside: &mut SetAside,
     ) -> Result<(), GitError> {
         let (git, agent) = (private.git(), AgentGit(private));
-        let saved = private.required(Record::Saved)?;
+        let saved = private.commit(Record::Saved)?;
         if agent.has_unsaved_work(&saved, target)? {
             aside.copy(&agent.directory(), Path::new(".git"))?;
         }

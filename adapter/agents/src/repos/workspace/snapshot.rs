@@ -4,6 +4,7 @@
 //! merge or rebase in progress, and then its stashes and branches. Its message names their roles.
 
 use nexus_git::{GitError, index};
+use nexus_ids::CommitId;
 
 use super::Workspace;
 use super::history::History;
@@ -16,7 +17,7 @@ const MESSAGE: &str = "Save work in progress\n\nNexus-Parents:";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
     /// The commit, which is in the replica.
-    pub commit: String,
+    pub commit: CommitId,
     /// The files that the task has changed, without those that came from the target branch.
     pub changed: Vec<String>,
 }
@@ -28,7 +29,7 @@ impl Workspace {
     ///
     /// # Errors
     /// If the workspace does not exist, or git fails.
-    pub fn snapshot(&self, base: &str) -> Result<Snapshot, GitError> {
+    pub fn snapshot(&self, base: &CommitId) -> Result<Snapshot, GitError> {
         let _lock = self.open()?;
         let history = self.history(base)?;
         let target = if history.tips() == [base] { None } else { self.target()? };
@@ -43,12 +44,12 @@ impl Workspace {
             [("head", Some(&head)), ("merge", merge.as_ref()), ("rebase", rebased.as_ref())]
         {
             if let Some(commit) = commit {
-                parents.push(commit.as_str());
+                parents.push(commit);
                 message = format!("{message} {role}");
             }
         }
         let (refs, lines) = self.save_other_work(&history, &base)?;
-        for commit in refs.iter().map(|found| found.commit.as_str()) {
+        for commit in refs.iter().map(|found| &found.commit) {
             parents.extend((!parents.contains(&commit)).then_some(commit));
         }
         message += &lines;
@@ -60,7 +61,7 @@ impl Workspace {
     }
 
     /// Returns the history that a snapshot has saved. Any other commit is its own head.
-    pub(super) fn history_of_snapshot(&self, commit: &str) -> Result<History, GitError> {
+    pub(super) fn history_of_snapshot(&self, commit: &CommitId) -> Result<History, GitError> {
         let text = self.replica.git().text(&["cat-file", "commit", commit])?;
         let (header, message) = text.split_once("\n\n").unwrap_or_default();
         let fields = message.strip_prefix(MESSAGE).unwrap_or_default();
@@ -69,9 +70,9 @@ impl Workspace {
         let mut history = History { other_work: other_work.to_owned(), ..History::at(commit) };
         for (role, parent) in roles.split_whitespace().zip(parents.map(str::to_owned)) {
             match role {
-                "head" => history.head = parent,
-                "merge" => history.merge = Some(parent),
-                "rebase" => history.rebased = Some(parent),
+                "head" => history.head = CommitId(parent),
+                "merge" => history.merge = Some(CommitId(parent)),
+                "rebase" => history.rebased = Some(CommitId(parent)),
                 _ => {}
             }
         }
@@ -82,16 +83,20 @@ impl Workspace {
     pub(super) fn commit_tree(
         &self,
         tree: &str,
-        parents: &[&str],
+        parents: &[&CommitId],
         message: &str,
-    ) -> Result<String, GitError> {
+    ) -> Result<CommitId, GitError> {
         // With a date older than its parents, git would walk the whole history to transfer it.
         let git = self.private.git();
+        let parents: Vec<_> = parents.iter().map(|it| it.as_str()).collect();
         let dated =
-            git.text(&[&["rev-list", "--no-walk", "--timestamp"], parents, &["--"]].concat())?;
+            git.text(&[&["rev-list", "--no-walk", "--timestamp"], &parents[..], &["--"]].concat())?;
         let date = format!("@{} +0000", dated.split(' ').next().unwrap_or_default());
         let mut arguments = vec!["commit-tree", "-m", message, tree];
         arguments.extend(parents.iter().flat_map(|parent| ["-p", *parent]));
-        git.env("GIT_AUTHOR_DATE", &date).env("GIT_COMMITTER_DATE", date).text(&arguments)
+        git.env("GIT_AUTHOR_DATE", &date)
+            .env("GIT_COMMITTER_DATE", date)
+            .text(&arguments)
+            .map(CommitId)
     }
 }

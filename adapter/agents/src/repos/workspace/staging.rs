@@ -9,12 +9,13 @@ use std::path::{Path, PathBuf};
 use nexus_git::index::{changes, ignored, parse_changes, set_entries};
 use nexus_git::snapshot::{Differences, has_other_spelling, is_storable};
 use nexus_git::{Entry, Git, GitError, files, records};
+use nexus_ids::CommitId;
 
 use super::Workspace;
 
 impl Workspace {
     /// Updates the node's index from the files, and returns its tree.
-    pub(super) fn stage(&self, base: &str) -> Result<String, GitError> {
+    pub(super) fn stage(&self, base: &CommitId) -> Result<String, GitError> {
         match self.try_stage(base) {
             // A power cut damaged the index, or its objects were collected.
             Err(GitError::Failed { command, stderr })
@@ -28,7 +29,7 @@ impl Workspace {
         }
     }
 
-    fn try_stage(&self, base: &str) -> Result<String, GitError> {
+    fn try_stage(&self, base: &CommitId) -> Result<String, GitError> {
         let (git, included) = (self.private.git(), self.included()?);
         Differences::find(&git, base)?.without(&included).stage(&git, self.pin_folder())?;
         let mut tree = git.text(&["write-tree"])?;

@@ -10,6 +10,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use nexus_git::{GitError, files, joined, snapshot};
+use nexus_ids::CommitId;
 use ring::digest::{SHA256, digest};
 
 use super::agent_git::AgentGit;
@@ -34,7 +35,7 @@ pub(super) fn update(
     parent.write(Record::Submodules, &joined(&known))?;
     let mut notes = Vec::new();
     for (path, entry) in &links {
-        match check_out(parent, owner, path, &entry.id, discards) {
+        match check_out(parent, owner, path, &entry.id.as_str().into(), discards) {
             Ok(inner) => notes.extend(inner),
             Err(error) if error.is_transient() => return Err(error),
             Err(error) => notes.push(format!(
@@ -94,7 +95,10 @@ pub(super) fn changed_files(
         // Ordinary files may have replaced the submodule.
         let Some(link) = links.get(&path).filter(|entry| entry.is_gitlink()) else { continue };
         let submodule = private_git_of(parent, &path);
-        match owner.submodule(&path).and_then(|source| compare(&submodule, &source, &link.id)) {
+        match owner
+            .submodule(&path)
+            .and_then(|source| compare(&submodule, &source, &link.id.as_str().into()))
+        {
             Ok(names) => found.extend(names.iter().map(|name| path.join(name))),
             Err(error) if error.is_transient() => return Err(error),
             Err(_) => drop(found.insert(path)),
@@ -108,11 +112,11 @@ pub(super) fn changed_files(
 fn compare(
     submodule: &PrivateGit,
     source: &OwnerClone,
-    linked: &str,
+    linked: &CommitId,
 ) -> Result<BTreeSet<PathBuf>, GitError> {
-    let saved = submodule.required(Record::Saved)?;
+    let saved = submodule.commit(Record::Saved)?;
     let (git, _) = submodule.git().with_index(Some(&submodule.index()))?;
-    if linked != saved && (source.has_commit(linked)? || source.fetch_commit(linked).is_ok()) {
+    if *linked != saved && (source.has_commit(linked)? || source.fetch_commit(linked).is_ok()) {
         git.run(&["read-tree", linked])?;
         git.line(&["update-index", "-q", "--ignore-submodules", "--refresh"])?;
     }
@@ -136,7 +140,7 @@ pub struct MissingSubmodule {
 pub(super) fn complete(
     parent: &PrivateGit,
     owner: &OwnerClone,
-    base: &str,
+    base: &CommitId,
 ) -> Result<Vec<MissingSubmodule>, GitError> {
     let mut missing = Vec::new();
     if parent.paths(Record::Submodules)?.is_empty() {
@@ -149,14 +153,16 @@ pub(super) fn complete(
     for (path, entry) in &links {
         let (submodule, source) = (private_git_of(parent, path), owner.submodule(path).ok());
         let is_empty = !files::has_entries(&submodule.folder);
-        match is_empty.then(|| check_out(parent, owner, path, &entry.id, false)) {
+        match is_empty.then(|| check_out(parent, owner, path, &entry.id.as_str().into(), false)) {
             Some(Err(error)) if error.is_transient() => return Err(error),
             Some(Err(error)) => missing.push(MissingSubmodule {
                 why: format!("the submodule {} cannot be checked out: {error}", path.display()),
                 may_be_optional: source.is_none(),
             }),
             Some(Ok(_)) | None => {
-                if let Some((source, saved)) = source.zip(submodule.text(Record::Saved)?) {
+                if let Some((source, saved)) =
+                    source.zip(submodule.text(Record::Saved)?.map(CommitId))
+                {
                     missing.extend(complete(&submodule, &source, &saved)?);
                 }
             }
@@ -183,7 +189,7 @@ fn check_out(
     parent: &PrivateGit,
     owner: &OwnerClone,
     path: &Path,
-    commit: &str,
+    commit: &CommitId,
     discards: bool,
 ) -> Result<Vec<String>, GitError> {
     let submodule = private_git_of(parent, path);
@@ -195,8 +201,8 @@ fn check_out(
     if !files::has_entries(&submodule.folder) {
         files::remove(&submodule.directory)?;
     } else if !discards {
-        match submodule.text(Record::Saved)? {
-            Some(saved) if saved == commit => return Ok(Vec::new()),
+        match submodule.text(Record::Saved)?.map(CommitId) {
+            Some(saved) if saved == *commit => return Ok(Vec::new()),
             Some(_) => {}
             None => return Err(refused("its folder has other files".to_owned())),
         }

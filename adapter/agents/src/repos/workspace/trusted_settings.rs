@@ -21,7 +21,7 @@ impl Workspace {
     /// If the workspace does not exist, or git fails.
     pub fn trusted_settings(&self) -> Result<TempDir, GitError> {
         let _lock = self.open()?;
-        let base = self.private.required(Record::Base)?;
+        let base = self.private.commit(Record::Base)?;
         let commit = self.target()?.map_or(base, |(_, tip)| tip);
         let copy = scratch_folder()?;
         for name in FOLDERS {

@@ -10,6 +10,7 @@ use nexus_agents::repos::session::{restore, snapshot, summarize_snapshot};
 use nexus_agents::sessions::Sessions;
 use nexus_agents::transfer::{MoveError, Placed};
 use nexus_contract::agents::AgentKind;
+use nexus_ids::{CommitId, RepoId};
 use serde_json::json;
 
 use super::support::{ID, Machines, git, line, write};
@@ -24,17 +25,18 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let machines = Machines::new();
-        let replica = Replica::open(&machines.here.user.join("r.git"), &"a".repeat(40)).unwrap();
+        let replica =
+            Replica::open(&machines.here.user.join("r.git"), &RepoId("a".repeat(40))).unwrap();
         let file = machines.write_session(&machines.here.user.join("task"));
         Self { machines, replica, file }
     }
 
-    fn snapshot(&self, agent: AgentKind, previous: Option<&str>) -> String {
+    fn snapshot(&self, agent: AgentKind, previous: Option<&CommitId>) -> CommitId {
         let sessions = Sessions::new(self.machines.here.clone());
         snapshot(&self.replica, &sessions, (agent, ID), previous).unwrap()
     }
 
-    fn restore(&self, commit: &str) -> Result<Placed, MoveError> {
+    fn restore(&self, commit: &CommitId) -> Result<Placed, MoveError> {
         let (sessions, home) =
             (Sessions::new(self.machines.there.clone()), &self.machines.there.user);
         restore(&self.replica, &sessions, commit, &home.join("other task"), &home.join("aside"))
@@ -143,7 +145,7 @@ fn codex_session_replaces_the_snapshot_of_another_agent() {
 
 #[test]
 fn missing_snapshot_is_not_built_on_or_restored() {
-    let (fixture, missing) = (Fixture::new(), "b".repeat(40));
+    let (fixture, missing) = (Fixture::new(), CommitId("b".repeat(40)));
     fixture.restore(&missing).unwrap_err();
     assert!(!fixture.machines.there.of(AgentKind::Claude).exists());
     fixture.restore(&fixture.snapshot(AgentKind::Claude, Some(&missing))).unwrap();
@@ -169,7 +171,7 @@ fn snapshot_of_a_session_that_cannot_move_has_its_summary() {
     let fixture = Fixture::new();
     let folder = fixture.machines.here.user.join("transcripts");
     let sessions = Sessions::new(fixture.machines.here.clone().with_transcripts(folder.clone()));
-    let save = |previous: Option<&str>| {
+    let save = |previous: Option<&CommitId>| {
         snapshot(&fixture.replica, &sessions, (AgentKind::Opencode, ID), previous)
     };
     let file = folder.join(format!("opencode/{ID}.jsonl"));

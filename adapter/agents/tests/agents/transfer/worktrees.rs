@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use nexus_agents::worktrees::{DependencyResult, FinalTip, Worktree};
+use nexus_ids::CommitId;
 
 use super::support::{Machines, commit, git, write};
 
@@ -63,7 +64,7 @@ fn run_task(
     write(&tree.folder.join("cart.txt"), cart);
     let changes = tree.collect(name, 999).unwrap();
     let (revision, diff) = (Some(changes.commit), changes.diff.unwrap());
-    DependencyResult { name: name.to_owned(), revision, diff }
+    DependencyResult { name: name.to_owned(), revision: revision.map(String::from), diff }
 }
 
 fn abandoned_branch(folder: &Path) -> String {
@@ -122,12 +123,12 @@ fn the_diff_leaves_out_what_was_merged_and_an_unfinished_merge_is_not_committed(
     };
     let trunk = merge_trunk("theirs.txt", "--no-edit");
     let changes = tree.collect("work", 999).unwrap();
-    assert_eq!((changes.base, changes.files), (trunk, vec!["mine.txt".to_owned()]));
+    assert_eq!((changes.base.0, changes.files), (trunk, vec!["mine.txt".to_owned()]));
 
     merge_trunk("later.txt", "--no-commit");
     assert_eq!(tree.unfinished_operation().unwrap(), Some("merge"));
     tree.remove(&FinalTip::Latest).unwrap();
-    assert_eq!(git(&folder, &["rev-parse", "task"]).trim(), changes.commit);
+    assert_eq!(git(&folder, &["rev-parse", "task"]).trim(), changes.commit.0);
     assert!(tree.aside.join("later.txt").exists());
 }
 
@@ -152,7 +153,7 @@ fn abandoned_work_gives_up_the_name_of_the_branch() {
         let accepted = accepted.filter(|_| has_commit);
         tree.prepare(&folder, &[]).unwrap();
         write(&tree.folder.join("cart.txt"), "half\n");
-        tree.remove(&FinalTip::Elsewhere(accepted.clone())).unwrap();
+        tree.remove(&FinalTip::Elsewhere(accepted.clone().map(CommitId))).unwrap();
         let tip = git(&folder, &["branch", "--list", "--format=%(objectname)", "task"]);
         assert_eq!(tip.trim(), accepted.unwrap_or_default());
         let abandoned = format!("{}:cart.txt", abandoned_branch(&folder));

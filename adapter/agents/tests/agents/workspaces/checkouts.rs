@@ -3,6 +3,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
+use nexus_ids::CommitId;
+
 use super::support::{Shop, commit, done, git, has_lfs, head, read, repository, write};
 
 #[test]
@@ -13,7 +15,7 @@ fn agent_sees_its_branch_the_target_and_no_changes() {
     let folder = workspace.folder();
     write(&folder.join("notes"), "mine");
     assert_eq!(git(folder, &["status", "--short", "--branch"]), "## task/1\n");
-    assert_eq!(git(folder, &["log", "--format=%H", "main"]).trim(), shop.base);
+    assert_eq!(git(folder, &["log", "--format=%H", "main"]).trim(), shop.base.0);
     workspace.create("task/1", &shop.base).unwrap();
     assert_eq!(read(&folder.join("notes")), "mine");
 }
@@ -38,9 +40,10 @@ fn a_failed_creation_does_not_count_and_can_be_repeated() {
 fn bad_names_and_foreign_folders_are_refused() {
     let shop = Shop::new();
     let workspace = shop.workspace("one");
-    let error = |branch: &str, base: &str| workspace.create(branch, base).unwrap_err().to_string();
+    let error =
+        |branch: &str, base: &CommitId| workspace.create(branch, base).unwrap_err().to_string();
     assert!(error("../x", &shop.base).contains("not a valid branch name"));
-    assert!(error("task/1", &"1".repeat(40)).contains("lacks the commit"));
+    assert!(error("task/1", &CommitId("1".repeat(40))).contains("lacks the commit"));
     write(&workspace.folder().join("draft"), "mine");
     assert!(error("task/1", &shop.base).contains("is not a workspace"));
     workspace.remove(&shop.root.join("aside")).unwrap();

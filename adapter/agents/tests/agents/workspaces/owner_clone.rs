@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use nexus_agents::repos::{OwnerClone, PushOutcome};
+use nexus_ids::CommitId;
 
 use super::support::{Shop, commit, done, git, has_lfs, head, script, write};
 
@@ -40,10 +41,10 @@ fn id_and_default_branch_do_not_depend_on_the_checkout() {
     let newer = shop.advance("cart.txt", "two\n");
     let owner = shop.owner();
     assert_eq!(owner.default_branch().unwrap(), "main");
-    assert_eq!(owner.repo_id(&newer).unwrap(), shop.base);
+    assert_eq!(owner.repo_id(&newer).unwrap(), shop.base.0);
     assert_eq!(owner.tip("experiment").unwrap(), Some(newer));
     assert_eq!(owner.tip("experiment~1").unwrap(), None);
-    assert!(!owner.has_commit("--all").unwrap() && owner.repo_id("nothing").is_err());
+    assert!(!owner.has_commit(&"--all".into()).unwrap() && owner.repo_id("nothing").is_err());
 }
 
 #[test]
@@ -88,7 +89,8 @@ fn push_never_forces_and_reports_origins_reason() {
     let (origin, workspace) = (add_origin(&shop), shop.create(&shop.base));
     write(&workspace.folder().join("a"), "a");
     let result = done(&workspace, &shop.base, &shop.base).1;
-    let push = |commit: &str, branch: &str| shop.owner().push_origin(&shop.replica, commit, branch);
+    let push =
+        |commit: &CommitId, branch: &str| shop.owner().push_origin(&shop.replica, commit, branch);
     for _ in 0..2 {
         assert_eq!(push(&result, "main").unwrap(), PushOutcome::Pushed);
     }

@@ -72,7 +72,7 @@ fn a_snapshot_keeps_the_commits_of_an_unfinished_rebase() {
     let (snapshot, restored) = (workspace.snapshot(&shop.base).unwrap(), shop.workspace("two"));
     let notes = restored.restore("task/1", &shop.base, &snapshot.commit).unwrap();
     assert!(notes.concat().contains("before-rebase"), "{notes:?}");
-    assert_eq!(git(restored.folder(), &["rev-parse", "before-rebase"]).trim(), before);
+    assert_eq!(git(restored.folder(), &["rev-parse", "before-rebase"]).trim(), before.0);
 }
 
 #[test]

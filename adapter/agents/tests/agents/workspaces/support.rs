@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nexus_agents::repos::{Committed, OwnerClone, Replica, Workspace};
+use nexus_ids::{CommitId, RepoId};
 
 pub(crate) use crate::transfer::support::{commit, files, git, write};
 
@@ -15,7 +16,7 @@ pub(crate) struct Shop {
     pub(crate) root: PathBuf,
     pub(crate) clone: PathBuf,
     pub(crate) replica: Replica,
-    pub(crate) base: String,
+    pub(crate) base: CommitId,
 }
 
 impl Shop {
@@ -36,8 +37,9 @@ impl Shop {
         ] {
             git(&clone, &["config", name, value]);
         }
-        let replica = Replica::open(&root.join("data/shop.git"), &head(&clone)).unwrap();
-        let mut shop = Self { _temporary: temporary, root, clone, replica, base: String::new() };
+        let replica = Replica::open(&root.join("data/shop.git"), &RepoId(head(&clone).0)).unwrap();
+        let mut shop =
+            Self { _temporary: temporary, root, clone, replica, base: CommitId::default() };
         shop.base = shop.publish();
         shop
     }
@@ -51,7 +53,7 @@ impl Shop {
     }
 
     /// Makes the clone's `HEAD` the head of the replica, and returns it.
-    pub(crate) fn publish(&self) -> String {
+    pub(crate) fn publish(&self) -> CommitId {
         let commit = head(&self.clone);
         self.replica.import(&self.clone, &commit).unwrap();
         self.in_replica(&["update-ref", "refs/heads/main", &commit]);
@@ -60,7 +62,7 @@ impl Shop {
     }
 
     /// Commits a file and all other changes in the clone, and publishes that.
-    pub(crate) fn advance(&self, name: &str, text: &str) -> String {
+    pub(crate) fn advance(&self, name: &str, text: &str) -> CommitId {
         write(&self.clone.join(name), text);
         commit(&self.clone, "advance");
         self.publish()
@@ -73,7 +75,7 @@ impl Shop {
     }
 
     /// Creates a workspace that lacks nothing.
-    pub(crate) fn create(&self, base: &str) -> Workspace {
+    pub(crate) fn create(&self, base: &CommitId) -> Workspace {
         let workspace = self.workspace("one");
         assert_eq!(workspace.create("task/1", base).unwrap(), [""; 0]);
         workspace
@@ -84,11 +86,11 @@ impl Shop {
     }
 
     /// Returns the names of a commit's files, separated by spaces.
-    pub(crate) fn names(&self, commit: &str) -> String {
+    pub(crate) fn names(&self, commit: &CommitId) -> String {
         self.in_replica(&["ls-tree", "-r", "--name-only", commit]).replace('\n', " ")
     }
 
-    pub(crate) fn show(&self, commit: &str, format: &str) -> String {
+    pub(crate) fn show(&self, commit: &CommitId, format: &str) -> String {
         self.in_replica(&["log", "-1", &format!("--format={format}"), commit])
     }
 }
@@ -102,8 +104,8 @@ pub(crate) fn repository(folder: &Path) -> PathBuf {
     folder.to_owned()
 }
 
-pub(crate) fn head(folder: &Path) -> String {
-    git(folder, &["rev-parse", "HEAD"]).trim().to_owned()
+pub(crate) fn head(folder: &Path) -> CommitId {
+    CommitId(git(folder, &["rev-parse", "HEAD"]).trim().to_owned())
 }
 
 pub(crate) fn read(path: &Path) -> String {
@@ -124,7 +126,11 @@ pub(crate) fn conflict(folder: &Path, arguments: &[&str]) {
 }
 
 /// Commits, and returns the new base, the commit and the notes.
-pub(crate) fn done(workspace: &Workspace, base: &str, head: &str) -> (String, String, String) {
+pub(crate) fn done(
+    workspace: &Workspace,
+    base: &CommitId,
+    head: &CommitId,
+) -> (CommitId, CommitId, String) {
     match workspace.commit(base, head, "Fix the cart").unwrap() {
         Committed::Done { base, commit, notes } => (base, commit, notes.join("\n")),
         Committed::Refused(why) => panic!("refused: {why}"),
@@ -132,7 +138,7 @@ pub(crate) fn done(workspace: &Workspace, base: &str, head: &str) -> (String, St
 }
 
 /// Returns the reason why a commit is refused.
-pub(crate) fn refusal(workspace: &Workspace, base: &str, head: &str) -> String {
+pub(crate) fn refusal(workspace: &Workspace, base: &CommitId, head: &CommitId) -> String {
     match workspace.commit(base, head, "Fix the cart").unwrap() {
         Committed::Refused(why) => why,
         done @ Committed::Done { .. } => panic!("{done:?}"),

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use nexus_agents::GitError;
 use nexus_agents::repos::Workspace;
+use nexus_domain::CommitId;
 use nexus_domain::command::repos::Checkpoint;
 use nexus_node_repos::{RepoError, blocking};
 use nexus_rt::Jobs;
@@ -20,8 +21,8 @@ const PROPOSED_MAX: usize = 16;
 /// The commits of a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CheckpointId {
-    pub(super) files: String,
-    pub(super) session: Option<String>,
+    pub(super) files: CommitId,
+    pub(super) session: Option<CommitId>,
 }
 
 impl CheckpointId {
@@ -35,7 +36,7 @@ impl CheckpointId {
 #[serde(default)]
 pub(super) struct Record {
     /// The task's base at the last snapshot. The same files on another base give another commit.
-    pub(super) base: Option<String>,
+    pub(super) base: Option<CommitId>,
     /// The latest checkpoint that was made or restored here, and is known to have reached the log.
     pub(super) acknowledged: Option<CheckpointId>,
     /// Checkpoints that were proposed without an answer. They may be in the log, or get there.
@@ -59,8 +60,8 @@ impl Record {
 
     /// Returns whether the workspace has everything that the log has: its checkpoint, or else only
     /// its base.
-    pub(super) fn continues(&self, logged: Option<&CheckpointId>, base: Option<&str>) -> bool {
-        let Some(logged) = logged else { return base.is_some() && self.base.as_deref() == base };
+    pub(super) fn continues(&self, logged: Option<&CheckpointId>, base: Option<&CommitId>) -> bool {
+        let Some(logged) = logged else { return base.is_some() && self.base.as_ref() == base };
         // The log drops the session when the task gets another owner.
         self.acknowledged.iter().chain(&self.proposed).any(|own| {
             own.files == logged.files && (logged.session.is_none() || own.session == logged.session)
@@ -159,29 +160,29 @@ impl Locked<'_> {
 mod tests {
     use super::*;
 
-    fn id(files: &str, session: &str) -> CheckpointId {
+    fn id(files: &CommitId, session: &str) -> CheckpointId {
         let session = Some(session.to_owned()).filter(|session| !session.is_empty());
-        CheckpointId { files: files.to_owned(), session }
+        CheckpointId { files: files.to_owned(), session: session.map(CommitId) }
     }
 
     #[test]
     fn workspace_continues_a_checkpoint_whose_answer_was_lost() {
         let mut record = Record::default();
-        record.acknowledge(&id("f1", "s1"));
-        record.propose(&id("f2", "s2"));
-        for logged in [id("f1", "s1"), id("f2", "s2"), id("f2", "")] {
+        record.acknowledge(&id(&"f1".into(), "s1"));
+        record.propose(&id(&"f2".into(), "s2"));
+        for logged in [id(&"f1".into(), "s1"), id(&"f2".into(), "s2"), id(&"f2".into(), "")] {
             assert!(record.continues(Some(&logged), None), "{logged:?}");
         }
-        assert_eq!(record.acknowledged, Some(id("f1", "s1")), "only that needs no rescue");
+        assert_eq!(record.acknowledged, Some(id(&"f1".into(), "s1")), "only that needs no rescue");
     }
 
     #[test]
     fn workspace_does_not_continue_the_work_of_another_machine() {
         let mut record = Record::default();
-        record.acknowledge(&id("f1", "s1"));
-        record.propose(&id("f2", "s2"));
-        record.acknowledge(&id("f2", "s2"));
-        for logged in [id("f3", "s2"), id("f2", "s3"), id("f1", "")] {
+        record.acknowledge(&id(&"f1".into(), "s1"));
+        record.propose(&id(&"f2".into(), "s2"));
+        record.acknowledge(&id(&"f2".into(), "s2"));
+        for logged in [id(&"f3".into(), "s2"), id(&"f2".into(), "s3"), id(&"f1".into(), "")] {
             assert!(!record.continues(Some(&logged), None), "{logged:?}");
         }
     }
@@ -189,8 +190,8 @@ mod tests {
     #[test]
     fn workspace_without_a_checkpoint_continues_only_on_its_base() {
         assert!(!Record::default().continues(None, None));
-        let record = Record { base: Some("b1".to_owned()), ..Record::default() };
-        assert!(record.continues(None, Some("b1")));
-        assert!(!record.continues(None, Some("b2")));
+        let record = Record { base: Some("b1".into()), ..Record::default() };
+        assert!(record.continues(None, Some(&"b1".into())));
+        assert!(!record.continues(None, Some(&"b2".into())));
     }
 }

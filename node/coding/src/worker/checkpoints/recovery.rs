@@ -9,6 +9,7 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::command::repos::{RepoCommand, Stored};
 use nexus_domain::tasks::{self, Code, Task};
+use nexus_domain::{CommitId, TaskId};
 use nexus_node_repos::{RepoError, propose};
 use tokio::time::{sleep, timeout};
 
@@ -42,7 +43,7 @@ impl Checkpoints {
         let files = code.checkpoint.as_ref().map(|it| &it.files).or(code.result.as_ref());
         let session = code.checkpoint.as_ref().and_then(|it| it.session.clone());
         let logged = files.map(|files| CheckpointId { files: files.commit.clone(), session });
-        let base = code.base.as_ref().map(|base| base.commit.as_str());
+        let base = code.base.as_ref().map(|base| &base.commit);
         let is_kept = workspace.exists() && locked.record().continues(logged.as_ref(), base);
         let mut resumed = Resumed::default();
         if !is_kept {
@@ -82,7 +83,7 @@ impl Checkpoints {
         })
     }
 
-    async fn rescue_locked(&self, task: u64, locked: &Locked<'_>) -> Result<(), RepoError> {
+    async fn rescue_locked(&self, task: TaskId, locked: &Locked<'_>) -> Result<(), RepoError> {
         let found = self.context.cluster.read_local(|view| tasks::task(view, task))?;
         let is_cancelled =
             found.as_ref().is_some_and(|task| task.stage() == tasks::Stage::Cancelled);
@@ -107,7 +108,7 @@ impl Checkpoints {
         let unsaved = locked.git(move |workspace| {
             let snapshot = workspace.snapshot(&base)?;
             // A commit that this machine lacks cannot be compared.
-            let has_same_files = |commit: &String| {
+            let has_same_files = |commit: &CommitId| {
                 *commit == snapshot.commit
                     || replica
                         .changes(commit, &snapshot.commit, 0)
@@ -135,7 +136,7 @@ impl Checkpoints {
             }
             Err(error) => {
                 let folder = aside.display();
-                tracing::warn!(task = task.id, "moving an old workspace to {folder}: {error}");
+                tracing::warn!(task = task.id.0, "moving an old workspace to {folder}: {error}");
                 false
             }
         };
@@ -148,7 +149,7 @@ impl Checkpoints {
             workspace.remove(&aside)
         });
         for note in removed.await? {
-            tracing::info!(task = task.id, "an old workspace was removed. {note}");
+            tracing::info!(task = task.id.0, "an old workspace was removed. {note}");
         }
         locked.update(|record| *record = Record::default()).await.map(drop)
     }
@@ -166,7 +167,7 @@ impl Checkpoints {
         let is_here = self.sessions.is_here(kind, &id).await;
         let is_current = is_here && locked.record().outdated_session.as_deref() != Some(owner);
         let snapshot = code.checkpoint.as_ref().filter(|_| !is_current).and_then(|checkpoint| {
-            let commit = checkpoint.session.as_deref()?;
+            let commit = checkpoint.session.as_ref()?;
             Some(Snapshot { repo: &code.repo, commit, copies: &checkpoint.files.copies })
         });
         if self.sessions.can_resume(agent, kind) {
@@ -225,7 +226,7 @@ impl Checkpoints {
 
 async fn restore(
     locked: &Locked<'_>,
-    task: u64,
+    task: TaskId,
     base: &Stored,
     files: &Stored,
 ) -> Result<Vec<String>, RepoError> {
@@ -234,7 +235,7 @@ async fn restore(
 }
 
 /// Returns the branch for rescued work. It is valid in git for any name of a machine.
-fn rescue_branch(task: u64, machine: &str, commit: &str) -> String {
+fn rescue_branch(task: TaskId, machine: &str, commit: &CommitId) -> String {
     let words = machine.split(|letter: char| !letter.is_ascii_alphanumeric());
     let name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-").to_lowercase();
     let name = if name.is_empty() { "machine" } else { name.as_str() };
@@ -247,7 +248,7 @@ mod tests {
 
     #[test]
     fn rescue_branch_is_valid_for_any_machine_name() {
-        let branch = |machine: &str| rescue_branch(12, machine, "1a2b3c4d5e6f");
+        let branch = |machine: &str| rescue_branch(TaskId(12), machine, &"1a2b3c4d5e6f".into());
         assert_eq!(branch("desk"), "rescued/12-desk-1a2b3c4");
         assert_eq!(branch("../Ann's Mac.lock"), "rescued/12-ann-s-mac-lock-1a2b3c4");
         assert_eq!(branch("台所 @{"), "rescued/12-machine-1a2b3c4");

@@ -11,7 +11,7 @@ use nexus_agents::sessions::Sessions;
 use nexus_agents::transfer::MoveError;
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
-use nexus_domain::NodeId;
+use nexus_domain::{CommitId, NodeId, RepoId};
 use nexus_node_repos::{Replicas, RepoError};
 use nexus_rt::error_chain;
 
@@ -26,8 +26,8 @@ use crate::transfer::installer::Installer;
 /// A session's snapshot, and the machines that have it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Snapshot<'a> {
-    pub(super) repo: &'a str,
-    pub(super) commit: &'a str,
+    pub(super) repo: &'a RepoId,
+    pub(super) commit: &'a CommitId,
     pub(super) copies: &'a [NodeId],
 }
 
@@ -56,14 +56,14 @@ impl TaskSessions {
     /// provided that this machine has it.
     pub(super) async fn snapshot(
         &self,
-        repo: &str,
+        repo: &RepoId,
         owner: Option<&str>,
-        previous: Option<String>,
-    ) -> Result<Option<String>, RepoError> {
+        previous: Option<CommitId>,
+    ) -> Result<Option<CommitId>, RepoError> {
         let (replica, owner) = (self.replicas.open(repo).await?, owner.and_then(parse_session_key));
         let saved = self.store.read(move |sessions, _| {
             let saved = owner.map(|(agent, id)| {
-                session::snapshot(&replica, sessions, (agent, id.as_str()), previous.as_deref())
+                session::snapshot(&replica, sessions, (agent, id.as_str()), previous.as_ref())
             });
             match saved {
                 Some(Ok(commit)) => return Some(commit),
@@ -134,7 +134,7 @@ impl TaskSessions {
         summary.await?.map_err(internal_error)
     }
 
-    async fn fetch(&self, snapshot: Snapshot<'_>) -> Result<(Replica, String), RepoError> {
+    async fn fetch(&self, snapshot: Snapshot<'_>) -> Result<(Replica, CommitId), RepoError> {
         let commit = snapshot.commit.to_owned();
         self.replicas.fetch(snapshot.repo, std::slice::from_ref(&commit), snapshot.copies).await?;
         Ok((self.replicas.open(snapshot.repo).await?, commit))

@@ -104,6 +104,10 @@ fn parse_comment(given: &str) -> Comment {
 #[cfg(test)]
 mod tests {
     use nexus_agents::runs::TEXT_CHARACTERS_MAX;
+    use nexus_domain::CommitId;
+    use nexus_domain::Epoch;
+    use nexus_domain::RepoId;
+    use nexus_domain::TaskId;
     use nexus_domain::command::repos::Stored;
     use nexus_domain::limits::TASK_TITLE_CHARS_MAX;
     use nexus_domain::limits::profiles::INSTRUCTIONS_CHARS_MAX;
@@ -141,16 +145,16 @@ mod tests {
     fn longest_prompt_leaves_room_for_the_instructions() {
         let long = || "ü".repeat(30_000);
         let job = Job {
-            task: u64::MAX,
-            epoch: 1,
+            task: TaskId(u64::MAX),
+            epoch: Epoch(1),
             title: "x".repeat(TASK_TITLE_CHARS_MAX),
             description: Some(long()),
             criteria: vec![long()],
             author: String::new(),
             profile: Profile::default(),
             project: String::new(),
-            repo: String::new(),
-            base: String::new(),
+            repo: RepoId::default(),
+            base: CommitId::default(),
             result: Stored::default(),
         };
         let length = prompt(&job, &Changes { files: vec![long()], diff: None }).chars().count();

@@ -1,6 +1,7 @@
 //! Chooses the commit from which a task starts: the head, with all approved dependencies.
 
 use nexus_agents::repos::Merged;
+use nexus_domain::{CommitId, RepoId};
 use nexus_node_repos::{RepoError, blocking, repository};
 
 use super::RepositoryTasks;
@@ -13,9 +14,9 @@ impl RepositoryTasks {
     pub(super) async fn choose_base(
         &self,
         assignment: &Assignment,
-        repo: &str,
+        repo: &RepoId,
         notes: &mut Vec<String>,
-    ) -> Result<String, TaskError> {
+    ) -> Result<CommitId, TaskError> {
         let cluster = &self.context.cluster;
         notes.extend(self.repos.origins.follow(repo).await);
         // Read before the head, which then contains every dependency that has landed.
@@ -39,7 +40,7 @@ impl RepositoryTasks {
     }
 
     /// Returns the head of the target branch, once the replica has it.
-    pub(super) async fn head(&self, repo: &str) -> Result<String, RepoError> {
+    pub(super) async fn head(&self, repo: &RepoId) -> Result<CommitId, RepoError> {
         let repository = repository(&self.context.cluster, repo)?;
         let removed = || RepoError::Invalid(format!("{} was removed", repository.name));
         let head = &repository.target.as_ref().ok_or_else(removed)?.head;
@@ -50,10 +51,10 @@ impl RepositoryTasks {
     /// Returns a commit that contains both `base` and the dependency's result.
     async fn add_dependency(
         &self,
-        repo: &str,
-        base: String,
+        repo: &RepoId,
+        base: CommitId,
         dependency: &Dependency,
-    ) -> Result<String, TaskError> {
+    ) -> Result<CommitId, TaskError> {
         let has_landed = dependency.work.code.as_ref().is_some_and(|code| code.landed.is_some());
         let Some(result) = dependency.result_in(repo).filter(|_| !has_landed) else {
             return Ok(base);

@@ -3,6 +3,7 @@
 use nexus_agents::Executor;
 use nexus_agents::repos::{CommandOutput, Isolation, Workspace, run_command};
 use nexus_agents::runs::Fence;
+use nexus_domain::RepoId;
 use nexus_node_repos::{Commands, blocking, refused_hosts_note};
 
 use super::RepositoryTasks;
@@ -14,7 +15,11 @@ const SETUP_OUTPUT_CHARS_MAX: usize = 1_200;
 
 impl RepositoryTasks {
     /// Returns the kind of place in which the task's agent and commands run.
-    pub(super) fn isolation(&self, attempt: &Attempt, repo: &str) -> Result<Isolation, TaskError> {
+    pub(super) fn isolation(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+    ) -> Result<Isolation, TaskError> {
         Ok(self.repos.environments.isolation(repo, attempt.image())?)
     }
 
@@ -23,7 +28,7 @@ impl RepositoryTasks {
     pub(super) async fn require_environment(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
     ) -> Result<(), TaskError> {
         let plan = self.repos.containers.plan(repo, attempt.image())?;
         if let Some((plan, agent)) = plan.zip(self.agents.kind(attempt)) {
@@ -34,7 +39,11 @@ impl RepositoryTasks {
         self.setup_executor(attempt, repo).await.map(drop)
     }
 
-    async fn setup_executor(&self, attempt: &Attempt, repo: &str) -> Result<Executor, TaskError> {
+    async fn setup_executor(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+    ) -> Result<Executor, TaskError> {
         let choose = self.repos.checks.executor(repo, attempt.image(), false);
         Ok(self.steps.while_assigned(attempt, choose).await??)
     }
@@ -43,7 +52,7 @@ impl RepositoryTasks {
     pub(super) async fn mount(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
     ) -> Result<Workspace, TaskError> {
         let executor = self.repos.environments.executor(repo, attempt.image()).await?;
         let workspace = self.workspace(attempt, repo).await?;
@@ -55,7 +64,7 @@ impl RepositoryTasks {
     pub(super) async fn write_attachments(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
     ) -> Result<Option<String>, TaskError> {
         let files = attachments::of(&self.context.cluster, attempt.assignment.task.id)?;
         if files.is_empty() {
@@ -72,7 +81,7 @@ impl RepositoryTasks {
     pub(super) async fn set_up(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
     ) -> Result<Option<String>, TaskError> {
         let workspace = self.workspace(attempt, repo).await?;
         if workspace.is_set_up() {
@@ -111,7 +120,7 @@ impl RepositoryTasks {
     async fn run_setup(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         workspace: &Workspace,
     ) -> Result<Option<String>, TaskError> {
         let Commands { setup: Some(setup), timeout, .. } = self.repos.checks.commands(repo).await?

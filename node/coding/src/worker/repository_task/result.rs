@@ -6,6 +6,7 @@ use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
 use nexus_domain::tasks::{Outcome, Remarks};
+use nexus_domain::{CommitId, RepoId};
 use nexus_node_repos::{blocking, refused_hosts_note};
 
 use super::{Commit, RepositoryTasks, warnings};
@@ -26,7 +27,7 @@ impl RepositoryTasks {
     pub(super) async fn finish(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         answer: &str,
     ) -> Result<(), TaskError> {
         let steps = &self.steps;
@@ -38,7 +39,7 @@ impl RepositoryTasks {
             // returns those to the agent, and any other cause fails the next checkpoint too.
             Err(TaskError::Permanent(why)) => {
                 tracing::warn!(
-                    task = attempt.assignment.task.id,
+                    task = attempt.assignment.task.id.0,
                     "cannot checkpoint a turn: {why}"
                 );
                 stated = None;
@@ -82,7 +83,7 @@ impl RepositoryTasks {
     async fn commit(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         answer: &str,
     ) -> Result<Committed, TaskError> {
         let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
@@ -116,8 +117,8 @@ impl RepositoryTasks {
     pub(super) async fn check(
         &self,
         attempt: &Attempt,
-        repo: &str,
-        commit: &str,
+        repo: &RepoId,
+        commit: &CommitId,
     ) -> Result<Option<Check>, TaskError> {
         let fence = Fence::new(&self.context.clock);
         let check = Box::pin(self.repos.checks.run(repo, commit, &fence));
@@ -125,7 +126,7 @@ impl RepositoryTasks {
     }
 
     /// Asks a person if a turn has not fixed a setup that fails on the target branch too.
-    async fn require_working_setup(&self, repo: &str, failed: &Check) -> Result<(), TaskError> {
+    async fn require_working_setup(&self, repo: &RepoId, failed: &Check) -> Result<(), TaskError> {
         let pause = self.repos.checks.pause_if_setup_is_broken(repo, Some(&failed.command));
         let Some(why) = Box::pin(pause).await? else { return Ok(()) };
         Err(TaskError::Permanent(format!("{why}.\n{}", failed.output)))
@@ -135,7 +136,7 @@ impl RepositoryTasks {
     async fn submit(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         ending: &Ending<'_>,
     ) -> Result<(), TaskError> {
         let Ending { outcome, answer, commit, check } = ending;
@@ -172,7 +173,7 @@ impl RepositoryTasks {
     async fn remarks(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         ending: &Ending<'_>,
         files: &[String],
     ) -> Result<Remarks, TaskError> {

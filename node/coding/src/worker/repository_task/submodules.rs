@@ -3,6 +3,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use nexus_domain::RepoId;
 use nexus_node_repos::blocking;
 
 use super::{Commit, RepositoryTasks};
@@ -17,7 +18,7 @@ impl RepositoryTasks {
     pub(super) async fn require_submodules(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         has_failed: &AtomicBool,
     ) -> Result<(), TaskError> {
         let workspace = self.workspace(attempt, repo).await?;
@@ -43,7 +44,7 @@ impl RepositoryTasks {
     pub(super) async fn require_whole_result(
         &self,
         attempt: &Attempt,
-        repo: &str,
+        repo: &RepoId,
         commit: &Commit,
     ) -> Result<(), TaskError> {
         let (workspace, is_empty) =

@@ -2,6 +2,7 @@
 
 use nexus_agents::GitError;
 use nexus_agents::repos::Replica;
+use nexus_domain::CommitId;
 use nexus_node_repos::Commands;
 use serde_json::Value;
 
@@ -35,13 +36,13 @@ const NAMES_MAX: usize = 4;
 /// Returns the warnings about the changed `files` of a commit.
 pub(super) fn of_changes(
     replica: &Replica,
-    [base, commit]: [&str; 2],
+    [base, commit]: [&CommitId; 2],
     files: &[String],
     commands: &Commands,
 ) -> Result<Vec<String>, GitError> {
     let mut deleted = replica.deleted_files(base, commit)?;
     deleted.retain(|file| is_test(file));
-    let npm_scripts = |commit: &str, file: &str| {
+    let npm_scripts = |commit: &CommitId, file: &str| {
         let bytes = replica.read_file(commit, file, BYTES_MAX.into()).ok()??;
         serde_json::from_slice::<Value>(&bytes).ok()?.get("scripts").cloned()
     };

@@ -7,7 +7,7 @@ use nexus_domain::mail::{self, Subject};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, Stage};
-use nexus_domain::{Fault, bus, chat, decisions, limits, people, rooms};
+use nexus_domain::{Epoch, Fault, TaskId, bus, chat, decisions, limits, people, rooms};
 use nexus_node_format::{time, to_u64};
 use nexus_raft::View;
 use serde_json::{Value, json};
@@ -183,7 +183,7 @@ impl Reader<'_> {
         Ok(bus::agent(self.view, self.id)?.and_then(|it| it.envelope_of(asked).map(str::to_owned)))
     }
 
-    fn work(&self, id: u64, epoch: u64) -> Result<Option<Value>, Fault> {
+    fn work(&self, id: TaskId, epoch: Epoch) -> Result<Option<Value>, Fault> {
         let Some(task) = tasks::task(self.view, id)? else { return Ok(None) };
         let current = task.work.filter(|it| it.epoch == epoch && it.stage == Stage::InProgress);
         let Some(work) = current else { return Ok(None) };
@@ -193,7 +193,7 @@ impl Reader<'_> {
         let payload = json!({
             "kind": "task",
             "action": "assign",
-            "taskId": format!("task-{id:08x}"),
+            "taskId": format!("task-{:08x}", id.0),
             "room": room.as_deref().unwrap_or(self.home),
             "title": title.join("\n\n"),
             "acceptance": work.criteria,
@@ -226,7 +226,7 @@ impl Reader<'_> {
         }))
     }
 
-    fn promise(&self, id: u64) -> Result<Option<Value>, Fault> {
+    fn promise(&self, id: TaskId) -> Result<Option<Value>, Fault> {
         Ok(tasks::task(self.view, id)?.and_then(|task| {
             let work = task.work?;
             let asked =
@@ -234,7 +234,7 @@ impl Reader<'_> {
             Some(json!({
                 "kind": "promise",
                 "action": "confirm",
-                "promiseId": format!("promise-{id:08x}"),
+                "promiseId": format!("promise-{:08x}", id.0),
                 "taskTitle": task.title,
                 "acceptance": work.criteria,
                 "dueAt": time::text(asked.at),

@@ -11,7 +11,7 @@ use nexus_domain::command::{BusCommand, DecisionCommand, ReminderCommand, Room};
 use nexus_domain::limits::{self, team};
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::rooms::gates::Gate;
-use nexus_domain::{Command, MailCommand, Reply, bus};
+use nexus_domain::{Command, Epoch, MailCommand, Reply, TaskId, bus};
 use nexus_rt::boxed;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -278,7 +278,7 @@ impl Sent<'_> {
 }
 
 /// Converts the response to a task into a board action.
-fn task_action(task: u64, epoch: u64, payload: &Value) -> Result<BusAction, ApiError> {
+fn task_action(task: TaskId, epoch: Epoch, payload: &Value) -> Result<BusAction, ApiError> {
     let what = match text(payload, "action") {
         "submit" => {
             let output = truncate(text(payload, "evidence"), team::OUTPUT_CHARS_MAX);

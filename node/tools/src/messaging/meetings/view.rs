@@ -139,6 +139,7 @@ pub(super) fn approver(approver: command::Approver) -> Approver {
 
 #[cfg(test)]
 mod tests {
+    use nexus_domain::NodeId;
     use nexus_domain::command::Status;
     use nexus_domain::command::presence::NodeState;
     use nexus_domain::meetings::Draft;
@@ -153,7 +154,7 @@ mod tests {
             name: Some("codex@app".into()),
             title: Some("work".into()),
             status: Some(Status::Idle),
-            home: 8,
+            home: NodeId(8),
             mode: command::Mode::Active,
             approver: command::Approver::Required,
             joined_at: 1_500,
@@ -230,7 +231,7 @@ mod tests {
 
     #[test]
     fn meeting_converts_all_fields() {
-        let machines = Machines::new([].into(), [(8, NodeState::Asleep)].into());
+        let machines = Machines::new([].into(), [(NodeId(8), NodeState::Asleep)].into());
         let expected = json!({
             "id": "m", "topic": "t", "status": "archived", "initiator": "codex:a",
             "startTime": "1970-01-01T00:00:01.000Z", "endTime": "1970-01-01T00:00:02.000Z",

@@ -10,7 +10,7 @@ use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move};
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::tasks::{self, Action, Stage, Task};
-use nexus_domain::{Command, Rejection, limits, people};
+use nexus_domain::{Command, Epoch, Rejection, TaskId, limits, people};
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{Call, Context};
 use nexus_node_format::names::shown_name;
@@ -20,9 +20,9 @@ use super::{LISTING, checked_metadata, from_metadata, waiting};
 /// An action that a caller requests.
 pub(super) struct Request {
     /// The task's number.
-    pub(super) task: u64,
+    pub(super) task: TaskId,
     /// The assignment that the caller means. A task without criteria has none.
-    pub(super) epoch: Option<u64>,
+    pub(super) epoch: Option<Epoch>,
     /// The caller's comment.
     pub(super) text: String,
     /// The action, with its arguments.

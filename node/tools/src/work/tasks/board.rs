@@ -7,7 +7,7 @@ use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move, Placement, Plan};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Command, Fault, Read, Reply, people, repos};
+use nexus_domain::{Command, Epoch, Fault, Read, Reply, TaskId, people, repos};
 use nexus_node_coding::Worker;
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
@@ -129,7 +129,7 @@ pub(crate) async fn board(
         // The state machine requires a text, and the owner gets the comments with it.
         text.push_str("see the comments");
     }
-    let request = Request { task, epoch, text, what };
+    let request = Request { task, epoch: epoch.map(Epoch), text, what };
     let Some(command) = actions::command(context, call, &request).await? else {
         return show(context, call, task).await;
     };
@@ -155,7 +155,7 @@ pub(crate) async fn board(
     after.marks.stamp(&after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?)
 }
 
-async fn show(context: &Context, call: &Call<'_>, id: u64) -> ToolResult {
+async fn show(context: &Context, call: &Call<'_>, id: TaskId) -> ToolResult {
     let fresh = context.read(|view| details(view, id)).await?;
     let marks = context.marks(call, &fresh);
     let missing = || errors::not_found_as_of(&marks, "taskId", &format!("task {id}"), LISTING);
@@ -165,7 +165,7 @@ async fn show(context: &Context, call: &Call<'_>, id: u64) -> ToolResult {
 }
 
 /// Returns a task with its text, its history and its latest submission.
-fn details(state: &dyn Read, id: u64) -> Result<Option<BoardOutput>, Fault> {
+fn details(state: &dyn Read, id: TaskId) -> Result<Option<BoardOutput>, Fault> {
     let Some(task) = task_with_text(state, id)? else { return Ok(None) };
     let message = view::describe(&task);
     let (steps, evidence) = view::history(state, id)?;
@@ -252,7 +252,7 @@ fn list(state: &dyn Read) -> Result<BoardOutput, Fault> {
 }
 
 /// Parses dependencies. The state machine would report one without criteria as missing.
-fn parse_dependencies(context: &Context, given: &[String]) -> Result<Vec<u64>, ApiError> {
+fn parse_dependencies(context: &Context, given: &[String]) -> Result<Vec<TaskId>, ApiError> {
     let parse = |given: &String| {
         let id = parse_task_id("depends_on", given)?;
         let known = context.cluster.read_local(|view| tasks::task(view, id));

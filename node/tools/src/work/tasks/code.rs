@@ -3,7 +3,7 @@
 use nexus_contract::board::{Check, Code, Outcome, Overlap};
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Task, Work};
-use nexus_domain::{Fault, Read, repos};
+use nexus_domain::{Fault, Read, TaskId, repos};
 use nexus_node_format::tasks::check_view;
 use nexus_node_format::{time, to_u64};
 
@@ -43,12 +43,12 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
         repository: if work.project.is_empty() { repo.name } else { work.project.clone() },
         branch: target.is_some().then(|| format!("task/{}", task.id)),
         target: target.map(|target| target.branch),
-        base: id_of(&row.base),
-        commit: id_of(&row.result),
+        base: id_of(&row.base).map(String::from),
+        commit: id_of(&row.result).map(String::from),
         checkpoint_at: row.checkpoint_at.map(time::text),
         check: None,
         queue_position: position.map(|index| to_u64(index).saturating_add(1)),
-        landed: row.landed.clone(),
+        landed: row.landed.clone().map(String::from),
         pull_request: row.pull_request.clone(),
         rescued: row.rescued.iter().map(|(branch, _)| branch.clone()).collect(),
         overlaps: overlaps.map(|(id, files)| Overlap { task: id.to_string(), files }).collect(),
@@ -56,7 +56,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
 }
 
 /// Returns a task's latest check. Finding it reads the task's history, so lists leave it out.
-pub(super) fn last_check(state: &dyn Read, task: u64) -> Result<Option<Check>, Fault> {
+pub(super) fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault> {
     // The check of an earlier result says nothing about a question.
     let work = tasks::task(state, task)?.and_then(|task| task.work);
     if work.is_some_and(|work| work.outcome() != tasks::Outcome::Result) {

@@ -62,7 +62,7 @@ pub async fn open(context: &Context, agents: &Agents, given: &str) -> Result<Dif
             });
         }
         let parts = agents.repos.replicas.diff(&repo, &base.commit, &result).await?;
-        return Ok(Diff { base: Some(base.commit), commit: Some(result.commit), parts });
+        return Ok(Diff { base: Some(base.commit.0), commit: Some(result.commit.0), parts });
     }
     let evidence = submission.and_then(|step| step.evidence);
     let diff = evidence.ok_or_else(|| no_diff("nothing was submitted for review"))?.diff;

@@ -7,7 +7,7 @@ use nexus_domain::command::board::{Comment, Edit, Placement};
 use nexus_domain::command::tasks::{Expected, TaskChange, TaskCommand};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::{self, Task};
-use nexus_domain::{Command, Fault, Read, limits};
+use nexus_domain::{Command, Epoch, Fault, Read, TaskId, limits};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_raft::View;
 
@@ -18,7 +18,7 @@ use crate::work::deadlines::parse_duration;
 pub(super) async fn run(
     context: &Context,
     call: &Call<'_>,
-    task: u64,
+    task: TaskId,
     input: BoardInput,
 ) -> ToolResult {
     let did = if input.action == Action::Edit { "Edited" } else { "Commented on" };
@@ -50,18 +50,22 @@ pub(super) async fn run(
 }
 
 /// Returns whether a task's latest submission lists all of its files, and not this one.
-fn is_unsubmitted(state: &dyn Read, task: u64, file: &str) -> Result<bool, Fault> {
+fn is_unsubmitted(state: &dyn Read, task: TaskId, file: &str) -> Result<bool, Fault> {
     let evidence = tasks::last_submission(state, task)?.and_then(|step| step.evidence);
     let files = evidence.unwrap_or_default().files;
     let is_complete = (1..limits::team::FILES_MAX).contains(&files.len());
     Ok(is_complete && files.iter().all(|known| known != file))
 }
 
-fn board_command(call: &Call<'_>, task: u64, input: BoardInput) -> Result<BoardCommand, ApiError> {
+fn board_command(
+    call: &Call<'_>,
+    task: TaskId,
+    input: BoardInput,
+) -> Result<BoardCommand, ApiError> {
     let (epoch, text) = (input.epoch, input.text.unwrap_or_default());
     if input.action == Action::Comment {
         let comment = Comment { text, file: input.file, line: input.line };
-        return Ok(BoardCommand::Comment { task, epoch, comment });
+        return Ok(BoardCommand::Comment { task, epoch: epoch.map(Epoch), comment });
     }
     let placement = Placement {
         agent: input.agent,
@@ -79,7 +83,7 @@ fn board_command(call: &Call<'_>, task: u64, input: BoardInput) -> Result<BoardC
         project: input.project,
         placement: Some(placement).filter(|placement| !placement.is_empty()),
     };
-    Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit) })
+    Ok(BoardCommand::Edit { task, epoch: epoch.map(Epoch), edit: Box::new(edit) })
 }
 
 /// Returns the update for a task without criteria, which has only a title and a description.

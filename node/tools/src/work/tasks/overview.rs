@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use nexus_contract::board::{Check, Participant, Stage};
 use nexus_contract::tasks::{ASSIGNEE, Task, TaskStatus};
-use nexus_domain::{Fault, Read, cluster, conversations, people, profiles, repos, rooms, tasks};
+use nexus_domain::{
+    Fault, Read, TaskId, cluster, conversations, people, profiles, repos, rooms, tasks,
+};
 
 use super::board::{DONE_MAX, LISTED, STAGE_MAX};
 use super::{code, from_metadata, into_status, to_task, view};
@@ -50,7 +52,7 @@ impl Filter {
 
 fn has_text(row: &tasks::Task, text: &str) -> bool {
     let title = row.title.as_deref().unwrap_or(&row.target).to_lowercase();
-    text.trim().trim_start_matches('#').parse::<u64>() == Ok(row.id)
+    text.trim().trim_start_matches('#').parse::<TaskId>() == Ok(row.id)
         || text.to_lowercase().split_whitespace().all(|word| title.contains(word))
 }
 
@@ -110,7 +112,7 @@ pub struct Page {
     /// The tasks, newest first.
     pub tasks: Vec<Task>,
     /// The value of `before` for the next page, if there are older tasks.
-    pub next: Option<u64>,
+    pub next: Option<TaskId>,
 }
 
 /// Returns up to `limit` tasks that are older than `before`, with their checks. A page may be empty
@@ -121,7 +123,7 @@ pub struct Page {
 pub fn list(
     state: &dyn Read,
     filter: &Filter,
-    mut before: Option<u64>,
+    mut before: Option<TaskId>,
     limit: usize,
 ) -> Result<Page, Fault> {
     let mut found = Vec::new();
@@ -156,7 +158,7 @@ fn with_check(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn last_check(state: &dyn Read, task: u64) -> Result<Option<Check>, Fault> {
+pub fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault> {
     code::last_check(state, task)
 }
 

@@ -9,7 +9,7 @@ use nexus_contract::board::{Check, Evidence, Step};
 use nexus_contract::tasks::Task;
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Commits, Stage, StepKind, Work};
-use nexus_domain::{Fault, Read};
+use nexus_domain::{CommitId, Fault, Read, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_raft::Fresh;
 use nexus_rt::boxed;
@@ -22,9 +22,9 @@ pub enum Changes {
     /// The difference between two commits.
     Git {
         /// The repository's id.
-        repo: String,
+        repo: RepoId,
         /// The commit before the changes.
-        base: String,
+        base: CommitId,
         /// The commit after the changes, and the machines to ask first.
         result: Stored,
     },
@@ -101,7 +101,7 @@ pub async fn load(
     Ok(Fresh { value: value.ok_or_else(|| task_not_found("id", given))?, applied, stale })
 }
 
-fn review(state: &dyn Read, id: u64, number: Option<u32>) -> Result<Option<Review>, Fault> {
+fn review(state: &dyn Read, id: TaskId, number: Option<u32>) -> Result<Option<Review>, Fault> {
     let (Some(row), Some(task)) = (tasks::task(state, id)?, task_with_text(state, id)?) else {
         return Ok(None);
     };
@@ -138,7 +138,7 @@ fn git(work: &Work, Commits { base, result }: Commits) -> Option<Changes> {
 }
 
 /// Returns the submissions that a task's history still has, newest first.
-fn submissions(state: &dyn Read, id: u64, work: &Work) -> Result<Vec<Submission>, Fault> {
+fn submissions(state: &dyn Read, id: TaskId, work: &Work) -> Result<Vec<Submission>, Fault> {
     let (converted, _evidence) = view::history(state, id)?;
     let (mut all, mut next) = (Vec::new(), Submission::default());
     let mut number = work.submissions;

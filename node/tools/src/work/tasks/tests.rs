@@ -1,7 +1,7 @@
 //! Tests of how tasks are converted.
 
 use nexus_contract::ErrorCode;
-use nexus_domain::RequestId;
+use nexus_domain::{RequestId, TaskId};
 use nexus_node_core::caller::CallerState;
 use nexus_raft::ProposeError;
 use serde_json::json;
@@ -10,7 +10,7 @@ use super::*;
 
 fn known() -> tasks::Task {
     tasks::Task {
-        id: 7,
+        id: TaskId(7),
         work: None,
         status: command::TaskStatus::Pending,
         progress: 250_000,
@@ -56,7 +56,7 @@ fn unapplied_change_is_merged_locally() {
     let committed = Committed { reply: Reply::Done, index: 9, applied_here: false, request };
     let status = command::TaskStatus::Running;
     let changed =
-        ConfirmedChange { id: 7, status, updated_at: 3_000, same_target: None, committed };
+        ConfirmedChange { id: TaskId(7), status, updated_at: 3_000, same_target: None, committed };
     let by = Author { id: "mcp-1".into(), name: String::new() };
     let claimed = apply_change(known(), &changed, &TaskChange::default(), &by);
     let signed = tasks::Task {
@@ -86,8 +86,8 @@ fn unapplied_change_is_merged_locally() {
 
 #[test]
 fn task_ids_parse_strictly() {
-    assert_eq!(parse_task_id("taskId", "7").unwrap(), 7);
-    assert_eq!(parse_task_id("taskId", "#7").unwrap(), 7);
+    assert_eq!(parse_task_id("taskId", "7").unwrap(), TaskId(7));
+    assert_eq!(parse_task_id("taskId", "#7").unwrap(), TaskId(7));
     for wrong in ["", "07", "+7", "-7", "7.0", "0x7", "a", "..", "18446744073709551616"] {
         let error = parse_task_id("before", wrong).unwrap_err();
         assert_eq!(error.code, ErrorCode::NotFound);
@@ -119,7 +119,7 @@ fn metadata_with_control_characters_is_refused_by_its_field() {
 fn conflict_names_the_failed_expectation() {
     let now = "2026-01-02T03:04:05.678Z";
     let changed = Rejection::TaskChanged {
-        task: 7,
+        task: TaskId(7),
         status: command::TaskStatus::Running,
         updated_at: time::millis(now).unwrap(),
         by: "a".to_owned(),

@@ -7,7 +7,7 @@ use nexus_contract::tasks::Task;
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
-use nexus_domain::{Fault, Read, chat, clock, cluster, meetings, rooms};
+use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_format::tasks::{short_commit, started_agent_name};
 use nexus_node_format::{time, to_u64};
@@ -38,7 +38,7 @@ pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> R
         } else {
             &row.approver
         })?,
-        depends_on: row.needs.iter().map(u64::to_string).collect(),
+        depends_on: row.needs.iter().map(TaskId::to_string).collect(),
         risk: if row.is_risky { Risk::High } else { Risk::Low },
         confirmed: row.is_confirmed && row.stage != tasks::Stage::Unconfirmed,
         project: Some(row.project.clone()).filter(|project| !project.is_empty()),
@@ -50,7 +50,7 @@ pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> R
         }),
         code: code::code(state, task, row)?,
         waiting: waiting::reason(state, task, row)?,
-        epoch: row.epoch,
+        epoch: row.epoch.0,
         until: row.until_tick.map(moment).transpose()?,
         trouble: trouble(state, task.id, row)?,
         reason: row.reason.clone(),
@@ -62,7 +62,7 @@ pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> R
 }
 
 /// Returns why a task needs a person, with the failure that led to it.
-fn trouble(state: &dyn Read, task: u64, row: &tasks::Work) -> Result<Option<String>, Fault> {
+fn trouble(state: &dyn Read, task: TaskId, row: &tasks::Work) -> Result<Option<String>, Fault> {
     let Some(reason) = &row.attention_reason else { return Ok(None) };
     if row.stage != tasks::Stage::Escalated {
         return Ok(Some(reason.clone()));
@@ -193,7 +193,7 @@ pub(super) fn token_limit_note(state: &dyn Read, tasks: &[Task]) -> Result<Strin
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn history(state: &dyn Read, task: u64) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
+pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
     let (mut steps, mut last) = (Vec::new(), None);
     for step in tasks::steps(state, task) {
         let step = step?;
@@ -222,7 +222,7 @@ pub fn history(state: &dyn Read, task: u64) -> Result<(Vec<Step>, Option<Evidenc
 }
 
 /// Returns the newest 50 messages in the reader's rooms since its work on a task began.
-pub(super) fn digest(state: &dyn Read, reader: &str, task: u64) -> Result<Vec<String>, Fault> {
+pub(super) fn digest(state: &dyn Read, reader: &str, task: TaskId) -> Result<Vec<String>, Fault> {
     let began =
         tasks::task(state, task)?.and_then(|task| task.work).map_or(0, |work| work.began_at);
     let joined = meetings::news(state, reader, &[])?.into_iter().map(|news| news.meeting.room());

@@ -4,7 +4,7 @@ use nexus_contract::spelling;
 use nexus_domain::command::board::Placement;
 use nexus_domain::command::repos::Pause;
 use nexus_domain::tasks::{self, Stage, Task, Waiting, Work};
-use nexus_domain::{Fault, NodeId, Read, agents, cluster, conversations, repos};
+use nexus_domain::{Epoch, Fault, NodeId, Read, TaskId, agents, cluster, conversations, repos};
 use nexus_node_format::{join_names, time};
 
 /// Returns why a task waits, and what to do about it.
@@ -16,7 +16,7 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
             format!("It waits for a person to confirm it with `nexus task confirm {id}`.")
         }
         Waiting::Dependencies(open) => {
-            let open: Vec<_> = open.iter().map(u64::to_string).collect();
+            let open: Vec<_> = open.iter().map(TaskId::to_string).collect();
             format!("It waits for task {}, and then starts by itself.", open.join(", "))
         }
         Waiting::UnknownProject { known } => unknown_project(state, id, work, known)?,
@@ -84,7 +84,7 @@ pub(super) fn retry(id: &str) -> String {
 
 fn unknown_project(
     state: &dyn Read,
-    id: u64,
+    id: TaskId,
     work: &Work,
     mut known: Vec<String>,
 ) -> Result<String, Fault> {
@@ -93,7 +93,7 @@ fn unknown_project(
     let folders = agents.iter().filter_map(|agent| agent.cwd.rsplit('/').next());
     known.extend(folders.map(str::to_owned));
     let suggestion = suggestion(name, &known).unwrap_or_else(|| ".".to_owned());
-    let fix = if work.epoch == 0 {
+    let fix = if work.epoch == Epoch(0) {
         format!("Run {}", edit_command(id, "project", name, &known))
     } else {
         "Cancel the task and add it again".to_owned()
@@ -105,7 +105,7 @@ fn unknown_project(
 
 /// Returns the command that replaces an unknown name: with the closest known name, if one is close
 /// and needs no quotes in a shell.
-fn edit_command(id: u64, flag: &str, name: &str, known: &[String]) -> String {
+fn edit_command(id: TaskId, flag: &str, name: &str, known: &[String]) -> String {
     let is_plain = |name: &str| {
         !name.starts_with('-') && name.chars().all(|it| it.is_alphanumeric() || "._-".contains(it))
     };
@@ -114,7 +114,7 @@ fn edit_command(id: u64, flag: &str, name: &str, known: &[String]) -> String {
     format!("`nexus task edit {id} --{flag} {value}`")
 }
 
-fn missing_agent(id: u64, placement: &Placement, known: &[String]) -> String {
+fn missing_agent(id: TaskId, placement: &Placement, known: &[String]) -> String {
     let name = placement.agent.as_deref().unwrap_or_default();
     let (source, fix) = match &placement.profile {
         Some(profile) => (

@@ -3,7 +3,7 @@
 use icondata_core::Icon;
 use maud::{Markup, html};
 use nexus_domain::events::{self, EventRow};
-use nexus_domain::{Fault, Read, documents, meetings, projects, rooms, tasks};
+use nexus_domain::{Fault, Read, TaskId, documents, meetings, projects, rooms, tasks};
 use nexus_node_core::caller::display_name;
 use nexus_node_format::time;
 
@@ -98,7 +98,9 @@ impl Entry {
         let event = events::for_display(state, event)?;
         let (id, mut title) = (event.target.as_deref().unwrap_or_default(), None);
         let link = match event.action.split('.').next().unwrap_or_default() {
-            "task" => tasks::task(state, id.parse().unwrap_or(0))?.map(|_| link(&["tasks", id])),
+            "task" => {
+                tasks::task(state, id.parse().unwrap_or(TaskId(0)))?.map(|_| link(&["tasks", id]))
+            }
             "doc" => documents::document(state, id)?.map(|_| link(&["documents", id])),
             "project" => projects::project(state, id)?.map(|_| link(&["projects", id])),
             "meeting" | "room" if rooms::is_named(id) => {

@@ -1,14 +1,12 @@
 //! Commands about coding agents and their approvals in a generated log.
 
-use alloc::format;
 use alloc::string::String;
-use alloc::vec;
+use alloc::{format, vec};
 
 use super::Sequence;
 use crate::command::agents::{AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict};
 use crate::command::{Command, SystemCommand};
-use crate::entry::NodeId;
-use crate::{SUPPORTED, agents, cluster, system};
+use crate::{NodeId, SUPPORTED, agents, cluster, system};
 
 impl Sequence {
     /// Returns the next step towards the newest state version, until the cluster has it.
@@ -30,7 +28,7 @@ impl Sequence {
 
     /// Generates a node's report about the agents on its machine.
     pub(super) fn agent(&mut self, position: usize) -> AgentCommand {
-        let node = self.nodes.get(position).map_or(0, |node| node.id);
+        let node = self.nodes.get(position).map_or(NodeId(0), |node| node.id);
         let id = self.some_approval(node);
         let (run, agent) = (format!("run{}", self.random.below(9)), "claude".into());
         let session = format!("session{}", self.random.below(2));
@@ -46,7 +44,7 @@ impl Sequence {
     /// Generates a person's command about agents.
     pub(super) fn decision(&mut self) -> AgentCommand {
         let position = self.some_member();
-        let node = self.nodes.get(position).map_or(0, |node| node.id);
+        let node = self.nodes.get(position).map_or(NodeId(0), |node| node.id);
         let who = match self.random.below(4) {
             0 => Grantee::Everybody,
             1 => Grantee::Member(node),
@@ -80,7 +78,7 @@ impl Sequence {
                 let known = agents::session_owner(&self.state, agent, &session).ok().flatten();
                 let from = known.map_or(node, |owner| owner.node);
                 let other = self.some_member();
-                let to = self.nodes.get(other).map_or(0, |node| node.id);
+                let to = self.nodes.get(other).map_or(NodeId(0), |node| node.id);
                 AgentCommand::MoveSession { agent: agent.into(), session, from, to }
             }
             _ => {

@@ -5,8 +5,8 @@ use alloc::{format, vec};
 use super::Sequence;
 use crate::command::notifications::{Format, SecretUrl, Webhook};
 use crate::command::{Command, NotificationCommand};
-use crate::entry::{Actor, NodeId, Proposal};
-use crate::{VERSION_NOTIFICATIONS, notifications, system};
+use crate::entry::{Actor, Proposal};
+use crate::{NodeId, VERSION_NOTIFICATIONS, notifications, system};
 
 impl Sequence {
     /// Makes a few proposals in a hundred, once the state version allows it.

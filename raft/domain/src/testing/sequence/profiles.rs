@@ -6,9 +6,9 @@ use alloc::format;
 use super::Sequence;
 use crate::command::profiles::{Host, ProfileSettings};
 use crate::command::{Category, ChatCommand, Command, ProfileCommand, Room};
-use crate::entry::{Actor, NodeId, Proposal};
+use crate::entry::{Actor, Proposal};
 use crate::profiles::{self, Mention};
-use crate::{VERSION_CONTAINERS, system};
+use crate::{NodeId, VERSION_CONTAINERS, system};
 
 impl Sequence {
     /// Makes a few proposals in a hundred, once the state version allows it.

@@ -13,16 +13,16 @@ use crate::command::repos::{
     AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
 };
 use crate::command::{BoardCommand, Command, ConversationCommand, RepoCommand};
-use crate::entry::{Actor, NodeId, Proposal};
+use crate::entry::{Actor, Proposal};
 use crate::repos::{self, Repository};
 use crate::tasks::{Stage, Work};
-use crate::{VERSION_REPOSITORIES, system, tasks};
+use crate::{CommitId, Epoch, NodeId, RepoId, TaskId, VERSION_REPOSITORIES, system, tasks};
 
 /// The name of the added repository. Team commands offer a folder under another name.
 const NAME: &str = "bank";
 
-fn commit(number: u64) -> String {
-    format!("{number:040x}")
+fn commit(number: u64) -> CommitId {
+    CommitId(format!("{number:040x}"))
 }
 
 impl Sequence {
@@ -38,7 +38,7 @@ impl Sequence {
             let command = Command::Repo(self.add_or_remove());
             return self.as_person(command);
         };
-        let active: Vec<u64> = repos::active_tasks(&self.state, &repo.id).flatten().collect();
+        let active: Vec<TaskId> = repos::active_tasks(&self.state, &repo.id).flatten().collect();
         let task = self.random.one(&active).copied();
         let command = match (self.random.below(12), task) {
             (0..=1, _) => Command::Repo(self.upkeep(&repo)),
@@ -64,12 +64,12 @@ impl Sequence {
 
     fn add_or_remove(&mut self) -> RepoCommand {
         if self.random.chance(20) {
-            return RepoCommand::Remove { repo: commit(self.random.below(2)) };
+            return RepoCommand::Remove { repo: RepoId(commit(self.random.below(2)).0) };
         }
         let modes = [LandMode::Merge, LandMode::Push, LandMode::PullRequest, LandMode::Branch];
         let land = self.random.one(&modes).copied().unwrap_or_default();
         RepoCommand::Add(Box::new(AddRepo {
-            repo: commit(self.random.chance(95).into()),
+            repo: RepoId(commit(self.random.chance(95).into()).0),
             name: NAME.into(),
             folder: "/bank".into(),
             branch: "main".into(),
@@ -92,7 +92,11 @@ impl Sequence {
         match self.random.below(8) {
             0 => {
                 let repo = commit(self.random.below(2));
-                RepoCommand::Attach { repo, name: "shop".into(), folder: "/shop".into() }
+                RepoCommand::Attach {
+                    repo: RepoId(repo.0),
+                    name: "shop".into(),
+                    folder: "/shop".into(),
+                }
             }
             1 => RepoCommand::SetAgents { repo, other_agents: vec![agent] },
             2 => {
@@ -107,7 +111,7 @@ impl Sequence {
         }
     }
 
-    fn repo_plan(&mut self, other: Option<u64>) -> Command {
+    fn repo_plan(&mut self, other: Option<TaskId>) -> Command {
         let needs = Vec::from_iter(other.filter(|_| self.random.chance(30)));
         let placement = Placement {
             agent: self.random.chance(50).then(|| "claude".into()),
@@ -130,7 +134,7 @@ impl Sequence {
     fn advance(
         &mut self,
         repo: &Repository,
-        task: u64,
+        task: TaskId,
         holder: NodeId,
     ) -> Option<(NodeId, Proposal)> {
         let work = tasks::task(&self.state, task).ok()??.work?;
@@ -149,7 +153,7 @@ impl Sequence {
             _ => {
                 let report =
                     if merger.is_some() { self.merge_report(repo) } else { self.work_report(repo) };
-                let epoch = work.epoch.saturating_sub(self.random.chance(5).into());
+                let epoch = Epoch(work.epoch.0.saturating_sub(self.random.chance(5).into()));
                 Command::Repo(RepoCommand::Report { task, epoch, tokens: Some(10), report })
             }
         };
@@ -159,7 +163,7 @@ impl Sequence {
     fn advance_without_machine(
         &mut self,
         repo: &Repository,
-        task: u64,
+        task: TaskId,
         work: &Work,
         holder: NodeId,
     ) -> Option<(NodeId, Proposal)> {
@@ -233,7 +237,7 @@ impl Sequence {
     }
 }
 
-fn head(repo: &Repository) -> String {
+fn head(repo: &Repository) -> CommitId {
     repo.target.as_ref().map(|target| target.head.commit.clone()).unwrap_or_default()
 }
 

@@ -15,9 +15,12 @@ use crate::command::{
     BoardCommand, BusCommand, Category, ChatCommand, Client, Command, DecisionCommand,
     PrincipleCommand, ReminderCommand, Room, RoomCommand,
 };
-use crate::entry::{Actor, NodeId, Proposal};
+use crate::entry::{Actor, Proposal};
 use crate::tasks::{Stage, Work};
-use crate::{VERSION_REPOSITORIES, VERSION_TEAMS, conversations, decisions, system, tables, tasks};
+use crate::{
+    Epoch, NodeId, TaskId, VERSION_REPOSITORIES, VERSION_TEAMS, conversations, decisions, system,
+    tables, tasks,
+};
 
 const PERSON: &str = "person:0";
 
@@ -75,7 +78,8 @@ impl Sequence {
         by: String,
         command: Command,
     ) -> Option<(NodeId, Proposal)> {
-        let home = conversations::caller_row(&self.state, &by).ok()?.map_or(0, |row| row.home);
+        let home =
+            conversations::caller_row(&self.state, &by).ok()?.map_or(NodeId(0), |row| row.home);
         if !tables::MEMBERS.has(&self.state, home).ok()? {
             let register = self.register(if by.starts_with("claude:") {
                 Client::Claude
@@ -194,9 +198,12 @@ impl Sequence {
         }
     }
 
-    fn needs(&mut self) -> Vec<u64> {
+    fn needs(&mut self) -> Vec<TaskId> {
         let last = tables::TASK_TOTALS.get(&self.state, ()).ok().flatten().unwrap_or_default().last;
-        (0..self.random.below(2)).map(|_| last.saturating_sub(self.random.below(4))).collect()
+        (0..self.random.below(2))
+            .map(|_| last.saturating_sub(self.random.below(4)))
+            .map(TaskId)
+            .collect()
     }
 
     fn plan(&mut self) -> BoardCommand {
@@ -218,7 +225,7 @@ impl Sequence {
         Evidence { output: output.into(), ..Evidence::default() }
     }
 
-    fn observation(&mut self, task: u64, epoch: u64) -> BoardCommand {
+    fn observation(&mut self, task: TaskId, epoch: Epoch) -> BoardCommand {
         let what = match self.random.below(8) {
             0 => Observation::Progress,
             1 => Observation::Cost,
@@ -231,7 +238,7 @@ impl Sequence {
         BoardCommand::Observe { task, epoch, tokens: Some(self.random.below(150)), what }
     }
 
-    fn edit_or_comment(&mut self, task: u64) -> BoardCommand {
+    fn edit_or_comment(&mut self, task: TaskId) -> BoardCommand {
         let number = self.random.below(4);
         if self.random.chance(50) {
             let (text, file) = ("look here".into(), Some("cart.rs".into()));
@@ -249,7 +256,7 @@ impl Sequence {
         BoardCommand::Edit { task, epoch: None, edit: Box::new(edit) }
     }
 
-    fn task_command(&mut self, task: u64, work: &Work, by: &mut String) -> Command {
+    fn task_command(&mut self, task: TaskId, work: &Work, by: &mut String) -> Command {
         let asked = if work.stage == Stage::InProgress { &work.owner } else { &work.reviewer };
         if let Some(asked) = asked
             && self.random.chance(80)
@@ -285,7 +292,7 @@ impl Sequence {
                 });
             }
         };
-        let epoch = Some(work.epoch.saturating_sub(self.random.chance(5).into()));
+        let epoch = Some(Epoch(work.epoch.0.saturating_sub(self.random.chance(5).into())));
         Command::Board(BoardCommand::Move { task, epoch, text: "for good reasons".into(), what })
     }
 }

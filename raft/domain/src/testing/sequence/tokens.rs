@@ -5,8 +5,8 @@ use alloc::{format, vec};
 use super::Sequence;
 use crate::command::tokens::TokenSpec;
 use crate::command::{Client, Command, ConversationCommand, TokenCommand};
-use crate::entry::{Actor, NodeId, Proposal};
-use crate::{VERSION_CONTAINERS, clock, system, tokens};
+use crate::entry::{Actor, Proposal};
+use crate::{NodeId, VERSION_CONTAINERS, clock, system, tokens};
 
 impl Sequence {
     /// Makes two proposals in a hundred, once the state version allows it.

@@ -10,7 +10,7 @@ use crate::command::presence::{NodeChange, NodeState, Report};
 use crate::command::tasks::{Expected, GivenStatus, Metadata, TaskChange, TaskCommand};
 use crate::command::{ChatCommand, Command, ConversationCommand, Status};
 use crate::store::Direction;
-use crate::{cluster, conversations, due, tables, tasks};
+use crate::{NodeId, TaskId, cluster, conversations, due, tables, tasks};
 
 const GIVEN: [GivenStatus; 6] = [
     GivenStatus::None,
@@ -32,7 +32,7 @@ impl Sequence {
     pub(super) fn some_member(&mut self) -> usize {
         let mut position = self.some_node();
         for _ in 0..4 {
-            let node = self.nodes.get(position).map_or(0, |node| node.id);
+            let node = self.nodes.get(position).map_or(NodeId(0), |node| node.id);
             if matches!(cluster::member(&self.state, node), Ok(Some(_))) {
                 break;
             }
@@ -86,7 +86,7 @@ impl Sequence {
     fn task(&mut self) -> TaskCommand {
         let totals = tables::TASK_TOTALS.get(&self.state, ()).ok().flatten();
         let last = totals.unwrap_or_default().last;
-        let task = last.saturating_sub(self.random.below(6));
+        let task = TaskId(last.saturating_sub(self.random.below(6)));
         let expected = self.expected(task);
         match self.random.below(100) {
             0..=29 => {
@@ -128,7 +128,7 @@ impl Sequence {
         (title, text)
     }
 
-    fn expected(&mut self, task: u64) -> Expected {
+    fn expected(&mut self, task: TaskId) -> Expected {
         let status = match self.random.chance(30) {
             true => self.random.one(&GIVEN).copied().unwrap_or_default(),
             false => GivenStatus::None,
@@ -178,7 +178,7 @@ impl Sequence {
         let mut changes = Vec::new();
         for _ in 0..self.random.below(4) {
             let position = self.some_node();
-            let node = self.nodes.get(position).map_or(0, |node| node.id);
+            let node = self.nodes.get(position).map_or(NodeId(0), |node| node.id);
             let state = self.random.one(&states).copied().unwrap_or_default();
             changes.push(NodeChange { node, state });
         }

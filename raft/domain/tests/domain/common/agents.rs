@@ -1,5 +1,6 @@
 //! Generators of commands about coding agents.
 
+use nexus_domain::NodeId;
 use nexus_domain::command::agents::{
     AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict,
 };
@@ -13,10 +14,11 @@ pub(super) fn agents() -> BoxedStrategy<AgentCommand> {
     let who = || {
         prop_oneof![
             Just(Grantee::Everybody),
-            number().prop_map(Grantee::Member),
+            number().prop_map(NodeId).prop_map(Grantee::Member),
             person.clone().prop_map(Grantee::Person),
             text().prop_map(Grantee::Person),
-            (person.clone(), number()).prop_map(|(id, member)| Grantee::PersonAt(id, member)),
+            (person.clone(), number())
+                .prop_map(|(id, member)| Grantee::PersonAt(id, NodeId(member))),
         ]
     };
     let level = prop_oneof![Just(Level::Read), Just(Level::Steer)];
@@ -39,8 +41,9 @@ pub(super) fn agents() -> BoxedStrategy<AgentCommand> {
         (text(), text(), text(), text()).prop_map(|(id, agent, session, tool)| {
             AgentCommand::Ask { id, agent, session, tool }
         }),
-        (number(), text(), verdict)
-            .prop_map(|(node, id, verdict)| { AgentCommand::Answer { node, id, verdict } }),
+        (number(), text(), verdict).prop_map(|(node, id, verdict)| {
+            AgentCommand::Answer { node: NodeId(node), id, verdict }
+        }),
         (text(), end).prop_map(|(id, end)| AgentCommand::Close { id, end }),
         (text(), text(), text(), text()).prop_map(|(run, agent, session, by)| {
             AgentCommand::RunStarted { run, agent, session, by }
@@ -48,7 +51,7 @@ pub(super) fn agents() -> BoxedStrategy<AgentCommand> {
         (text(), text(), outcome)
             .prop_map(|(run, agent, outcome)| { AgentCommand::RunEnded { run, agent, outcome } }),
         (text(), text(), number(), number()).prop_map(|(agent, session, from, to)| {
-            AgentCommand::MoveSession { agent, session, from, to }
+            AgentCommand::MoveSession { agent, session, from: NodeId(from), to: NodeId(to) }
         }),
     ]
     .boxed()

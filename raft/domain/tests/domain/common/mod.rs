@@ -15,7 +15,7 @@ use nexus_domain::command::{
     Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
     Reuse, Role, Room, Status, SystemCommand, Timing,
 };
-use nexus_domain::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
+use nexus_domain::{Actor, Answered, Entry, NodeId, Proposal, RequestId, Stamp};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -104,7 +104,7 @@ fn cluster() -> BoxedStrategy<ClusterCommand> {
                 ClusterCommand::InviteReusable { id, secret_hash, ttl, reuse }
             }
         ),
-        number().prop_map(|node| ClusterCommand::Expire { node }),
+        number().prop_map(|node| ClusterCommand::Expire { node: NodeId(node) }),
         text().prop_map(|id| ClusterCommand::Withdraw { id }),
         text().prop_map(|id| ClusterCommand::Burn { id }),
         (text(), bytes(), text(), text()).prop_map(|(invite, public_key, name, host)| {
@@ -113,10 +113,12 @@ fn cluster() -> BoxedStrategy<ClusterCommand> {
         (text(), text(), vec(text(), 0..20)).prop_map(|(name, host, addresses)| {
             ClusterCommand::Describe { name, host, addresses }
         }),
-        number().prop_map(|node| ClusterCommand::Remove { node }),
-        vec(number(), 0..20).prop_map(|voters| ClusterCommand::Voters { voters }),
+        number().prop_map(|node| ClusterCommand::Remove { node: NodeId(node) }),
+        vec(number(), 0..20).prop_map(|voters| ClusterCommand::Voters {
+            voters: voters.into_iter().map(NodeId).collect()
+        }),
         timing.prop_map(|timing| ClusterCommand::SetTiming { timing }),
-        number().prop_map(|node| ClusterCommand::Appoint { node }),
+        number().prop_map(|node| ClusterCommand::Appoint { node: NodeId(node) }),
         any::<u32>().prop_map(|generation| ClusterCommand::HoldKey { generation }),
         (any::<u32>(), bytes(), bytes()).prop_map(|(generation, authority, link)| {
             ClusterCommand::ReplaceAuthority { generation, authority, link }
@@ -194,8 +196,9 @@ fn retention() -> impl Strategy<Value = RetentionCommand> {
 /// Generates any proposal.
 pub(crate) fn proposal() -> impl Strategy<Value = Proposal> {
     let request = prop_oneof![
-        (1..4u64, number(), number())
-            .prop_map(|(node, boot, counter)| { RequestId::Node { node, boot, counter } }),
+        (1..4u64, number(), number()).prop_map(|(node, boot, counter)| {
+            RequestId::Node { node: NodeId(node), boot, counter }
+        }),
         text().prop_map(RequestId::Client),
     ];
     let actor = prop_oneof![Just(Actor::Node), text().prop_map(Actor::Caller)];
@@ -217,7 +220,7 @@ pub(crate) fn entry() -> impl Strategy<Value = Entry> {
     let stamp = (number(), number(), 0..5u64);
     (number(), stamp, proposal()).prop_map(|(index, (tick, at, node), proposal)| Entry {
         index,
-        stamp: Stamp { tick, at, node },
+        stamp: Stamp { tick, at, node: NodeId(node) },
         proposal,
     })
 }

@@ -3,6 +3,7 @@
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::command::board::Comment;
 use nexus_domain::command::profiles::{FirstReview, Host, ProfileSettings, Verdict};
+use nexus_domain::{Epoch, NodeId, RepoId, TaskId};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -18,16 +19,18 @@ pub(super) fn command() -> BoxedStrategy<ProfileCommand> {
         }),
         (name(), number()).prop_map(|(name, revision)| ProfileCommand::Trust { name, revision }),
         name().prop_map(|name| ProfileCommand::Remove { name }),
-        (text(), option::of(name()))
-            .prop_map(|(repo, profile)| ProfileCommand::SetReviewer { repo, profile }),
+        (text(), option::of(name())).prop_map(|(repo, profile)| ProfileCommand::SetReviewer {
+            repo: RepoId(repo),
+            profile
+        }),
         number().prop_map(|mention| ProfileCommand::Admit { mention }),
         (number(), number())
             .prop_map(|(mention, process)| ProfileCommand::Claim { mention, process }),
         (number(), text()).prop_map(|(mention, text)| ProfileCommand::Answer { mention, text }),
         (number(), text()).prop_map(|(mention, why)| ProfileCommand::Fail { mention, why }),
         (number(), number(), review()).prop_map(|(task, epoch, review)| ProfileCommand::Reviewed {
-            task,
-            epoch,
+            task: TaskId(task),
+            epoch: Epoch(epoch),
             review
         }),
     ]
@@ -39,7 +42,7 @@ fn name() -> BoxedStrategy<String> {
 }
 
 fn settings() -> BoxedStrategy<Box<ProfileSettings>> {
-    let host = (number(), name()).prop_map(|(node, folder)| Host { node, folder });
+    let host = (number(), name()).prop_map(|(node, folder)| Host { node: NodeId(node), folder });
     let texts = (name(), option::of(name()), name(), option::of(name()));
     (texts, option::of(host), any::<bool>())
         .prop_map(|((agent, model, instructions, image), host, is_read_only)| {

@@ -7,6 +7,7 @@ use nexus_domain::command::repos::{
     Report, Stored, Submission, WorkerProblem,
 };
 use nexus_domain::tasks::{Outcome, Remarks};
+use nexus_domain::{CommitId, Epoch, NodeId, RepoId, TaskId};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -15,40 +16,53 @@ use proptest::prelude::*;
 pub(super) fn command() -> BoxedStrategy<RepoCommand> {
     let of_machine = prop_oneof![
         add().prop_map(|add| RepoCommand::Add(Box::new(add))),
-        commit().prop_map(|repo| RepoCommand::Remove { repo }),
+        commit().prop_map(|repo| RepoCommand::Remove { repo: RepoId(repo.0) }),
         (commit(), text(), text()).prop_map(|(repo, name, folder)| RepoCommand::Attach {
-            repo,
+            repo: RepoId(repo.0),
             name,
             folder
         }),
-        (commit(), texts())
-            .prop_map(|(repo, other_agents)| RepoCommand::SetAgents { repo, other_agents }),
+        (commit(), texts()).prop_map(|(repo, other_agents)| RepoCommand::SetAgents {
+            repo: RepoId(repo.0),
+            other_agents
+        }),
         (text(), super::number(), text())
             .prop_map(|(agent, until, why)| RepoCommand::Pause(Pause { agent, until, why })),
         text().prop_map(|agent| RepoCommand::Unpause { agent }),
         (commit(), option::of((text(), option::of(text())))).prop_map(|(repo, problem)| {
             let problem = problem.map(|(why, agent)| WorkerProblem { why, agent });
-            RepoCommand::SetProblem { repo, problem }
+            RepoCommand::SetProblem { repo: RepoId(repo.0), problem }
         }),
     ];
     let of_refs = prop_oneof![
         (commit(), commit(), stored()).prop_map(|(repo, from, to)| RepoCommand::MoveHead {
-            repo,
+            repo: RepoId(repo.0),
             from,
             to
         }),
-        (commit(), option::of(commit()), option::of(text()))
-            .prop_map(|(repo, tip, problem)| RepoCommand::SetOrigin { repo, tip, problem }),
+        (commit(), option::of(commit()), option::of(text())).prop_map(|(repo, tip, problem)| {
+            RepoCommand::SetOrigin { repo: RepoId(repo.0), tip, problem }
+        }),
         (task(), option::of(commit()), commit(), stored()).prop_map(
-            |(task, from, base, result)| RepoCommand::PushResult { task, from, base, result }
+            |(task, from, base, result)| RepoCommand::PushResult {
+                task: TaskId(task),
+                from,
+                base,
+                result
+            }
         ),
         (task(), text(), stored()).prop_map(|(task, branch, commit)| RepoCommand::Rescued {
-            task,
+            task: TaskId(task),
             branch,
             commit
         }),
         (task(), 0..3u64, option::of(super::number()), report()).prop_map(
-            |(task, epoch, tokens, report)| RepoCommand::Report { task, epoch, tokens, report }
+            |(task, epoch, tokens, report)| RepoCommand::Report {
+                task: TaskId(task),
+                epoch: Epoch(epoch),
+                tokens,
+                report
+            }
         ),
     ];
     prop_oneof![of_machine.boxed(), of_refs.boxed()].boxed()
@@ -63,8 +77,8 @@ fn texts() -> BoxedStrategy<Vec<String>> {
     vec(text(), 0..3).boxed()
 }
 
-fn commit() -> BoxedStrategy<String> {
-    prop_oneof![5 => "0{39}[0-3]", 1 => super::text()].boxed()
+fn commit() -> BoxedStrategy<CommitId> {
+    prop_oneof![5 => "0{39}[0-3]", 1 => super::text()].prop_map(CommitId).boxed()
 }
 
 fn task() -> BoxedStrategy<u64> {
@@ -73,7 +87,10 @@ fn task() -> BoxedStrategy<u64> {
 
 fn stored() -> BoxedStrategy<Stored> {
     (commit(), vec(super::number(), 0..4))
-        .prop_map(|(commit, copies)| Stored { commit, copies })
+        .prop_map(|(commit, copies)| Stored {
+            commit,
+            copies: copies.into_iter().map(NodeId).collect(),
+        })
         .boxed()
 }
 
@@ -110,7 +127,7 @@ fn add() -> BoxedStrategy<AddRepo> {
         .prop_map(|(place, settings, agent, other_agents, max_agents, container)| {
             let (repo, name, folder, branch, head) = place;
             AddRepo {
-                repo,
+                repo: RepoId(repo.0),
                 name,
                 folder,
                 branch,
@@ -148,7 +165,7 @@ fn report() -> BoxedStrategy<Report> {
     ];
     prop_oneof![
         (commit(), stored(), texts()).prop_map(|(repo, base, notes)| Report::Prepared {
-            repo,
+            repo: RepoId(repo.0),
             base,
             notes
         }),

@@ -9,6 +9,7 @@ use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{
     BoardCommand, Command, DecisionCommand, PrincipleCommand, ReminderCommand, Room, RoomCommand,
 };
+use nexus_domain::{CommitId, Epoch, RepoId, TaskId};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -31,7 +32,8 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
         number().prop_map(ReminderCommand::Cancel),
     ];
     let principles = prop_oneof![
-        (number(), text()).prop_map(|(task, text)| PrincipleCommand::Learn { task, text }),
+        (number(), text())
+            .prop_map(|(task, text)| PrincipleCommand::Learn { task: TaskId(task), text }),
         number().prop_map(PrincipleCommand::Pin),
         number().prop_map(PrincipleCommand::Retire),
     ];
@@ -99,7 +101,7 @@ fn plan() -> BoxedStrategy<Plan> {
                 criteria,
                 owner,
                 approver,
-                needs,
+                needs: needs.into_iter().map(TaskId).collect(),
                 is_risky,
                 project,
                 room,
@@ -123,7 +125,7 @@ fn step() -> BoxedStrategy<Move> {
         Just(Move::Return),
         (maybe(text()), maybe(number()))
             .prop_map(|(owner, tokens_max)| Move::Assign { owner, tokens_max }),
-        vec(number(), 0..3).prop_map(Move::Depend),
+        vec(number().prop_map(TaskId), 0..3).prop_map(Move::Depend),
         Just(Move::Cancel),
         Just(Move::Reopen),
         (maybe(text()), proptest::option::of(when())).prop_map(|(by, at)| Move::Promise { by, at }),
@@ -150,7 +152,7 @@ fn edit() -> BoxedStrategy<BoardCommand> {
                 project,
                 placement,
             };
-            BoardCommand::Edit { task, epoch: None, edit: Box::new(edit) }
+            BoardCommand::Edit { task: TaskId(task), epoch: None, edit: Box::new(edit) }
         })
         .boxed()
 }
@@ -158,8 +160,8 @@ fn edit() -> BoxedStrategy<BoardCommand> {
 fn comment() -> BoxedStrategy<BoardCommand> {
     (number(), maybe(number()), text(), maybe(text()), maybe(number()))
         .prop_map(|(task, epoch, text, file, line)| BoardCommand::Comment {
-            task,
-            epoch,
+            task: TaskId(task),
+            epoch: epoch.map(Epoch),
             comment: Comment { text, file, line },
         })
         .boxed()
@@ -170,15 +172,22 @@ fn board() -> BoxedStrategy<BoardCommand> {
         Just(Observation::Progress),
         Just(Observation::Cost),
         text().prop_map(Observation::Began),
-        text().prop_map(Observation::Prepared),
+        text().prop_map(CommitId).prop_map(Observation::Prepared),
         (text(), evidence()).prop_map(|(text, evidence)| Observation::Ended { text, evidence }),
         (text(), any::<bool>())
             .prop_map(|(why, was_stopped)| Observation::Failed { why, was_stopped }),
     ];
-    let moves = (number(), maybe(number()), text(), step())
-        .prop_map(|(task, epoch, text, what)| BoardCommand::Move { task, epoch, text, what });
+    let moves =
+        (number(), maybe(number()), text(), step()).prop_map(|(task, epoch, text, what)| {
+            BoardCommand::Move { task: TaskId(task), epoch: epoch.map(Epoch), text, what }
+        });
     let observe = (number(), 0..3u64, maybe(number()), observation).prop_map(
-        |(task, epoch, tokens, what)| BoardCommand::Observe { task, epoch, tokens, what },
+        |(task, epoch, tokens, what)| BoardCommand::Observe {
+            task: TaskId(task),
+            epoch: Epoch(epoch),
+            tokens,
+            what,
+        },
     );
     let newer = (maybe(text()), maybe(vec(text(), 0..3).boxed()));
     let offer = (text(), text(), text(), small(), any::<bool>(), newer).prop_map(
@@ -188,7 +197,7 @@ fn board() -> BoxedStrategy<BoardCommand> {
             agent,
             max_agents,
             skips_approvals,
-            repo,
+            repo: repo.map(RepoId),
             other_agents,
         },
     );

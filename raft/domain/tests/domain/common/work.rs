@@ -4,6 +4,7 @@ use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::presence::{NodeChange, NodeState, Report};
 use nexus_domain::command::tasks::{Expected, GivenStatus, Metadata, TaskChange, TaskCommand};
 use nexus_domain::command::{ConversationCommand, Status};
+use nexus_domain::{NodeId, TaskId};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -55,10 +56,11 @@ pub(super) fn task() -> BoxedStrategy<TaskCommand> {
                     title,
                     text,
                 };
-                TaskCommand::Update { task, expected, change }
+                TaskCommand::Update { task: TaskId(task), expected, change }
             }
         ),
-        (number(), expected()).prop_map(|(task, expected)| TaskCommand::Cancel { task, expected }),
+        (number(), expected())
+            .prop_map(|(task, expected)| TaskCommand::Cancel { task: TaskId(task), expected }),
     ]
     .boxed()
 }
@@ -102,7 +104,8 @@ pub(super) fn presence() -> BoxedStrategy<ConversationCommand> {
         },
     );
     let state = prop_oneof![Just(NodeState::Up), Just(NodeState::Asleep), Just(NodeState::Down)];
-    let change = (number(), state).prop_map(|(node, state)| NodeChange { node, state });
+    let change =
+        (number(), state).prop_map(|(node, state)| NodeChange { node: NodeId(node), state });
     prop_oneof![
         vec(report, 0..130).prop_map(|reports| ConversationCommand::Report { reports }),
         any::<bool>().prop_map(|on| ConversationCommand::Listen { on }),

@@ -5,21 +5,21 @@ use nexus_domain::command::{
     BoardCommand, Change, Client, Command, ConversationCommand, DueKind, Status,
 };
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{due, limits};
+use nexus_domain::{TaskId, due, limits};
 
 use super::cluster::{Cluster, Cost};
 
 const PIA: &str = "person:pia";
 const ADA: &str = "claude:ada";
 
-fn plan(project: &str, needs: &[u64]) -> Command {
+fn plan(project: &str, needs: &[TaskId]) -> Command {
     let (title, criteria) = ("Build it".into(), vec!["it works".into()]);
     let plan =
         Plan { title, criteria, project: project.into(), needs: needs.into(), ..Plan::default() };
     Command::Board(BoardCommand::Create(Box::new(plan)))
 }
 
-fn step(task: u64, what: Move) -> Command {
+fn step(task: TaskId, what: Move) -> Command {
     Command::Board(BoardCommand::Move { task, epoch: None, text: "for good reasons".into(), what })
 }
 
@@ -54,16 +54,16 @@ fn board_cost(count: usize) -> Vec<Cost> {
     let at = Some(TimeSpec { millis: 60_000, is_from_now: true });
     let commands = [
         (PIA, plan("", &[])),
-        (PIA, plan("", &[1])),
+        (PIA, plan("", &[TaskId(1)])),
         ("", listen()),
-        (ADA, step(1, Move::Renew)),
-        (ADA, step(1, Move::Promise { by: None, at })),
-        (ADA, step(1, Move::Submit(evidence))),
-        (PIA, step(1, Move::Accept)),
-        (ADA, step(9, Move::Claim)),
-        (ADA, step(9, Move::Release)),
-        (PIA, step(7, Move::Depend(vec![8]))),
-        (PIA, step(8, Move::Cancel)),
+        (ADA, step(TaskId(1), Move::Renew)),
+        (ADA, step(TaskId(1), Move::Promise { by: None, at })),
+        (ADA, step(TaskId(1), Move::Submit(evidence))),
+        (PIA, step(TaskId(1), Move::Accept)),
+        (ADA, step(TaskId(9), Move::Claim)),
+        (ADA, step(TaskId(9), Move::Release)),
+        (PIA, step(TaskId(7), Move::Depend(vec![TaskId(8)]))),
+        (PIA, step(TaskId(8), Move::Cancel)),
     ];
     let mut costs: Vec<_> = commands
         .into_iter()
@@ -78,7 +78,7 @@ fn board_cost(count: usize) -> Vec<Cost> {
         column(Stage::Ready),
         column(Stage::InProgress),
         column(Stage::Done),
-        cluster.rows_read(|state| tasks::last_submission(state, 1)),
+        cluster.rows_read(|state| tasks::last_submission(state, TaskId(1))),
         cluster.rows_read(|state| tasks::has_task_in_progress(state, ADA)),
     ];
     costs.extend(looks.map(|read| Cost { read, changed: 0 }));
@@ -107,8 +107,8 @@ fn unassignable_tasks_are_scanned_in_steps_and_not_per_new_task() {
 fn the_search_for_a_cycle_is_bounded() {
     let mut cluster = filled(2, "");
     for last in 2..1_004 {
-        cluster.run(PIA, plan("", &[last]));
+        cluster.run(PIA, plan("", &[TaskId(last)]));
     }
-    let refusal = cluster.refused(PIA, step(2, Move::Depend(vec![1])));
+    let refusal = cluster.refused(PIA, step(TaskId(2), Move::Depend(vec![TaskId(1)])));
     assert!(refusal.contains("more than 1,000 tasks depend"), "{refusal}");
 }

@@ -7,8 +7,8 @@ use nexus_domain::command::{
 };
 use nexus_domain::store::Rows;
 use nexus_domain::{
-    Actor, Answered, Direction, Entry, Fault, KeyRange, MemoryStore, Overlay, Proposal, Read,
-    Reply, RequestId, Stamp, apply, codec, due, limits, testing,
+    Actor, Answered, Direction, Entry, Fault, KeyRange, MemoryStore, NodeId, Overlay, Proposal,
+    Read, Reply, RequestId, Stamp, apply, codec, due, limits, testing,
 };
 
 /// A state that counts the rows that are read.
@@ -87,13 +87,13 @@ impl Cluster {
         };
         let proposal = Proposal {
             version: 1,
-            request: RequestId::Node { node: 1, boot: 0, counter: self.index },
+            request: RequestId::Node { node: NodeId(1), boot: 0, counter: self.index },
             actor,
             answered: Answered { boot: 0, below: self.index },
             not_after: u64::MAX,
             command,
         };
-        let stamp = Stamp { tick: self.tick, at: 1_700_000_000_000 + self.tick, node: 1 };
+        let stamp = Stamp { tick: self.tick, at: 1_700_000_000_000 + self.tick, node: NodeId(1) };
         let length = codec::encode_entry(&stamp, &proposal).len();
         assert!(length <= limits::ENTRY_BYTES_MAX, "{length} bytes");
         Entry { index: self.index, stamp, proposal }

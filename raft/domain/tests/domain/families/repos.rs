@@ -7,18 +7,18 @@ use nexus_domain::command::repos::{AddRepo, Check, Landing, Report, Stored, Subm
 use nexus_domain::command::{BoardCommand, Command, DueKind, RepoCommand, SystemCommand};
 use nexus_domain::repos::{self, Target};
 use nexus_domain::tasks::{self, Stage, Waiting, Work};
-use nexus_domain::{Overlay, limits};
+use nexus_domain::{CommitId, NodeId, Overlay, RepoId, TaskId, limits};
 
 use super::cluster::{Cluster, Cost};
 
 const PIA: &str = "person:pia";
 
-fn commit(number: u64) -> String {
-    format!("{number:040x}")
+fn commit(number: u64) -> CommitId {
+    CommitId(format!("{number:040x}"))
 }
 
 fn stored(number: u64) -> Stored {
-    Stored { commit: commit(number), copies: vec![1] }
+    Stored { commit: commit(number), copies: vec![NodeId(1)] }
 }
 
 /// Creates a cluster with the repository 0, whose head is also 0.
@@ -30,7 +30,7 @@ fn with_repository() -> Cluster {
         cluster.run("", Command::System(SystemCommand::Upgrade { to }));
     }
     let add = AddRepo {
-        repo: commit(0),
+        repo: RepoId(commit(0).0),
         name: "shop".into(),
         folder: "/shop".into(),
         branch: "main".into(),
@@ -43,7 +43,7 @@ fn with_repository() -> Cluster {
     cluster
 }
 
-fn work(cluster: &Cluster, task: u64) -> Work {
+fn work(cluster: &Cluster, task: TaskId) -> Work {
     tasks::task(&cluster.store, task).unwrap().unwrap().work.unwrap()
 }
 
@@ -51,12 +51,12 @@ fn target(cluster: &Cluster) -> Target {
     repos::by_name(&cluster.store, "shop").unwrap().unwrap().target.unwrap()
 }
 
-fn report(cluster: &Cluster, task: u64, report: Report) -> Command {
+fn report(cluster: &Cluster, task: TaskId, report: Report) -> Command {
     let epoch = work(cluster, task).epoch;
     Command::Repo(RepoCommand::Report { task, epoch, tokens: None, report }.truncated())
 }
 
-fn step(task: u64, what: Move) -> Command {
+fn step(task: TaskId, what: Move) -> Command {
     Command::Board(BoardCommand::Move { task, epoch: None, text: "for good reasons".into(), what })
 }
 
@@ -70,16 +70,17 @@ fn start(cluster: &mut Cluster) {
 }
 
 /// Takes the next task as far as the merge queue. Its result has its number.
-fn enqueue(cluster: &mut Cluster, task: u64) -> Cost {
+fn enqueue(cluster: &mut Cluster, task: TaskId) -> Cost {
     start(cluster);
-    let submission = Submission { base: commit(0), result: stored(task), ..Submission::default() };
+    let submission =
+        Submission { base: commit(0), result: stored(task.0), ..Submission::default() };
     let submitted = report(cluster, task, Report::Submitted(Box::new(submission)));
     cluster.run("", submitted);
     cluster.cost(PIA, step(task, Move::Accept))
 }
 
-fn landed(cluster: &Cluster, task: u64) -> Command {
-    let landing = Landing::Head { from: target(cluster).head.commit, to: stored(task) };
+fn landed(cluster: &Cluster, task: TaskId) -> Command {
+    let landing = Landing::Head { from: target(cluster).head.commit, to: stored(task.0) };
     report(cluster, task, Report::Landed { landing, check: None })
 }
 
@@ -87,21 +88,21 @@ fn landed(cluster: &Cluster, task: u64) -> Command {
 fn tasks_land_once_in_order_and_cancelled_ones_never() {
     let mut cluster = with_repository();
     for task in 1..=3 {
-        enqueue(&mut cluster, task);
+        enqueue(&mut cluster, TaskId(task));
     }
-    let early = landed(&cluster, 3);
+    let early = landed(&cluster, TaskId(3));
     assert!(cluster.refused("", early).contains("does not merge it"));
-    let first = landed(&cluster, 1);
+    let first = landed(&cluster, TaskId(1));
     cluster.run("", first);
-    let again = landed(&cluster, 1);
+    let again = landed(&cluster, TaskId(1));
     assert!(cluster.refused("", again).contains("is done"));
-    let cancelled = landed(&cluster, 2);
-    cluster.run(PIA, step(2, Move::Cancel));
+    let cancelled = landed(&cluster, TaskId(2));
+    cluster.run(PIA, step(TaskId(2), Move::Cancel));
     assert!(cluster.refused("", cancelled).contains("is cancelled"));
-    assert_eq!((target(&cluster).head, target(&cluster).queue), (stored(1), vec![3]));
-    let last = landed(&cluster, 3);
+    assert_eq!((target(&cluster).head, target(&cluster).queue), (stored(1), vec![TaskId(3)]));
+    let last = landed(&cluster, TaskId(3));
     cluster.run("", last);
-    assert_eq!((target(&cluster).head, work(&cluster, 3).stage), (stored(3), Stage::Done));
+    assert_eq!((target(&cluster).head, work(&cluster, TaskId(3)).stage), (stored(3), Stage::Done));
 }
 
 #[test]
@@ -109,10 +110,10 @@ fn landing_cost_is_independent_of_the_number_of_tasks() {
     let costs = |count: u64| {
         let mut cluster = with_repository();
         for task in 1..count {
-            enqueue(&mut cluster, task);
+            enqueue(&mut cluster, TaskId(task));
         }
-        let accept = enqueue(&mut cluster, count);
-        let land = landed(&cluster, 1);
+        let accept = enqueue(&mut cluster, TaskId(count));
+        let land = landed(&cluster, TaskId(1));
         [accept, cluster.cost("", land)]
     };
     assert_eq!(costs(20), costs(200));
@@ -123,13 +124,13 @@ fn a_full_queue_refuses_the_next_task() {
     let mut cluster = with_repository();
     let full = u64::try_from(limits::repos::QUEUE_MAX).unwrap();
     for task in 1..=full {
-        enqueue(&mut cluster, task);
+        enqueue(&mut cluster, TaskId(task));
     }
     start(&mut cluster);
     let submission = Submission { base: commit(0), result: stored(1), ..Submission::default() };
-    let submitted = report(&cluster, full + 1, Report::Submitted(Box::new(submission)));
+    let submitted = report(&cluster, TaskId(full + 1), Report::Submitted(Box::new(submission)));
     cluster.run("", submitted);
-    assert!(cluster.refused(PIA, step(full + 1, Move::Accept)).contains("1,000 tasks"));
+    assert!(cluster.refused(PIA, step(TaskId(full + 1), Move::Accept)).contains("1,000 tasks"));
 }
 
 /// `Cluster` checks the size of every entry.
@@ -141,7 +142,7 @@ fn the_largest_submission_fits_an_entry_without_its_diff() {
     let (command, output, exit_code) = (long(), long(), Some(0));
     let check = Check { command, commit: commit(1), exit_code, output, ..Check::default() };
     let files = vec![format!("new\nline {}", "😀".repeat(400)); 500];
-    let copies = (0..128).map(|node| u64::MAX - node).collect();
+    let copies = (0..128).map(|node| u64::MAX - node).map(NodeId).collect();
     let diff = "+".repeat(limits::team::DIFF_BYTES_MAX);
     let submission = Submission {
         base: commit(0),
@@ -151,9 +152,10 @@ fn the_largest_submission_fits_an_entry_without_its_diff() {
         evidence: Evidence { files, diff, output: long() },
         remarks: None,
     };
-    let submitted = report(&cluster, 1, Report::Submitted(Box::new(submission)));
+    let submitted = report(&cluster, TaskId(1), Report::Submitted(Box::new(submission)));
     cluster.run("", submitted);
-    let evidence = tasks::last_submission(&cluster.store, 1).unwrap().unwrap().evidence.unwrap();
+    let evidence =
+        tasks::last_submission(&cluster.store, TaskId(1)).unwrap().unwrap().evidence.unwrap();
     assert_eq!((evidence.files.len(), evidence.diff.len()), (limits::team::FILES_MAX, 0));
     assert!(evidence.files[0].starts_with("new?line"), "{}", evidence.files[0]);
 }
@@ -161,8 +163,8 @@ fn the_largest_submission_fits_an_entry_without_its_diff() {
 #[test]
 fn a_restore_keeps_the_head_and_the_queue_without_holders() {
     let mut cluster = with_repository();
-    enqueue(&mut cluster, 1);
-    enqueue(&mut cluster, 2);
+    enqueue(&mut cluster, TaskId(1));
+    enqueue(&mut cluster, TaskId(2));
     let before = target(&cluster);
     let new = NewCluster {
         cluster: "new",
@@ -174,9 +176,9 @@ fn a_restore_keeps_the_head_and_the_queue_without_holders() {
         action: "cluster.restore",
     };
     let mut state = Overlay::new(&cluster.store);
-    cluster::rebuild(&mut state, 1_000, &new).unwrap().unwrap();
+    cluster::rebuild(&mut state, NodeId(1_000), &new).unwrap().unwrap();
     let repo = repos::by_name(&state, "shop").unwrap().unwrap();
     assert_eq!((repo.target, repo.holders), (Some(before), Vec::new()));
-    let second = tasks::task(&state, 2).unwrap().unwrap();
+    let second = tasks::task(&state, TaskId(2)).unwrap().unwrap();
     assert_eq!(tasks::waiting_for(&state, &second).unwrap(), Some(Waiting::Queue { ahead: 1 }));
 }

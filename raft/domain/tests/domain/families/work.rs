@@ -8,7 +8,7 @@ use nexus_domain::command::tasks::{
 use nexus_domain::command::{
     Change, Client, Command, ConversationCommand, DocumentCommand, Status,
 };
-use nexus_domain::{Fault, conversations, events, limits, mail, tasks};
+use nexus_domain::{Fault, TaskId, conversations, events, limits, mail, tasks};
 
 use super::cluster::{Cluster, Cost};
 
@@ -47,17 +47,20 @@ fn tasks_cost(count: u64) -> Vec<Cost> {
     for task in 1..=count {
         cluster.run("claude:a", create());
         if task % 2 == 0 {
-            cluster.run("claude:a", update(task, GivenStatus::Running));
+            cluster.run("claude:a", update(TaskId(task), GivenStatus::Running));
         }
     }
     let mut costs = vec![
         rows_read(&cluster, |state| tasks::list(state, None, None, 20)),
-        rows_read(&cluster, |state| tasks::list(state, None, Some(100), 20)),
+        rows_read(&cluster, |state| tasks::list(state, None, Some(TaskId(100)), 20)),
         rows_read(&cluster, |state| tasks::list(state, Some(TaskStatus::Running), None, 20)),
-        rows_read(&cluster, |state| tasks::task(state, 7)),
+        rows_read(&cluster, |state| tasks::task(state, TaskId(7))),
     ];
-    for command in [create(), update(10, GivenStatus::Completed), update(11, GivenStatus::Running)]
-    {
+    for command in [
+        create(),
+        update(TaskId(10), GivenStatus::Completed),
+        update(TaskId(11), GivenStatus::Running),
+    ] {
         costs.push(cluster.cost("claude:a", command));
     }
     costs

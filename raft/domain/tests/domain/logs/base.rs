@@ -4,7 +4,7 @@ use nexus_domain::command::{
     Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
     Role, Room, Status, SystemCommand, Timing,
 };
-use nexus_domain::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
+use nexus_domain::{Actor, Answered, Entry, NodeId, Proposal, RequestId, Stamp};
 
 use super::Call;
 
@@ -119,8 +119,11 @@ fn calls() -> Vec<Call> {
     all.extend(system().into_iter().map(|command| ("", command)));
     all.extend(cluster().into_iter().map(|command| ("", command)));
     all.extend(conversations());
-    all.push(("", Command::Cluster(ClusterCommand::Remove { node: 12 })));
-    all.push(("", Command::Cluster(ClusterCommand::Voters { voters: vec![1, 13] })));
+    all.push(("", Command::Cluster(ClusterCommand::Remove { node: NodeId(12) })));
+    all.push((
+        "",
+        Command::Cluster(ClusterCommand::Voters { voters: vec![NodeId(1), NodeId(13)] }),
+    ));
     all
 }
 
@@ -143,7 +146,7 @@ pub(super) fn entries(calls: impl Iterator<Item = (u64, Call)>, kept: u64) -> Ve
     for (index, (actor, command)) in calls {
         let request = match actor {
             "claude:1" => RequestId::Client(format!("call-{index}")),
-            _ => RequestId::Node { node: 1, boot: 1, counter: index },
+            _ => RequestId::Node { node: NodeId(1), boot: 1, counter: index },
         };
         let actor = match actor {
             "" => Actor::Node,
@@ -153,7 +156,7 @@ pub(super) fn entries(calls: impl Iterator<Item = (u64, Call)>, kept: u64) -> Ve
         let not_after = if index == 9 { 1_000 } else { u64::MAX };
         let version = command.needs();
         let proposal = Proposal { version, request, actor, answered, not_after, command };
-        let stamp = Stamp { tick: index * 10, at: 1_700_000_000_000 + index * 10, node: 1 };
+        let stamp = Stamp { tick: index * 10, at: 1_700_000_000_000 + index * 10, node: NodeId(1) };
         entries.push(Entry { index, stamp, proposal });
     }
     entries

@@ -1,12 +1,12 @@
 //! A log of the bus, with each command and each action.
 
-use nexus_domain::Entry;
 use nexus_domain::command::board::{Evidence, Move, Plan, TimeSpec};
 use nexus_domain::command::bus::{BusAction, ReadPositions};
 use nexus_domain::command::{
     BoardCommand, BusCommand, Client, Command, ConversationCommand, DecisionCommand, MailCommand,
     ReminderCommand, Room, SystemCommand,
 };
+use nexus_domain::{Entry, Epoch, TaskId};
 
 use super::{base, v4};
 
@@ -76,8 +76,8 @@ fn actions() -> [BusAction; 6] {
             notify_when_idle: false,
         }),
         BusAction::Move {
-            task: 1,
-            epoch: Some(1),
+            task: TaskId(1),
+            epoch: Some(Epoch(1)),
             text: text(),
             what: Move::Submit(Evidence::default()),
         },

@@ -1,8 +1,8 @@
 //! A log of state version 11: a repository gets a container, changes it and loses it.
 
-use nexus_domain::Entry;
 use nexus_domain::command::repos::{AddRepo, Container, ContainerChoice, NetworkAccess};
 use nexus_domain::command::{Command, RepoCommand};
+use nexus_domain::{CommitId, Entry, RepoId};
 
 use super::{Call, base, v11};
 
@@ -29,11 +29,11 @@ pub(crate) fn log() -> Vec<Entry> {
 
 fn add(choice: ContainerChoice) -> Call {
     let add = AddRepo {
-        repo: "a".repeat(40),
+        repo: RepoId("a".repeat(40)),
         name: "shop".into(),
         folder: "/shop".into(),
         branch: "main".into(),
-        head: "1".repeat(40),
+        head: CommitId("1".repeat(40)),
         agent: "codex".into(),
         max_agents: 1,
         skips_approvals: true,

@@ -1,7 +1,7 @@
 //! A log of state version 11: a reusable invite, its temporary members, and the expiry of one.
 
-use nexus_domain::Entry;
 use nexus_domain::command::{ClusterCommand, Command, Reuse};
+use nexus_domain::{Entry, NodeId};
 
 use super::{base, v11};
 
@@ -30,7 +30,7 @@ pub(crate) fn log() -> Vec<Entry> {
         admit(2),
         admit(3),
         invite("ghijkl", None),
-        ClusterCommand::Expire { node: first_worker },
+        ClusterCommand::Expire { node: NodeId(first_worker) },
     ];
     let calls = begin.into_iter().chain(commands.map(|command| ("", Command::Cluster(command))));
     base::entries((2u64..).zip(calls), u64::MAX)

@@ -1,6 +1,5 @@
 //! A log of state version 11: profiles, their mentions, a task and its first review.
 
-use nexus_domain::Entry;
 use nexus_domain::command::board::{Comment, Placement, Plan};
 use nexus_domain::command::profiles::{FirstReview, Host, ProfileSettings, Verdict};
 use nexus_domain::command::repos::{AddRepo, Report, Stored, Submission};
@@ -8,6 +7,7 @@ use nexus_domain::command::{
     BoardCommand, Category, ChatCommand, Client, Command, ConversationCommand, DueKind,
     ProfileCommand, RepoCommand, Room, SystemCommand,
 };
+use nexus_domain::{CommitId, Entry, Epoch, NodeId, RepoId, TaskId};
 
 use super::{Call, base, v11};
 
@@ -60,7 +60,7 @@ fn settings(added: u64) -> Vec<Call> {
         instructions: "Be brief.".into(),
         image: Some("localhost/tools".into()),
         is_read_only: true,
-        host: Some(Host { node: 1, folder: "/shop".into() }),
+        host: Some(Host { node: NodeId(1), folder: "/shop".into() }),
         answers_agents: true,
     });
     vec![
@@ -95,11 +95,11 @@ fn mentions() -> Vec<Call> {
 fn reviews() -> Vec<Call> {
     let commit = |digit: &str| digit.repeat(40);
     let add = AddRepo {
-        repo: commit("a"),
+        repo: RepoId(commit("a")),
         name: "shop".into(),
         folder: "/shop".into(),
         branch: "main".into(),
-        head: commit("1"),
+        head: CommitId(commit("1")),
         agent: "codex".into(),
         max_agents: 3,
         ..AddRepo::default()
@@ -113,8 +113,9 @@ fn reviews() -> Vec<Call> {
     };
     let plan = || (ANNA, Command::Board(BoardCommand::Create(Box::new(plan.clone()))));
     let submit = |task, epoch| {
-        let result = Stored { commit: commit("2"), copies: vec![1] };
-        let submission = Submission { base: commit("1"), result, ..Submission::default() };
+        let result = Stored { commit: CommitId(commit("2")), copies: vec![NodeId(1)] };
+        let submission =
+            Submission { base: CommitId(commit("1")), result, ..Submission::default() };
         let report = Report::Submitted(Box::new(submission));
         ("", Command::Repo(RepoCommand::Report { task, epoch, tokens: None, report }))
     };
@@ -126,17 +127,20 @@ fn reviews() -> Vec<Call> {
     let (kind, id) = (DueKind::AssignTasks, "board".into());
     vec![
         (ANNA, Command::Repo(RepoCommand::Add(Box::new(add)))),
-        person(ProfileCommand::SetReviewer { repo: commit("a"), profile: Some(NAME.into()) }),
+        person(ProfileCommand::SetReviewer {
+            repo: RepoId(commit("a")),
+            profile: Some(NAME.into()),
+        }),
         plan(),
         plan(),
         plan(),
         ("", Command::System(SystemCommand::Fire { due: 0, kind, id, generation: 1 })),
-        submit(1, 1),
-        review(1, 1, Verdict::ChangesRequested),
-        submit(1, 2),
-        review(1, 2, Verdict::Passed),
-        submit(2, 1),
-        review(2, 1, Verdict::Failed),
-        submit(3, 1),
+        submit(TaskId(1), Epoch(1)),
+        review(TaskId(1), Epoch(1), Verdict::ChangesRequested),
+        submit(TaskId(1), Epoch(2)),
+        review(TaskId(1), Epoch(2), Verdict::Passed),
+        submit(TaskId(2), Epoch(1)),
+        review(TaskId(2), Epoch(1), Verdict::Failed),
+        submit(TaskId(3), Epoch(1)),
     ]
 }

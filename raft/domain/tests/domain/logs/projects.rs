@@ -8,7 +8,7 @@ use nexus_domain::command::{
     Client, ClusterCommand, Command, ConversationCommand, DocumentCommand, DueKind, ProjectCommand,
     SystemCommand,
 };
-use nexus_domain::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
+use nexus_domain::{Actor, Answered, Entry, NodeId, Proposal, RequestId, Stamp};
 use sha2::{Digest as _, Sha256};
 
 /// The first upload's number: three bodies come before it.
@@ -171,11 +171,11 @@ pub(crate) fn log() -> Vec<Entry> {
     let mut entries = Vec::new();
     for ((speaks, command), index) in all.into_iter().zip(2u64..) {
         let actor = if speaks { Actor::Caller("mcp-1".into()) } else { Actor::Node };
-        let request = RequestId::Node { node: 1, boot: 1, counter: index };
+        let request = RequestId::Node { node: NodeId(1), boot: 1, counter: index };
         let answered = Answered { boot: 1, below: index };
         let proposal =
             Proposal { version: 1, request, actor, answered, not_after: u64::MAX, command };
-        let stamp = Stamp { tick: index * 10, at: 1_700_000_000_000 + index * 10, node: 1 };
+        let stamp = Stamp { tick: index * 10, at: 1_700_000_000_000 + index * 10, node: NodeId(1) };
         entries.push(Entry { index, stamp, proposal });
     }
     entries

@@ -12,7 +12,7 @@ use nexus_domain::command::{
 };
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::Stage;
-use nexus_domain::{Entry, Rejection, Reply};
+use nexus_domain::{CommitId, Entry, Epoch, NodeId, Rejection, Reply, RepoId, TaskId};
 
 use super::{Call, base, v9, v10};
 
@@ -55,7 +55,7 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
 
 /// Returns the replies that came with repositories.
 pub(crate) fn replies() -> [Reply; 1] {
-    [Reply::Moved { stage: Stage::Merging, epoch: 300 }]
+    [Reply::Moved { stage: Stage::Merging, epoch: Epoch(300) }]
 }
 
 /// Returns the refusals that came with repositories.
@@ -74,31 +74,36 @@ pub(crate) fn log_v10() -> Vec<Entry> {
     let problem = Some(WorkerProblem { why: "not installed".into(), agent: Some("codex".into()) });
     let mut calls = v10::begin();
     calls.push(add(LandMode::Merge));
-    calls.push(node(RepoCommand::SetProblem { repo: commit("a"), problem }));
-    let push =
-        RepoCommand::PushResult { task: 1, from: None, base: commit("1"), result: stored("2") };
-    let submit = || step(ANNA, 1, Move::Submit(Evidence::default()));
-    let checked = |epoch, code| report(1, epoch, Report::Checked { check: Some(check("2", code)) });
+    calls.push(node(RepoCommand::SetProblem { repo: RepoId(commit("a").0), problem }));
+    let push = RepoCommand::PushResult {
+        task: TaskId(1),
+        from: None,
+        base: commit("1"),
+        result: stored("2"),
+    };
+    let submit = || step(ANNA, TaskId(1), Move::Submit(Evidence::default()));
+    let checked =
+        |epoch, code| report(TaskId(1), epoch, Report::Checked { check: Some(check("2", code)) });
     calls.extend([
         plan(Plan { project: "shop".into(), ..Plan::default() }),
-        step(ANNA, 1, Move::Claim),
+        step(ANNA, TaskId(1), Move::Claim),
         node(push),
         submit(),
-        checked(1, 1),
+        checked(Epoch(1), 1),
         submit(),
-        checked(2, 0),
-        step(ANNA, 1, Move::Assign { owner: Some(ANNA.into()), tokens_max: None }),
+        checked(Epoch(2), 0),
+        step(ANNA, TaskId(1), Move::Assign { owner: Some(ANNA.into()), tokens_max: None }),
         submit(),
     ]);
     base::entries((2u64..).zip(calls), u64::MAX)
 }
 
-fn commit(digit: &str) -> String {
-    digit.repeat(40)
+fn commit(digit: &str) -> CommitId {
+    CommitId(digit.repeat(40))
 }
 
 fn stored(digit: &str) -> Stored {
-    Stored { commit: commit(digit), copies: vec![1] }
+    Stored { commit: commit(digit), copies: vec![NodeId(1)] }
 }
 
 fn check(digit: &str, exit_code: i32) -> Check {
@@ -110,7 +115,7 @@ fn check(digit: &str, exit_code: i32) -> Check {
 fn add(land: LandMode) -> Call {
     let (setup, check) = (Some("make".into()), Some("make test".into()));
     let add = AddRepo {
-        repo: commit("a"),
+        repo: RepoId(commit("a").0),
         name: "shop".into(),
         folder: "/shop".into(),
         branch: "main".into(),
@@ -129,11 +134,11 @@ fn node(command: RepoCommand) -> Call {
     ("", Command::Repo(command))
 }
 
-fn report(task: u64, epoch: u64, report: Report) -> Call {
+fn report(task: TaskId, epoch: Epoch, report: Report) -> Call {
     node(RepoCommand::Report { task, epoch, tokens: Some(70), report })
 }
 
-fn step(by: &'static str, task: u64, what: Move) -> Call {
+fn step(by: &'static str, task: TaskId, what: Move) -> Call {
     (by, Command::Board(BoardCommand::Move { task, epoch: None, text: "checked".into(), what }))
 }
 
@@ -147,7 +152,7 @@ fn fire(kind: DueKind, id: &str, generation: u64) -> Call {
 }
 
 fn node_state(state: NodeState) -> Call {
-    let changes = vec![NodeChange { node: 1, state }];
+    let changes = vec![NodeChange { node: NodeId(1), state }];
     ("", Command::Conversation(ConversationCommand::Nodes { changes }))
 }
 
@@ -161,8 +166,13 @@ fn holders() -> Vec<Call> {
         other_agents: Some(vec!["claude".into()]),
         ..Offer::default()
     };
-    let attach =
-        || node(RepoCommand::Attach { repo: other(), name: "bank".into(), folder: "/bank".into() });
+    let attach = || {
+        node(RepoCommand::Attach {
+            repo: RepoId(other().0),
+            name: "bank".into(),
+            folder: "/bank".into(),
+        })
+    };
     let pause = |agent: &str| {
         node(RepoCommand::Pause(Pause { agent: agent.into(), until: 70_000, why: "limit".into() }))
     };
@@ -173,11 +183,14 @@ fn holders() -> Vec<Call> {
         add(LandMode::Merge),
         (ANNA, Command::Board(BoardCommand::Offer(offer))),
         attach(),
-        (ANNA, Command::Repo(RepoCommand::Remove { repo: other() })),
+        (ANNA, Command::Repo(RepoCommand::Remove { repo: RepoId(other().0) })),
         attach(),
-        node(RepoCommand::SetAgents { repo: repo(), other_agents: vec!["claude".into()] }),
-        node(RepoCommand::MoveHead { repo: repo(), from: commit("1"), to: stored("2") }),
-        node(RepoCommand::SetOrigin { repo: repo(), tip: Some(commit("2")), problem }),
+        node(RepoCommand::SetAgents {
+            repo: RepoId(repo().0),
+            other_agents: vec!["claude".into()],
+        }),
+        node(RepoCommand::MoveHead { repo: RepoId(repo().0), from: commit("1"), to: stored("2") }),
+        node(RepoCommand::SetOrigin { repo: RepoId(repo().0), tip: Some(commit("2")), problem }),
         pause("codex"),
         pause("claude"),
         node(RepoCommand::Unpause { agent: "claude".into() }),
@@ -193,7 +206,7 @@ fn by_machine() -> Vec<Call> {
         let (base, result, check) = (commit("2"), stored(digit), Some(check(digit, exit_code)));
         let submission =
             Submission { base, result, check, text: "Here.".into(), evidence, remarks: None };
-        report(1, epoch, Report::Submitted(Box::new(submission)))
+        report(TaskId(1), epoch, Report::Submitted(Box::new(submission)))
     };
     let notes = vec!["a submodule is missing".into()];
     let changed = vec!["cart.rs".into()];
@@ -203,26 +216,38 @@ fn by_machine() -> Vec<Call> {
     vec![
         plan(Plan { project: "shop".into(), placement: Some(placement), ..Plan::default() }),
         fire(DueKind::AssignTasks, "board", 1),
-        report(1, 1, Report::Prepared { repo: commit("a"), base: stored("2"), notes }),
-        report(1, 1, Report::Checkpoint(checkpoint)),
-        report(1, 1, Report::Blocked { why: Some("index.lock is held".into()) }),
+        report(
+            TaskId(1),
+            Epoch(1),
+            Report::Prepared { repo: RepoId(commit("a").0), base: stored("2"), notes },
+        ),
+        report(TaskId(1), Epoch(1), Report::Checkpoint(checkpoint)),
+        report(TaskId(1), Epoch(1), Report::Blocked { why: Some("index.lock is held".into()) }),
         node_state(NodeState::Asleep),
         fire(DueKind::Failover, "repos", 1),
         node_state(NodeState::Up),
         fire(DueKind::AssignTasks, "board", 0),
-        node(RepoCommand::Rescued { task: 1, branch, commit: stored("4") }),
-        report(1, 2, Report::NotCommitted { why: "a merge is unfinished".into() }),
-        submitted(3, "5", 1),
-        submitted(4, "6", 0),
-        step(ANNA, 1, Move::Accept),
-        report(1, 5, Report::Conflict { head: commit("2"), files: vec!["cart.rs".into()] }),
-        submitted(6, "7", 0),
-        step(ANNA, 1, Move::Accept),
-        report(1, 7, Report::MergeCheckFailed { head: commit("2"), check: check("f", 2) }),
-        submitted(8, "8", 0),
-        step(ANNA, 1, Move::Accept),
-        report(1, 9, Report::Interrupted { why: "the disk is full".into() }),
-        report(1, 10, Report::Landed { landing, check: Some(check("9", 0)) }),
+        node(RepoCommand::Rescued { task: TaskId(1), branch, commit: stored("4") }),
+        report(TaskId(1), Epoch(2), Report::NotCommitted { why: "a merge is unfinished".into() }),
+        submitted(Epoch(3), "5", 1),
+        submitted(Epoch(4), "6", 0),
+        step(ANNA, TaskId(1), Move::Accept),
+        report(
+            TaskId(1),
+            Epoch(5),
+            Report::Conflict { head: commit("2"), files: vec!["cart.rs".into()] },
+        ),
+        submitted(Epoch(6), "7", 0),
+        step(ANNA, TaskId(1), Move::Accept),
+        report(
+            TaskId(1),
+            Epoch(7),
+            Report::MergeCheckFailed { head: commit("2"), check: check("f", 2) },
+        ),
+        submitted(Epoch(8), "8", 0),
+        step(ANNA, TaskId(1), Move::Accept),
+        report(TaskId(1), Epoch(9), Report::Interrupted { why: "the disk is full".into() }),
+        report(TaskId(1), Epoch(10), Report::Landed { landing, check: Some(check("9", 0)) }),
     ]
 }
 
@@ -234,7 +259,7 @@ fn by_hand() -> Vec<Call> {
         let push =
             RepoCommand::PushResult { task, from: None, base: commit("9"), result: stored("c") };
         [
-            plan(Plan { needs: vec![1], owner: Some(ben.into()), ..Plan::default() }),
+            plan(Plan { needs: vec![TaskId(1)], owner: Some(ben.into()), ..Plan::default() }),
             node(push),
             step(ben, task, Move::Submit(Evidence::default())),
             step(ANNA, task, Move::Accept),
@@ -242,8 +267,12 @@ fn by_hand() -> Vec<Call> {
     };
     let landing = Landing::PullRequest { url: "https://example.org/pull/1".into() };
     let mut calls = vec![(ben, Command::Conversation(register)), add(LandMode::PullRequest)];
-    calls.extend((2..=4).flat_map(accepted));
-    calls.push(report(2, 2, Report::Landed { landing, check: None }));
-    calls.push(report(3, 2, Report::NeedsPerson { why: "gh is not signed in".into() }));
+    calls.extend((2..=4).map(TaskId).flat_map(accepted));
+    calls.push(report(TaskId(2), Epoch(2), Report::Landed { landing, check: None }));
+    calls.push(report(
+        TaskId(3),
+        Epoch(2),
+        Report::NeedsPerson { why: "gh is not signed in".into() },
+    ));
     calls
 }

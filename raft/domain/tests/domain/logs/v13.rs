@@ -1,10 +1,10 @@
 //! A log of state version 13, in which a task's turns end in each outcome and get follow-ups.
 
-use nexus_domain::Entry;
 use nexus_domain::command::board::{Evidence, Plan};
 use nexus_domain::command::repos::{AddRepo, RepoCommand, Report, Stored, Submission};
 use nexus_domain::command::{BoardCommand, Command, DueKind, SystemCommand};
 use nexus_domain::tasks::{Outcome, Remarks};
+use nexus_domain::{CommitId, Entry, Epoch, NodeId, RepoId, TaskId};
 
 use super::{Call, base, v4};
 
@@ -21,11 +21,11 @@ pub(crate) fn log() -> Vec<Entry> {
 
 fn start() -> [Call; 3] {
     let add = AddRepo {
-        repo: "a".repeat(40),
+        repo: RepoId("a".repeat(40)),
         name: "shop".into(),
         folder: "/shop".into(),
         branch: "main".into(),
-        head: "1".repeat(40),
+        head: CommitId("1".repeat(40)),
         agent: "codex".into(),
         max_agents: 1,
         ..AddRepo::default()
@@ -43,13 +43,23 @@ fn start() -> [Call; 3] {
 fn turn((epoch, outcome): (u64, Outcome)) -> [Call; 2] {
     let (warnings, refused_hosts) = (vec!["A test is gone.".into()], vec!["example.com".into()]);
     let submission = Submission {
-        base: "1".repeat(40),
-        result: Stored { commit: "2".repeat(40), copies: vec![1] },
+        base: CommitId("1".repeat(40)),
+        result: Stored { commit: CommitId("2".repeat(40)), copies: vec![NodeId(1)] },
         evidence: Evidence { output: "Gross or net?".into(), ..Evidence::default() },
         remarks: Some(Remarks { outcome, warnings, refused_hosts }),
         ..Submission::default()
     };
     [Report::Submitted(Box::new(submission)), Report::FollowedUp { text: "Net.".into() }].map(
-        |report| ("", Command::Repo(RepoCommand::Report { task: 1, epoch, tokens: None, report })),
+        |report| {
+            (
+                "",
+                Command::Repo(RepoCommand::Report {
+                    task: TaskId(1),
+                    epoch: Epoch(epoch),
+                    tokens: None,
+                    report,
+                }),
+            )
+        },
     )
 }

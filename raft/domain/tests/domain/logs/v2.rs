@@ -1,7 +1,6 @@
 //! A log of state version 2: every command that came with it, and the rows and answers that older
 //! commands have since then.
 
-use nexus_domain::Entry;
 use nexus_domain::command::meetings::{Approver, MeetingCommand, Mode, Since};
 use nexus_domain::command::presence::Report;
 use nexus_domain::command::projects::{Content, Manifest, UploadTarget};
@@ -11,6 +10,7 @@ use nexus_domain::command::{
     Category, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DocumentCommand,
     ProjectCommand, Room, Status, SystemCommand,
 };
+use nexus_domain::{Entry, TaskId};
 use sha2::{Digest as _, Sha256};
 
 use super::{Call, base};
@@ -158,6 +158,6 @@ fn tasks() -> Vec<Call> {
         text: Some("Alles, schön.".into()),
         ..TaskChange::default()
     };
-    let update = TaskCommand::Update { task: 1, expected: ExpectedTask::default(), change };
+    let update = TaskCommand::Update { task: TaskId(1), expected: ExpectedTask::default(), change };
     vec![("claude:1", Command::Task(create)), ("codex:2", Command::Task(update))]
 }

@@ -1,7 +1,7 @@
 //! A log of state version 3: signers, and a replacement of the authority.
 
-use nexus_domain::Entry;
 use nexus_domain::command::{ClusterCommand, Command, Role, SystemCommand};
+use nexus_domain::{Entry, NodeId};
 
 use super::{Call, base};
 
@@ -37,7 +37,7 @@ fn calls() -> Vec<Call> {
             name: "beta".into(),
             host: "machine-2".into(),
         }),
-        cluster(ClusterCommand::Appoint { node: 7 }),
+        cluster(ClusterCommand::Appoint { node: NodeId(7) }),
         cluster(ClusterCommand::HoldKey { generation: 0 }),
         cluster(ClusterCommand::ReplaceAuthority {
             generation: 0,

@@ -1,10 +1,10 @@
 //! A log of state version 4: coding agents, and the timer that closes what they wait for.
 
-use nexus_domain::Entry;
 use nexus_domain::command::agents::{AgentCommand, End, Grantee, Level, Outcome, Verdict};
 use nexus_domain::command::{
     Client, ClusterCommand, Command, ConversationCommand, DueKind, SystemCommand,
 };
+use nexus_domain::{Entry, NodeId};
 
 use super::{Call, base};
 
@@ -67,7 +67,7 @@ fn permissions() -> Vec<Call> {
     };
     vec![
         allow(Grantee::Everybody, Level::Read),
-        allow(Grantee::Member(1), Level::Read),
+        allow(Grantee::Member(NodeId(1)), Level::Read),
         allow(Grantee::Person("person:ben".into()), Level::Steer),
         ("person:anna", Command::Agents(AgentCommand::Deny { who: Grantee::Everybody })),
     ]
@@ -80,7 +80,7 @@ fn approvals() -> Vec<Call> {
         node(AgentCommand::Ask { id: id.into(), agent, session, tool: tool.into() })
     };
     let answer = |id: &str, verdict| {
-        let command = AgentCommand::Answer { node: 1, id: id.into(), verdict };
+        let command = AgentCommand::Answer { node: NodeId(1), id: id.into(), verdict };
         ("person:anna", Command::Agents(command))
     };
     let close = |id: &str, end| node(AgentCommand::Close { id: id.into(), end });
@@ -120,6 +120,6 @@ fn runs() -> Vec<Call> {
 fn moves() -> Vec<Call> {
     let (agent, session) = ("codex".into(), "0b1e".into());
     // Its machine has left the cluster.
-    let move_session = AgentCommand::MoveSession { agent, session, from: 2, to: 1 };
+    let move_session = AgentCommand::MoveSession { agent, session, from: NodeId(2), to: NodeId(1) };
     vec![("person:anna", Command::Agents(move_session))]
 }

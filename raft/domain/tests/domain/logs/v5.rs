@@ -13,7 +13,7 @@ use nexus_domain::rejection::EntityKind;
 use nexus_domain::reply::IdRange;
 use nexus_domain::rooms::gates::Gate;
 use nexus_domain::tasks::Stage;
-use nexus_domain::{Entry, MemoryStore, Rejection, Reply, due, testing};
+use nexus_domain::{CommitId, Entry, Epoch, MemoryStore, Rejection, Reply, TaskId, due, testing};
 
 use super::{Call, base, v4};
 
@@ -105,7 +105,7 @@ pub(crate) fn replies() -> Vec<Reply> {
     ];
     let mut all = vec![Reply::Numbered { id: 300 }];
     all.extend(Gate::ALL.map(|gate| Reply::Held { gate, room: dev(), unread }));
-    all.extend(stages.map(|stage| Reply::Moved { stage, epoch: 300 }));
+    all.extend(stages.map(|stage| Reply::Moved { stage, epoch: Epoch(300) }));
     all
 }
 
@@ -162,9 +162,17 @@ fn plan(plan: Plan) -> Call {
     (ANNA, Command::Board(BoardCommand::Create(Box::new(plan))))
 }
 
-fn step(by: &'static str, task: u64, what: Move) -> Call {
+fn step(by: &'static str, task: TaskId, what: Move) -> Call {
     let epoch = (what == Move::Renew).then_some(1);
-    (by, Command::Board(BoardCommand::Move { task, epoch, text: "for a reason".into(), what }))
+    (
+        by,
+        Command::Board(BoardCommand::Move {
+            task,
+            epoch: epoch.map(Epoch),
+            text: "for a reason".into(),
+            what,
+        }),
+    )
 }
 
 fn rooms() -> Vec<Call> {
@@ -208,17 +216,17 @@ fn by_hand() -> Vec<Call> {
             metadata: Some(Metadata { json: "{}".into(), target: "t".into() }),
             ..Plan::default()
         }),
-        step(ANNA, 1, Move::Confirm),
-        step(ADA, 1, Move::Renew),
-        step(ANNA, 1, Move::Promise { by: Some(ADA.into()), at: Some(after(9_000)) }),
-        step(ADA, 1, Move::Promise { by: None, at: None }),
-        step(ADA, 1, Move::Release),
-        step(ADA, 1, Move::Claim),
-        step(ADA, 1, Move::Submit(Evidence::default())),
-        step(ADA, 1, Move::Submit(evidence())),
-        step(ANNA, 1, Move::Return),
-        step(ADA, 1, Move::Submit(evidence())),
-        step(ANNA, 1, Move::Accept),
+        step(ANNA, TaskId(1), Move::Confirm),
+        step(ADA, TaskId(1), Move::Renew),
+        step(ANNA, TaskId(1), Move::Promise { by: Some(ADA.into()), at: Some(after(9_000)) }),
+        step(ADA, TaskId(1), Move::Promise { by: None, at: None }),
+        step(ADA, TaskId(1), Move::Release),
+        step(ADA, TaskId(1), Move::Claim),
+        step(ADA, TaskId(1), Move::Submit(Evidence::default())),
+        step(ADA, TaskId(1), Move::Submit(evidence())),
+        step(ANNA, TaskId(1), Move::Return),
+        step(ADA, TaskId(1), Move::Submit(evidence())),
+        step(ANNA, TaskId(1), Move::Accept),
     ]
 }
 
@@ -233,34 +241,42 @@ fn by_machine() -> Vec<Call> {
         generation: 0,
     };
     let observe = |epoch, what| {
-        ("", Command::Board(BoardCommand::Observe { task: 2, epoch, tokens: Some(70), what }))
+        (
+            "",
+            Command::Board(BoardCommand::Observe {
+                task: TaskId(2),
+                epoch,
+                tokens: Some(70),
+                what,
+            }),
+        )
     };
     vec![
-        plan(Plan { needs: vec![1], approver: Some(ADA.into()), ..Plan::default() }),
+        plan(Plan { needs: vec![TaskId(1)], approver: Some(ADA.into()), ..Plan::default() }),
         (ANNA, Command::Board(BoardCommand::Offer(offer))),
         ("", Command::System(fire)),
-        observe(1, Observation::Prepared("5a".repeat(20))),
-        observe(1, Observation::Began("codex:new".into())),
-        observe(1, Observation::Progress),
-        observe(1, Observation::Cost),
-        observe(1, Observation::Ended { text: "Here.".into(), evidence: evidence() }),
-        step(ADA, 2, Move::Accept),
-        step(ANNA, 2, Move::Reopen),
-        observe(2, Observation::Failed { why: "stopped".into(), was_stopped: true }),
+        observe(Epoch(1), Observation::Prepared(CommitId("5a".repeat(20)))),
+        observe(Epoch(1), Observation::Began("codex:new".into())),
+        observe(Epoch(1), Observation::Progress),
+        observe(Epoch(1), Observation::Cost),
+        observe(Epoch(1), Observation::Ended { text: "Here.".into(), evidence: evidence() }),
+        step(ADA, TaskId(2), Move::Accept),
+        step(ANNA, TaskId(2), Move::Reopen),
+        observe(Epoch(2), Observation::Failed { why: "stopped".into(), was_stopped: true }),
     ]
 }
 
 fn open_tasks() -> Vec<Call> {
     vec![
         plan(Plan::default()),
-        step(ANNA, 3, Move::Assign { owner: Some(ADA.into()), tokens_max: Some(300) }),
-        step(ADA, 3, Move::Promise { by: None, at: Some(after(9_000)) }),
+        step(ANNA, TaskId(3), Move::Assign { owner: Some(ADA.into()), tokens_max: Some(300) }),
+        step(ADA, TaskId(3), Move::Promise { by: None, at: Some(after(9_000)) }),
         plan(Plan::default()),
-        step(ANNA, 4, Move::Depend(vec![3])),
-        step(ANNA, 4, Move::Promise { by: Some(ADA.into()), at: Some(after(9_000)) }),
-        step(ADA, 4, Move::Decline),
+        step(ANNA, TaskId(4), Move::Depend(vec![TaskId(3)])),
+        step(ANNA, TaskId(4), Move::Promise { by: Some(ADA.into()), at: Some(after(9_000)) }),
+        step(ADA, TaskId(4), Move::Decline),
         plan(Plan::default()),
-        step(ANNA, 5, Move::Cancel),
+        step(ANNA, TaskId(5), Move::Cancel),
         plan(Plan { owner: Some(ADA.into()), lease_ticks: Some(40_000), ..Plan::default() }),
         (ANNA, Command::Board(BoardCommand::SetTokenLimit(Some(70_000)))),
         ("", Command::Board(BoardCommand::SetOverBudget(true))),
@@ -305,7 +321,7 @@ fn notes() -> Vec<Call> {
         )
     };
     let learn = |text: &str| {
-        (ADA, Command::Principle(PrincipleCommand::Learn { task: 1, text: text.into() }))
+        (ADA, Command::Principle(PrincipleCommand::Learn { task: TaskId(1), text: text.into() }))
     };
     vec![
         remind(after(5_000)),

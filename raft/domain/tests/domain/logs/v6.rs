@@ -1,8 +1,8 @@
 //! A log of state version 6: fine-grained permissions for coding agents.
 
-use nexus_domain::Entry;
 use nexus_domain::command::agents::{AgentCommand, Grantee, Level, Right, Terms};
 use nexus_domain::command::{Command, SystemCommand};
+use nexus_domain::{Entry, NodeId};
 
 use super::{base, v4};
 
@@ -22,7 +22,7 @@ pub(crate) fn log() -> Vec<Entry> {
         upgrade(6),
         anna(AgentCommand::Allow { who: ben(), level: Level::Steer }),
         permit(ben(), &limited, &["codex"], &["/srv/shop", "/srv/kiln"]),
-        permit(Grantee::Member(1), &[Right::Approve, Right::Steer], &[], &[]),
+        permit(Grantee::Member(NodeId(1)), &[Right::Approve, Right::Steer], &[], &[]),
         permit(Grantee::Everybody, &[Right::Steer], &["codex"], &[]),
         permit(Grantee::Everybody, &[Right::Stop], &[], &[]),
         anna(AgentCommand::Deny { who: Grantee::Everybody }),

@@ -1,8 +1,8 @@
 //! A log of state version 7: temporary grants, and grants bound to a machine.
 
-use nexus_domain::Entry;
 use nexus_domain::command::agents::{AgentCommand, Grantee, Level, Terms};
 use nexus_domain::command::{Command, DueKind, SystemCommand};
+use nexus_domain::{Entry, NodeId};
 
 use super::{base, v4};
 
@@ -14,7 +14,7 @@ pub(crate) fn log() -> Vec<Entry> {
         let (terms, deadline) = (Terms::from(Level::Steer), 1_700_000_060_000);
         anna(AgentCommand::AllowFor { who, terms, millis, deadline, afterwards })
     };
-    let ben = || Grantee::PersonAt("person:ben".into(), 1);
+    let ben = || Grantee::PersonAt("person:ben".into(), NodeId(1));
     let (kind, id) = (DueKind::Alarm, "first".into());
     let grants = vec![
         system(SystemCommand::Upgrade { to: 5 }),
@@ -24,9 +24,9 @@ pub(crate) fn log() -> Vec<Entry> {
         steer_for(ben(), 15, None),
         steer_for(Grantee::Everybody, 60_000, Some(Level::Read.into())),
         system(SystemCommand::Fire { due: 135, kind, id, generation: 1 }),
-        steer_for(Grantee::Member(1), 0, None),
-        steer_for(Grantee::Member(1), 60_000, None),
-        anna(AgentCommand::Deny { who: Grantee::Member(1) }),
+        steer_for(Grantee::Member(NodeId(1)), 0, None),
+        steer_for(Grantee::Member(NodeId(1)), 60_000, None),
+        anna(AgentCommand::Deny { who: Grantee::Member(NodeId(1)) }),
     ];
     base::entries((2u64..).zip([v4::begin(7), grants].concat()), u64::MAX)
 }

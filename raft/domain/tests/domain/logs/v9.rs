@@ -1,8 +1,8 @@
 //! A log of state version 9: a task that is edited and commented on, with its notifications.
 
-use nexus_domain::Entry;
 use nexus_domain::command::board::{Comment, Edit, Evidence, Move, Plan};
 use nexus_domain::command::{BoardCommand, Client, Command, ConversationCommand, SystemCommand};
+use nexus_domain::{Entry, Epoch, TaskId};
 
 use super::{Call, base, v4};
 
@@ -38,15 +38,16 @@ fn task() -> Vec<Call> {
     let comment =
         Comment { text: "it overflows".into(), file: Some("till.rs".into()), line: Some(12) };
     let evidence = Evidence { files: vec!["till.rs".into()], ..Evidence::default() };
-    let step = |what| BoardCommand::Move { task: 1, epoch: None, text: "see above".into(), what };
+    let step =
+        |what| BoardCommand::Move { task: TaskId(1), epoch: None, text: "see above".into(), what };
     let anna = |command| ("person:anna", Command::Board(command));
     let ada = |command| ("claude:ada", Command::Board(command));
     vec![
         ("claude:ada", Command::Conversation(register)),
         anna(BoardCommand::Create(Box::new(plan))),
-        anna(BoardCommand::Edit { task: 1, epoch: Some(1), edit: Box::new(edit) }),
+        anna(BoardCommand::Edit { task: TaskId(1), epoch: Some(Epoch(1)), edit: Box::new(edit) }),
         ada(step(Move::Submit(evidence.clone()))),
-        anna(BoardCommand::Comment { task: 1, epoch: Some(1), comment }),
+        anna(BoardCommand::Comment { task: TaskId(1), epoch: Some(Epoch(1)), comment }),
         anna(step(Move::Return)),
         ada(step(Move::Submit(evidence))),
         anna(step(Move::Accept)),

@@ -1,13 +1,13 @@
 //! A log with every command of tasks, direct messages, presence and maintenance, after the first
 //! families.
 
-use nexus_domain::Entry;
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::presence::{NodeChange, NodeState, Report};
 use nexus_domain::command::tasks::{Expected, GivenStatus, Metadata, TaskChange, TaskCommand};
 use nexus_domain::command::{
     ChatCommand, Command, ConversationCommand, DueKind, Status, SystemCommand,
 };
+use nexus_domain::{Entry, NodeId, TaskId};
 
 use super::{Call, base};
 
@@ -29,7 +29,7 @@ fn tasks() -> Vec<Call> {
         text: None,
     };
     let claim = TaskCommand::Update {
-        task: 1,
+        task: TaskId(1),
         expected: Expected { status: GivenStatus::Pending, updated_at: None },
         change: TaskChange {
             status: GivenStatus::Running,
@@ -38,7 +38,7 @@ fn tasks() -> Vec<Call> {
         },
     };
     let full = TaskCommand::Update {
-        task: 2,
+        task: TaskId(2),
         expected: Expected::default(),
         change: TaskChange {
             status: GivenStatus::Failed,
@@ -67,7 +67,7 @@ fn tasks() -> Vec<Call> {
         ("codex:2", Command::Task(claim.clone())),
         ("claude:1", Command::Task(claim)),
         ("mcp-3", Command::Task(full)),
-        ("mcp-3", Command::Task(cancel(1))),
+        ("mcp-3", Command::Task(cancel(TaskId(1)))),
         ("mcp-3", Command::Task(elsewhere)),
     ]
 }
@@ -126,8 +126,8 @@ fn presence() -> Vec<Call> {
         ("", reports(vec![report("codex:2", Status::Idle, 2, 0, 1)])),
         ("", fire(47)),
         ("", reports(vec![report("claude:1", Status::Offline, 1, 1, 0)])),
-        ("", nodes(13, NodeState::Asleep)),
-        ("", nodes(1, NodeState::Down)),
+        ("", nodes(NodeId(13), NodeState::Asleep)),
+        ("", nodes(NodeId(1), NodeState::Down)),
         ("claude:1", Command::Chat(ChatCommand::Prune { count: 2 })),
         ("mcp-3", Command::Chat(ChatCommand::Clear)),
     ]

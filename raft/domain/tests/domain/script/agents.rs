@@ -9,7 +9,7 @@ use goldenscript::ArgumentConsumer;
 use nexus_domain::command::agents::{
     AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict,
 };
-use nexus_domain::{MemoryStore, agents};
+use nexus_domain::{MemoryStore, NodeId, agents};
 
 use super::{Result, key, position, text};
 
@@ -156,7 +156,11 @@ pub(super) fn query(
         "may" => {
             let machine = position(args, "machine")?;
             let through = key(args, "through")?.unwrap_or(1);
-            writeln!(out, "{:?}", agents::level(state, machine, through, args.next_pos())?)?;
+            writeln!(
+                out,
+                "{:?}",
+                agents::level(state, machine, NodeId(through), args.next_pos())?
+            )?;
             return Ok(Some(out));
         }
         "holder" => {

@@ -21,8 +21,8 @@ use std::fmt::Write as _;
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::{ClusterCommand, Command, SystemCommand};
 use nexus_domain::{
-    Actor, Answered, Clock, Entry, Event, MemoryStore, Overlay, Proposal, RequestId, Stamp, apply,
-    cluster, codec, digest, due, invariants, limits,
+    Actor, Answered, Clock, Entry, Event, MemoryStore, NodeId, Overlay, Proposal, RequestId, Stamp,
+    apply, cluster, codec, digest, due, invariants, limits,
 };
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -225,7 +225,8 @@ impl Runner {
 
     fn wrap(&mut self, command: Command, args: &mut ArgumentConsumer<'_>) -> Result<Entry> {
         let node = key(args, "node")?.unwrap_or(1);
-        let known = cluster::member(&self.store, node)?.map_or(1, |member| member.boot.max(1));
+        let known =
+            cluster::member(&self.store, NodeId(node))?.map_or(1, |member| member.boot.max(1));
         let boot = key(args, "boot")?.unwrap_or(known);
         let counter = match key(args, "n")? {
             Some(counter) => counter,
@@ -236,7 +237,9 @@ impl Runner {
         };
         let request = match args.take_key("req") {
             Some(id) => RequestId::Client(id.into()),
-            None => RequestId::Node { node: key(args, "of")?.unwrap_or(node), boot, counter },
+            None => {
+                RequestId::Node { node: key(args, "of")?.unwrap_or(NodeId(node)), boot, counter }
+            }
         };
         let answered = Answered {
             boot: key(args, "abboot")?.unwrap_or(boot),
@@ -252,7 +255,11 @@ impl Runner {
         };
         let index = key(args, "index")?.unwrap_or(self.index);
         self.index = self.index.max(index) + 1;
-        Ok(Entry { index, stamp: Stamp { tick: self.tick, at: self.at, node }, proposal })
+        Ok(Entry {
+            index,
+            stamp: Stamp { tick: self.tick, at: self.at, node: NodeId(node) },
+            proposal,
+        })
     }
 
     /// Applies an entry as a batch of its own, after encoding and decoding it.

@@ -8,7 +8,7 @@ use goldenscript::ArgumentConsumer;
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::command::board::Comment;
 use nexus_domain::command::profiles::{FirstReview, Host, ProfileSettings, Verdict};
-use nexus_domain::{MemoryStore, chat, profiles, tasks};
+use nexus_domain::{Epoch, MemoryStore, RepoId, chat, profiles, tasks};
 
 use super::team::{given, list, words};
 use super::{Result, key, meetings, position, text};
@@ -31,7 +31,7 @@ pub(super) fn command(
         }
         "profile-remove" => ProfileCommand::Remove { name: words(args) },
         "reviewer" => ProfileCommand::SetReviewer {
-            repo: given(args, "id", "a").repeat(40),
+            repo: RepoId(given(args, "id", "a").repeat(40)),
             profile: args.next_pos().map(text),
         },
         "admits" => ProfileCommand::Admit { mention: position(args, "mention")? },
@@ -46,7 +46,7 @@ pub(super) fn command(
         "reviewed" => {
             let task = position(args, "task")?;
             let work = tasks::task(state, task)?.and_then(|task| task.work);
-            let epoch = key(args, "epoch")?.unwrap_or(work.map_or(0, |work| work.epoch));
+            let epoch = key(args, "epoch")?.unwrap_or(work.map_or(Epoch(0), |work| work.epoch));
             ProfileCommand::Reviewed { task, epoch, review: review(args) }
         }
         _ => return Ok(None),

@@ -6,8 +6,8 @@ use goldenscript::ArgumentConsumer;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::reply::IdRange;
 use nexus_domain::{
-    Actor, Direction, KeyRange, MemoryStore, Read, RequestId, chat, clock, cluster, conversations,
-    digest, due, events, requests, system,
+    Actor, Direction, KeyRange, MemoryStore, NodeId, Read, RequestId, chat, clock, cluster,
+    conversations, digest, due, events, requests, system,
 };
 
 use super::{Result, agents, key, meetings, position, project_queries, work};
@@ -107,7 +107,7 @@ fn state_query(
                 None => Actor::Node,
             };
             let node = key(args, "node")?.unwrap_or(1);
-            writeln!(out, "{}", requests::is_answered(state, &actor, node, &request)?)?;
+            writeln!(out, "{}", requests::is_answered(state, &actor, NodeId(node), &request)?)?;
         }
         "history" => {
             let indexes: Vec<_> = digest::history(state)?.iter().map(|mark| mark.index).collect();

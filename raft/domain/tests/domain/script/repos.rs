@@ -11,7 +11,7 @@ use nexus_domain::command::repos::{
     Pause, RepoSettings, Report, Stored, Submission, WorkerProblem,
 };
 use nexus_domain::tasks::{self, Code, Task, Work};
-use nexus_domain::{MemoryStore, repos};
+use nexus_domain::{CommitId, Epoch, MemoryStore, RepoId, TaskId, repos};
 
 use super::team::{evidence, given, list, words};
 use super::{Result, Runner, key, position, text};
@@ -81,9 +81,9 @@ pub(super) fn command(
         },
         "task-report" => {
             let task = position(args, "task")?;
-            let current = work(state, task).map_or(0, |(_, work)| work.epoch);
+            let current = work(state, task).map_or(0, |(_, work)| work.epoch.0);
             let (epoch, tokens) = (key(args, "epoch")?.unwrap_or(current), key(args, "tokens")?);
-            RepoCommand::Report { task, epoch, tokens, report: report(args)? }
+            RepoCommand::Report { task, epoch: Epoch(epoch), tokens, report: report(args)? }
         }
         "rescued" => RepoCommand::Rescued {
             task: position(args, "task")?,
@@ -207,20 +207,20 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
 }
 
 /// Parses `exit=` (a number, `timeout` or `killed`) and `log=`.
-fn check(args: &mut ArgumentConsumer<'_>, commit: &str) -> Result<Option<Check>> {
+fn check(args: &mut ArgumentConsumer<'_>, commit: &CommitId) -> Result<Option<Check>> {
     let Some(exit) = args.take_key("exit") else { return Ok(None) };
     let timed_out = exit == "timeout";
     let exit_code = if timed_out || exit == "killed" { None } else { Some(exit.parse()?) };
     let (command, output) = ("make test".into(), given(args, "log", ""));
-    Ok(Some(Check { command, commit: commit.into(), exit_code, timed_out, output, millis: 70 }))
+    Ok(Some(Check { command, commit: commit.clone(), exit_code, timed_out, output, millis: 70 }))
 }
 
-fn commit(word: &str) -> String {
-    if word.len() == 1 { word.repeat(40) } else { text(word) }
+fn commit(word: &str) -> CommitId {
+    if word.len() == 1 { CommitId(word.repeat(40)) } else { CommitId(text(word)) }
 }
 
-fn repo(args: &mut ArgumentConsumer<'_>) -> String {
-    commit(&given(args, "id", "a"))
+fn repo(args: &mut ArgumentConsumer<'_>) -> RepoId {
+    RepoId(commit(&given(args, "id", "a")).0)
 }
 
 fn stored(args: &mut ArgumentConsumer<'_>) -> Result<Stored> {
@@ -229,7 +229,7 @@ fn stored(args: &mut ArgumentConsumer<'_>) -> Result<Stored> {
     Ok(Stored { commit: commit(&words(args)), copies })
 }
 
-fn work(state: &MemoryStore, id: u64) -> Result<(Task, Work)> {
+fn work(state: &MemoryStore, id: TaskId) -> Result<(Task, Work)> {
     let task = tasks::task(state, id)?.ok_or("the task does not exist")?;
     let work = task.work.clone().ok_or("the task has no criteria")?;
     Ok((task, work))
@@ -270,7 +270,7 @@ pub(super) fn query(
     Ok(Some(lines.iter().map(|line| format!("{name}: {line}\n")).collect()))
 }
 
-fn ask(state: &MemoryStore, name: &str, id: u64) -> Result<String> {
+fn ask(state: &MemoryStore, name: &str, id: TaskId) -> Result<String> {
     let (task, work) = work(state, id)?;
     Ok(match name {
         "waits" => format!("{:?}", tasks::waiting_for(state, &task)?),

@@ -11,7 +11,7 @@ use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{
     BoardCommand, Command, DecisionCommand, PrincipleCommand, ReminderCommand, RoomCommand,
 };
-use nexus_domain::{MemoryStore, conversations};
+use nexus_domain::{CommitId, Epoch, MemoryStore, RepoId, TaskId, conversations};
 
 use super::{Result, Runner, key, meetings, position, text};
 
@@ -47,7 +47,7 @@ impl Runner {
     }
 
     /// Lets ada do a ready task, and pia accept it.
-    pub(super) fn finish(&mut self, task: u64) -> Result<String> {
+    pub(super) fn finish(&mut self, task: TaskId) -> Result<String> {
         self.line(&format!("claim {task} as=ada"))?;
         self.line(&format!("hand-in {task} files=a.rs as=ada"))?;
         self.line(&format!("accept {task} as=pia"))
@@ -133,13 +133,13 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
         })),
         "saw" => BoardCommand::Observe {
             task: position(args, "task")?,
-            epoch: key(args, "epoch")?.unwrap_or(1),
+            epoch: key(args, "epoch")?.unwrap_or(Epoch(1)),
             tokens: key(args, "tokens")?,
             what: match words(args).as_str() {
                 "progress" => Observation::Progress,
                 "cost" => Observation::Cost,
                 "began" => Observation::Began(words(args)),
-                "prepared" => Observation::Prepared(words(args)),
+                "prepared" => Observation::Prepared(CommitId(words(args))),
                 "ended" => Observation::Ended { text: words(args), evidence: evidence(args) },
                 word => Observation::Failed { why: words(args), was_stopped: word == "stopped" },
             },
@@ -150,7 +150,7 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             agent: given(args, "agent", "codex"),
             max_agents: key(args, "most")?.unwrap_or(1),
             skips_approvals: false,
-            repo: args.take_key("repo").map(text),
+            repo: args.take_key("repo").map(text).map(RepoId),
             other_agents: args.take_key("agents").map(|agent| vec![text(agent)]),
         }),
         "edit" | "comment" => edit_or_comment(name, args)?,
@@ -219,7 +219,7 @@ pub(super) fn list(args: &mut ArgumentConsumer<'_>, name: &str, default: &str) -
     given(args, name, default).split_terminator('|').map(String::from).collect()
 }
 
-fn needs(args: &mut ArgumentConsumer<'_>) -> Result<Vec<u64>> {
+fn needs(args: &mut ArgumentConsumer<'_>) -> Result<Vec<TaskId>> {
     list(args, "needs", "").iter().map(|task| Ok(task.parse()?)).collect()
 }
 

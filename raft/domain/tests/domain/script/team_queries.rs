@@ -4,7 +4,7 @@ use goldenscript::ArgumentConsumer;
 use nexus_domain::decisions::Decision;
 use nexus_domain::rooms::gates;
 use nexus_domain::{
-    MemoryStore, chat, decisions, mail, principles, reminders, rooms, tally, tasks,
+    MemoryStore, TaskId, chat, decisions, mail, principles, reminders, rooms, tally, tasks,
 };
 
 use super::team::id_of;
@@ -90,7 +90,7 @@ pub(super) fn run(
 }
 
 /// Returns the commits that a task's history records, newest first.
-fn submitted_commits(state: &MemoryStore, task: u64) -> Result<Vec<String>> {
+fn submitted_commits(state: &MemoryStore, task: TaskId) -> Result<Vec<String>> {
     let mut lines = Vec::new();
     for step in tasks::steps(state, task) {
         lines.extend(step?.commits.map(|it| format!("{:.7}..{:.7}", it.base, it.result)));
@@ -121,7 +121,7 @@ pub(super) fn notifications_after(state: &MemoryStore, last: u64) -> Result<Stri
     Ok(out)
 }
 
-fn card(state: &MemoryStore, id: u64) -> Result<String> {
+fn card(state: &MemoryStore, id: TaskId) -> Result<String> {
     let Some(work) = tasks::task(state, id)?.and_then(|task| task.work) else {
         return Ok(format!("{id} is not on the board"));
     };

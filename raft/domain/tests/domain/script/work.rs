@@ -9,7 +9,7 @@ use nexus_domain::command::tasks::{Expected, GivenStatus, Metadata, TaskChange, 
 use nexus_domain::command::{ChatCommand, Command, ConversationCommand, Room};
 use nexus_domain::reply::IdRange;
 use nexus_domain::{
-    Direction, KeyRange, MemoryStore, Read, chat, conversations, mail, notices, tasks,
+    Direction, KeyRange, MemoryStore, NodeId, Read, chat, conversations, mail, notices, tasks,
 };
 
 use super::base::status;
@@ -156,7 +156,9 @@ fn presence(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Conver
                 };
                 changes.push(NodeChange { node: node.parse()?, state });
             }
-            changes.extend((0..fill).map(|node| NodeChange { node, state: NodeState::Up }));
+            changes.extend(
+                (0..fill).map(|node| NodeChange { node: NodeId(node), state: NodeState::Up }),
+            );
             ConversationCommand::Nodes { changes }
         }
         _ => return Ok(None),
