@@ -36,9 +36,15 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
             names(state, &nodes, "or")?
         ),
         Waiting::Paused(node, Pause { agent, until, why }) => format!(
-            "It starts at {}, when the pause of {agent} on {} ends ({why}).",
+            "It starts at {}, when the pause of {agent} on {} ends ({why}).{}",
             time::text(until),
-            names(state, &[node], "or")?
+            names(state, &[node], "or")?,
+            // The task of an offer stays with its worktree.
+            if work.started.is_some() && work.repo().is_none() {
+                format!(" To start over on another machine, run `nexus task reassign {id}`.")
+            } else {
+                String::new()
+            }
         ),
         Waiting::OverBudget(nodes) => format!(
             "The daily token limit is reached on {}: wait until tomorrow, or raise it there with \
