@@ -17,4 +17,5 @@ mod search_speed;
 mod status;
 mod team;
 mod tokens;
+mod transcripts;
 mod web_speed;

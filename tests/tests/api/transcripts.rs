@@ -1,0 +1,95 @@
+//! Snapshots of everything that commands print, with their exit codes.
+
+use std::fmt::Write as _;
+
+use insta::assert_snapshot;
+use nexus_tests::command;
+use nexus_tests::process::{Node, wait_upgraded};
+
+/// The forms of times, with 0 for any digit.
+const TIMES: [&str; 4] = ["0000-00-00T00:00:00.000Z", "0000-00-00", "00:00:00", "00:00"];
+
+/// Runs each line as a command on a new node: as anna, unless it names someone else.
+async fn transcript(session: &str) -> String {
+    let (node, mut all) = (Node::bootstrap("desk").await, String::new());
+    wait_upgraded(&node).await;
+    for line in session.lines().map(str::trim) {
+        let person = if line.contains("--as") { "" } else { "--as anna" };
+        let words = shlex::split(&format!("{line} {person}")).unwrap();
+        let mut nexus = node.command(&Vec::from_iter(words.iter().map(String::as_str)));
+        nexus.env("TZ", "UTC");
+        let output = command::run(nexus).await;
+        write!(all, "\n$ nexus {line}\n{}", output.stdout).unwrap();
+        all.extend(output.stderr.lines().map(|line| format!("stderr: {line}\n")));
+        all.extend((output.code() != 0).then(|| format!("[exit code {}]\n", output.code())));
+    }
+    let shape = all.replace(|it: char| it.is_ascii_digit(), "0");
+    for (at, time) in TIMES.into_iter().flat_map(|time| shape.match_indices(time)) {
+        all.replace_range(at..at + time.len(), time);
+    }
+    all
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_from_creation_to_approval() {
+    let session = "task
+        task add 'Add a cart' --criterion 'an empty cart costs 0'
+        task claim 1 --as ben
+        task comment 1 'mind the coupons'
+        task submit 1 'it costs 0' --output 'all 12 tests pass' --as ben
+        task approve 1 --as ben
+        task request-changes 1 'an empty cart panics'
+        task submit 1 fixed --output 'all 13 tests pass' --as ben
+        task approve 1
+        task show 1
+        task";
+    assert_snapshot!(transcript(session).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_that_wait_or_are_cancelled() {
+    let session = "task add 'Buy a domain'
+        task add 'Publish the shop'
+        task depend 2 1
+        task depend 1 2
+        task claim 2
+        task edit 2 --title 'Open the shop'
+        task
+        task done 1
+        task cancel 2
+        task reopen 2
+        task show 7
+        task machines";
+    assert_snapshot!(transcript(session).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rooms_and_messages() {
+    let session = "room join backend
+        room join backend --as ben
+        chat --room backend 'are the tests green?'
+        chat --room backend --as ben
+        room
+        send ben 'lunch?'
+        send benn 'lunch?'
+        inbox --as ben
+        receipts
+        room close backend
+        room close backend";
+    assert_snapshot!(transcript(session).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn empty_cluster() {
+    let session = "inbox
+        chat
+        room
+        meeting
+        decide
+        doc
+        doc show style
+        remind
+        repo
+        repo remove shop";
+    assert_snapshot!(transcript(session).await);
+}
