@@ -454,8 +454,10 @@ impl Cluster {
     #[boxed]
     pub async fn shutdown(&self) {
         let core = &self.core;
+        // After a handover, this node may have voted for its successor without hearing it lead yet.
+        let had_leader = core.leader().is_some();
         self.hand_over_duties(HAND_OVER_TIMEOUT, false).await;
-        if core.leader().is_some_and(|leader| leader != core.node) {
+        if core.leader().map_or(had_leader, |leader| leader != core.node) {
             let goodbye = self.announce_leaving(&Call::Stop, LEAVE_TIMEOUT);
             let _in_time = tokio::time::timeout(LEAVE_TIMEOUT, goodbye).await;
         }
