@@ -43,11 +43,13 @@ impl Differences {
     /// # Errors
     /// If git fails.
     pub fn find(git: &Git, base: &str) -> Result<Self, GitError> {
-        // Otherwise git hides a rename that only changes letter case.
-        let others = git.clone().set("core.ignoreCase", "false").paths(&UNTRACKED)?;
-        let ignored = index::ignored(git, &others)?;
-        let (nested, untracked) =
-            others.difference(&ignored).cloned().partition(|it| is_repository(it));
+        let mut others = git.paths(&UNTRACKED)?;
+        if git.line(&["config", "--bool", "core.ignoreCase"])?.is_some_and(|it| it == "true") {
+            // git then hides a rename that only changes letter case.
+            let exact = &git.clone().set("core.ignoreCase", "false").paths(&UNTRACKED)? - &others;
+            others.extend(&exact - &index::ignored(git, &exact)?);
+        }
+        let (nested, untracked) = others.into_iter().partition(|it| is_repository(it));
         let mut found =
             Self { modified: git.paths(&MODIFIED)?, untracked, nested, ..Self::default() };
         spelling::correct(git, base, &mut found)?;

@@ -33,6 +33,7 @@ pub fn has_other_spelling(root: &Path, name: &Path) -> bool {
 
 /// Removes the differences that only the disk has made, and finds renames of letter case.
 pub(super) fn correct(git: &Git, base: &str, found: &mut Differences) -> Result<(), GitError> {
+    keep_hidden_namesakes(git, base, found)?;
     if !found.modified.union(&found.untracked).any(|name| has_other_spelling(&git.folder, name)) {
         return Ok(());
     }
@@ -55,6 +56,25 @@ pub(super) fn correct(git: &Git, base: &str, found: &mut Differences) -> Result<
     for name in found.modified.clone() {
         let entries = names.entries_of(&name);
         if entries.len() > 1 && names.visible(&entries)? != Some(&name) {
+            found.modified.remove(&name);
+            found.hidden.insert(name);
+        }
+    }
+    Ok(())
+}
+
+/// Keeps the entries that are gone only because a later one, which git wrote over them, is gone.
+fn keep_hidden_namesakes(git: &Git, base: &str, found: &mut Differences) -> Result<(), GitError> {
+    let is_gone = |name: &&PathBuf| git.folder.join(name).symlink_metadata().is_err();
+    let gone: Vec<_> = found.modified.iter().filter(is_gone).cloned().collect();
+    if gone.is_empty() || !has_other_spelling(&git.folder, Path::new(".git")) {
+        return Ok(());
+    }
+    let tree = git.tree(base)?;
+    let last: BTreeMap<_, _> =
+        tree.keys().map(|name| (composed(name).to_lowercase(), name)).collect();
+    for name in gone.into_iter().filter(|name| tree.contains_key(name)) {
+        if last.get(&composed(&name).to_lowercase()) != Some(&&name) {
             found.modified.remove(&name);
             found.hidden.insert(name);
         }

@@ -92,3 +92,20 @@ fn names_that_the_disk_merges_or_normalises_are_not_changes() {
     let notes = done(&shop.workspace("task"), &base, &base).2;
     assert!(notes.ends_with("other files: NOTES, PLAN.") && !notes.contains('\n'), "{notes}");
 }
+
+#[test]
+fn deleting_a_file_keeps_its_hidden_namesake() {
+    let Some(disk) = FoldingDisk::mount() else { return };
+    let work = |folder: &Path| fs::remove_file(folder.join("notes")).unwrap();
+    assert_changes(&disk.shop(&["NOTES", "notes"]), work, &["D\tnotes"]);
+}
+
+#[test]
+fn exception_to_an_ignore_rule_matches_in_any_case() {
+    let Some(disk) = FoldingDisk::mount() else { return };
+    let work = |folder: &Path| {
+        write(&folder.join("art/.gitignore"), "*\n!*.png\n");
+        write(&folder.join("art/logo.PNG"), "new");
+    };
+    assert_changes(&disk.shop(&["a"]), work, &["A\tart/logo.PNG"]);
+}
