@@ -104,7 +104,9 @@ fn is_about(line: &str, task: u64) -> bool {
     let mut values =
         ["{task=", " task=", "\"task\":"].into_iter().flat_map(|name| line.split(name).skip(1));
     values.any(|rest| {
-        rest.split([' ', ',', '}', '\n']).next().is_some_and(|id| id.parse() == Ok(task))
+        rest.split([' ', ',', '}', '\n'])
+            .next()
+            .is_some_and(|id| id.trim_matches('"').parse() == Ok(task))
     })
 }
 
@@ -114,7 +116,12 @@ mod tests {
 
     #[test]
     fn task_is_found_in_spans_and_fields_of_both_formats() {
-        for line in ["merge{task=12}: x", "failed task=12\n", r#"{"spans":[{"task":12,"a":1}]}"#] {
+        for line in [
+            "merge{task=12}: x",
+            "failed task=12\n",
+            r#"{"task":"12"}"#,
+            r#"{"spans":[{"task":12,"a":1}]}"#,
+        ] {
             assert_eq!(
                 [1, 12, 120].map(|task| is_about(line, task)),
                 [false, true, false],
