@@ -11,6 +11,7 @@ use nexus_ops::bench::{
     self, Amounts, FailoverOptions, FileOptions, Options, Placement, Program, ScaleOptions,
     ToolCalls, WakeOptions,
 };
+use tokio::signal::unix::{SignalKind, signal};
 
 const AFTER_HELP: &str = "\
 Runs three temporary nodes on loopback, as separate processes that flush to disk as usual. Each
@@ -140,13 +141,17 @@ impl BenchArgs {
     }
 }
 
-/// Measures and reports. Ctrl-C stops the nodes and removes their folders.
+/// Measures and reports. Ctrl-C or SIGTERM stops the nodes and removes their folders.
 pub(crate) async fn run(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure> {
     let parent = folder(args.folder())?;
+    // Each client has a connection. If the limit stays too low, connecting reports that.
+    nexus_rt::platform::raise_open_file_limit().ok();
+    let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     tokio::select! {
         // A terminal interrupts the nodes too, which must not count as their failure.
         biased;
         _ = tokio::signal::ctrl_c() => {}
+        _ = terminate.recv() => {}
         ended = measure(args, out) => return ended,
     }
     bench::remove_data(&parent).await?;

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::report::StartReport;
 use super::{Options, folder};
+use crate::harness::client::Writer;
 use crate::harness::driver::Call as _;
 use crate::harness::full_node::FullNode;
 use crate::harness::usage::resident_bytes;
@@ -49,7 +50,7 @@ pub(crate) async fn measure(options: &Options) -> anyhow::Result<StartReport> {
 async fn fill(options: &Options, data: &Path) -> anyhow::Result<()> {
     let mut node = FullNode::new(&options.up, data, &[]).await?;
     let messages_each = options.messages.div_ceil(u64::try_from(FILL_CLIENTS)?);
-    let clients = node.caller(data)?.clients(FILL_CLIENTS).await?;
+    let clients = Writer::connect(&node.caller(data)?, 0..FILL_CLIENTS).await?;
     let writes = try_join_all(clients.into_iter().map(|mut client| async move {
         for _ in 0..messages_each {
             client.call().await?;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::report::{ToolReport, WriteReport};
 use super::{Options, folder};
+use crate::harness::client::Writer;
 use crate::harness::driver::{self, Tally};
 use crate::harness::full_node::Caller;
 use crate::harness::members::{self, Member};
@@ -76,8 +77,10 @@ pub(crate) async fn measure_node(
     clients: usize,
     options: &Options,
 ) -> anyhow::Result<ToolReport> {
-    let connected = node.clients(clients).await?;
+    let connected = Writer::connect(node, 0..clients).await?;
     let (tally, _) = driver::run(connected, options.warm, options.run, || async { Ok(()) }).await?;
+    // Refusals are counted, but a node that has ended fails the command.
+    Writer::connect(node, 0..1).await?;
     let Round { per_second, p50_micros, p99_micros, failed, failure, .. } = rates(tally, options);
     Ok(ToolReport { clients, per_second, p50_micros, p99_micros, failed, failure })
 }
@@ -96,7 +99,8 @@ fn rates(tally: Tally, options: &Options) -> Round {
 async fn round(members: &[Member], shares: [usize; 3], options: &Options) -> anyhow::Result<Round> {
     let mut clients = Vec::new();
     for (member, count) in members.iter().zip(shares) {
-        clients.extend(member.caller.clients(count).await?);
+        let numbers = clients.len()..clients.len() + count;
+        clients.extend(Writer::connect(&member.caller, numbers).await?);
     }
     let usage = || try_join_all(members.iter().map(Usage::of));
     let (tally, [before, after]) = driver::run(clients, options.warm, options.run, usage).await?;

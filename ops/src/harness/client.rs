@@ -1,15 +1,18 @@
 //! The client of a load: posts messages and reads a document, with little work of its own.
 #![expect(clippy::missing_errors_doc, reason = "each call fails without the expected answer")]
 
-use std::sync::LazyLock;
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use serde::Deserialize;
 use serde_json::json;
+use tokio::sync::Mutex;
 
 use super::MESSAGE_BYTES;
 use super::driver::Call;
+use super::full_node::Caller;
 use super::http::Connection;
 
 /// The size of the random text from which values are cut.
@@ -17,12 +20,14 @@ const TEXT_BYTES: usize = 1 << 20;
 /// The number of writes after which a client takes a new name. nexus accepts 1,000 request ids from
 /// one caller in a day.
 const WRITES_PER_CALLER: u32 = 1_000;
+/// The maximum number of connections to a node, which accepts 512.
+const CONNECTIONS_MAX: usize = 500;
 
 /// A caller of tools, with its own connection.
 #[derive(Debug)]
 pub struct Client {
     connection: Connection,
-    caller: usize,
+    caller: String,
     /// The number of request ids used under this name, if writes have them.
     writes: Option<u32>,
 }
@@ -65,7 +70,7 @@ impl Client {
         self.writes = self.writes.map(|count| count + 1);
         let id = self.writes.map(|id| format!("\"requestId\":\"r-{id}\",")).unwrap_or_default();
         let call = format!(
-            "{{\"tool\":\"send_message\",\"instanceId\":\"bench-{}\",{id}\
+            "{{\"tool\":\"send_message\",\"instanceId\":\"{}\",{id}\
              \"args\":{{\"message\":\"{value}\"}}}}",
             self.caller
         );
@@ -83,9 +88,9 @@ impl Client {
 
     /// Reads the document, and checks its content.
     pub async fn read(&mut self, expected: &str) -> anyhow::Result<()> {
-        let caller = self.caller;
+        let caller = &self.caller;
         let call = format!(
-            "{{\"tool\":\"get_global_doc\",\"instanceId\":\"bench-{caller}\",\
+            "{{\"tool\":\"get_global_doc\",\"instanceId\":\"{caller}\",\
              \"args\":{{\"docId\":\"bench\"}}}}"
         );
         let body = self.connection.send(call).await?;
@@ -93,9 +98,27 @@ impl Client {
     }
 }
 
-impl Call for Client {
+/// A client that only writes. Beyond the limit of connections, several take turns on one.
+#[derive(Clone, Debug)]
+pub(crate) struct Writer(Arc<Mutex<Client>>);
+
+impl Writer {
+    /// Connects the writers with these numbers. Each run reuses their names, which a cluster keeps.
+    pub(crate) async fn connect(node: &Caller, numbers: Range<usize>) -> anyhow::Result<Vec<Self>> {
+        let mut writers = Vec::new();
+        for number in numbers.clone().take(CONNECTIONS_MAX) {
+            let client = Client::connect(&node.address, &node.token).await;
+            let client = client.with_context(|| format!("cannot connect to {}", node.address))?;
+            let client = Client { caller: format!("bench-http-{number}"), ..client };
+            writers.push(Self(Arc::new(Mutex::new(client))));
+        }
+        Ok(writers.into_iter().cycle().take(numbers.len()).collect())
+    }
+}
+
+impl Call for Writer {
     async fn call(&mut self) -> anyhow::Result<()> {
-        self.write(next_value()).await
+        self.0.lock().await.write(next_value()).await
     }
 }
 
@@ -116,9 +139,9 @@ pub fn next_value() -> &'static str {
     value(NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-fn next_caller() -> usize {
+fn next_caller() -> String {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
-    NEXT.fetch_add(1, Ordering::Relaxed)
+    format!("bench-{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Checks that a response is a success, is not stale, and has the expected output.

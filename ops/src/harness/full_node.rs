@@ -12,8 +12,6 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
-use super::client::Client;
-
 /// The timeout for a node's ready line.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for one call. A slower call is a failure of the node, not a measurement.
@@ -206,16 +204,6 @@ impl Caller {
     /// If the node does not answer.
     pub async fn cluster(&self) -> anyhow::Result<Value> {
         Ok(self.get("/api/cluster").await?.json().await?)
-    }
-
-    /// Connects the clients of a load.
-    pub(crate) async fn clients(&self, count: usize) -> anyhow::Result<Vec<Client>> {
-        let mut clients = Vec::new();
-        for _ in 0..count {
-            let client = Client::connect(&self.address, &self.token).await;
-            clients.push(client.with_context(|| format!("cannot connect to {}", self.address))?);
-        }
-        Ok(clients)
     }
 
     /// Returns the successful response to a `GET`.

@@ -44,7 +44,7 @@ impl Connection {
         let response = self.sender.send_request(request).await?;
         let status = response.status();
         let body = response.into_body().collect().await?.to_bytes();
-        ensure!(status.is_success(), "{status}: {}", String::from_utf8_lossy(&body));
+        ensure!(status.is_success(), "{}", String::from_utf8_lossy(&body));
         Ok(body)
     }
 }

@@ -30,9 +30,12 @@ fn left(folder: &Path) -> Vec<String> {
 
 #[tokio::test]
 async fn writes_and_start_are_reported_for_ordinary_nodes() {
-    let report = bench("--clients 2 --rounds 1 --seconds 2 --messages 100 --idle 0").await;
+    let report =
+        bench("--clients 2,600 --spread --rounds 1 --seconds 2 --messages 100 --idle 0").await;
     let round = &report["writes"][0]["rounds"][0];
     assert!(round["p50_micros"].as_u64() > Some(0) && round["failed"] == 0, "{report}");
+    let loads = report["writes"].as_array().unwrap();
+    assert_eq!(loads.iter().map(|it| &it["clients"]).collect::<Vec<_>>(), [2, 600, 2, 600]);
     for by_node in ["cpu_micros", "fsyncs", "fsync_micros"] {
         assert_eq!(round[by_node].as_array().unwrap().len(), 3, "{report}");
         assert!(round[by_node][0].as_f64() > Some(0.0), "{report}");
