@@ -69,7 +69,7 @@ async fn result_waits_until_a_second_machine_takes_a_copy() {
 
     let is_blocked = |task: &Task| task.waiting().contains("to a second machine");
     let task = team.wait_for(&id, "the reason", is_blocked).await;
-    for part in ["retrying", "on lap, cannot copy commit", "desk: ", "mini: "] {
+    for part in ["continues by itself", "on lap, cannot copy commit", "desk: ", "mini: "] {
         assert_has(task.waiting(), part);
     }
     assert!(task.steps("handed in").is_empty(), "{task}");
@@ -118,7 +118,7 @@ async fn failed_fetch_is_retried_and_does_not_fail_the_task() {
     let id = team.add_task("Copy the news", "cp news.txt copy.txt", &["--on", "lap"]).await;
 
     let is_blocked = |task: &Task| task.waiting().contains("on lap, cannot fetch commit");
-    assert_has(team.wait_for(&id, "the reason", is_blocked).await.waiting(), "retrying");
+    assert_has(team.wait_for(&id, "the reason", is_blocked).await.waiting(), "continues by itself");
     assert!(team.agent.turns(&id).is_empty());
 
     fault.recover();
