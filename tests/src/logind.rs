@@ -67,8 +67,8 @@ pub(crate) async fn start_daemon(folder: &Path) -> Option<(Child, String)> {
     std::fs::write(&config, text).unwrap();
     let option = format!("--config-file={}", config.display());
     let daemon = Command::new("dbus-daemon").args([&option, "--nofork"]).spawn().ok()?;
-    wait::until("the bus", TIMEOUT, async || if socket.exists() { Ok(()) } else { Err("none") })
-        .await;
+    // The socket exists a moment before the daemon listens on it.
+    wait::until("the bus", TIMEOUT, async || tokio::net::UnixStream::connect(&socket).await).await;
     Some((daemon, address))
 }
 
