@@ -23,7 +23,8 @@ fn message(from: &str, number: usize) -> String {
 fn steps(own: &str, other: &str, folder: &std::path::Path) -> Value {
     let of = Program::Claude;
     let file = |name: &str| json!(folder.join(format!("{own}-{name}")));
-    let read = || of.tool("read", json!({"count": 50}));
+    // With a higher count, the last message could be read before the step that waits for it.
+    let read = || of.tool("read", json!({"count": AT_ONCE}));
     let mut steps = vec![
         of.tool("set_profile", json!({"name": own})),
         step(json!({"text": "ready"}), json!({"touch": file("named")})),
