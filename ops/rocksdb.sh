@@ -6,6 +6,7 @@
 readonly ROCKSDB_VERSION=11.8.1
 readonly ROCKSDB_PACKAGES=("rocksdb=$ROCKSDB_VERSION=h5280e37_1_default"
   libstdcxx-devel_linux-64=14.4.0=ha5b54cb_107)
+readonly COMPRESSORS=(libsnappy-dev libzstd-dev liblz4-dev zlib1g-dev)
 readonly ROCKSDB_CHECKSUMS="\
 8fede0587dfe3c34d9de2c511440970501919d27f2f97b1f19a3e169078fa39b  librocksdb.a
 dbbbf9936b4630a2f88c6bf3d30bd5a3aa3ef04cfce4b3b6c6adb4d2d8a1ce49  libstdc++.a"
@@ -20,7 +21,7 @@ install_rocksdb() (
     && cp packages/lib/librocksdb.a packages/lib/gcc/*/*/libstdc++.a . \
     && sha256sum --check --quiet <<<"$ROCKSDB_CHECKSUMS" \
     && strip --strip-debug libstdc++.a \
-    && apt_install libsnappy-dev libzstd-dev liblz4-dev zlib1g-dev \
+    && { dpkg -s "${COMPRESSORS[@]}" >/dev/null 2>&1 || apt_install "${COMPRESSORS[@]}"; } \
     || return
   # A linker script, which `-lrocksdb` finds first.
   printf 'GROUP("%s" "%s" -l:libsnappy.a -l:libzstd.a -l:liblz4.a -l:libz.a)\n' \
