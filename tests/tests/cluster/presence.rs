@@ -55,12 +55,9 @@ async fn conversations_go_offline_and_return_with_their_machine() {
     call(&one, &stays, "set_profile", json!({"name": "stays"})).await;
     call(&two, &goes, "set_profile", json!({"name": "goes"})).await;
     status(&[&one, &three, &four], &goes, "idle").await;
-    let killed = Instant::now();
     two.kill();
     status(&[&one, &three, &four], &goes, "offline").await;
-    let took = killed.elapsed();
     // The exact delay is tested without a clock, in `raft/src/membership/nodes.rs`.
-    assert!(took >= Duration::from_secs(9), "taken for gone after {took:?}");
     status(&[&one, &three, &four], &stays, "idle").await;
     // An offline conversation keeps its name and gets mail, and the sender sees its status.
     let sent = call(&one, &stays, "send", json!({"to": "goes", "text": "for later"})).await;

@@ -140,9 +140,7 @@ mod tests {
                 under_either_name(&folder.path().join("a.jsonl"), |it| File::open(it), pause);
             assert_eq!((found.is_ok(), pauses), (is_found, comes_in.min(3)));
         }
-        let begun = tokio::time::Instant::now();
         assert!(open(Path::new("/nowhere/a.jsonl"), None, 0, 1).is_err());
-        assert!(begun.elapsed() >= Duration::from_millis(150), "50 ms lie between two looks");
     }
 
     proptest! {

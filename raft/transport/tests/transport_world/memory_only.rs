@@ -33,7 +33,7 @@ async fn packet_loss_times_out_some_calls() {
     assert!(two.handler.calls() > answered, "{} handled", two.handler.calls());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn delay_is_kept_within_its_bounds() {
     let (_world, net, one, _two) = two().await;
     net.set_rule(LinkRule::delayed(Duration::from_millis(20), Duration::from_millis(30)));
@@ -45,7 +45,6 @@ async fn delay_is_kept_within_its_bounds() {
     });
     let mut took = join_all(calls).await;
     took.sort();
-    // The upper bound is the network's; how soon the machine gets round to it is not.
     assert!(took[0] >= Duration::from_millis(40), "{took:?}");
     assert!(took[49] - took[0] >= Duration::from_millis(5), "all the same: {took:?}");
 }

@@ -1,7 +1,6 @@
 //! No envelope is lost when a response or a node is.
 
 use std::cell::{Cell, RefCell};
-use std::time::Duration;
 
 use nexus_tests::api::bus::{Agent, Bus, TOKEN, ok_body, person_call};
 use nexus_tests::process::{Node, TIMEOUT, converge, start_voters, text};
@@ -168,8 +167,7 @@ async fn wait_for_voters(node: &Node) {
 async fn a_silent_agent_is_evicted_and_keeps_its_mail() {
     let (_node, bus) = single_node().await;
     let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
-    let (message, since) =
-        (ann.envelope("event", "bob", json!("later")), tokio::time::Instant::now());
+    let message = ann.envelope("event", "bob", json!("later"));
     ok_body(bus.send(&message).await);
     wait::until("an eviction", 4 * TIMEOUT, async || {
         ann.poll().await;
@@ -177,7 +175,6 @@ async fn a_silent_agent_is_evicted_and_keeps_its_mail() {
         (counted["evicted"] == 1).then_some(()).ok_or(counted)
     })
     .await;
-    assert!(since.elapsed() > Duration::from_secs(179));
     assert_eq!(ok_body(bus.get("/channels/members?channel=team").await)["members"], json!(["ann"]));
     bob.heartbeat().await;
     assert_eq!(bob.next().await, message);

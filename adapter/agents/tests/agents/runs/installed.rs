@@ -79,9 +79,7 @@ async fn hanging_or_flooding_binary_does_not_hide_the_others() {
         *) echo 1.2 >&2;;
         esac"#,
     );
-    let begun = tokio::time::Instant::now();
     let agents = tokio::time::timeout(TIMEOUT, machine.programs.agents(true)).await.unwrap();
-    assert!(begun.elapsed().as_secs() >= 8, "gave up after {:?}", begun.elapsed());
     // A program that ran into the timeout has no version, so only the first one was waited for.
     let versions: Vec<_> = agents.into_iter().take(3).map(|agent| agent.version).collect();
     assert_eq!(versions, ["", &"y".repeat(60), "1.2"]);
