@@ -190,5 +190,9 @@ pub const VERSION_CALLER_INDEXES: u32 = 12;
 /// task's session resumes the task.
 pub const VERSION_OUTCOMES: u32 = 13;
 
+/// The state version in which meetings have invitees and limits, and agents are named after their
+/// task or machine.
+pub const VERSION_INVITATIONS: u32 = 14;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_OUTCOMES;
+pub const SUPPORTED: u32 = VERSION_INVITATIONS;
