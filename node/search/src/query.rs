@@ -2,7 +2,7 @@
 
 use nexus_contract::search::QUERY_CHARS_MAX;
 
-use crate::words::{Shape, Word, words};
+use crate::words::{Shape, Word, stem, words};
 
 /// Maximum number of clauses. Further ones are ignored.
 const CLAUSES_MAX: usize = 16;
@@ -14,11 +14,13 @@ pub(crate) struct Clause {
     pub(crate) words: Vec<Word>,
     /// True if the last word also matches the beginning of a longer one.
     pub(crate) is_prefix: bool,
+    /// The stem of a single word without quotes. Phrases and paths must match as they are written.
+    pub(crate) stem: Option<String>,
 }
 
 impl Clause {
     /// Returns `None` for a text without words. `is_last` is set if the user may still be typing.
-    fn new(text: &str, is_last: bool) -> Option<Self> {
+    fn new(text: &str, is_quoted: bool, is_last: bool) -> Option<Self> {
         let mut words = words(text);
         // The pair covers the last character, which in a longer text starts another pair.
         if matches!(words.as_slice(), [.., before, _] if before.shape == Shape::Pair) {
@@ -31,7 +33,16 @@ impl Clause {
             Shape::Character => true,
             Shape::Pair => false,
         };
-        Some(Self { words, is_prefix })
+        let is_stemmed = !is_quoted && words.len() == 1 && last.shape == Shape::Letters;
+        let stem = is_stemmed.then(|| stem(&last.text).into_owned());
+        Some(Self { words, is_prefix, stem })
+    }
+
+    /// Returns true if a word of a text has the clause's stem.
+    fn shares_stem(&self, word: &str) -> bool {
+        // A stem keeps its word's first letter, so most words need no stemming.
+        let wanted = self.stem.as_deref().filter(|it| it.bytes().next() == word.bytes().next());
+        wanted.is_some_and(|wanted| word == wanted || stem(word) == wanted)
     }
 
     /// Returns true if a text's words start with those of the clause.
@@ -39,7 +50,11 @@ impl Clause {
         let fits = |(index, (wanted, word)): (usize, (&Word, &Word))| {
             let is_prefix = self.is_prefix && index + 1 == self.words.len();
             let mut forms = std::iter::once(&word.text).chain(&word.parts);
-            forms.any(|form| *form == wanted.text || (is_prefix && form.starts_with(&wanted.text)))
+            forms.any(|form| {
+                *form == wanted.text
+                    || (is_prefix && form.starts_with(&wanted.text))
+                    || self.shares_stem(form)
+            })
         };
         found.len() >= self.words.len() && self.words.iter().zip(found).enumerate().all(fits)
     }
@@ -58,14 +73,15 @@ impl Query {
         for (index, part) in typed.trim_end().split(['"', '“', '”']).enumerate() {
             if index.is_multiple_of(2) {
                 // After a closing quote this adds an empty text, so the phrase is not the last.
-                texts.extend(part.split(is_gap));
+                texts.extend(part.split(is_gap).map(|text| (text, false)));
             } else {
-                texts.push(part);
+                texts.push((part, true));
             }
         }
         let numbered = texts.iter().zip(1..);
-        let clauses =
-            numbered.filter_map(|(text, number)| Clause::new(text, texts.len() == number));
+        let clauses = numbered.filter_map(|(&(text, is_quoted), number)| {
+            Clause::new(text, is_quoted, texts.len() == number)
+        });
         let clauses: Vec<_> = clauses.take(CLAUSES_MAX).collect();
         (!clauses.is_empty()).then_some(Self(clauses))
     }

@@ -8,17 +8,20 @@ use std::collections::BTreeSet;
 
 use nexus_contract::search::Kind;
 use tantivy::query::{
-    Bm25StatisticsProvider, BooleanQuery, BoostQuery, ConstScoreQuery, EnableScoring,
-    PhrasePrefixQuery, PhraseQuery, Query as IndexQuery, TermQuery,
+    Bm25StatisticsProvider, BooleanQuery, BoostQuery, ConstScoreQuery, DisjunctionMaxQuery,
+    EnableScoring, PhrasePrefixQuery, PhraseQuery, Query as IndexQuery, TermQuery,
 };
 use tantivy::schema::{Field, IndexRecordOption, Value};
 use tantivy::{DocAddress, Searcher, TantivyDocument, Term};
 
 use crate::index::{AT, FIELDS, GROUP, invalid};
 use crate::query::{Clause, Query};
+use crate::words::stem_token;
 
 /// The weight of a match in a title.
 const TITLE_BOOST: f32 = 2.0;
+/// The weight of a word that only has the same stem.
+const STEM_BOOST: f32 = 0.7;
 /// The score for matching the beginning of a word. The whole word adds its BM25 score.
 const PREFIX_SCORE: f32 = 0.5;
 /// Maximum number of completions that are tried for the last word of a phrase.
@@ -124,13 +127,13 @@ impl Ranking {
 /// Returns the ways in which a clause can match a field.
 fn in_field(clause: &Clause, field: Field, weight: f32) -> Vec<Box<dyn IndexQuery>> {
     let terms = terms(clause, field);
-    let (exact, completions): (Box<dyn IndexQuery>, u32) = match terms.as_slice() {
-        [term] => (Box::new(TermQuery::new(term.clone(), IndexRecordOption::WithFreqs)), u32::MAX),
+    let (whole, completions): (Box<dyn IndexQuery>, u32) = match terms.as_slice() {
+        [term] => (any_form(term.clone(), stem_terms(clause, field)), u32::MAX),
         _ => (Box::new(PhraseQuery::new(terms.clone())), PHRASE_COMPLETIONS_MAX),
     };
     // Cancels the factor that Tantivy computes from the fixed statistics for each word.
     let boost = weight / (inverse_frequency(1, 1) * terms.len() as f32);
-    let mut ways: Vec<Box<dyn IndexQuery>> = vec![Box::new(BoostQuery::new(exact, boost))];
+    let mut ways: Vec<Box<dyn IndexQuery>> = vec![Box::new(BoostQuery::new(whole, boost))];
     if clause.is_prefix {
         let mut prefix = PhrasePrefixQuery::new(terms);
         prefix.set_max_expansions(completions);
@@ -139,16 +142,36 @@ fn in_field(clause: &Clause, field: Field, weight: f32) -> Vec<Box<dyn IndexQuer
     ways
 }
 
+/// Returns a query for a word or its other forms. Only the best form in an entry counts.
+fn any_form(exact: Term, others: Vec<Term>) -> Box<dyn IndexQuery> {
+    let weighted = |term: Term, boost: f32| -> Box<dyn IndexQuery> {
+        let query = TermQuery::new(term, IndexRecordOption::WithFreqs);
+        Box::new(BoostQuery::new(Box::new(query), boost))
+    };
+    let mut forms = vec![weighted(exact, 1.0)];
+    forms.extend(others.into_iter().map(|term| weighted(term, STEM_BOOST)));
+    Box::new(DisjunctionMaxQuery::new(forms))
+}
+
+/// Returns the terms of all words with a clause's stem: the stem as a word, and its token.
+fn stem_terms(clause: &Clause, field: Field) -> Vec<Term> {
+    let Some(stem) = &clause.stem else { return Vec::new() };
+    vec![Term::from_field_text(field, stem), Term::from_field_text(field, &stem_token(stem))]
+}
+
 fn terms(clause: &Clause, field: Field) -> Vec<Term> {
     clause.words.iter().map(|word| Term::from_field_text(field, &word.text)).collect()
 }
 
-/// Returns the inverse document frequency of a clause's rarest word.
+/// Returns the inverse document frequency of a clause's rarest word, in its most frequent form.
 fn rarity(searcher: &Searcher, clause: &Clause) -> tantivy::Result<f32> {
     let all = searcher.num_docs();
     let mut fewest = all;
     for term in terms(clause, FIELDS.text) {
         fewest = fewest.min(searcher.doc_freq(&term)?);
+    }
+    for term in stem_terms(clause, FIELDS.text) {
+        fewest = fewest.max(searcher.doc_freq(&term)?.min(all));
     }
     // The lower bound keeps the sum of the rarities above zero.
     Ok(inverse_frequency(fewest, all).max(0.01))

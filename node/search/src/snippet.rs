@@ -130,6 +130,12 @@ mod tests {
     }
 
     #[test]
+    fn other_forms_of_a_word_are_marked_unless_it_is_quoted() {
+        assert_eq!(marked("retries fixing", "retry, retried, fix"), "[retry], [retried], [fix]");
+        assert_eq!(marked("\"round\"", "rounding a round"), "rounding a [round]");
+    }
+
+    #[test]
     fn snippet_of_a_long_line_shows_the_most_words() {
         let filler = "ä ".repeat(1_000);
         let text = format!("{}red {filler}red fox {filler}", "ö".repeat(500_000) + " ");

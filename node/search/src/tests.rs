@@ -122,6 +122,17 @@ async fn titles_rank_before_whole_words_and_those_before_prefixes() {
 }
 
 #[tokio::test]
+async fn other_forms_of_a_word_match_and_rank_after_the_exact_form() {
+    let machine = Machine::new();
+    machine.write("a", &[user("hello"), answer("1", "we optimized the roundingFunctions")]);
+    machine.write("b", &[user("hello"), answer("1", "optimize")]);
+    assert_eq!(machine.ids("function optimizing rounds").await, ["a"]);
+    assert_eq!(machine.ids("optimized").await, ["a", "b"]);
+    assert_eq!(machine.ids("\"optimize\"").await, ["b"]);
+    assert!(machine.ids("\"round\"").await.is_empty());
+}
+
+#[tokio::test]
 async fn grown_rewritten_and_deleted_sessions_are_followed() {
     let mut machine = Machine::new();
     let mut lines = vec![user("hello"), answer("1", "walrus"), answer("2", "feed")];

@@ -3,9 +3,13 @@
 //! Case, accents, width and Unicode normalization do not matter. Everything but letters and digits
 //! separates words, so `src/cart.py` has three. Chinese and Japanese have no spaces: there, each
 //! character forms a word with the next one, and the last of a run is a word alone.
+//!
+//! An English word is indexed as it is written, and also by its stem if that differs.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
+use frostem::{Algorithm, Stemmer};
 use tantivy::tokenizer::{Token, TokenStream, Tokenizer};
 use unicode_normalization::char::{decompose_compatible, is_combining_mark};
 
@@ -65,6 +69,28 @@ pub(crate) fn words(text: &str) -> Vec<Word> {
         rest = later;
     }
     words
+}
+
+/// Returns the English stem of a folded word: `round` for `rounding`. A word with digits or of
+/// another script is its own stem.
+pub(crate) fn stem(word: &str) -> Cow<'_, str> {
+    if word.bytes().all(|byte| byte.is_ascii_lowercase()) {
+        Stemmer::new(Algorithm::English).stem(word)
+    } else {
+        Cow::Borrowed(word)
+    }
+}
+
+/// Returns the token for a stem. No word starts with `~`, so phrases and prefixes never match it.
+pub(crate) fn stem_token(stem: &str) -> String {
+    format!("~{stem}")
+}
+
+/// Returns the tokens for a folded word: the word, and its stem if that differs.
+fn with_stem(word: String) -> impl Iterator<Item = String> {
+    let stemmed = stem(&word).into_owned();
+    let token = (stemmed != word).then(|| stem_token(&stemmed));
+    std::iter::once(word).chain(token)
 }
 
 /// Splits a text into pieces of bounded size, between words where it can.
@@ -140,7 +166,7 @@ fn camel_case_parts(word: &str) -> Vec<String> {
     parts().map(|part| String::from_utf8_lossy(part).to_ascii_lowercase()).collect()
 }
 
-/// Gives the words of a text to Tantivy. The parts of a word share its position.
+/// Gives the words of a text to Tantivy. The parts and stems of a word share its position.
 #[derive(Debug, Clone)]
 pub(crate) struct WordTokenizer;
 
@@ -155,7 +181,8 @@ impl Tokenizer for WordTokenizer {
 
     fn token_stream<'a>(&'a mut self, text: &'a str) -> Tokens<'a> {
         let forms = |(position, word): (usize, Word)| {
-            std::iter::once(word.text).chain(word.parts).map(move |form| (position, form))
+            let written = std::iter::once(word.text).chain(word.parts);
+            written.flat_map(with_stem).map(move |form| (position, form))
         };
         let rest = chunks(text).flat_map(words).enumerate().flat_map(forms);
         Tokens { rest: Box::new(rest), token: Token::default() }
