@@ -112,3 +112,23 @@ async fn any_words_are_accepted_and_bad_parameters_are_explained() {
         assert_eq!(refused.code(), "bad_request", "{query}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn search_falls_back_to_partial_matches_and_says_so() {
+    let node = Node::bootstrap("sole").await;
+    write_document(&node, "Rules", "we optimized the rounding functions. 请删除订单表").await;
+    call(&node, &instance("writer"), "send_message", json!({"message": "how did we do"})).await;
+    for (words, is_partial) in [
+        ("optimize+function", false),
+        ("删除订单", false),
+        ("how+did+we+fix+rounding", true),
+        ("为什么订单不见了", true),
+    ] {
+        assert_eq!(found(&node, words).await, ["document rules"], "{words}");
+        assert_eq!(search(&node, words).await.get("partial").is_some(), is_partial, "{words}");
+    }
+    for words in ["the+zeppelin", "%22fix+rounding%22", "%22订单不见了%22"] {
+        let results = search(&node, words).await;
+        assert!(results["hits"] == json!([]) && results["partial"].is_null(), "{results}");
+    }
+}

@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::marks::is_false;
+
 /// `GET` the [`Results`] for `words=`, with `in=` and `limit=`.
 pub const PATH_SEARCH_ALL: &str = "/api/search";
 /// The default number of hits.
@@ -155,6 +157,9 @@ pub struct Results {
     pub hits: Vec<Hit>,
     /// True if there are more hits than the limit.
     pub more: bool,
+    /// True if nothing matches every word, and the hits match only some.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub partial: bool,
     /// The machines whose results may be missing. Empty if everything was searched.
     pub gaps: Vec<Gap>,
     /// The time of the local data, if no majority confirmed that it is current.

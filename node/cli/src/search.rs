@@ -12,7 +12,8 @@ use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
 
 const AFTER_HELP: &str = "\
-All words must match, in any order; the last one may be incomplete. Case and accents do not matter.
+Words match in any order, and the last one may be incomplete. Case, accents and English word endings
+do not matter. If nothing matches every word, partial matches are shown.
 Sessions are searched on every machine whose agents you may see, commands included. Direct messages
 are not searched.
 
@@ -68,6 +69,9 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
         } else {
             "No matches, but not everything could be searched."
         });
+    }
+    if results.partial {
+        out.line("Nothing matches every word. Partial matches:");
     }
     for hit in &results.hits {
         print_hit(hit, out);

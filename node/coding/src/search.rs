@@ -65,9 +65,11 @@ impl ClusterSearch {
         let mut machines = self.peers.machines();
         machines.retain(|_| request.kind.is_none_or(|kind| kind == Kind::Session));
         let sessions = join_all(machines.iter().map(|it| self.search_sessions(by, it, request)));
-        let ((state, as_of), sessions) = tokio::join!(self.search_state(request), sessions);
+        let ((mut state, as_of), mut sessions) = tokio::join!(self.search_state(request), sessions);
 
-        let mut results = Results { as_of, ..Results::default() };
+        let answers = std::iter::once(&mut state).chain(&mut sessions);
+        let partial = fall_back_to_partial(answers.flatten().collect());
+        let mut results = Results { as_of, partial, ..Results::default() };
         let mut hits = take_hits(&self.peers.own_name(), state, &mut results.gaps);
         let mut found = Vec::new();
         for (member, answer) in machines.iter().zip(sessions) {
@@ -136,6 +138,18 @@ fn answer_timeout(is_quick: bool) -> Duration {
     index_wait(is_quick) * 2
 }
 
+/// Uses the partial hits if no index has a full match. Returns true if any are used.
+fn fall_back_to_partial(answers: Vec<&mut Matches>) -> bool {
+    let is_partial = answers.iter().all(|it| it.hits.is_empty())
+        && answers.iter().any(|it| !it.partial_hits.is_empty());
+    if is_partial {
+        for answer in answers {
+            answer.hits = std::mem::take(&mut answer.partial_hits);
+        }
+    }
+    is_partial
+}
+
 /// Returns the hits of an answer, and adds the reasons why some may be missing to `gaps`.
 fn take_hits(machine: &str, answer: Result<Matches, ApiError>, gaps: &mut Vec<Gap>) -> Vec<Hit> {
     let mut add = |cause: Cause, message: String| {
@@ -146,7 +160,7 @@ fn take_hits(machine: &str, answer: Result<Matches, ApiError>, gaps: &mut Vec<Ga
         });
         gaps.push(Gap { machine: machine.to_owned(), cause, message });
     };
-    let Matches { hits, progress, unreadable } = answer.unwrap_or_else(|error| {
+    let Matches { hits, progress, unreadable, .. } = answer.unwrap_or_else(|error| {
         let causes = [
             (Reason::DeviceOffline, Cause::Offline),
             (Reason::NotAllowed, Cause::Refused),

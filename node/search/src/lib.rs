@@ -29,6 +29,9 @@ use serde::{Deserialize, Serialize};
 pub use sessions::{Scope, SessionIndex};
 pub use state::StateIndex;
 
+use crate::index::Error;
+use crate::query::Query;
+
 /// The folder of the indexes, in the data folder.
 const FOLDER: &str = "search";
 
@@ -38,8 +41,27 @@ const FOLDER: &str = "search";
 pub struct Matches {
     /// The hits, best first.
     pub hits: Vec<Hit>,
+    /// The hits with only some of the words, if `hits` is empty. Older nodes ignore this field, so
+    /// they never show these as full matches.
+    pub partial_hits: Vec<Hit>,
     /// The progress in percent, if the index does not cover everything yet.
     pub progress: Option<u8>,
     /// Some of the sessions that could not be read, as `codex:ID`.
     pub unreadable: Vec<String>,
+}
+
+impl Matches {
+    /// Runs a query, and falls back to partial matches. `find` returns only hits that the caller
+    /// may see, so the fallback reveals nothing about the others.
+    fn find(
+        query: &Query,
+        find: impl Fn(&Query) -> Result<Vec<Hit>, Error>,
+    ) -> Result<Self, Error> {
+        let hits = find(query)?;
+        let partial_hits = match query.partial() {
+            Some(partial) if hits.is_empty() => find(&partial)?,
+            Some(_) | None => Vec::new(),
+        };
+        Ok(Self { hits, partial_hits, ..Self::default() })
+    }
 }

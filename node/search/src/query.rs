@@ -6,6 +6,10 @@ use crate::words::{Shape, Word, stem, words};
 
 /// Maximum number of clauses. Further ones are ignored.
 const CLAUSES_MAX: usize = 16;
+/// Words that are too common to count as a partial match.
+const STOP_WORDS: &str = "about an and are as at be but by can did do does for from had has have \
+    how if in is it no not of on or our should so that the their there they this to was we were \
+    what when where which who why will with you 我们 什么 怎么 如何 这个 那个 一个";
 
 /// Words that must follow each other: a quoted phrase, or the parts of `src/cart.py`.
 #[derive(Debug, Clone)]
@@ -16,6 +20,7 @@ pub(crate) struct Clause {
     pub(crate) is_prefix: bool,
     /// The stem of a single word without quotes. Phrases and paths must match as they are written.
     pub(crate) stem: Option<String>,
+    is_quoted: bool,
 }
 
 impl Clause {
@@ -35,7 +40,24 @@ impl Clause {
         };
         let is_stemmed = !is_quoted && words.len() == 1 && last.shape == Shape::Letters;
         let stem = is_stemmed.then(|| stem(&last.text).into_owned());
-        Some(Self { words, is_prefix, stem })
+        Some(Self { words, is_prefix, stem, is_quoted })
+    }
+
+    /// Returns the clauses that count as a partial match of this one.
+    fn significant_parts(&self) -> Vec<Self> {
+        let is_significant = |word: &&Word| {
+            word.text.len() > 1 && !STOP_WORDS.split(' ').any(|common| common == word.text)
+        };
+        let mut significant = self.words.iter().filter(is_significant);
+        if !self.is_quoted && self.words.iter().any(|word| word.shape == Shape::Pair) {
+            // A Chinese question has no spaces, so it is a single clause.
+            let parts = significant.filter(|word| word.shape != Shape::Character);
+            parts.filter_map(|word| Self::new(&word.text, false, false)).collect()
+        } else if self.is_quoted || significant.next().is_some() {
+            vec![self.clone()]
+        } else {
+            Vec::new()
+        }
     }
 
     /// Returns true if a word of a text has the clause's stem.
@@ -60,9 +82,13 @@ impl Clause {
     }
 }
 
-/// The clauses of a query, all of which must match.
+/// A parsed query.
 #[derive(Debug, Clone)]
-pub(crate) struct Query(pub(crate) Vec<Clause>);
+pub(crate) struct Query {
+    pub(crate) clauses: Vec<Clause>,
+    /// True if one matching clause is enough. Otherwise all must match.
+    pub(crate) is_partial: bool,
+}
 
 impl Query {
     /// Parses a query; `None` if it has no words.
@@ -83,7 +109,15 @@ impl Query {
             Clause::new(text, is_quoted, texts.len() == number)
         });
         let clauses: Vec<_> = clauses.take(CLAUSES_MAX).collect();
-        (!clauses.is_empty()).then_some(Self(clauses))
+        (!clauses.is_empty()).then_some(Self { clauses, is_partial: false })
+    }
+
+    /// Returns the query for partial matches; `None` if it could find nothing new.
+    pub(crate) fn partial(&self) -> Option<Self> {
+        let parts = self.clauses.iter().flat_map(Clause::significant_parts);
+        let clauses: Vec<_> = parts.take(CLAUSES_MAX).collect();
+        let is_wider = self.clauses.len() > 1 || clauses.len() > 1;
+        (is_wider && !clauses.is_empty()).then_some(Self { clauses, is_partial: true })
     }
 }
 
@@ -96,7 +130,7 @@ mod tests {
             let words: Vec<_> = clause.words.into_iter().map(|word| word.text).collect();
             format!("{}{}", words.join(" "), if clause.is_prefix { "*" } else { "" })
         };
-        Query::parse(typed).into_iter().flat_map(|query| query.0).map(show).collect()
+        Query::parse(typed).into_iter().flat_map(|query| query.clauses).map(show).collect()
     }
 
     #[test]

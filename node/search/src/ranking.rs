@@ -106,14 +106,19 @@ impl Ranking {
 
     fn index_query(self, searcher: &Searcher, query: &Query) -> tantivy::Result<BooleanQuery> {
         let rarity_of = |clause| if self.uses_rarity { rarity(searcher, clause) } else { Ok(1.0) };
-        let rarities = query.0.iter().map(rarity_of).collect::<tantivy::Result<Vec<f32>>>()?;
+        let rarities =
+            query.clauses.iter().map(rarity_of).collect::<tantivy::Result<Vec<f32>>>()?;
         let total: f32 = rarities.iter().sum();
         let mut required: Vec<Box<dyn IndexQuery>> = Vec::new();
-        for (clause, rarity) in query.0.iter().zip(rarities) {
+        for (clause, rarity) in query.clauses.iter().zip(rarities) {
             let share = rarity / total;
             let mut ways = in_field(clause, FIELDS.text, share);
             ways.extend(in_field(clause, FIELDS.title, share * TITLE_BOOST));
             required.push(Box::new(BooleanQuery::union(ways)));
+        }
+        if query.is_partial {
+            let any = BooleanQuery::union(std::mem::take(&mut required));
+            required.push(Box::new(any));
         }
         if let Some(kind) = self.kind {
             let term = Term::from_field_text(FIELDS.kind, kind.as_str());

@@ -85,37 +85,40 @@ impl SessionFiles {
         let (is_complete, snapshot) = (index.listing.is_some(), index.snapshot);
         let (files, labels) = (index.listing.unwrap_or_else(|| self.list()), self.0.labels());
         let ranking = Ranking { kind: None, now, uses_rarity: scope.is_none() };
-        let mut matches = Matches::default();
-        for found in ranking.find(&snapshot.searcher, query)? {
-            if matches.hits.len() >= limit {
-                break;
-            }
-            let found = found?;
-            let session = files.get(&found.id).zip(snapshot.cursors.get(&found.id));
-            let Some((file, bookmark)) = session else { continue };
-            // An index that is behind may have text that a rewrite removed, and new lines may name
-            // another folder.
-            let is_shown = match scope {
-                Some(covers) => {
-                    bookmark.is_current(file)
-                        && covers(file.agent(), &labels.folder(file, bookmark))
+        let mut matches = Matches::find(query, |query| {
+            let mut hits = Vec::new();
+            for found in ranking.find(&snapshot.searcher, query)? {
+                if hits.len() >= limit {
+                    break;
                 }
-                None => bookmark.is_current(file) || bookmark.has_grown(file),
-            };
-            if is_shown {
-                matches.hits.push(Hit {
-                    kind: Kind::Session,
-                    title: heading(query, &labels.title(file, bookmark)),
-                    snippet: snippet(query, &found.text),
-                    id: found.id,
-                    place: found.place,
-                    author: None,
-                    machine: None,
-                    at: time::text(file.modified_millis()),
-                    score: found.score,
-                });
+                let found = found?;
+                let session = files.get(&found.id).zip(snapshot.cursors.get(&found.id));
+                let Some((file, bookmark)) = session else { continue };
+                // An index that is behind may have text that a rewrite removed, and new lines may
+                // name another folder.
+                let is_shown = match scope {
+                    Some(covers) => {
+                        bookmark.is_current(file)
+                            && covers(file.agent(), &labels.folder(file, bookmark))
+                    }
+                    None => bookmark.is_current(file) || bookmark.has_grown(file),
+                };
+                if is_shown {
+                    hits.push(Hit {
+                        kind: Kind::Session,
+                        title: heading(query, &labels.title(file, bookmark)),
+                        snippet: snippet(query, &found.text),
+                        id: found.id,
+                        place: found.place,
+                        author: None,
+                        machine: None,
+                        at: time::text(file.modified_millis()),
+                        score: found.score,
+                    });
+                }
             }
-        }
+            Ok(hits)
+        })?;
         if is_complete {
             let visible =
                 |agent: AgentKind, folder: &str| scope.is_none_or(|covers| covers(agent, folder));

@@ -42,7 +42,7 @@ fn find(query: &Query, text: &str, offset: usize) -> Vec<Match> {
     let (words, mut matches) = (words(text), Vec::new());
     for (index, first) in words.iter().enumerate() {
         let rest = words.get(index..).unwrap_or_default();
-        for (number, clause) in query.0.iter().enumerate().filter(|(_, it)| it.starts(rest)) {
+        for (number, clause) in query.clauses.iter().enumerate().filter(|(_, it)| it.starts(rest)) {
             let Some((wanted, last)) = clause.words.iter().zip(rest).next_back() else { continue };
             // A single character matches the pair that it starts.
             let is_half = (wanted.shape, last.shape) == (Shape::Character, Shape::Pair);

@@ -62,7 +62,7 @@ impl StateIndex {
         let Some(query) = Query::parse(words) else { return Ok(Matches::default()) };
         let ranking = Ranking { kind, now, uses_rarity: true };
         let search = move |state: &State, index: Searchable<State>| {
-            state.search(&index, &query, limit, ranking)
+            Matches::find(&query, |query| state.search(&index, query, limit, ranking))
         };
         self.0.search(wait, search).await
     }
@@ -87,15 +87,15 @@ impl State {
         query: &Query,
         limit: usize,
         ranking: Ranking,
-    ) -> Result<Matches, Error> {
-        let mut matches = Matches::default();
+    ) -> Result<Vec<Hit>, Error> {
+        let mut hits = Vec::new();
         for found in ranking.find(&index.snapshot.searcher, query)? {
-            if matches.hits.len() >= limit {
+            if hits.len() >= limit {
                 break;
             }
             let found = found?;
             let item = self.read(|view| items::load(view, found.kind, &found.id, found.place))?;
-            matches.hits.extend(item.map(|item| Hit {
+            hits.extend(item.map(|item| Hit {
                 kind: found.kind,
                 id: found.id,
                 place: found.place,
@@ -107,7 +107,7 @@ impl State {
                 score: found.score,
             }));
         }
-        Ok(matches)
+        Ok(hits)
     }
 
     fn list(&self) -> Result<Revisions, Error> {

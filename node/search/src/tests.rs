@@ -13,7 +13,7 @@ use nexus_rt::Jobs;
 use nexus_vendors::Homes;
 use serde_json::{Value, json};
 
-use crate::{Scope, SessionIndex};
+use crate::{Matches, Scope, SessionIndex};
 
 const WAIT: Duration = Duration::from_secs(60);
 
@@ -55,11 +55,15 @@ impl Machine {
     }
 
     async fn search(&self, words: &str, limit: usize, scope: Option<Scope>) -> Vec<Hit> {
+        self.matches(words, limit, scope).await.hits
+    }
+
+    async fn matches(&self, words: &str, limit: usize, scope: Option<Scope>) -> Matches {
         loop {
             // On a slow machine, even a small update reports its progress.
             let matches = self.index.search(words, limit, scope.clone(), 0, WAIT).await.unwrap();
             if matches.progress.is_none() {
-                return matches.hits;
+                return matches;
             }
         }
     }
@@ -164,6 +168,19 @@ async fn scope_applies_before_the_limit_and_scores_reveal_nothing_outside_it() {
     assert_ne!(machine.search("feed walrus", 1, None).await[0].id, "claude:shared");
     assert_eq!(machine.search("feed walrus", 1, Some(scope)).await, alone);
     assert_eq!(alone[0].id, "claude:shared");
+}
+
+#[tokio::test]
+async fn partial_matches_reveal_nothing_outside_the_scope() {
+    let machine = Machine::new();
+    let shared = json!({"type": "user", "cwd": "/shared", "message": {"content": "walrus"}});
+    machine.write("shared", &[shared]);
+    machine.write("private", &[user("feed the walrus")]);
+    let scope: Scope = Arc::new(|_: AgentKind, folder: &str| folder == "/shared");
+    let scoped = machine.matches("feed walrus", 9, Some(scope)).await;
+    assert_eq!((scoped.hits.len(), scoped.partial_hits.len()), (0, 1));
+    assert_eq!(scoped.partial_hits[0].id, "claude:shared");
+    assert!(machine.matches("feed walrus", 9, None).await.partial_hits.is_empty());
 }
 
 #[tokio::test]

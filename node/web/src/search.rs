@@ -66,7 +66,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             let is_indexing = |gap: &Gap| matches!(gap.cause, Cause::Indexing { .. });
             let is_incomplete = results.gaps.iter().any(is_indexing);
             html! {
-                @for hit in &results.hits { (palette_item(hit)) }
+                @for hit in &results.hits { (palette_item(hit, results.partial)) }
                 // The palette repeats its search while this marker is there.
                 @if is_incomplete { div hidden data-indexing {} }
             }
@@ -125,6 +125,9 @@ fn result_list(search: Search<'_>, results: &Results) -> Markup {
     html! {
         div.stack {
             @for gap in &indexing { (ui::callout(Tone::Active, &gap_note(search, gap))) }
+            @if results.partial {
+                (ui::callout(Tone::Neutral, &html! { (strings::partial_matches()) }))
+            }
             @if count == 0 {
                 (no_results(search))
             } @else {
@@ -189,10 +192,11 @@ fn row(index: usize, hit: &Hit) -> Markup {
     }
 }
 
-fn palette_item(hit: &Hit) -> Markup {
+fn palette_item(hit: &Hit, is_partial: bool) -> Markup {
     html! {
         a.palette-item.search-option role="option" href=(url(hit)) {
-            (symbol(hit)) span { (title(hit)) } span.muted { (snippet(hit)) }
+            (symbol(hit)) span { (title(hit)) }
+            span.muted { @if is_partial { (strings::partial_match()) " · " } (snippet(hit)) }
         }
     }
 }
@@ -320,7 +324,7 @@ mod tests {
     fn highlighted_text_is_escaped() {
         let mut hit = hit(Kind::Task, "<b>", "<b> <script>\u{202e}");
         hit.at.clear();
-        for shown in [row(0, &hit).into_string(), palette_item(&hit).into_string()] {
+        for shown in [row(0, &hit).into_string(), palette_item(&hit, false).into_string()] {
             assert!(shown.contains("<mark>&lt;b&gt;</mark>"), "{shown}");
             assert!(!shown.contains("<b>") && !shown.contains("<script"), "{shown}");
             assert!(!shown.contains('\u{202e}'), "{shown}");

@@ -24,11 +24,14 @@ catalogue! {
     show_results = "Show results", "显示结果";
     count(count) = "{count} result", "{count} results", "{count} 条结果";
     best(count) = "The best {count} results", "最相关的 {count} 条结果";
+    partial_matches = "Nothing matches every word, so these are partial matches.",
+        "没有匹配所有词的结果，以下是部分匹配的结果。";
+    partial_match = "Partial match", "部分匹配";
     show_more = "Show more results", "显示更多结果";
     nothing_title(words) = "No results for “{words}”", "没有找到“{words}”";
     nothing_explanation =
-        "Every word must match. Try fewer or other words. Direct messages are not searched.",
-        "所有词都必须匹配，请尝试更少或其他的词。私信不在搜索范围内。";
+        "Check the spelling, or try other words. Direct messages are not searched.",
+        "请检查拼写，或尝试其他的词。私信不在搜索范围内。";
     search_all_kinds = "Search all kinds", "搜索所有类型";
     change_words = "Change the search", "修改搜索词";
     search_again = "Search again", "重新搜索";

@@ -38,9 +38,15 @@ async fn search_follows_permissions_and_names_the_machines_that_it_left_out() {
     let shown = sofa.nexus(&["search", "clock", "--in", "sessions"]).await.success().stdout;
     assert!(shown.starts_with(&format!("session claude:{KNOWN}@desk  why does the")), "{shown}");
     assert!(shown.contains("\n  It reads the clock **twice**."), "{shown}");
+    let shown = sofa.nexus(&["search", "clocks", "zeppelin"]).await.success().stdout;
+    assert!(shown.starts_with("Nothing matches every word. Partial matches:\nsession"), "{shown}");
+    let _ended =
+        sofa.nexus(&["call", "send_message", r#"{"message": "zeppelin clock"}"#]).await.success();
+    let full = search(&sofa, "clocks zeppelin", &[]).await;
+    assert!(full["partial"].is_null() && full["hits"][1].is_null(), "{full}");
 
     desk.node.kill();
-    assert_eq!(search(&sofa, "clock", &["offline"]).await["hits"], json!([]));
+    assert_eq!(search(&sofa, "twice", &["offline"]).await["hits"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
