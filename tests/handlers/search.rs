@@ -132,3 +132,27 @@ async fn search_falls_back_to_partial_matches_and_says_so() {
         assert!(results["hits"] == json!([]) && results["partial"].is_null(), "{results}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn decisions_are_found_by_their_topic_and_votes_by_their_question() {
+    let (node, writer) = (Node::bootstrap("sole").await, instance("writer"));
+    let meeting = call(&node, &writer, "start_meeting", json!({"topic": "Cart API"})).await;
+    let id = &meeting["meetingId"];
+    for (message, category) in [("maybe REST", "CHAT"), ("use REST", "DECISION")] {
+        let post = json!({"meetingId": id, "message": message, "category": category});
+        call(&node, &writer, "send_message", post).await;
+    }
+    for tool in ["end_meeting", "archive_meeting"] {
+        call(&node, &writer, tool, json!({"meetingId": id})).await;
+    }
+    for query in ["cart&in=decisions", "rest&in=decisions", "cart+rest&in=chat"] {
+        assert_eq!(found(&node, query).await, [format!("chat {}", text(id))], "{query}");
+        assert_eq!(search(&node, query).await["hits"][0]["decision"], true, "{query}");
+    }
+
+    let open = json!({"action": "open", "question": "Indent how?", "options": ["tabs", "spaces"]});
+    person_call(&node, "decide", open).await;
+    assert!(found(&node, "indent&in=decisions").await.is_empty());
+    person_call(&node, "decide", json!({"action": "settle", "id": 1, "option": "tabs"})).await;
+    assert_eq!(found(&node, "indent&in=decisions").await, ["chat global"]);
+}

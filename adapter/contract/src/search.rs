@@ -24,6 +24,8 @@ pub enum Kind {
     Task,
     /// A message in the global chat, a room or a meeting; or the topic of a room or meeting.
     Chat,
+    /// A message with a decision or the result of a vote. Its [`Hit`] has the kind `chat`.
+    Decision,
     /// A document.
     Document,
     /// A project, with its notes.
@@ -34,8 +36,8 @@ pub enum Kind {
 
 impl Kind {
     /// All kinds.
-    pub const ALL: [Self; 5] =
-        [Self::Task, Self::Chat, Self::Document, Self::Project, Self::Session];
+    pub const ALL: [Self; 6] =
+        [Self::Task, Self::Chat, Self::Decision, Self::Document, Self::Project, Self::Session];
 
     /// Returns the name in JSON and in queries.
     #[must_use]
@@ -43,6 +45,7 @@ impl Kind {
         match self {
             Self::Task => "task",
             Self::Chat => "chat",
+            Self::Decision => "decision",
             Self::Document => "document",
             Self::Project => "project",
             Self::Session => "session",
@@ -59,7 +62,7 @@ impl FromStr for Kind {
         let name = given.strip_suffix('s').unwrap_or(&given);
         let name = if name == "doc" { "document" } else { name };
         let kind = Self::ALL.into_iter().find(|kind| kind.as_str() == name);
-        kind.ok_or("use tasks, chat, docs, projects or sessions")
+        kind.ok_or("use tasks, chat, decisions, docs, projects or sessions")
     }
 }
 
@@ -95,6 +98,9 @@ impl Excerpt {
 pub struct Hit {
     /// The kind of content.
     pub kind: Kind,
+    /// True for a chat message with a decision or the result of a vote.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub decision: bool,
     /// The id of the task, room, meeting, document or project. A session's is `AGENT:ID`.
     pub id: String,
     /// The number of a chat message, or the index of a session's message.
@@ -114,6 +120,14 @@ pub struct Hit {
     pub at: String,
     /// The relevance; higher is better. Scores of different machines can be compared.
     pub score: f32,
+}
+
+impl Hit {
+    /// Returns the kind to show, which tells decisions from other messages.
+    #[must_use]
+    pub fn shown_kind(&self) -> Kind {
+        if self.decision { Kind::Decision } else { self.kind }
+    }
 }
 
 /// The reason why results of a machine may be missing.

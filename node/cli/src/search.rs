@@ -20,6 +20,7 @@ are not searched.
 Examples:
   nexus search coupon expiry
   nexus search '\"staging is slow\"' --in chat
+  nexus search cart api --in decisions
   nexus search src/cart.py --in sessions";
 
 /// Arguments of `nexus search`.
@@ -29,7 +30,7 @@ pub struct SearchArgs {
     /// The words to find; put a phrase in double quotes
     #[arg(required = true)]
     words: Vec<String>,
-    /// Search only tasks, chat, docs, projects or sessions
+    /// Search only tasks, chat, decisions, docs, projects or sessions
     #[arg(long = "in", value_name = "KIND", value_parser = str::parse::<Kind>)]
     kind: Option<Kind>,
     /// The maximum number of results, up to 200
@@ -99,7 +100,7 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Prints a hit under the id that the command of its kind accepts.
 fn print_hit(hit: &Hit, out: &mut Out) {
     let machine = hit.machine.as_deref().map(|name| format!("@{name}")).unwrap_or_default();
-    let label = format!("{} {}{machine}  ", hit.kind.as_str(), hit.id);
+    let label = format!("{} {}{machine}  ", hit.shown_kind().as_str(), hit.id);
     // The title of a room is its id.
     let title = Some(&hit.title).filter(|title| title.text != hit.id && !title.text.is_empty());
     let age = format!("{}({})", if title.is_some() { "  " } else { "" }, age_cell(&hit.at));

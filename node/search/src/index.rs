@@ -213,6 +213,10 @@ impl Batch {
             document.add_text(FIELDS.title, title);
         }
         document.add_text(FIELDS.kind, entry.kind.as_str());
+        if entry.kind == Kind::Decision {
+            // A search of the chat finds decisions too.
+            document.add_text(FIELDS.kind, Kind::Chat.as_str());
+        }
         document.add_text(FIELDS.id, entry.id);
         document.add_text(FIELDS.text, entry.text);
         document.add_u64(FIELDS.at, entry.at);

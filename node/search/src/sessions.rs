@@ -106,6 +106,7 @@ impl SessionFiles {
                 if is_shown {
                     hits.push(Hit {
                         kind: Kind::Session,
+                        decision: false,
                         title: heading(query, &labels.title(file, bookmark)),
                         snippet: snippet(query, &found.text),
                         id: found.id,

@@ -13,7 +13,7 @@ use std::time::Duration;
 use items::Item;
 use nexus_contract::ApiError;
 use nexus_contract::search::{Hit, Kind};
-use nexus_domain::command::Room;
+use nexus_domain::command::{Category, Room};
 use nexus_domain::{Fault, Read, chat, digest, documents, meetings, projects, rooms, tasks};
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
@@ -95,8 +95,10 @@ impl State {
             }
             let found = found?;
             let item = self.read(|view| items::load(view, found.kind, &found.id, found.place))?;
+            let decision = found.kind == Kind::Decision;
             hits.extend(item.map(|item| Hit {
-                kind: found.kind,
+                kind: if decision { Kind::Chat } else { found.kind },
+                decision,
                 id: found.id,
                 place: found.place,
                 title: heading(query, &item.title),
@@ -134,7 +136,7 @@ impl State {
         Ok(revisions)
     }
 
-    /// Adds the messages of one block.
+    /// Adds the messages of one block. A decision is also found by its meeting's topic.
     fn add_messages(
         &self,
         key: &str,
@@ -143,6 +145,8 @@ impl State {
         batch: &mut Batch,
     ) -> Result<(), Error> {
         let (room, end) = (items::room(id), (block + 1) * BLOCK_MESSAGES);
+        let meeting = self.read(|view| items::load(view, Kind::Chat, id, None))?;
+        let topic = [meeting.as_ref().map_or("", |meeting| meeting.title.as_str())];
         let mut after = end - BLOCK_MESSAGES;
         while after < end {
             let count = usize::try_from(end - after).unwrap_or(usize::MAX);
@@ -150,7 +154,11 @@ impl State {
             after = page.last().map_or(end, |message| message.id);
             for message in page.iter().filter(|message| message.id <= end) {
                 let (place, text, at) = (Some(message.id), message.text.as_str(), message.at);
-                batch.add(&[key], Entry { kind: Kind::Chat, id, place, titles: &[], text, at })?;
+                let mut entry = Entry { kind: Kind::Chat, id, place, titles: &[], text, at };
+                if message.category == Category::Decision {
+                    (entry.kind, entry.titles) = (Kind::Decision, topic.as_slice());
+                }
+                batch.add(&[key], entry)?;
             }
         }
         Ok(())

@@ -93,6 +93,7 @@ fn toolbar(search: Search<'_>) -> Markup {
             None => strings::all(),
             Some(Kind::Task) => strings::tasks(),
             Some(Kind::Chat) => strings::chat(),
+            Some(Kind::Decision) => strings::decisions(),
             Some(Kind::Document) => strings::documents(),
             Some(Kind::Project) => strings::projects(),
             Some(Kind::Session) => strings::sessions(),
@@ -184,7 +185,7 @@ fn row(index: usize, hit: &Hit) -> Markup {
             a.row-title href=(url(hit)) { (title(hit)) }
             span.row-meta {
                 @if let Some(machine) = &hit.machine { (ui::chip(lucide::LuServer, machine)) }
-                span.search-kind { (kind_name(hit.kind)) }
+                span.search-kind { (kind_name(hit.shown_kind())) }
                 (ui::time(&hit.at))
             }
             @if !hit.snippet.text.is_empty() { p.search-snippet { (snippet(hit)) } }
@@ -202,9 +203,10 @@ fn palette_item(hit: &Hit, is_partial: bool) -> Markup {
 }
 
 fn symbol(hit: &Hit) -> Markup {
-    ui::icon(match hit.kind {
+    ui::icon(match hit.shown_kind() {
         Kind::Task => lucide::LuSquareKanban,
         Kind::Chat => lucide::LuMessagesSquare,
+        Kind::Decision => lucide::LuGavel,
         Kind::Document => lucide::LuFileText,
         Kind::Project => lucide::LuFolder,
         Kind::Session => lucide::LuBot,
@@ -215,6 +217,7 @@ fn kind_name(kind: Kind) -> &'static str {
     match kind {
         Kind::Task => strings::task(),
         Kind::Chat => strings::chat(),
+        Kind::Decision => strings::decision(),
         Kind::Document => strings::document(),
         Kind::Project => strings::project(),
         Kind::Session => strings::session(),
@@ -270,7 +273,7 @@ fn url(hit: &Hit) -> String {
         Kind::Project => return link(&["projects", id]),
         Kind::Chat if is_global_chat(hit) => (link(&["chat"]), "message"),
         Kind::Chat if rooms::is_named(id) => (link(&["chat", id]), "message"),
-        Kind::Chat => (link(&["chat", "meetings", id]), "message"),
+        Kind::Chat | Kind::Decision => (link(&["chat", "meetings", id]), "message"),
         Kind::Session => {
             let machine = hit.machine.as_deref().map(|name| format!("@{name}")).unwrap_or_default();
             (link(&["agents", &format!("{id}{machine}")]), "turn")
@@ -290,6 +293,7 @@ mod tests {
         let excerpt = Excerpt { text: text.to_owned(), matches: vec![0..3, 4..5] };
         Hit {
             kind,
+            decision: false,
             id: id.to_owned(),
             place: Some(7),
             title: excerpt.clone(),

@@ -34,11 +34,11 @@ pub(super) fn load(
 ) -> Result<Option<Item>, Fault> {
     match (kind, place) {
         (Kind::Task, _) => id.parse().map_or(Ok(None), |id| task(state, id)),
-        (Kind::Chat, Some(number)) => message(state, id, number),
+        (Kind::Chat | Kind::Decision, Some(number)) => message(state, id, number),
         (Kind::Chat, None) => meeting(state, id),
         (Kind::Document, _) => document(state, id),
         (Kind::Project, _) => project(state, id),
-        (Kind::Session, _) => Ok(None),
+        (Kind::Decision, None) | (Kind::Session, _) => Ok(None),
     }
 }
 

@@ -7,10 +7,12 @@ catalogue! {
     all = "All", "全部";
     tasks = "Tasks", "任务";
     chat = "Chat", "聊天";
+    decisions = "Decisions", "决定";
     documents = "Docs", "文档";
     projects = "Projects", "项目";
     sessions = "Sessions", "会话";
     task = "Task", "任务";
+    decision = "Decision", "决定";
     document = "Document", "文档";
     project = "Project", "项目";
     session = "Session", "会话";
