@@ -6,6 +6,7 @@
 //! id, so they move with it.
 
 mod activity;
+mod addresses;
 mod closed;
 mod commands;
 pub(crate) mod nodes;
@@ -20,6 +21,9 @@ use minicbor::{Decode, Encode};
 
 use crate::command::{Client, Status};
 use crate::context::CommandError;
+pub use crate::conversations::addresses::{
+    by_address, candidates, full_address, holders, shown_address, task_number, workspace_task,
+};
 pub(crate) use crate::conversations::closed::{check_tomorrow, remove_inactive};
 pub(crate) use crate::conversations::commands::run;
 pub use crate::conversations::nodes::{NodeRecord, node_state, nodes};
@@ -27,7 +31,7 @@ pub(crate) use crate::conversations::presence::{mark_active, set_offline, take_o
 pub use crate::conversations::turns::is_awaited;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read};
-use crate::{NodeId, limits, tables};
+use crate::{NodeId, limits, system, tables};
 
 /// The stored record of a caller: a conversation or an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -103,7 +107,7 @@ pub(crate) struct Totals {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn next_name(state: &dyn Read, client: Client, id: &str, cwd: &str) -> Result<String, Fault> {
-    let first = presence::default_name(client, id, cwd);
+    let first = presence::default_name(system::state_version(state)?, client, id, cwd);
     if first.is_empty() {
         return Ok(first);
     }

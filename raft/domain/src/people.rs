@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::context::{CommandError, Context};
-use crate::conversations::{CallerRow, by_name, caller_row};
+use crate::conversations::{CallerRow, by_address, caller_row, shown_address};
 use crate::entry::Actor;
 use crate::rejection::{EntityKind, Rejection};
 use crate::store::{Fault, Read};
@@ -31,7 +31,7 @@ pub(crate) fn check_person<'a>(context: &Context<'a>) -> Result<&'a str, Rejecti
     }
 }
 
-/// Finds a conversation or person by id or name. A person's name also resolves while they are
+/// Finds a conversation or person by id or address. A person's name also resolves while they are
 /// offline.
 pub(crate) fn find(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fault> {
     if name.contains(':') {
@@ -43,7 +43,10 @@ pub(crate) fn find(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fa
     if let Some(person) = caller_row(state, &format!("{PERSON}{lowercase}"))? {
         return Ok(Some(person));
     }
-    by_name(state, name)?.map_or_else(|| by_name(state, &lowercase), |found| Ok(Some(found)))
+    match by_address(state, name)? {
+        None if lowercase != name => by_address(state, &lowercase),
+        found => Ok(found),
+    }
 }
 
 /// Resolves the name given for a role to an id, or returns a refusal if it is unknown.
@@ -54,6 +57,20 @@ pub(crate) fn resolve(
 ) -> Result<String, CommandError> {
     let name = name.trim().trim_start_matches('@');
     Ok(find(state, name)?.ok_or_else(|| Rejection::not_found(part, name))?.id)
+}
+
+/// Like [`name_of`], but tells agents with one name apart. Commands may store its result only from
+/// state version 14 on.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn address_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
+    match caller_row(state, id)? {
+        Some(row) if !row.name.is_empty() && !id.starts_with(profiles::PREFIX) => {
+            shown_address(state, &row)
+        }
+        Some(_) | None => name_of(state, id),
+    }
 }
 
 /// Returns the name of a caller or a profile, or else the id.

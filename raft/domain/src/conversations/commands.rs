@@ -136,7 +136,7 @@ fn new_row(
     }
     totals.count = totals.count.saturating_add(1);
     let token = tokens::token_at_version(context.version, id);
-    let name = match default_name(registration.client, id, registration.cwd) {
+    let name = match default_name(context.version, registration.client, id, registration.cwd) {
         name if name.is_empty() => name,
         name => free_name(context.state, id, token.unwrap_or(&name))?,
     };

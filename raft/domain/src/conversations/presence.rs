@@ -7,11 +7,11 @@ use alloc::vec::Vec;
 use crate::clock::Clock;
 use crate::command::{Client, Status};
 use crate::context::{CommandError, Context};
-use crate::conversations::{CallerRow, activity, closed, turns};
+use crate::conversations::{CallerRow, activity, addresses, closed, turns};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{NodeId, limits, mail, names, tables, tokens};
+use crate::{NodeId, VERSION_INVITATIONS, limits, mail, names, people, tables, tokens};
 
 /// Writes a caller's row with its index rows; `before` is the present row.
 pub(super) fn save(
@@ -139,14 +139,21 @@ pub(super) fn free_name(state: &dyn Read, id: &str, wanted: &str) -> Result<Stri
     })?)
 }
 
-/// Returns the default name of a new conversation: `<client>@<last part of its directory>`.
-pub(super) fn default_name(client: Client, id: &str, cwd: &str) -> String {
+/// Returns the default name of a new conversation: `<client>@<last part of its directory>`, or
+/// `task-12` in the workspace of task 12.
+pub(super) fn default_name(version: u32, client: Client, id: &str, cwd: &str) -> String {
     let word = match client {
         Client::Claude => "claude",
         Client::Codex => "codex",
         Client::Instance => return String::new(),
         Client::Other => id.split(':').next().unwrap_or_default(),
     };
+    if version >= VERSION_INVITATIONS
+        && !people::is_person(id)
+        && let Some(name) = addresses::workspace_name(cwd)
+    {
+        return name;
+    }
     let mut name = names::clean(word);
     // Clients on Windows may use either separator.
     let separators = ['/', '\\'];

@@ -147,14 +147,14 @@ fn deliver_unless_full(
     }
 }
 
-/// Returns the conversation with an id, offline or not, or the one that holds a name.
+/// Returns the conversation with an id, offline or not, or the one that has an address.
 fn find_recipient(state: &dyn Read, to: &str) -> Result<CallerRow, CommandError> {
     // Names have no colon, and the ids of all conversations have one.
     if to.contains(':') {
         let found = conversations::caller_row(state, to)?;
         return found.ok_or_else(|| Rejection::not_found(EntityKind::Conversation, to).into());
     }
-    if let Some(holder) = conversations::by_name(state, to)? {
+    if let Some(holder) = conversations::by_address(state, to)? {
         return Ok(holder);
     }
     if conversations::caller_row(state, to)?.is_some() {

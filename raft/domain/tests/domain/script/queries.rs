@@ -143,6 +143,7 @@ fn state_query(
                 )?;
             }
         }
+        "candidates" => out = candidates(state, args)?,
         "by-name" => {
             let found = conversations::by_name(state, args.next_pos().unwrap_or_default())?;
             writeln!(out, "{:?}", found.map(|row| row.id))?;
@@ -227,4 +228,18 @@ fn who_signs(state: &MemoryStore) -> Result<String> {
         "{:?} of {:?}, generation {}, exposed {}, before it {before:?}",
         signers.holders, signers.appointed, signers.generation, signers.exposed
     ))
+}
+
+/// Shows whom each address may mean: the id, the shown address and the full address.
+fn candidates(state: &MemoryStore, args: &mut ArgumentConsumer<'_>) -> Result<String> {
+    let mut out = String::new();
+    while let Some(address) = args.next_pos() {
+        write!(out, "{address} ->")?;
+        for row in conversations::candidates(state, address)? {
+            let shown = conversations::shown_address(state, &row)?;
+            write!(out, " ({} {shown} {})", row.id, conversations::full_address(state, &row)?)?;
+        }
+        writeln!(out)?;
+    }
+    Ok(out)
 }
