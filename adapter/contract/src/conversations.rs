@@ -87,6 +87,9 @@ pub struct Profile {
     pub id: String,
     /// The name, unique among conversations that are not offline.
     pub name: String,
+    /// A clearer address than the name, such as `NAME@MACHINE` if several machines have the name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
     /// The title that the client shows or the conversation has set; empty if unknown.
     pub title: String,
     /// The program it runs in.
@@ -107,6 +110,13 @@ pub struct Profile {
     /// True if it waits for messages when a turn ends. Only its own profile has this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listening: Option<bool>,
+}
+
+impl Profile {
+    /// Returns the address to show, which is usually the name.
+    pub fn shown_address(&self) -> &str {
+        self.address.as_deref().unwrap_or(&self.name)
+    }
 }
 
 /// Arguments of `peers`.

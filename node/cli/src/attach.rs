@@ -23,7 +23,9 @@ the agent is working and cannot accept messages, the prompt waits until its turn
 
 Type /stop to stop the current turn. Press Ctrl-D or Ctrl-C to detach: the agent keeps working.
 
-Example:
+Examples:
+  nexus attach 12
+  nexus attach codex@shop@lap
   nexus attach 5f0c1d2e";
 
 /// The input line that stops the agent's turn.
@@ -35,7 +37,7 @@ const INITIAL_MESSAGES: usize = 10;
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct AttachArgs {
-    /// An agent's name, a session id from `nexus sessions`, or a prefix of the id
+    /// An agent's name, a task, a session id from `nexus sessions`, or a prefix of the id
     pub(crate) session: String,
     #[command(flatten)]
     pub(crate) machine: MachineArgs,

@@ -2,10 +2,9 @@
 
 use nexus_contract::agents::Session;
 use nexus_contract::coding::{AgentMachine, AgentsView, PATH_CODING, PATH_SESSIONS, SessionList};
-use nexus_contract::conversations::PeersOutput;
-use nexus_contract::http::PATH_PEERS;
-use nexus_contract::{ApiError, ErrorCode, spelling};
+use nexus_contract::{ApiError, ErrorCode};
 
+use crate::address::Lookup;
 use crate::person::{CallerArgs, PersonArgs};
 use crate::{Failure, LocalArgs, percent_encoded};
 
@@ -101,14 +100,26 @@ impl MachineArgs {
         if known.is_empty() { Err(error.into()) } else { Ok(known) }
     }
 
-    /// Finds a session on any machine by its conversation's name, its id, or a prefix of the id.
+    /// Finds a session on any machine by its agent's address, its id, or a prefix of the id.
     pub(super) async fn find(&self, name: &str) -> Result<Session, Failure> {
         let name = name.trim();
-        let path = format!("{PATH_PEERS}?includeOffline=true");
-        let peers: PeersOutput = self.local.node()?.get(&path).await?;
-        let peer = peers.peers.iter().find(|peer| peer.name.eq_ignore_ascii_case(name));
+        let lookup = Lookup::fetch(&self.local.node()?, name).await;
+        if name.parse::<u32>().is_ok()
+            && let Ok([only]) = self.named(name, self.on.as_deref()).await.as_deref()
+        {
+            let of_task = lookup.ok().and_then(|lookup| lookup.holders.into_iter().next());
+            if of_task.is_none_or(|id| id.ends_with(&only.id)) {
+                return Ok(only.clone());
+            }
+            return Err(Failure::Usage(format!(
+                "{name} is both a task and the start of a session id: use task-{name} or {}",
+                only.id
+            )));
+        }
+        let lookup = lookup?;
+        let peer = lookup.holders.first().filter(|_| !name.contains(':'));
         let (id, machine) = match (peer, name.split_once('@')) {
-            (Some(peer), _) => (peer.id.as_str(), self.on.as_deref()),
+            (Some(peer), _) => (peer.as_str(), self.on.as_deref()),
             (None, Some((id, machine))) => (id, Some(machine)),
             (None, None) => (name, self.on.as_deref()),
         };
@@ -124,11 +135,8 @@ impl MachineArgs {
         match (found.next(), found.next()) {
             (Some(session), None) => Ok(session),
             (None, _) => {
-                let known = peers.peers.iter().map(|peer| peer.name.as_str());
-                let fix = match spelling::nearest(name, known).filter(|_| peer.is_none()) {
-                    Some(nearest) => format!("did you mean {nearest}?"),
-                    None => "run `nexus sessions` to list them".to_owned(),
-                };
+                let fix = lookup.suggestion(name).filter(|_| peer.is_none());
+                let fix = fix.as_deref().unwrap_or("run `nexus sessions` to list them");
                 let text = format!("session {name:?} not found: {fix}");
                 Err(ApiError::new(ErrorCode::NotFound, text).into())
             }

@@ -91,7 +91,9 @@ impl Names {
     /// Asks the node for the names.
     pub(crate) async fn load(node: &LocalNode) -> Result<Self, Failure> {
         let peers = read(&query(node, true).await?)?.peers;
-        Ok(Self(peers.into_iter().map(|peer| (peer.id, peer.name)).collect()))
+        Ok(Self(
+            peers.into_iter().map(|peer| (peer.id, peer.address.unwrap_or(peer.name))).collect(),
+        ))
     }
 
     /// Returns the name to show for an id.
@@ -153,7 +155,7 @@ fn row(peer: &Profile, needs_approval: bool, with_id: bool) -> Vec<String> {
         None => peer.node.clone(),
     };
     let mut row = vec![
-        peer.name.clone(),
+        peer.shown_address().to_owned(),
         status.to_owned(),
         peer.client.as_str().to_owned(),
         machine,

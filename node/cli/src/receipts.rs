@@ -1,13 +1,12 @@
 //! `nexus receipts`: shows the delivery status of sent direct messages.
 
 use nexus_adapter::LocalNode;
-use nexus_contract::conversations::PeersOutput;
-use nexus_contract::http::{PATH_PEERS, PATH_RECEIPTS, ReceiptList, ReceiptView};
+use nexus_contract::http::{PATH_RECEIPTS, ReceiptList, ReceiptView};
 use nexus_contract::mail::Receipt;
-use nexus_contract::spelling;
 use nexus_rt::boxed;
 use serde_json::{Map, Value};
 
+use crate::address::Lookup;
 use crate::out::{Out, age_cell};
 use crate::peers::Names;
 use crate::person::PersonArgs;
@@ -41,7 +40,7 @@ pub async fn run(args: ReceiptsArgs, out: &mut Out) -> Result<Exit, Failure> {
     let of = match args.of {
         None => args.person.id(),
         Some(id) if id.contains(':') => id,
-        Some(name) => id_of(&node, &name).await?,
+        Some(name) => sender(&node, name).await?,
     };
     let (of, limit) = (percent_encoded(&of), args.limit);
     let result: Map<String, Value> =
@@ -66,17 +65,19 @@ pub async fn run(args: ReceiptsArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Returns the id of the agent or person with this name.
-async fn id_of(node: &LocalNode, name: &str) -> Result<String, Failure> {
-    let PeersOutput { peers, .. } = node.get(&format!("{PATH_PEERS}?includeOffline=true")).await?;
-    if let Some(peer) = peers.iter().find(|peer| peer.name == name) {
-        return Ok(peer.id.clone());
+/// Returns the id of the agent or person with this name. If several have had the name, returns the
+/// name, for which the node lists the messages of them all.
+async fn sender(node: &LocalNode, name: String) -> Result<String, Failure> {
+    let lookup = Lookup::fetch(node, &name).await?;
+    match lookup.holders.as_slice() {
+        [] => {
+            let advice = lookup.suggestion(&name);
+            let advice = advice.as_deref().unwrap_or("`nexus peers --all` shows the names");
+            Err(Failure::Usage(format!("no agent or person is called {name}: {advice}")))
+        }
+        [only] => Ok(only.clone()),
+        _ => Ok(name),
     }
-    let advice = match spelling::nearest(name, peers.iter().map(|peer| peer.name.as_str())) {
-        Some(nearest) => format!("did you mean {nearest}?"),
-        None => "`nexus peers --all` shows the names".to_owned(),
-    };
-    Err(Failure::Usage(format!("no agent or person is called {name}: {advice}")))
 }
 
 fn row(receipt: &ReceiptView, names: &Names) -> Vec<String> {

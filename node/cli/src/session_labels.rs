@@ -25,7 +25,7 @@ impl AgentNames {
         let Ok(node) = local.node() else { return Self::default() };
         let path = format!("{PATH_PEERS}?includeOffline=true");
         let peers = node.get::<PeersOutput>(&path).await.map(|it| it.peers).unwrap_or_default();
-        Self::new(peers.into_iter().map(|peer| (peer.id, peer.name)))
+        Self::new(peers.into_iter().map(|peer| (peer.id, peer.address.unwrap_or(peer.name))))
     }
 
     /// Keeps a name only for the first agent that has it, which is the one that commands find.

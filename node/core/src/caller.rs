@@ -16,7 +16,7 @@ use nexus_contract::ids;
 use nexus_contract::validate::Violation;
 use nexus_domain::chat::CLUSTER;
 use nexus_domain::command::Client;
-use nexus_domain::people::name_of;
+use nexus_domain::people::address_of;
 use nexus_domain::{Fault, NodeId, Read, limits};
 
 use crate::presence::Presence;
@@ -321,12 +321,12 @@ pub fn person_caller(person: &str) -> Caller {
 /// # Errors
 /// If the local state cannot be read.
 pub fn participant(state: &dyn Read, id: &str) -> Result<Participant, Fault> {
-    Ok(Participant { id: id.to_owned(), name: name_of(state, id)? })
+    Ok(Participant { id: id.to_owned(), name: address_of(state, id)? })
 }
 
 /// Returns the name of a conversation or person, or else its id.
 pub fn display_name(context: &Context, id: &str) -> String {
-    context.cluster.read_local(|view| name_of(view, id)).unwrap_or_else(|_error| id.to_owned())
+    context.cluster.read_local(|view| address_of(view, id)).unwrap_or_else(|_error| id.to_owned())
 }
 
 #[cfg(test)]

@@ -460,12 +460,12 @@ fn recipient(view: &View<'_>, sender: &str, to: &Address) -> Result<Option<Addre
     })
 }
 
-/// Returns the conversation with this name, else the one with this id.
+/// Returns the conversation with this address, else the one with this id.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn named_or_id(view: &View<'_>, to: &str) -> Result<Option<CallerRow>, Fault> {
-    let named = conversations::by_name(view, to)?;
+    let named = conversations::by_address(view, to)?;
     if named.is_some() { Ok(named) } else { caller_row(view, to) }
 }
 

@@ -129,7 +129,7 @@ fn api_routes() -> Routes<Arc<Shared>> {
         .post(PATH_WAIT, hook::wait, "Wait up to 50 seconds for a notification for an agent")
         .post(PATH_ASK, hook::ask, INTERNAL)
         .get(PATH_TOOLS, tools::list, "List the tools with their schemas")
-        .get(PATH_PEERS, tools::peers, "List the agents (`includeOffline`)")
+        .get(PATH_PEERS, tools::peers, "List the agents (`includeOffline`, `address`)")
         .get(PATH_INBOX, inbox::get, "List the items that wait for a person (`by=person:NAME`)")
         .get(
             PATH_RECEIPTS,

@@ -12,6 +12,7 @@ use nexus_contract::http::{ToolAnswer, ToolCall, ToolList};
 use nexus_contract::{ApiError, catalog};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller;
+use nexus_node_tools::messaging::{addresses, conversations};
 use nexus_rt::boxed;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
@@ -79,29 +80,34 @@ impl Shared {
 #[derive(Debug, Default)]
 pub(super) struct PeersQuery {
     include_offline: bool,
+    address: Option<String>,
 }
 
 impl query::QueryParams for PeersQuery {
-    const USAGE: &str = "give includeOffline=true, or nothing";
+    const USAGE: &str = "give includeOffline=true, address=NAME, or nothing";
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
+        if name == "address" {
+            self.address = Some(value);
+            return Some(Ok(()));
+        }
         (name == "includeOffline")
             .then(|| query::parse_bool(name, &value).map(|yes| self.include_offline = yes))
     }
 }
 
-/// `GET /api/peers`: the list for people, which needs no calling conversation.
+/// `GET /api/peers`: the list for people, which needs no calling conversation. With `address`, the
+/// field `holders` has the ids of those who have or had that address.
 pub(super) async fn peers(
     State(shared): State<Arc<Shared>>,
     Query(query): Query<PeersQuery>,
 ) -> Result<Json<Map<String, Value>>, ErrorResponse> {
-    Ok(Json(
-        nexus_node_tools::messaging::conversations::list_for_people(
-            &shared.node.context,
-            query.include_offline,
-        )
-        .await?,
-    ))
+    let context = &shared.node.context;
+    let mut list = conversations::list_for_people(context, query.include_offline).await?;
+    if let Some(address) = &query.address {
+        list.insert("holders".to_owned(), addresses::holders(context, address)?.into());
+    }
+    Ok(Json(list))
 }
 
 fn record_metrics<T>(tool: &'static str, started: Instant, outcome: &Result<T, ApiError>) {

@@ -1,5 +1,6 @@
 //! Direct messages, chat, rooms and meetings, and their delivery to agents.
 
+pub mod addresses;
 pub mod bus;
 pub mod chat;
 pub mod conversations;

@@ -62,6 +62,10 @@ impl GivenNames {
         }
         let found = self.0.iter().find(|(field, _, _)| error.field() == Some(*field));
         let Some((field, kind, given)) = found else { return error };
+        // The agent of a task with a similar number is never the one that was meant.
+        if matches!(kind, Kind::Participant) && conversations::task_number(given).is_some() {
+            return error;
+        }
         // `send` reports an offline recipient itself.
         if matches!(kind, Kind::Participant)
             && call.tool != mail::Send::NAME
@@ -82,9 +86,12 @@ impl GivenNames {
 /// Returns the ids of conversations that had this name until they went offline, the most recent
 /// first.
 pub(crate) fn offline_with_name(state: &dyn Read, name: &str) -> Result<Vec<String>, Fault> {
-    let known = conversations::peers(state, Some(0), usize::MAX)?;
-    let named = known.into_iter().filter(|row| row.name == name);
-    Ok(named.map(|row| row.id).take(OFFLINE_MAX).collect())
+    let mut ids = Vec::new();
+    for id in conversations::holders(state, name)?.into_iter().take(OFFLINE_MAX) {
+        let row = conversations::caller_row(state, &id)?;
+        ids.extend(row.filter(|row| row.status == Status::Offline).map(|row| row.id));
+    }
+    Ok(ids)
 }
 
 /// Returns the names of a kind, without that of the caller `except`. Of meetings and documents it

@@ -269,6 +269,7 @@ fn profile() -> Profile {
         cwd: "/src/app".into(),
         note: String::new(),
         status: Status::Asleep,
+        address: None,
         last_active_at: "2026-12-01T03:05:00.000Z".into(),
         unread: None,
         listening: None,

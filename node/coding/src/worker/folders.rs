@@ -35,7 +35,7 @@ impl Folders {
         lock.lock_owned().await
     }
 
-    /// Returns a task's folder. It has the project's name, because agents are named after it.
+    /// Returns a task's folder. The state machine derives its agent's name from this path.
     pub(crate) fn of(&self, task: &Task, project: &str) -> PathBuf {
         self.root.join(folder_name(task)).join(project)
     }

@@ -26,7 +26,7 @@ use nexus_domain::conversations::{caller_row, node_state};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::rooms::gates::Gate;
 use nexus_domain::{Command, Fault, MeetingCommand, Reply, rooms, tally};
-use nexus_node_core::caller::{Caller, CallerState, display_name};
+use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::{Call, Context};
 use nexus_raft::View;
 use nexus_rt::boxed;
@@ -248,7 +248,10 @@ impl Registry {
 
     /// Returns the name of a conversation on the bus.
     fn name_of(&self, id: &str) -> String {
-        names::agent(id).unwrap_or_else(|| display_name(&self.context, id))
+        // Clients of the bus keep names, so these must not change when a namesake appears.
+        let name =
+            || self.context.cluster.read_local(|view| nexus_domain::people::name_of(view, id));
+        names::agent(id).or_else(|| name().ok()).unwrap_or_else(|| id.to_owned())
     }
 
     async fn members_of(&self, channel: &str) -> Result<Vec<String>, ApiError> {

@@ -503,8 +503,11 @@ pub(crate) fn to_messages(
 /// Returns an address of a message's author that `send` accepts: the current name, or the id if the
 /// name has been reassigned.
 fn author_address(view: &View<'_>, author: &str, old_name: String) -> Result<String, Fault> {
-    let name = caller_row(view, author)?.map_or(old_name, |known| known.name);
-    let holder = conversations::by_name(view, &name)?;
+    let name = match caller_row(view, author)? {
+        Some(row) => conversations::shown_address(view, &row)?,
+        None => old_name,
+    };
+    let holder = conversations::by_address(view, &name)?;
     let is_taken = holder.is_some_and(|holder| holder.id != author);
     Ok(if is_taken { author.to_owned() } else { name })
 }

@@ -8,7 +8,7 @@ use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::{self, Client, ConversationCommand};
 use nexus_domain::conversations::{self, CallerRow};
-use nexus_domain::{Command, Fault, Reply, agents, clock, limits, mail};
+use nexus_domain::{Command, Fault, Read, Reply, agents, clock, limits, mail};
 use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{
@@ -86,7 +86,10 @@ async fn list_peers(
         .read(|view| {
             let since = clock::clock(view)?.at.saturating_sub(OFFLINE_LISTED_MILLIS);
             let since = input.include_offline.then_some(since);
-            let all = conversations::peers(view, since, usize::MAX)?;
+            let mut all = Vec::new();
+            for row in conversations::peers(view, since, usize::MAX)? {
+                all.push((address(view, &row)?, row));
+            }
             let own = own.map(|id| OwnConversation::load(view, id)).transpose()?;
             Ok((all, own.flatten(), Machines::load(view)?, since))
         })
@@ -98,8 +101,9 @@ async fn list_peers(
         machines.mark_down(&context.cluster.local_status().members);
     }
     let mut list = PeerList::new(all.len());
-    for row in all.iter().filter(|row| Some(row.id.as_str()) != own) {
-        let Some(profile) = profile(row, &machines) else { continue };
+    for (address, row) in all.into_iter().filter(|(_, row)| Some(row.id.as_str()) != own) {
+        let Some(profile) = profile(&row, &machines) else { continue };
+        let profile = Profile { address, ..profile };
         // A conversation on an offline machine is listed like any other offline conversation.
         let is_recent = since.is_some_and(|since| row.last_active_at >= since);
         if (profile.status != Status::Offline || is_recent) && !list.add(profile) {
@@ -236,6 +240,15 @@ pub(crate) fn require_conversation<'a>(call: &'a Call<'_>) -> Result<&'a Caller,
     })
 }
 
+/// Returns the value of [`Profile::address`], which [`profile`] leaves out.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn address(state: &dyn Read, row: &CallerRow) -> Result<Option<String>, Fault> {
+    let shown = conversations::shown_address(state, row)?;
+    Ok((shown != row.name).then_some(shown))
+}
+
 /// Returns the profile of a conversation; `None` for an instance, which has none.
 pub fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
     if row.client == Client::Instance {
@@ -247,6 +260,7 @@ pub fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
     Some(Profile {
         id: row.id.clone(),
         name: row.name.clone(),
+        address: None,
         title: row.shown_title().to_owned(),
         client,
         node: machines.name(row.home),

@@ -25,6 +25,7 @@ use nexus_node_core::{Call, Context, ToolOutput, ToolResult, clients, errors, wr
 use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
+use super::addresses;
 use super::conversations::require_conversation;
 use super::receipts::{self, from_state};
 use super::unread::{self, Attempt};
@@ -309,7 +310,7 @@ fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
             Address::Global | Address::Meeting(_) | Address::Default => None,
         };
         let Some(row) = row else { return Ok(None) };
-        Ok(Some(recipient(&row, &Machines::load(view)?)))
+        recipient(view, &row).map(Some)
     };
     let found = context.cluster.read_local(find).map_err(errors::read_failed)?;
     let to = found.unwrap_or_else(|| Recipient {
@@ -337,12 +338,13 @@ async fn sent_output(
     };
     let sender = call.require_caller()?;
     let query = |view: &View<'_>| {
-        let reader = caller_row(view, to)?;
-        Ok((reader, mail::receipt(view, &sender.id, *message)?, Machines::load(view)?))
+        let Some(reader) = caller_row(view, to)? else { return Ok(None) };
+        let (shown, delay) =
+            (recipient(view, &reader)?, addresses::delayed_delivery(view, &reader)?);
+        Ok(Some((reader, shown, delay, mail::receipt(view, &sender.id, *message)?)))
     };
     let after = context.read_after_write(call, committed, query).await?;
-    let (reader, receipt, machines) = after.value;
-    let reader = reader.ok_or_else(|| {
+    let (reader, to, delay, receipt) = after.value.ok_or_else(|| {
         let text = format!(
             "message {} to {to} was sent, so do not send it again; this machine is too far behind \
              to show the recipient's status",
@@ -356,14 +358,14 @@ async fn sent_output(
         None if after.includes_write => Receipt::Seen,
         None => Receipt::Accepted,
     };
-    let to = recipient(&reader, &machines);
     let is_machine_down = to.status == Status::Offline && reader.status != command::Status::Offline;
     let delivery = if is_machine_down {
         "when its machine is back online"
     } else {
         expected_delivery(&reader, to.status, wakes)
     };
-    let delivery = delivery.to_owned();
+    let is_stopped = matches!(to.status, Status::Idle | Status::Offline);
+    let delivery = delay.filter(|_| is_stopped).unwrap_or_else(|| delivery.to_owned());
     after.marks.stamp(&SentOutput { message_id: message_id(*message), to, state, delivery })
 }
 
@@ -399,7 +401,7 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
 /// Resolves a name or id that differs only in case, if there is no exact match and only one
 /// candidate.
 fn resolve_ignoring_case(view: &View<'_>, to: &str) -> Result<Option<String>, Fault> {
-    if conversations::by_name(view, to)?.is_some() || caller_row(view, to)?.is_some() {
+    if conversations::by_address(view, to)?.is_some() || caller_row(view, to)?.is_some() {
         return Ok(None);
     }
     let given = to.to_lowercase();
@@ -415,8 +417,9 @@ fn resolve_ignoring_case(view: &View<'_>, to: &str) -> Result<Option<String>, Fa
     Ok(matching.next().filter(|_| matching.next().is_none()).map(|row| row.id))
 }
 
-fn recipient(row: &CallerRow, machines: &Machines) -> Recipient {
-    Recipient { id: row.id.clone(), name: row.name.clone(), status: machines.status(row) }
+fn recipient(view: &View<'_>, row: &CallerRow) -> Result<Recipient, Fault> {
+    let name = conversations::shown_address(view, row)?;
+    Ok(Recipient { id: row.id.clone(), name, status: Machines::load(view)?.status(row) })
 }
 
 /// Returns the error for an unknown recipient, with suggestions.
@@ -424,6 +427,9 @@ async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, Ap
     // Names never have a colon, and ids of conversations always do.
     if to.contains(':') {
         return Ok(errors::not_found("to", &format!("agent or person {to}"), Listing::AllPeers));
+    }
+    if let Ok(Some(task)) = context.cluster.read_local(|view| addresses::task_at(view, to)) {
+        return Ok(addresses::no_agent(&task).with_field("to"));
     }
     let fresh = context.read(|view| offline_with_name(view, to)).await?;
     let hint = if fresh.value.is_empty() {

@@ -1,11 +1,13 @@
 //! Receipts: the delivery status of a conversation's sent direct messages.
 
+use std::cmp::Reverse;
+
 use nexus_contract::http::{ReceiptList, ReceiptView};
 use nexus_contract::mail::Receipt;
 use nexus_contract::receipts::ReceiptsInput;
 use nexus_contract::{ApiError, ErrorCode, Listing, ReadMarks, ids};
 use nexus_domain::mail::{self, ReceiptState};
-use nexus_domain::{Fault, limits};
+use nexus_domain::{Fault, conversations, limits};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::outbox::{Address, End, QueuedMessage};
 use nexus_node_core::posting::when_sent;
@@ -27,7 +29,7 @@ pub const LIMIT_ERROR: &str = "limit is invalid: give 1 to 200";
 /// A query for receipts.
 #[derive(Debug, Default)]
 pub struct ReceiptQuery {
-    /// The sender's session id.
+    /// The sender's id, or an address, which stands for everyone who has had it.
     pub of: String,
     /// The id of one message.
     pub message: Option<String>,
@@ -69,7 +71,11 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     if !(1..=limits::RECEIPTS_LIST_MAX).contains(&limit) {
         return Err(bad_request(LIMIT_ERROR.to_owned()));
     }
-    let queued = context.outbox.of(&query.of);
+    let mut senders = vec![query.of.clone()];
+    if !query.of.contains(':') {
+        senders.extend(context.read(|view| conversations::holders(view, &query.of)).await?.value);
+    }
+    let queued: Vec<_> = senders.iter().flat_map(|id| context.outbox.of(id)).collect();
     let named = query.message.as_deref();
     let queued_one = named.and_then(|id| queued.iter().find(|message| message.id() == id));
     let sent_as = match queued_one.map(|message| (message, &message.end)) {
@@ -83,10 +89,16 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     let message = if sent_as.is_some() { sent_as } else { parse_id("message", query)? };
     let before = parse_id("before", query)?;
     let find = |view: &View<'_>| -> Result<Vec<mail::Receipt>, Fault> {
-        match message {
-            Some(message) => Ok(mail::receipt(view, &query.of, message)?.into_iter().collect()),
-            None => mail::sent(view, &query.of, before, limit),
+        let mut found: Vec<mail::Receipt> = Vec::new();
+        for sender in &senders {
+            match message {
+                Some(message) => found.extend(mail::receipt(view, sender, message)?),
+                None => found.extend(mail::sent(view, sender, before, limit)?),
+            }
+            found.sort_by_key(|receipt| Reverse(receipt.id));
+            found.truncate(limit);
         }
+        Ok(found)
     };
     let fresh = context.read(find).await?;
     let marks = context.marks(call, &fresh);

@@ -13,7 +13,7 @@ use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::names::{shown_name, token_of};
 use nexus_node_format::time;
-use nexus_node_tools::messaging::conversations::{needing_approval, profile};
+use nexus_node_tools::messaging::conversations::{address, needing_approval, profile};
 use nexus_raft::MemberState;
 use nexus_vendors::sessions::text::one_line;
 
@@ -157,7 +157,12 @@ impl<'a> Directory<'a> {
     /// Returns the registration of an agent. An unreadable one counts as missing.
     pub(super) fn profile(&self, id: &str) -> Option<Profile> {
         let row = self.context.cluster.read_local(|view| caller_row(view, id));
-        profile(&row.ok()??, &self.machines)
+        self.profile_of(&row.ok()??)
+    }
+
+    fn profile_of(&self, row: &conversations::CallerRow) -> Option<Profile> {
+        let address = self.context.cluster.read_local(|view| address(view, row)).ok()?;
+        Some(Profile { address, ..profile(row, &self.machines)? })
     }
 
     /// Returns the registered agents that were online in the last day.
@@ -166,7 +171,7 @@ impl<'a> Directory<'a> {
         let cluster = &self.context.cluster;
         let rows = cluster.read_local(|view| conversations::peers(view, Some(since), usize::MAX));
         let rows = rows.map_err(errors::read_failed)?;
-        let profiles = rows.iter().filter_map(|row| profile(row, &self.machines));
+        let profiles = rows.iter().filter_map(|row| self.profile_of(row));
         let agents = profiles.filter(|profile| profile.client != Program::Person);
         Ok(agents.map(|profile| self.finish(unknown(&profile.id), Some(&profile), "")).collect())
     }
@@ -235,9 +240,10 @@ impl<'a> Directory<'a> {
         match profile {
             Some(profile) => add_profile(&mut agent, profile),
             None => {
-                let project = agent.task.as_ref().map(|task| task.project.as_str());
                 let folder = agent.folder.rsplit(['/', '\\']).find(|part| !part.is_empty());
-                if let Some(project) = project.filter(|name| !name.is_empty()).or(folder) {
+                if let Some(task) = &agent.task {
+                    agent.name = format!("task-{}", task.id);
+                } else if let Some(project) = folder {
                     agent.name = format!("{}@{project}", agent.name);
                 }
             }
@@ -286,7 +292,7 @@ fn unknown(id: &str) -> Agent {
 }
 
 fn add_profile(agent: &mut Agent, profile: &Profile) {
-    shown_name(&profile.id, &profile.name).clone_into(&mut agent.name);
+    shown_name(&profile.id, profile.shown_address()).clone_into(&mut agent.name);
     agent.is_registered = true;
     agent.state = agent.state.min(match profile.status {
         Status::Working => State::Working,

@@ -45,7 +45,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let list = Box::pin(ChatList::load(visit)).await?;
     let peer = list.peers.iter().find(|peer| peer.id == id);
     let messages: Vec<_> = list.messages.iter().filter(|message| is_with(message, id)).collect();
-    let known = peer.map(|peer| peer.name.clone());
+    let known = peer.map(|peer| peer.shown_address().to_owned());
     let name =
         known.unwrap_or_else(|| nexus_node_core::caller::display_name(&visit.node().context, id));
     if peer.is_none() && messages.is_empty() && name == id && ![visit.person, CLUSTER].contains(&id)

@@ -61,7 +61,7 @@ impl ChatList {
 
     /// Returns the names that `@` completes.
     pub(super) fn names(&self) -> Vec<&str> {
-        let peers = self.reachable().map(|peer| peer.name.as_str()).filter(|name| !name.is_empty());
+        let peers = self.reachable().map(Profile::shown_address).filter(|name| !name.is_empty());
         peers.chain(self.profiles.iter().map(String::as_str)).collect()
     }
 
@@ -147,8 +147,11 @@ impl ChatList {
     }
 
     fn dialogs(&self) -> Markup {
-        let peers: Vec<(&str, &str)> =
-            self.peers.iter().map(|it| (it.id.as_str(), shown_name(&it.id, &it.name))).collect();
+        let peers: Vec<(&str, &str)> = self
+            .peers
+            .iter()
+            .map(|it| (it.id.as_str(), shown_name(&it.id, it.shown_address())))
+            .collect();
         let new_room = html! {
             form.stack method="post" action="/chat" {
                 (ui::line_field("name", strings::room_name(), "", true))

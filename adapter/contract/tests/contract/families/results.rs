@@ -170,6 +170,7 @@ fn profile() -> Profile {
         cwd: "/src/app".into(),
         note: String::new(),
         status: Status::Asleep,
+        address: None,
         last_active_at: TIME.into(),
         unread: None,
         listening: None,

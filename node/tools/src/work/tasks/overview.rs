@@ -8,6 +8,7 @@ use nexus_contract::tasks::{ASSIGNEE, Task, TaskStatus};
 use nexus_domain::{
     Fault, Read, TaskId, cluster, conversations, people, profiles, repos, rooms, tasks,
 };
+use nexus_node_core::caller::participant;
 
 use super::board::{DONE_MAX, LISTED, STAGE_MAX};
 use super::{code, from_metadata, into_status, to_task, view};
@@ -45,8 +46,12 @@ impl Filter {
             && self.text.as_deref().is_none_or(|text| has_text(row, text));
         let Some(wanted) = self.owner.as_ref().filter(|_| is_match) else { return Ok(is_match) };
         let Some(owner) = owner(row) else { return Ok(false) };
-        // The assignee of a task without criteria is a name.
-        Ok(owner == *wanted || (row.work.is_none() && owner == people::name_of(state, wanted)?))
+        if owner == *wanted || row.work.is_some() {
+            return Ok(owner == *wanted);
+        }
+        // The assignee of a task without criteria is a name or another address.
+        Ok(owner == people::name_of(state, wanted)?
+            || conversations::by_address(state, &owner)?.is_some_and(|it| it.id == *wanted))
     }
 }
 
@@ -187,7 +192,7 @@ pub fn choices(state: &dyn Read) -> Result<Choices, Fault> {
     let added = repos::all(state)?.into_iter().filter(|repo| repo.target.is_some());
     let offers = tasks::worker_configs(state)?.into_values().flat_map(|config| config.offers);
     Ok(Choices {
-        participants: peers.map(|peer| Participant { id: peer.id, name: peer.name }).collect(),
+        participants: peers.map(|peer| participant(state, &peer.id)).collect::<Result<_, _>>()?,
         projects: added.map(|repo| repo.name).chain(offers.map(|offer| offer.project)).collect(),
         machines: cluster::members(state)?.into_iter().map(|member| member.name).collect(),
         profiles: profiles::all(state)?.into_iter().map(|profile| profile.name).collect(),

@@ -1,0 +1,67 @@
+//! Addresses of agents: `NAME@MACHINE`, tasks, and names that were reused.
+
+use nexus_tests::api::hooks::{bind_tool_use, hook, start, wait_for_field};
+use nexus_tests::api::mail::{receipts, register};
+use nexus_tests::api::{call, codex, refused, texts};
+use nexus_tests::process::text;
+use serde_json::json;
+
+use crate::node::{Node, three_voters};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agents_with_one_name_are_told_apart_by_machine() {
+    let [desk, lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    start(&desk, "a").await;
+    wait_for_field(&[&desk], "a", "name", "claude@app").await;
+    start(&lap, "b").await;
+    wait_for_field(&[&desk, &lap], "b", "address", "claude@app@lap").await;
+    let sender = codex("sender");
+    call(&desk, &sender, "send_message", json!({"message": "@claude@app@lap look"})).await;
+    let reader = bind_tool_use(&lap, "b").await;
+    let mail = call(&lap, &reader, "read", json!({})).await;
+    assert!(texts(&mail).concat().contains("look"), "{mail}");
+    for (to, shown) in [
+        ("claude@app", "claude@app@desk"),
+        ("claude@app#2", "claude@app@lap"),
+        ("claude@app@lap", "claude@app@lap"),
+    ] {
+        let sent = call(&desk, &sender, "send", json!({"to": to, "text": "hello"})).await;
+        assert_eq!(sent["to"]["name"], shown, "{sent}");
+    }
+    let elsewhere = json!({"to": "claude@app@mini", "text": "hello"});
+    assert_eq!(refused(&desk, &sender, "send", elsewhere).await.0, "not_found");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn send_to_a_task_that_is_not_running_says_what_to_do() {
+    let (node, sender) = (Node::bootstrap("desk").await, codex("sender"));
+    let task = json!({"title": "Add a cart", "criteria": ["it sums"]});
+    call(&node, &sender, "create_task", task).await;
+    let message = json!({"to": "1", "text": "use cents"});
+    let (_, error) = refused(&node, &sender, "send", message.clone()).await;
+    assert!(error.contains("`nexus task comment 1 TEXT`"), "{error}");
+
+    let cwd = json!({"source": "startup", "cwd": "/data/task-worktrees/task-1-00ab/app"});
+    hook(&node, "worker", "SessionStart", cwd).await;
+    wait_for_field(&[&node], "worker", "name", "task-1").await;
+    let sent = call(&node, &sender, "send", message).await;
+    assert!(text(&sent["delivery"]).contains("`nexus task comment 1 TEXT`"), "{sent}");
+    let found = node.http().get("/api/peers?address=%231").await.unwrap();
+    assert_eq!(found["holders"], json!(["claude:worker"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn receipts_of_a_reused_name_include_its_former_holder() {
+    let node = Node::bootstrap("desk").await;
+    register(&node, &codex("reader"), "reader").await;
+    let first = bind_tool_use(&node, "first").await;
+    let sent = call(&node, &first, "send", json!({"to": "reader", "text": "hello"})).await;
+    hook(&node, "first", "SessionEnd", json!({"reason": "other"})).await;
+    wait_for_field(&[&node], "first", "status", "offline").await;
+    start(&node, "second").await;
+    wait_for_field(&[&node], "second", "name", "claude@app").await;
+    for query in ["of=claude@app", "of=claude@app@desk"] {
+        let list = receipts(node.http(), query).await;
+        assert_eq!(list["receipts"][0]["messageId"], sent["messageId"], "{list}");
+    }
+}
