@@ -82,7 +82,8 @@ impl<'a> Scenario<'a> {
                 let answer = node.http().call_as(by, tool, args.clone(), None).await;
                 let result = answer
                     .unwrap_or_else(|failed| panic!("{tool} {args} on {}: {failed}", node.name()));
-                if result.get("stale").is_some() { Err(result) } else { Ok(result) }
+                let is_behind = result.get("stale").or(result.get("indexing")).is_some();
+                if is_behind { Err(result) } else { Ok(result) }
             })
             .await
         };
@@ -353,6 +354,7 @@ async fn documents(scenario: &mut Scenario<'_>) {
     scenario.call(&by, "sync_global_doc", write).await;
     scenario.call(&by, "get_global_doc", json!({"docId": id})).await;
     scenario.call(&by, "list_global_docs", json!({})).await;
+    scenario.call(&by, "search", json!({"query": id, "kind": "document"})).await;
 }
 
 async fn team(scenario: &mut Scenario<'_>) {

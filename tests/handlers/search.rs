@@ -3,6 +3,7 @@
 use nexus_tests::api::bus::person_call;
 use nexus_tests::api::projects::{create_project, manifest};
 use nexus_tests::api::{call, codex, instance};
+use nexus_tests::call::Http;
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -24,6 +25,15 @@ async fn search(node: &Node, query: &str) -> Value {
 async fn found(node: &Node, query: &str) -> Vec<String> {
     let name = |hit: &Value| format!("{} {}", text(&hit["kind"]), text(&hit["id"]));
     search(node, query).await["hits"].as_array().unwrap().iter().map(name).collect()
+}
+
+/// Returns the first complete result of the tool `search`.
+pub(crate) async fn search_as_agent(http: &Http, args: &Value) -> Value {
+    wait::until("a complete index", TIMEOUT, async || {
+        let result = http.call_as(&codex("reader"), "search", args.clone(), None).await.unwrap();
+        if result.get("indexing").is_some() { Err(result) } else { Ok(result) }
+    })
+    .await
 }
 
 async fn write_document(node: &Node, title: &str, content: &str) {
@@ -94,6 +104,7 @@ async fn direct_messages_are_not_searchable() {
     let node = Node::bootstrap("sole").await;
     call(&node, &codex("reader"), "set_profile", json!({"name": "ada"})).await;
     call(&node, &codex("writer"), "send", json!({"to": "ada", "text": "walrus"})).await;
+    assert_eq!(search_as_agent(node.http(), &json!({"query": "walrus"})).await["hits"], json!([]));
     assert!(found(&node, "walrus").await.is_empty());
 }
 
@@ -155,4 +166,22 @@ async fn decisions_are_found_by_their_topic_and_votes_by_their_question() {
     assert!(found(&node, "indent&in=decisions").await.is_empty());
     person_call(&node, "decide", json!({"action": "settle", "id": 1, "option": "tabs"})).await;
     assert_eq!(found(&node, "indent&in=decisions").await, ["chat global"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_finds_decisions_tasks_and_documents_but_no_sessions() {
+    let (node, writer) = (Node::bootstrap("sole").await, instance("writer"));
+    let decision = json!({"message": "prices are rounded down", "category": "DECISION"});
+    call(&node, &writer, "send_message", decision).await;
+    person_call(&node, "create_task", json!({"title": "Round prices", "criteria": ["done"]})).await;
+    write_document(&node, "Rules", "rounding").await;
+    for (kind, id) in [("decision", "global"), ("task", "1"), ("document", "rules")] {
+        let found = search_as_agent(node.http(), &json!({"query": "rounds", "kind": kind})).await;
+        let hit = &found["hits"][0];
+        assert_eq!((&hit["kind"], &hit["id"]), (&json!(kind), &json!(id)), "{found}");
+    }
+    let found = search_as_agent(node.http(), &json!({"query": "fix rounding", "limit": 2})).await;
+    assert_eq!((&found["partial"], &found["more"]), (&json!(true), &json!(true)));
+    assert!(text(&found["note"]).contains("partial matches"), "{found}");
+    assert!(!node.data().join("search/sessions").exists());
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::tool::ToolSpec;
 use crate::{
     board, chat, coding_tool, conversations, decisions, documents, events, mail, maintenance,
-    meetings, principles, projects, receipts, reminders, rooms, tasks,
+    meetings, principles, projects, receipts, reminders, rooms, search, tasks,
 };
 
 /// The constructors of a family's tools.
@@ -17,7 +17,7 @@ type Constructors = &'static [fn() -> ToolSpec];
 
 /// Every family of tools, in the order in which clients see them. Nothing else affects the order,
 /// so that a client's cached list stays valid.
-const FAMILIES: [(Kind, Constructors); 16] = [
+const FAMILIES: [(Kind, Constructors); 17] = [
     (Kind::PerCaller, conversations::TOOLS),
     (Kind::PerCaller, mail::TOOLS),
     (Kind::PerCaller, chat::TOOLS),
@@ -34,6 +34,7 @@ const FAMILIES: [(Kind, Constructors); 16] = [
     (Kind::PerCaller, decisions::TOOLS),
     (Kind::PerCaller, reminders::TOOLS),
     (Kind::PerCaller, principles::TOOLS),
+    (Kind::Shared, search::TOOLS),
 ];
 
 /// The way in which a tool's effect depends on its caller.
@@ -47,7 +48,7 @@ enum Kind {
 
 /// The tools that let agents exchange messages and work on tasks, for clients that want a short
 /// list.
-const CORE: [&str; 11] = [
+const CORE: [&str; 12] = [
     "peers",
     "send",
     "read",
@@ -59,6 +60,7 @@ const CORE: [&str; 11] = [
     "list_tasks",
     "update_task",
     "board",
+    "search",
 ];
 
 /// The tools that an agent token may use besides [`CORE`]. `node/tools/src/token_rules.rs` limits

@@ -1,11 +1,20 @@
 //! The search over tasks, chat, documents, projects and the sessions of all machines.
+//!
+//! People use [`PATH_SEARCH_ALL`]. Agents use the tool [`Search`], which leaves out sessions.
 
 use std::ops::Range;
 use std::str::FromStr;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::limits;
 use crate::marks::is_false;
+use crate::schema::{brief, no_description};
+use crate::tool::{Hints, Tool, ToolSpec};
+
+/// The tool of this family.
+pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Search>];
 
 /// `GET` the [`Results`] for `words=`, with `in=` and `limit=`.
 pub const PATH_SEARCH_ALL: &str = "/api/search";
@@ -17,7 +26,7 @@ pub const HITS_MAX: usize = 200;
 pub const QUERY_CHARS_MAX: usize = 500;
 
 /// A kind of content.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
     /// A task, with its criteria and comments.
@@ -30,7 +39,8 @@ pub enum Kind {
     Document,
     /// A project, with its notes.
     Project,
-    /// A session of a coding agent, with its commands.
+    /// A session of a coding agent, with its commands. The tool does not accept this kind.
+    #[schemars(skip)]
     Session,
 }
 
@@ -179,6 +189,81 @@ pub struct Results {
     /// The time of the local data, if no majority confirmed that it is current.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
+}
+
+/// Arguments of `search`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SearchInput {
+    /// The words to find. Put a phrase in double quotes.
+    #[schemars(length(min = 1, max = limits::QUERY_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub query: String,
+    /// The only kind of content to find.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = no_description)]
+    pub kind: Option<Kind>,
+    /// The maximum number of hits.
+    #[serde(default = "limit_default")]
+    #[schemars(transform = no_description, range(min = 1, max = limits::SEARCH_MAX))]
+    pub limit: u32,
+}
+
+fn limit_default() -> u32 {
+    limits::SEARCH_DEFAULT
+}
+
+/// A [`Hit`] as an agent sees it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ToolHit {
+    /// The kind of content.
+    pub kind: Kind,
+    /// The id of the task, room, meeting, document or project.
+    pub id: String,
+    /// The number of a message or decision in its room or meeting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message_id: Option<u64>,
+    /// The title, the name of the room, or the topic of the meeting.
+    pub title: String,
+    /// The text around the best match.
+    pub snippet: String,
+    /// The name of a message's sender.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author: Option<String>,
+    /// The time of the last change.
+    pub at: String,
+}
+
+/// Result of `search`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SearchOutput {
+    /// The hits, best first.
+    pub hits: Vec<ToolHit>,
+    /// True if there are more hits than the limit.
+    pub more: bool,
+    /// True if nothing matches every word, and the hits match only some.
+    pub partial: bool,
+    /// True if hits may be missing, because the index is still being built.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub indexing: bool,
+    /// The limits of this result, and how to read a hit in full.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+/// The tool `search`.
+#[derive(Debug)]
+pub struct Search;
+
+impl Tool for Search {
+    const NAME: &'static str = "search";
+    const TITLE: &'static str = "Search";
+    const DESCRIPTION: &'static str =
+        "Finds the team's decisions, tasks, documents and chat by keywords.";
+    const HINTS: Hints = Hints::READ_ONLY;
+    const PUBLISHES_OUTPUT: bool = false;
+    type Input = SearchInput;
+    type Output = SearchOutput;
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ pub struct Agents {
     /// Session lists and searches across machines.
     pub lists: Arc<ClusterLists>,
     /// The ranked search of the replicated content and of all sessions.
-    pub search: ClusterSearch,
+    pub search: Arc<ClusterSearch>,
     /// The `coding_agents` tool.
     pub tool: Arc<CodingTool>,
     /// The event stream of runs.
@@ -134,7 +134,7 @@ impl Agents {
             worker: Worker::new(&components, &router),
             mentions: Mentions::new(&components, rules, &router),
             usage_reports: UsageReports::new(&components, &router),
-            search: ClusterSearch::new(&components, &router),
+            search: Arc::new(ClusterSearch::new(&components, &router)),
             repository_rules: RepositoryRules::new(
                 &context.cluster,
                 &components.repos,

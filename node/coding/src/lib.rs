@@ -52,7 +52,7 @@ pub use mentions::Mentions;
 pub use profiles::Profiles;
 pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, TransferStep};
 pub use router::Router;
-pub use search::SearchRequest;
+pub use search::{ClusterSearch, SearchRequest};
 pub use tool::CodingTool;
 pub use watch::WatchTarget;
 pub use worker::Worker;

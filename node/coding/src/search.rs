@@ -11,8 +11,9 @@ use futures::future::join_all;
 use nexus_contract::search::{Cause, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results};
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::{Context, as_of};
-use nexus_node_search::{Matches, StateIndex};
+use nexus_node_search::{Filter, Matches, StateIndex};
 use nexus_raft::MemberStatus;
+use nexus_rt::boxed;
 use tokio::time::timeout;
 
 use crate::components::Components;
@@ -65,7 +66,8 @@ impl ClusterSearch {
         let mut machines = self.peers.machines();
         machines.retain(|_| request.kind.is_none_or(|kind| kind == Kind::Session));
         let sessions = join_all(machines.iter().map(|it| self.search_sessions(by, it, request)));
-        let ((mut state, as_of), mut sessions) = tokio::join!(self.search_state(request), sessions);
+        let ((mut state, as_of), mut sessions) =
+            tokio::join!(self.search_state(request, &[]), sessions);
 
         let answers = std::iter::once(&mut state).chain(&mut sessions);
         let partial = fall_back_to_partial(answers.flatten().collect());
@@ -96,10 +98,32 @@ impl ClusterSearch {
         Results { hits, ..results }
     }
 
+    /// Searches only the replicated content, except for the `hidden` kinds. No session is read.
+    ///
+    /// # Errors
+    /// If the state cannot be read, or the index cannot be built.
+    #[boxed]
+    pub async fn search_replicated(
+        &self,
+        request: &SearchRequest<'_>,
+        hidden: &'static [Kind],
+    ) -> Result<Results, ApiError> {
+        let limit = request.limit.min(HITS_MAX);
+        let request = SearchRequest { limit: limit + 1, ..*request };
+        let (matches, as_of) = self.search_state(request, hidden).await;
+        let (mut matches, mut gaps) = (matches?, Vec::new());
+        let partial = fall_back_to_partial(vec![&mut matches]);
+        let mut hits = take_hits(&self.peers.own_name(), Ok(matches), &mut gaps);
+        let more = hits.len() > limit;
+        hits.truncate(limit);
+        Ok(Results { hits, more, partial, gaps, as_of })
+    }
+
     /// Searches the replicated content. Also returns its time if it may be stale.
     async fn search_state(
         &self,
         request: SearchRequest<'_>,
+        hidden: &'static [Kind],
     ) -> (Result<Matches, ApiError>, Option<String>) {
         let SearchRequest { words, kind, limit, is_quick } = request;
         if kind == Some(Kind::Session) {
@@ -113,7 +137,7 @@ impl ClusterSearch {
             Err(_elapsed) => Some(None),
         };
         let now = self.context.clock.wall_millis();
-        let matches = self.state.search(words, limit, kind, now, wait).await;
+        let matches = self.state.search(words, limit, Filter { kind, hidden }, now, wait).await;
         (matches, stale.map(|known| as_of(&self.context.cluster, known)))
     }
 

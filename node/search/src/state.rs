@@ -33,6 +33,15 @@ const BLOCK_MESSAGES: u64 = 256;
 /// The revision of each source. A key is `KIND/ID`, or `chat/ROOM/BLOCK` for messages.
 type Revisions = Cursors<u64>;
 
+/// The kinds of content that a search returns.
+#[derive(Debug, Clone, Copy)]
+pub struct Filter {
+    /// The only kind to find.
+    pub kind: Option<Kind>,
+    /// The kinds that the caller may not read.
+    pub hidden: &'static [Kind],
+}
+
 /// Searches the tasks, chat, documents and projects.
 #[derive(Debug)]
 pub struct StateIndex(Arc<Updater<State>>);
@@ -55,14 +64,15 @@ impl StateIndex {
         &self,
         words: &str,
         limit: usize,
-        kind: Option<Kind>,
+        filter: Filter,
         now: u64,
         wait: Duration,
     ) -> Result<Matches, ApiError> {
         let Some(query) = Query::parse(words) else { return Ok(Matches::default()) };
-        let ranking = Ranking { kind, now, uses_rarity: true };
+        let Filter { kind, hidden } = filter;
+        let ranking = Ranking { kind, now, uses_rarity: hidden.is_empty() };
         let search = move |state: &State, index: Searchable<State>| {
-            Matches::find(&query, |query| state.search(&index, query, limit, ranking))
+            Matches::find(&query, |query| state.search(&index, query, limit, ranking, hidden))
         };
         self.0.search(wait, search).await
     }
@@ -87,6 +97,7 @@ impl State {
         query: &Query,
         limit: usize,
         ranking: Ranking,
+        hidden: &[Kind],
     ) -> Result<Vec<Hit>, Error> {
         let mut hits = Vec::new();
         for found in ranking.find(&index.snapshot.searcher, query)? {
@@ -94,6 +105,9 @@ impl State {
                 break;
             }
             let found = found?;
+            if hidden.contains(&found.kind) {
+                continue;
+            }
             let item = self.read(|view| items::load(view, found.kind, &found.id, found.place))?;
             let decision = found.kind == Kind::Decision;
             hits.extend(item.map(|item| Hit {

@@ -27,18 +27,19 @@ use nexus_contract::projects::{
 use nexus_contract::receipts::Receipts;
 use nexus_contract::reminders::Remind;
 use nexus_contract::rooms::Rooms;
+use nexus_contract::search::Search;
 use nexus_contract::tasks::{CancelTask, CreateTask, GetTask, ListTasks, UpdateTask};
 use nexus_contract::tool::Tool;
 use nexus_contract::validate::{self, Checked};
 use nexus_contract::{ApiError, catalog, ids};
-use nexus_node_coding::{Agents, CodingTool, Worker};
+use nexus_node_coding::{Agents, ClusterSearch, CodingTool, Worker};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, with_note};
 use nexus_rt::boxed;
 use serde_json::{Map, Value};
 
-use crate::content::{assets, documents, projects};
+use crate::content::{assets, documents, projects, search};
 use crate::messaging::{chat, conversations, mail, maintenance, meetings, receipts, rooms};
 use crate::suggestions::GivenNames;
 use crate::work::{decisions, principles, reminders, tasks};
@@ -50,12 +51,18 @@ pub struct Tools {
     context: Context,
     coding: Arc<CodingTool>,
     worker: Arc<Worker>,
+    search: Arc<ClusterSearch>,
 }
 
 impl Tools {
     /// Creates the dispatcher.
     pub fn new(context: Context, agents: &Agents) -> Self {
-        Self { context, coding: Arc::clone(&agents.tool), worker: Arc::clone(&agents.worker) }
+        Self {
+            context,
+            coding: Arc::clone(&agents.tool),
+            worker: Arc::clone(&agents.worker),
+            search: Arc::clone(&agents.search),
+        }
     }
 
     /// Serves one call.
@@ -210,6 +217,7 @@ dispatch! {
     Decide => decisions::decide,
     Remind => reminders::remind,
     Principles => principles::principles,
+    Search => search::search [search],
 }
 
 #[cfg(test)]

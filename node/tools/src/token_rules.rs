@@ -4,6 +4,8 @@
 //! that it creates wait for a person's confirmation, and it cannot edit, reassign, reopen, review
 //! or comment on a task. It can claim a task, and submit or release that one. The state machine
 //! checks these calls as it does for any agent.
+//!
+//! A token cannot read documents or projects, so `content/search.rs` leaves them out.
 
 use nexus_contract::board::{self, Board};
 use nexus_contract::catalog::ToolSet;

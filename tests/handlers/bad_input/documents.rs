@@ -1,4 +1,4 @@
-//! Bad input for the document and strategy tools.
+//! Bad input for the document, strategy and search tools.
 
 use nexus_contract::ErrorCode::{InvalidArguments, NotFound};
 use serde_json::json;
@@ -12,6 +12,7 @@ pub(crate) const TOOLS: &[&str] = &[
     "list_global_docs",
     "get_global_doc",
     "sync_global_doc",
+    "search",
 ];
 
 /// More bytes than a text may have, in fewer characters.
@@ -42,6 +43,13 @@ async fn document_tools_reject_bad_input() {
             too_long,
         ),
         Table::of("get_global_strategy"),
+        Table::of("search").rows(
+            "kind",
+            ["session", "mail"],
+            &json!({"query": "rules"}),
+            InvalidArguments,
+            &["kind: ", "give one of "],
+        ),
         Table::of("list_global_docs").rows("before", unknown, &json!({}), NotFound, before),
         Table::of("get_global_doc").rows("docId", unknown, &json!({}), NotFound, missing).rows(
             "docId",

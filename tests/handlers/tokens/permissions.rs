@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::client;
 use crate::node::Node;
+use crate::search::search_as_agent;
 
 /// The reference of routes, which is generated from the main router.
 const ROUTES: &str = include_str!("../../../ops/docs/reference/routes.md");
@@ -26,7 +27,7 @@ const ALLOWED_ROUTES: [(&str, &str); 7] = [
 /// The paths of the main router that look at no bearer token.
 const PUBLIC_PATHS: [&str; 4] = ["/health", "/ready", "/api/proof", "/ws"];
 /// The tools that an agent token may use.
-const ALLOWED_TOOLS: [&str; 22] = [
+const ALLOWED_TOOLS: [&str; 23] = [
     "board",
     "broadcast",
     "cancel_task",
@@ -44,6 +45,7 @@ const ALLOWED_TOOLS: [&str; 22] = [
     "receipts",
     "reply",
     "room",
+    "search",
     "send",
     "send_message",
     "set_profile",
@@ -128,6 +130,8 @@ async fn agent_token_is_refused_every_tool_that_is_not_listed() {
         ("room", json!({"action": "join", "name": "new"})),
         ("room", json!({"action": "gates_off", "name": "dev"})),
         ("decide", vote),
+        ("search", json!({"query": "rules", "kind": "document"})),
+        ("search", json!({"query": "rules", "kind": "project"})),
         ("join_meeting", json!({"meetingId": "any", "seat": "user"})),
     ] {
         assert_refused(ci.http().call_as(&codex("s"), tool, args, None).await, "conflict", CANNOT);
@@ -172,4 +176,18 @@ async fn agent_token_works_on_tasks_but_cannot_start_steer_or_review_them() {
     call(&ci, &agent, "update_task", json!({"taskId": "3", "status": "running"})).await;
     call(&ci, &agent, "update_task", json!({"taskId": "4", "title": "Changed"})).await;
     call(&ci, &agent, "cancel_task", json!({"taskId": "4"})).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn search_with_an_agent_token_leaves_out_documents() {
+    let node = Node::bootstrap("desk").await;
+    let ci = client(&node, "ci").await;
+    let document = json!({"docId": "rules", "title": "Feed the walrus", "content": "fish"});
+    call(&node, &pia(), "sync_global_doc", document).await;
+    call(&node, &pia(), "send_message", json!({"message": "a walrus"})).await;
+    let args = json!({"query": "feed walrus", "limit": 1});
+    assert_eq!(search_as_agent(node.http(), &args).await["hits"][0]["id"], "rules");
+    let found = search_as_agent(ci.http(), &args).await;
+    assert_eq!(found["hits"][0]["id"], "global");
+    assert_eq!((&found["partial"], &found["more"]), (&json!(true), &json!(false)));
 }

@@ -3,7 +3,7 @@
 use super::ToolSet;
 
 /// The advice, line by line. A line is left out if the client does not see its tool.
-const ADVICE: [(&str, &str); 11] = [
+const ADVICE: [(&str, &str); 12] = [
     ("peers", "Use peers to list the other agents, and set_profile to say what you work on."),
     (
         "send",
@@ -31,6 +31,7 @@ const ADVICE: [(&str, &str); 11] = [
          hand_in) and include evidence: files, a diff or test output. When you review a task, \
          check the evidence against each criterion.",
     ),
+    ("search", "Use search to find earlier decisions, tasks and documents before you ask others."),
     (
         "start_meeting",
         "Use start_meeting to agree on a proposal. Members endorse or object to one draft at a \

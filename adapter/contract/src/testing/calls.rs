@@ -129,6 +129,7 @@ fn work() -> Vec<(&'static str, Value)> {
             json!({"projectId": "web_shop", "patch": patch(), "expectedUpdatedAt": SEEN_AT}),
         ),
         ("rename_project", json!({"oldId": "web_shop", "newId": "web_store"})),
+        ("search", json!({"query": "cart", "kind": "decision", "limit": 200})),
         ("search_projects", json!({"query": "shop", "limit": 200})),
         ("get_global_topology", json!({"projectId": "web_shop"})),
         ("get_project", json!({"projectId": "web_shop", "includeDocs": false})),

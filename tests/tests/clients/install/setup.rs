@@ -79,7 +79,7 @@ async fn setup_works_in_an_empty_home_and_is_safe_to_repeat() {
         "Started the node in the background.",
         "only the core set? no (default)",
         "Connected Claude Code.",
-        " of the 44 tools of nexus to permissions.allow",
+        " of the 45 tools of nexus to permissions.allow",
         "Connected Codex.",
         "next     start codex, and choose \"Trust all and continue\"",
         "Try this first",

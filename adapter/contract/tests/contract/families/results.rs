@@ -30,6 +30,7 @@ use nexus_contract::maintenance::{
     CleanedMeeting, Cleanup, HostMaintenance, HostMaintenanceOutput,
 };
 use nexus_contract::receipts::Receipts;
+use nexus_contract::search::{Kind, Search, SearchOutput, ToolHit};
 use nexus_contract::tool::Tool;
 use nexus_contract::{ReadMarks, catalog, validate};
 use serde_json::{Map, Value};
@@ -134,6 +135,7 @@ impl Coverage {
 fn results_match_the_full_and_the_listed_schema() {
     let mut coverage = Coverage::default();
     conversations(&mut coverage);
+    search(&mut coverage);
     mail(&mut coverage);
     chat(&mut coverage);
     team::others(&mut coverage);
@@ -339,4 +341,19 @@ fn chat(coverage: &mut Coverage) {
         note: Some("older ones: latest".into()),
     };
     coverage.fit::<ReadMessages>(vec![bare, full]);
+}
+
+fn search(coverage: &mut Coverage) {
+    let hits = vec![ToolHit {
+        kind: Kind::Decision,
+        id: "dev".into(),
+        message_id: Some(3),
+        title: "dev".into(),
+        snippet: "use REST".into(),
+        author: Some("ada".into()),
+        at: TIME.into(),
+    }];
+    let note = Some("These are partial matches.".into());
+    let full = SearchOutput { hits, more: true, partial: true, indexing: true, note };
+    coverage.fit::<Search>(vec![SearchOutput::default(), full]);
 }
