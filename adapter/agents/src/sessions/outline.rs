@@ -47,6 +47,8 @@ struct Node {
     /// The position of the message's first line.
     at: u64,
     role: Role,
+    /// True if [`Position::Back`] counts the message.
+    is_prompt: bool,
     previous: Option<usize>,
 }
 
@@ -108,14 +110,15 @@ impl Outline {
             let at = self.steps.take().filter(|_| record.role == Role::Assistant).unwrap_or(at);
             let previous = self.path.last().copied();
             self.path.push(self.nodes.len());
-            self.nodes.push(Node { at, role: record.role, previous });
+            let is_prompt = record.role == Role::User && record.position != Position::Uncounted;
+            self.nodes.push(Node { at, role: record.role, is_prompt, previous });
         }
     }
 
     /// Moves the end of the conversation.
     fn go_to(&mut self, position: Position) {
         let last = match position {
-            Position::End => return,
+            Position::End | Position::Uncounted => return,
             Position::Turn { id, after } => {
                 let turn = self.turns.iter().rposition(|(id, _)| *id == after);
                 let next = self.turns.get(turn.map_or(0, |turn| turn + 1));
@@ -125,7 +128,7 @@ impl Outline {
             }
             Position::Back(count) => {
                 let nodes = self.path.iter().rev().filter_map(|node| self.nodes.get(*node));
-                let prompts = nodes.filter(|node| node.role == Role::User);
+                let prompts = nodes.filter(|node| node.is_prompt);
                 let count = usize::try_from(count).unwrap_or(usize::MAX);
                 let Some(first) = prompts.take(count).last() else { return };
                 first.previous

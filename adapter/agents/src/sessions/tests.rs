@@ -5,6 +5,7 @@ mod claude;
 mod codex;
 mod cursor;
 mod damaged;
+mod every_reader;
 mod fields;
 mod lists;
 mod other_homes;

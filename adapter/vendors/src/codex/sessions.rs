@@ -32,6 +32,8 @@ use crate::sessions::{
 
 /// The heading under which Codex's editor extension puts the user's own text.
 const REQUEST: &str = "## My request for Codex:";
+/// The desktop app's heading. A user may type these words too, so they count only after context.
+const SHORT_REQUEST: &str = "## My request:";
 /// Beginnings of the warnings that Codex gives the model in the user's role.
 const WARNINGS: [&str; 2] =
     ["Warning: apply_patch was requested via", "Warning: The maximum number of unified exec"];
@@ -135,6 +137,8 @@ struct Finished<'a> {
     content: Content,
     #[serde(default)]
     command: Value,
+    #[serde(borrow, default)]
+    source: Field<'a>,
     #[serde(default)]
     changes: Value,
     #[serde(borrow, default)]
@@ -181,6 +185,9 @@ fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Opti
                 // These hold only what the user has sent.
                 "UserMessage" => prompt(&item.content.text),
                 "AgentMessage" => message("assistant", &item.content),
+                "CommandExecution" if item.source.text() == "user_shell" => {
+                    shell_command(&steps::command_text(&item.command))
+                }
                 _ => steps::describe_item(&item, &metadata.folder).map(Record::step),
             })
         }
@@ -261,6 +268,10 @@ fn begin(metadata: &mut Metadata, line: &Value) {
 
 fn message(role: &str, content: &Content) -> Option<Record> {
     match role {
+        "user" if content.text.starts_with("<user_shell_command>") => {
+            let (_, rest) = content.text.split_once("<command>")?;
+            shell_command(rest.split_once("\n</command>")?.0)
+        }
         "user" => Some(without_context(&content.text))
             .filter(|text| !is_only_markup(text))
             .and_then(prompt),
@@ -270,8 +281,24 @@ fn message(role: &str, content: &Content) -> Option<Record> {
 }
 
 fn prompt(text: &str) -> Option<Record> {
-    let own = text.split_once(REQUEST).map_or(text, |(_, own)| own);
-    Record::new(Role::User, own.trim().to_owned())
+    let short = || text.split_once(SHORT_REQUEST).filter(|(before, _)| is_app_context(before));
+    let (context, own) = text.split_once(REQUEST).or_else(short).unwrap_or(("", text));
+    Record::new(Role::User, own.trim().to_owned()).or_else(|| {
+        // Files and comments on a diff can be sent without a request.
+        Some(Record { is_poor_title: true, ..Record::new(Role::User, context.trim().to_owned())? })
+    })
+}
+
+/// Returns whether a text has the form of the desktop app's context: elements, then sections with
+/// headings such as `# Files mentioned by the user:`.
+fn is_app_context(text: &str) -> bool {
+    let first = after_elements(text, |_| true).lines().next();
+    first.is_none_or(|line| line.starts_with("# ") && line.ends_with(':'))
+}
+
+/// Returns a command that the user ran with `!`. A rollback counts only prompts.
+fn shell_command(command: &str) -> Option<Record> {
+    Some(Record { position: Position::Uncounted, ..Record::shell_command(command)? })
 }
 
 /// Removes the context that Codex is known to put before, or in place of, the user's words.

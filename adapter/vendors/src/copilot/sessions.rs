@@ -25,6 +25,8 @@ pub(super) const EVENTS: &str = "events.jsonl";
 const PROMPT: &str = "user.message";
 const ANSWER: &str = "assistant.message";
 const TOOL_RESULT: &str = "tool.execution_complete";
+/// The event of a command that the user ran with `!`.
+const USER_TOOL: &str = "tool.user_requested";
 /// The events that end a turn early.
 const BREAKS: [&str; 2] = ["abort", "session.error"];
 
@@ -65,6 +67,10 @@ impl SessionReader for CopilotSessions {
                 prompt(&serde_json::from_slice(line)?).inspect(|_| metadata.is_in_turn = true)
             }
             ANSWER => answer(metadata, &serde_json::from_slice(line)?),
+            USER_TOOL => {
+                let line: Value = serde_json::from_slice(line)?;
+                Record::shell_command(text(&line, "/data/arguments/command"))
+            }
             "session.start" | "session.resume" | "session.context_changed" => {
                 set_context(metadata, &serde_json::from_slice(line)?);
                 None
@@ -78,7 +84,7 @@ impl SessionReader for CopilotSessions {
 
     fn parse_tools(&self, line: &[u8], folder: &str) -> serde_json::Result<ToolLine> {
         let header: Header<'_> = serde_json::from_slice(line)?;
-        if ![PROMPT, ANSWER, TOOL_RESULT].contains(&header.own_kind()) {
+        if ![PROMPT, ANSWER, TOOL_RESULT, USER_TOOL].contains(&header.own_kind()) {
             return Ok(ToolLine::default());
         }
         let line: Value = serde_json::from_slice(line)?;

@@ -83,7 +83,10 @@ impl SessionReader for GeminiSessions {
     fn is_working(&self, contents: &[u8], _session: &str) -> Option<bool> {
         // The results of the last tools are written after the note.
         tail::lines_with(contents, "\"type\"").find_map(|line| match text(&line, "/type") {
-            "user" => (!prompt(&line).is_empty()).then_some(true),
+            "user" => {
+                let words = prompt(&line);
+                (!words.is_empty() && shell_command(&words).is_none()).then_some(true)
+            }
             "gemini" => items(&line, "/toolCalls").is_empty().then_some(true),
             _ => is_break(&line).then_some(false),
         })
@@ -111,8 +114,10 @@ fn parse_line(metadata: &mut Metadata, line: &Value) -> Option<Record> {
     metadata.init_created_at(text(line, "/startTime"));
     match text(line, "/type") {
         "user" => {
-            let record = Record::new(Role::User, prompt(line))?;
-            metadata.is_in_turn = true;
+            let words = prompt(line);
+            let record = shell_command(&words).or_else(|| {
+                Record::new(Role::User, words).inspect(|_| metadata.is_in_turn = true)
+            })?;
             metadata.message_id.clear();
             metadata.turns.add_prompt(text(line, "/id"));
             Some(record)
@@ -137,6 +142,13 @@ fn prompt(line: &Value) -> String {
     // This lacks the contents of mentioned files. After a notice, it repeats an earlier message.
     let typed = parts::text_of(line.get("displayContent"), &INJECTED);
     if typed.is_empty() || sent.is_empty() || sent.starts_with(NOTICE) { sent } else { typed }
+}
+
+/// Returns the command in the message that reports a `!` command to the model.
+fn shell_command(words: &str) -> Option<Record> {
+    let rest = words.strip_prefix("I ran the following shell command:\n```sh\n")?;
+    let (command, _) = rest.split_once("\n```\n\nThis produced the following result:")?;
+    Record::shell_command(&command.replace(r"\`", "`").replace(r"\\", r"\"))
 }
 
 fn answer(metadata: &mut Metadata, line: &Value) -> Option<Record> {

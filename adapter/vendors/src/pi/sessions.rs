@@ -22,6 +22,8 @@ use crate::sessions::{
 
 /// The `customType` of the notices that `extension.js` adds.
 const NOTICE_TYPE: &str = "nexus";
+/// The role of a command that the user ran with `!`.
+const SHELL_ROLE: &str = "bashExecution";
 /// Precedes the exit code at the end of a failed command's output.
 const EXIT_CODE: &str = "Command exited with code ";
 
@@ -47,7 +49,7 @@ impl SessionReader for PiSessions {
         let position = metadata.turns.add(line.id.text(), parent, prompt.is_some());
         if let Some(prompt) = prompt {
             prompt.position = position;
-            metadata.is_in_turn = true;
+            metadata.is_in_turn |= line.message_of(SHELL_ROLE).is_none();
         }
         Ok(record)
     }
@@ -120,6 +122,8 @@ struct Message<'a> {
     role: Field<'a>,
     #[serde(borrow, default)]
     stop_reason: Field<'a>,
+    #[serde(borrow, default)]
+    command: Field<'a>,
     #[serde(default)]
     content: Content,
     #[serde(default)]
@@ -146,6 +150,9 @@ fn record(metadata: &mut Metadata, line: &Line<'_>) -> Option<Record> {
     let words = |content: &Content| content.text.trim().to_owned();
     if let Some(prompt) = line.message_of("user") {
         return Record::new(Role::User, words(&prompt.content));
+    }
+    if let Some(shell) = line.message_of(SHELL_ROLE) {
+        return Record::shell_command(shell.command.text());
     }
     if let Some(answer) = line.message_of("assistant") {
         metadata.is_in_turn = answer.stop_reason.text() == "toolUse";
@@ -248,7 +255,9 @@ mod tests {
         assert_eq!(records[1].steps, ["bash: make"]);
         let [first, notice, again] = [0, 3, 4].map(|at| match records[at].position {
             Position::Turn { id, after } => (id, after),
-            Position::End | Position::Back(_) => panic!("{:?} starts no turn", records[at]),
+            Position::End | Position::Uncounted | Position::Back(_) => {
+                panic!("{:?} starts no turn", records[at])
+            }
         });
         assert_eq!((notice.1, again.1), (first.0, first.0));
         assert_eq!((metadata.folder.as_str(), metadata.user_title.as_str()), ("/shop", "Build"));

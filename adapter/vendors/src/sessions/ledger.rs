@@ -9,6 +9,8 @@ use nexus_contract::usage::Cost;
 
 /// Number of answers kept per file, the newest ones. That is months of uninterrupted work.
 const ANSWERS_MAX: usize = 200_000;
+/// Number of the latest answers that a line can continue. Lines of concurrent answers alternate.
+const CONCURRENT_ANSWERS_MAX: usize = 64;
 
 /// One answer of a model.
 #[derive(Debug, Clone, Copy)]
@@ -48,14 +50,23 @@ impl Ledger {
         (self.turn_at, self.waits_since) = (at, Some(at));
     }
 
-    /// Records an answer. If it spans several lines with one id, the last count wins.
+    /// Records an answer. If it spans several lines with one id, the last count wins. After
+    /// another answer, a line without more output tokens is a repetition, and is ignored.
     pub fn record(&mut self, id: impl Hash, at: u64, usage: Option<Usage>) {
         let mut hasher = DefaultHasher::new();
         id.hash(&mut hasher);
         let key = hasher.finish();
+        let mut recent = self.answers.iter().enumerate().rev().take(CONCURRENT_ANSWERS_MAX);
+        let earlier = recent.find(|(_, it)| it.key == key).map(|(index, it)| (index, it.cost));
+        if let Some((index, known)) = earlier
+            && index + 1 < self.answers.len()
+            && usage.map(|it| it.output_tokens) <= known.usage.map(|it| it.output_tokens)
+        {
+            return;
+        }
         let duration_ms = self.waits_since.replace(at).map(|since| at.saturating_sub(since));
         let mut cost = Cost { usage, sum: None, duration_ms, incomplete: usage.is_none() };
-        if let Some(begun) = self.answers.pop_back_if(|last| last.key == key) {
+        if let Some(begun) = earlier.and_then(|(index, _)| self.answers.remove(index)) {
             cost.add(Cost { duration_ms: begun.cost.duration_ms, ..Cost::default() });
         }
         if self.answers.len() >= ANSWERS_MAX {

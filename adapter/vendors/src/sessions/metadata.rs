@@ -108,6 +108,8 @@ pub struct Record {
 pub enum Position {
     /// The end.
     End,
+    /// The end, for a message of the user that [`Self::Back`] does not count.
+    Uncounted,
     /// The end of an earlier turn.
     Turn {
         /// The turn that the line starts.
@@ -123,6 +125,12 @@ impl Record {
     /// Returns a new message; `None` if the text is empty.
     pub fn new(role: Role, text: String) -> Option<Self> {
         (!text.is_empty()).then(|| Self { role, text, ..Self::empty(Position::End) })
+    }
+
+    /// Returns a shell command that the user ran, as `!COMMAND`; `None` if it is empty.
+    pub(crate) fn shell_command(command: &str) -> Option<Self> {
+        let command = Some(command.trim()).filter(|command| !command.is_empty())?;
+        Some(Self { is_poor_title: true, ..Self::new(Role::User, format!("!{command}"))? })
     }
 
     /// Returns an answer with its tool calls; `None` if it has neither text nor calls.
