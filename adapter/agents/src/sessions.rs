@@ -56,6 +56,7 @@ pub struct Sessions {
     cache: Cache,
     ledgers: Ledgers,
     folders: Mutex<BTreeMap<String, FolderOverride>>,
+    history_only: Mutex<BTreeSet<String>>,
 }
 
 /// The local working directory of a moved session, whose file still records the source machine's.
@@ -120,6 +121,7 @@ impl Sessions {
             homes,
             ledgers: Ledgers::default(),
             folders: Mutex::default(),
+            history_only: Mutex::default(),
         }
     }
 
@@ -135,6 +137,16 @@ impl Sessions {
     /// Restores the results of [`Self::set_folder`], by session id.
     pub fn restore_folders(&self, folders: BTreeMap<String, FolderOverride>) {
         *nexus_rt::lock(&self.folders) = folders;
+    }
+
+    /// Sets the ids of the sessions whose files are here only as the history of a fork. Those
+    /// sessions are not listed, searched, read or resumed.
+    pub fn set_history_only(&self, ids: BTreeSet<String>) {
+        *nexus_rt::lock(&self.history_only) = ids;
+    }
+
+    fn is_history_only(&self, id: &str) -> bool {
+        nexus_rt::lock(&self.history_only).contains(id)
     }
 
     /// Forgets which file holds a session, so that a new copy elsewhere replaces an older one.
@@ -326,13 +338,14 @@ impl Sessions {
         let agents = self.agents().filter(|kind| agent.is_none_or(|only| only == *kind));
         let mut files: Vec<_> =
             agents.flat_map(|agent| segments::current(&self.homes, agent)).collect();
+        files.retain(|file| !self.is_history_only(&file.id));
         // The sort is stable, so ties keep the order of agents and ids.
         files.sort_by_key(|file| Reverse(file.modified));
         files
     }
 
     fn file(&self, agent: AgentKind, id: &str) -> Option<SessionFile> {
-        if !files::is_id(id) {
+        if !files::is_id(id) || self.is_history_only(id) {
             return None;
         }
         if let Some(files) = segments::of_session(&self.homes, agent, id) {

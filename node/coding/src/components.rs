@@ -78,6 +78,7 @@ impl Components {
         let remote_approval = RemoteApproval::new(&peers, &control);
         let arrivals = Arc::new(Arrivals::open(&folder));
         sessions.restore_folders(arrivals.folders());
+        sessions.set_history_only(arrivals.history_only());
         let store = SessionStore::new(context, &sessions);
         let owners = SessionOwners::new(context, &arrivals, &peers, &store);
         let terminals = Terminals::new(context, &sessions, &runs, &store, &owners);

@@ -1,6 +1,6 @@
 //! Records of sessions that have moved here or are in transit, in `arrivals.json`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 
 use nexus_agents::sessions::{FolderOverride, RemotePeriods};
@@ -62,6 +62,11 @@ impl Arrivals {
         self.0.read().remote_periods.clone()
     }
 
+    /// Returns the ids of the sessions whose files are here only as the history of a fork.
+    pub(crate) fn history_only(&self) -> BTreeSet<String> {
+        self.0.read().history_only.clone()
+    }
+
     /// Returns the folders of the sessions that have arrived.
     pub(crate) fn folders(&self) -> BTreeMap<String, FolderOverride> {
         self.0.read().folders.clone()
@@ -81,6 +86,8 @@ pub(crate) struct ArrivalRecords {
     /// The periods spent on other machines, which count that usage themselves; by unprefixed id.
     #[serde(rename = "abroad")]
     pub(crate) remote_periods: RemotePeriods,
+    /// The sessions whose files have arrived only as the history of a fork, by unprefixed id.
+    pub(crate) history_only: BTreeSet<String>,
     /// All recorded sessions, oldest first.
     #[serde(rename = "order")]
     pub(crate) recency: VecDeque<String>,
@@ -93,6 +100,7 @@ impl ArrivalRecords {
         self.recency.push_back(key.to_owned());
         for old in self.recency.drain(..self.recency.len().saturating_sub(ARRIVALS_MAX)) {
             self.in_transit.remove(&old);
+            self.history_only.remove(without_prefix(Some(&old)));
             self.remote_periods.remove(without_prefix(Some(&old)));
             self.folders.remove(without_prefix(Some(&old)));
         }

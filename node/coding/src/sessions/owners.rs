@@ -50,6 +50,18 @@ impl SessionOwners {
 
     /// Returns the reason and the fix if a session is closed to writes on this machine.
     pub(crate) fn closed_reason(&self, agent: AgentKind, session: &str) -> Option<String> {
+        self.closed_by_move(agent, session).or_else(|| {
+            let is_history = self.arrivals.0.read().history_only.contains(session);
+            let own = is_history.then(|| self.peers.own_name())?;
+            Some(format!(
+                "this session is on another machine, and {own} has its files only as the history \
+                 of a fork. To continue it on {own}: nexus move {session} --to {own}"
+            ))
+        })
+    }
+
+    /// Returns the reason and the fix if a session has moved away, or has not arrived yet.
+    pub(crate) fn closed_by_move(&self, agent: AgentKind, session: &str) -> Option<String> {
         let own = self.peers.own_name();
         let why = match self.remote_owner_name(agent, session) {
             // The log names the new owner from the start of a move, and does not record its end.

@@ -92,16 +92,25 @@ impl Installer {
     ) -> Result<Placed, ApiError> {
         let before = self.store.model_responses(agent, id).await?;
         let mut parents_before = Vec::new();
-        for parent in parents {
+        for parent in parents.clone() {
             parents_before.push((self.store.model_responses(agent, &parent).await?, parent));
         }
+        // Close the parents before their files exist, so that a crash leaves no writable copy.
+        let new_parents = self.without_local_files(agent, parents).await?;
+        new_parents.iter().for_each(|parent| self.set_history_only(agent, parent, true));
         let aside = self.context.data.join("coding/set-aside");
         let aside = aside.join(self.context.clock.wall_millis().to_string());
         let sessions = Arc::clone(&self.sessions);
         let place = move || place(&sessions, &aside).map_err(internal_error);
         let place = async { self.context.jobs.blocking("install session", place).await };
         let placed = Box::pin(self.runs.while_released(agent, id, place)).await;
-        let placed = placed.map_err(internal_error).flatten()?;
+        let mut placed = placed.map_err(internal_error).flatten().inspect_err(|_| {
+            new_parents.iter().for_each(|parent| self.set_history_only(agent, parent, false));
+        })?;
+        self.set_history_only(agent, id, false);
+        placed.notes.extend(new_parents.iter().map(|parent| {
+            format!("session {parent} was copied only as this fork's history, and has not moved")
+        }));
         let (key, folder) = (session_key(placed.agent, &placed.session), placed.folder.clone());
         // The responses in the files of a fork's parents were generated on another machine, too.
         for (before, parent) in parents_before {
@@ -125,6 +134,36 @@ impl Installer {
         self.sessions.restore_folders(self.arrivals.folders());
         self.owners.update_closed_marker(agent, &placed.session);
         Ok(placed)
+    }
+
+    /// Returns those of the sessions that have no files in the user's own home.
+    async fn without_local_files(
+        &self,
+        agent: AgentKind,
+        mut ids: BTreeSet<String>,
+    ) -> Result<BTreeSet<String>, ApiError> {
+        if !ids.is_empty() {
+            let files = self.store.read(move |all, _| all.homes().session_files(agent)).await?;
+            ids.retain(|id| files.iter().all(|file| file.id != *id));
+        }
+        Ok(ids)
+    }
+
+    /// Hides and closes a session whose files are only the history of a fork, or undoes that.
+    fn set_history_only(&self, agent: AgentKind, id: &str, is_history: bool) {
+        if self.arrivals.0.read().history_only.contains(id) == is_history {
+            return;
+        }
+        self.arrivals.0.update(|records| {
+            if is_history {
+                records.touch(&session_key(agent, id));
+                records.history_only.insert(id.to_owned());
+            } else {
+                records.history_only.remove(id);
+            }
+            self.sessions.set_history_only(records.history_only.clone());
+        });
+        self.owners.update_closed_marker(agent, id);
     }
 
     /// Refuses a move into a work tree while a session other than `moving` has a turn there.

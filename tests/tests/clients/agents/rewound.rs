@@ -163,6 +163,45 @@ async fn rewound_and_forked_codex_threads_move_with_their_history() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn moving_a_codex_fork_leaves_its_parent_on_the_source() {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let (here, there) = (Home::new(folder.path(), "desk"), Home::new(folder.path(), "sofa"));
+    let model = Model::start(folder.path(), "both", &json!([])).await;
+    let [fence, purple, green, _, _, fork_1, _] = PROMPTS;
+    let mut agent = Agent::codex(clients.codex_with_server(&here, &model, false));
+    let thread = text(&agent.call("thread/start", &json!({}))["thread"]["id"]);
+    agent.turn(&thread, fence);
+    let mistake = agent.turn(&thread, purple);
+    let fork = text(&agent.call("thread/fork", &json!({"threadId": thread}))["thread"]["id"]);
+    agent.turn(&fork, fork_1);
+    agent.call("thread/revert", &json!({"threadId": thread, "beforeTurnId": mistake}));
+    agent.turn(&thread, green);
+    agent.call("thread/shellCommand", &json!({"threadId": thread, "command": "echo walrus"}));
+    agent.until(|line| line["method"] == "turn/completed");
+    agent.finish();
+
+    let nodes = [
+        machine("desk", &clients, &here, &model),
+        machine("sofa", &clients, &there, &model),
+        Node::new("third"),
+    ];
+    let [desk, sofa, _third] = start_voters(nodes).await;
+    for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
+        let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.success();
+    }
+    let moved = desk.nexus(&["move", &fork, "--to", "sofa"]).await.success();
+    assert!(moved.stderr.contains(&thread), "{moved}");
+    assert_eq!(prompts(&sofa, &fork).await, [fence, purple, fork_1]);
+    assert_eq!(prompts(&sofa, &thread).await, [fence, green, "!echo walrus"]);
+
+    // The parent's id is unambiguous, and its own move makes it a session on the target.
+    let _ended = desk.nexus(&["move", &thread, "--to", "sofa"]).await.success();
+    assert_eq!(prompts(&sofa, &thread).await, [fence, green, "!echo walrus"]);
+    let _ended = sofa.nexus(&["move", &thread, "--to", "desk"]).await.success();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn claude_code_sessions_show_typed_words_and_no_rewound_turn() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();

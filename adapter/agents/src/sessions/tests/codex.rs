@@ -114,6 +114,21 @@ fn old_and_new_turn_event_names_set_the_status() {
 }
 
 #[test]
+fn a_history_only_parent_is_read_only_through_its_fork() {
+    let (home, parent) = (Home::new(), lines(&loom()));
+    let base = json!({"history_base": {"thread_id": ID, "end_byte_offset": parent.len()}});
+    let fork = lines(&[codex("session_meta", &base), item("user", "dye it")]);
+    home.write(FILE, parent, 1);
+    home.write(".codex/sessions/rollout-fork.jsonl", fork, 0);
+    assert_eq!(home.ids(), ["rollout-fork", ID]);
+    home.sessions.set_history_only([ID.to_owned()].into());
+    assert_eq!(home.ids(), ["rollout-fork"]);
+    assert!(home.sessions.origin(AgentKind::Codex, ID).is_none());
+    assert_eq!(home.sessions.search("warp", None, 9, now()).len(), 1);
+    assert_eq!(home.read(AgentKind::Codex, "rollout-fork").transcript.len(), 3);
+}
+
+#[test]
 fn context_injected_by_codex_is_hidden() {
     let home = Home::new();
     let editor =

@@ -81,7 +81,7 @@ impl TaskSessions {
     /// Fails while a person is moving the session of `owner` to this machine.
     pub(super) fn check_arrived(&self, owner: Option<&str>) -> Result<(), RepoError> {
         let session = owner.and_then(parse_session_key);
-        let why = session.and_then(|(agent, id)| self.owners.closed_reason(agent, &id));
+        let why = session.and_then(|(agent, id)| self.owners.closed_by_move(agent, &id));
         why.map_or(Ok(()), |why| Err(RepoError::Unavailable(why)))
     }
 
