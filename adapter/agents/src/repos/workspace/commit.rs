@@ -7,7 +7,7 @@ use nexus_git::{Git, GitError, at, files, index, listed, scratch_folder};
 use nexus_ids::CommitId;
 
 use super::Workspace;
-use super::hooks::Hooked;
+use super::hooks::{Hooked, refusal};
 use super::message::Message;
 use super::private_git::Record;
 use crate::executor::Executor;
@@ -136,6 +136,9 @@ impl Workspace {
         let (git, has_identity) = self.private.git_as_owner(&self.owner)?;
         notes.extend((!has_identity).then(|| NO_IDENTITY.to_owned()));
         let git = if self.private.is_isolated() { git } else { self.with_hooks(git)? };
+        let scratch = scratch_folder()?;
+        let trace = scratch.path().join("trace");
+        let git = git.env("GIT_TRACE2_EVENT", &trace);
         let commit = ["commit", "--quiet", "--allow-empty", "--cleanup=whitespace", "--file=-"];
         let result = match git.try_run(&commit, message.as_bytes(), u64::MAX) {
             Err(error @ GitError::TimedOut { .. }) => {
@@ -146,7 +149,7 @@ impl Workspace {
         match result.code {
             Some(0) => Ok(None),
             // git's own failures have the code 128.
-            Some(1) => Ok(Some(format!("a commit hook refused the commit:\n{}", result.errors))),
+            Some(1) => Ok(Some(refusal(&trace, &result.errors))),
             _ => Err(GitError::Failed { command: "commit".to_owned(), stderr: result.errors }),
         }
     }

@@ -11,6 +11,7 @@ use std::{fs, io};
 
 use nexus_git::{GitError, at, capture, files};
 use nexus_ids::CommitId;
+use serde::Deserialize;
 
 use super::Workspace;
 use super::agent_git::AgentGit;
@@ -30,6 +31,8 @@ const DEPTH_MAX: usize = 4;
 const NO_GIT: i32 = 3;
 /// The size limit of its output, which is one commit id.
 const OUTPUT_BYTES_MAX: u64 = 1_024;
+/// The size limit of git's trace, which also has the git commands that hooks run.
+const TRACE_BYTES_MAX: u64 = 16 << 20;
 
 /// Commits standard input as the message, in the git directory `$1` and with the hooks in `$2`.
 const SCRIPT: &str = r#"
@@ -40,6 +43,7 @@ PATH="$PATH:$PWD/.venv/bin"
 if ! git var GIT_COMMITTER_IDENT >/dev/null 2>&1; then
     git config user.name nexus && git config user.email nexus@localhost
 fi
+export GIT_TRACE2_EVENT="$1/trace"
 git -c core.hooksPath="$2" commit --quiet --allow-empty --cleanup=whitespace --file=- >&2 &&
     git rev-parse HEAD
 "#;
@@ -69,7 +73,7 @@ impl Workspace {
             Some((owners, run_folder)) => copy_hooks(&owners, &run_folder).map_err(at(&owners))?,
             None => configured,
         };
-        match self.commit_in(instance, &hooks, &message)? {
+        match self.commit_in(instance, scratch.path(), &hooks, &message)? {
             Ok(commit) => self.adopt(scratch.path(), &commit, parent),
             Err(why) => Ok(Hooked::Refused(why)),
         }
@@ -92,6 +96,7 @@ impl Workspace {
     fn commit_in(
         &self,
         instance: Started,
+        scratch: &Path,
         hooks: &Path,
         message: &str,
     ) -> Result<Result<CommitId, String>, GitError> {
@@ -115,7 +120,7 @@ impl Workspace {
         match result.code {
             Some(0) => Ok(Ok(String::from_utf8_lossy(&result.output).trim().into())),
             Some(NO_GIT) => Err(self.refused("commit hooks need git: add it to the image")),
-            _ => Ok(Err(format!("a commit hook refused the commit:\n{}", result.errors))),
+            _ => Ok(Err(refusal(&scratch.join(".git/trace"), &result.errors))),
         }
     }
 
@@ -139,6 +144,45 @@ impl Workspace {
         let text = self.replica.git().text(&["cat-file", "commit", commit])?;
         Ok(Hooked::Passed(text.split_once("\n\n").unwrap_or_default().1.to_owned()))
     }
+}
+
+/// Describes a refused commit. git names the hook and its exit code only in its trace, the file
+/// of `GIT_TRACE2_EVENT`.
+pub(super) fn refusal(trace: &Path, output: &str) -> String {
+    let failed = files::read(trace, TRACE_BYTES_MAX).and_then(|trace| failed_hook(&trace));
+    let start = match failed {
+        Some((name, code)) => format!("the {name} hook refused the commit with exit code {code}"),
+        None => "a commit hook refused the commit".to_owned(),
+    };
+    if output.is_empty() {
+        format!("{start}, and printed nothing")
+    } else {
+        format!("{start}:\n{output}")
+    }
+}
+
+/// Returns the name and the exit code of the first hook that failed in a trace.
+fn failed_hook(trace: &[u8]) -> Option<(&'static str, i32)> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Line {
+        event: String,
+        /// The git process that wrote the line.
+        sid: String,
+        hook_name: String,
+        code: i32,
+    }
+    let lines = trace.split(|byte| *byte == b'\n');
+    let mut lines = lines.filter_map(|line| serde_json::from_slice::<Line>(line).ok());
+    let (commit, mut running) = (lines.next()?.sid, None);
+    for line in lines.filter(|line| line.sid == commit) {
+        match (line.event.as_str(), running) {
+            ("child_start", _) => running = HOOKS.into_iter().find(|name| *name == line.hook_name),
+            ("child_exit", Some(name)) if line.code != 0 => return Some((name, line.code)),
+            _ => {}
+        }
+    }
+    None
 }
 
 /// Copies the owner's hooks into a container's read-only folder, and returns their path there.

@@ -74,6 +74,19 @@ fn the_owners_hooks_can_refuse_and_change_a_commit() {
 }
 
 #[test]
+fn a_silent_hook_is_named_with_its_exit_code() {
+    let shop = Shop::new();
+    script(&shop.clone.join(".git/hooks/pre-commit"), "git -c alias.x='!false' x || true");
+    script(&shop.clone.join(".git/hooks/commit-msg"), "exit 7");
+    let workspace = shop.create(&shop.base);
+    write(&workspace.folder().join("a"), "a");
+    assert_eq!(
+        refusal(&workspace, &shop.base, &shop.base),
+        "the commit-msg hook refused the commit with exit code 7, and printed nothing"
+    );
+}
+
+#[test]
 fn the_owners_filters_run_with_the_owners_keys() {
     let shop = Shop::new();
     write(&shop.clone.join(".git/git-crypt/keys/default"), "n-za-m");
