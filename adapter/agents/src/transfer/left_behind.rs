@@ -27,7 +27,8 @@ pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {
     note("edits and commits inside submodules", listed(changed));
     note("submodules, which `git submodule update --init` fetches", listed(clean));
     let stashes = git.line(&["rev-list", "--walk-reflogs", "--count", "refs/stash", "--"])?;
-    note("the stash", stashes.map(|count| format!("{count} entries")));
+    let entries = if stashes.as_deref() == Some("1") { "entry" } else { "entries" };
+    note("the stash", stashes.map(|count| format!("{count} {entries}")));
     for (what, prefix) in [
         ("other branches", "refs/heads/"),
         ("tags", "refs/tags/"),

@@ -51,7 +51,9 @@ fn a_move_names_what_stays_and_what_changes() {
     sh(&here, "git checkout -b cart; git tag v1; echo a > old; git stash; mkdir target");
     sh(&here, "echo a > target/a; git update-index --assume-unchanged old; echo b > old");
     let left = machines.pack(&here, &[]).left_out.join("\n");
-    for part in ["stash: 1", "branches: main", "tags: v1", "ignores: target/", "worktree: old"] {
+    for part in
+        ["stash: 1 entry", "branches: main", "tags: v1", "ignores: target/", "worktree: old"]
+    {
         assert!(left.contains(part), "{part}: {left}");
     }
     let notes = machines.place(None).unwrap().notes.join("\n");
