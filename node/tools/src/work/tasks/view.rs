@@ -143,7 +143,8 @@ fn describe_landing(stage: Stage, code: &Code) -> String {
     let (Some(target), Some(branch)) = (&code.target, &code.branch) else { return String::new() };
     if stage == Stage::Merging {
         let commit = short_commit(code.commit.as_deref().unwrap_or_default());
-        format!(" Commit {commit} lands if it merges with {target} and passes the check.")
+        let check = if code.check.is_some() { " and passes the check" } else { "" };
+        format!(" Commit {commit} lands if it merges with {target}{check}.")
     } else if stage != Stage::Done {
         String::new()
     } else if let Some(head) = &code.landed {
@@ -315,5 +316,18 @@ fn step_label(kind: StepKind) -> &'static str {
         StepKind::Landed => "landed",
         StepKind::Rescued => "rescued",
         StepKind::Reviewed => "reviewed",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn approval_of_an_unchecked_commit_promises_no_check() {
+        let [target, branch, commit] = ["main", "task/1", "bb"].map(|it| Some(it.to_owned()));
+        let code = Code { target, branch, commit, ..Code::default() };
+        let text = describe_landing(Stage::Merging, &code);
+        assert_eq!(text, " Commit bb lands if it merges with main.");
     }
 }
