@@ -116,7 +116,7 @@ impl Policy for OfferTasks {
     ) -> Result<(), TaskError> {
         let steps = &self.steps;
         let tokens = self.agents.tokens_used(attempt, &run).await;
-        let changes = steps.run(attempt, || self.commit(attempt, &prepared, tokens)).await?;
+        let changes = steps.run(attempt, || self.commit(attempt, &prepared, &run, tokens)).await?;
         if let Some(repo) = &prepared.repo {
             let submit = || self.submit(attempt, repo, &prepared, &run, &changes);
             let result = steps.run(attempt, submit).await;
@@ -316,6 +316,7 @@ impl OfferTasks {
         &self,
         attempt: &Attempt,
         prepared: &Prepared,
+        run: &Run,
         tokens: Option<u64>,
     ) -> Result<WorktreeChanges, TaskError> {
         let (jobs, assignment) = (&self.context.jobs, &attempt.assignment);
@@ -328,6 +329,7 @@ impl OfferTasks {
                 "cannot commit during the unfinished {operation} in {}: finish or abort it",
                 prepared.folder.display()
             );
+            let why = prompt::refusal_with_answer(&why, &run.output);
             if prepared.repo.is_none() {
                 // Without a repository, the log cannot count the tries.
                 return Err(TaskError::Permanent(why));

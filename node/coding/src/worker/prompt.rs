@@ -33,6 +33,9 @@ pub(crate) const COMMIT_MESSAGE: &str = "Commit message:";
 /// Maximum characters of one of the worker's paragraphs, and of all of them.
 const PARAGRAPH_CHARS_MAX: usize = 4_000;
 const PARAGRAPHS_CHARS_MAX: usize = 16_000;
+/// Maximum characters of each part of a refusal. Both together fit into a step of the history.
+const REFUSAL_CHARS_MAX: usize = 6_000;
+const QUOTED_ANSWER_CHARS_MAX: usize = 1_500;
 const OMISSION: &str = "\n[part of this text is left out]\n";
 
 /// Builds a prompt from the profile's instructions, the task's brief and the worker's paragraphs,
@@ -109,6 +112,14 @@ pub(crate) fn unanswered(request: &AskCall) -> String {
     format!("{text}\nOutcome: question")
 }
 
+/// Adds the agent's answer to the reason for a refused commit. The answer may be a question, and
+/// only a submission would record it otherwise.
+pub(crate) fn refusal_with_answer(why: &str, answer: &str) -> String {
+    let why = shortened(why, REFUSAL_CHARS_MAX);
+    let answer = shortened(answer.trim(), QUOTED_ANSWER_CHARS_MAX);
+    if answer.is_empty() { why } else { format!("{why}\n\nThe agent's last answer: {answer}") }
+}
+
 /// Returns the opening of a prompt. Its first line becomes the session's title.
 fn heading(task: TaskId, title: &str, epoch: Epoch) -> String {
     format!("Task {task}: {title}\nAttempt {epoch}")
@@ -166,6 +177,15 @@ mod tests {
     fn commit_message_in_a_code_block_keeps_its_body() {
         let answer = "**Commit message:**\n```text\nAdd a cart\n\nIt sums.\n```\nDone.";
         assert_eq!(commit_message(answer), Some("Add a cart\n\nIt sums."));
+    }
+
+    #[test]
+    fn refusal_keeps_the_question_at_the_end_of_a_long_answer() {
+        let long = "ü".repeat(30_000);
+        let text = refusal_with_answer(&long, &format!("{long} Which price is right?\n"));
+        assert!(text.ends_with("Which price is right?"));
+        assert!(text.chars().count() <= nexus_domain::limits::team::OUTPUT_CHARS_MAX);
+        assert_eq!(refusal_with_answer("unfinished", " \n"), "unfinished");
     }
 
     #[test]

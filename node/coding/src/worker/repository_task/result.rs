@@ -59,6 +59,7 @@ impl RepositoryTasks {
         let commit = match steps.run(attempt, || self.commit(attempt, repo, answer)).await? {
             Committed::Done { base, commit, notes } => Commit { base, id: commit, notes },
             Committed::Refused(why) => {
+                let why = prompt::refusal_with_answer(&why, answer);
                 let (tokens, report) =
                     (self.tokens_used(attempt).await, Report::NotCommitted { why });
                 return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
