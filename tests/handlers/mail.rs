@@ -20,6 +20,25 @@ async fn every_tool_of_mail_works_from_every_role() {
     assert!(seen.iter().all(|one| *one == seen[0]), "{seen:#?}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn receipt_names_the_first_plain_message_back() {
+    let node = Node::bootstrap("sole").await;
+    let (a, b, c) = (codex("a"), codex("b"), codex("c"));
+    register(&node, &a, "a").await;
+    let send = async |by: &Caller, to: &str| {
+        text(&call(&node, by, "send", json!({"to": to, "text": "hi"})).await["messageId"])
+    };
+    send(&b, "a").await;
+    let (other, question) = (send(&a, "codex:b").await, send(&a, "codex:b").await);
+    send(&c, "a").await;
+    call(&node, &b, "reply", json!({"messageId": other, "text": "hi"})).await;
+    call(&node, &b, "broadcast", json!({"text": "hi"})).await;
+    let first = send(&b, "a").await;
+    send(&b, "a").await;
+    let found = call(&node, &a, "receipts", json!({"messageId": question})).await;
+    assert_eq!(found["receipts"][0]["followedBy"], json!(first), "{found}");
+}
+
 /// Two conversations on two nodes write to each other; returns what was seen, without what differs
 /// from one pair to the next.
 async fn exchange(here: &Node, there: &Node, all: &[Node]) -> Vec<Value> {

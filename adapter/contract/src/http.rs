@@ -277,6 +277,10 @@ pub struct ReceiptView {
     pub reply_to: Option<String>,
     /// The first message that answers it, if any.
     pub answered_by: Option<String>,
+    /// The first message that the recipient sent back with `send` instead of `reply`. Set only if a
+    /// single receipt was requested by its id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub followed_by: Option<String>,
     /// The reason why the message was not sent, or is still queued.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,

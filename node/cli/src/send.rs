@@ -1,11 +1,17 @@
 //! `nexus send`: sends a direct message to an agent or a person.
 
+mod wait;
+
 use std::io::{IsTerminal as _, Read as _};
+use std::time::Duration;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::mail::{Receipt, Reply, ReplyInput, Send, SendInput, SentOutput};
+use nexus_node_config::value;
 use nexus_node_format::names::shown_name;
 use nexus_rt::boxed;
+use serde_json::json;
+use wait::Wait;
 
 use crate::out::Out;
 use crate::person::PersonArgs;
@@ -17,7 +23,7 @@ nexus send [OPTIONS] <TO> [MESSAGE]...
 
 const AFTER_HELP: &str = "\
 Examples:
-  nexus send codex@shop \"are the tests green?\"
+  nexus send codex@shop \"are the tests green?\" --wait
   nexus send anna \"the release is out\" --no-answer
   nexus send --answer dm-000000000012 \"yes, since this morning\"
   git diff | nexus send claude@shop
@@ -37,6 +43,13 @@ pub struct SendArgs {
     /// Tell the recipient that no reply is needed
     #[arg(long)]
     no_answer: bool,
+    /// Wait for the reply, and print it
+    #[arg(long, conflicts_with = "no_answer")]
+    wait: bool,
+    /// Stop waiting after this time
+    #[arg(long, value_name = "DURATION", value_parser = value::seconds)]
+    #[arg(default_value = "10m", requires = "wait")]
+    timeout: u64,
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
@@ -46,17 +59,17 @@ pub struct SendArgs {
     pub json: bool,
 }
 
-/// Sends the message.
+/// Sends the message, and with `--wait` prints the reply.
 ///
 /// # Errors
-/// If the node is unreachable or refuses the request.
+/// If the node is unreachable or refuses the request, or the wait times out.
 #[boxed]
 pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
     let expects_reply = !args.no_answer;
     let mut words = args.words.into_iter();
-    let (sent, result) = if let Some(message_id) = args.answer {
+    let (sent, mut result) = if let Some(message_id) = args.answer {
         let text = text(words.collect())?;
-        let input = ReplyInput { message_id, text, expects_reply: false, wake: true };
+        let input = ReplyInput { message_id, text, expects_reply: args.wait, wake: true };
         args.person.call::<Reply>(&args.local, &input).await?
     } else {
         let to = words.next().unwrap_or_default();
@@ -64,6 +77,15 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
         let input = SendInput { to, text, notify_when_idle: false, expects_reply, wake: true };
         args.person.call::<Send>(&args.local, &input).await?
     };
+    if args.wait {
+        let wait = Wait::new(&args.person, &args.local, &sent);
+        let reply = wait.reply(Duration::from_secs(args.timeout), out).await?;
+        if !out.is_json() {
+            reply.text.lines().for_each(|line| out.line(line));
+            return Ok(Exit::Done);
+        }
+        result.insert("reply".to_owned(), json!(reply));
+    }
     if out.is_json() {
         out.value(&result);
         return Ok(Exit::Done);

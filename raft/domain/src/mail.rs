@@ -407,6 +407,31 @@ pub fn receipt(state: &dyn Read, sender: &str, id: u64) -> Result<Option<Receipt
     }))
 }
 
+/// Returns the id of the first message that a receipt's recipient sent back afterwards, other than
+/// a reply or a broadcast. Only the sender's newest 4,096 received messages are searched.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn followed_by(
+    state: &dyn Read,
+    sender: &str,
+    receipt: &Receipt,
+) -> Result<Option<u64>, Fault> {
+    let range = tables::ENVELOPES.prefix_range::<String>(sender);
+    let rows = tables::ENVELOPES.rows(state, range, Direction::Reverse);
+    let mut first = None;
+    for row in rows.take(limits::TAKE_SCAN_ROWS_MAX) {
+        let (_, Envelope { id, from, reply_to, broadcast, .. }) = row?;
+        if id <= receipt.id {
+            break;
+        }
+        if from == receipt.to && reply_to.is_none() && broadcast.is_none() {
+            first = Some(id);
+        }
+    }
+    Ok(first)
+}
+
 /// Returns the receipts of a conversation's own messages, newest first: at most `limit` and 200,
 /// and with `before` only those of earlier messages.
 ///

@@ -14,6 +14,7 @@ mod repo_speed;
 mod repos;
 mod restarts;
 mod search_speed;
+mod send_wait;
 mod status;
 mod team;
 mod tokens;

@@ -88,17 +88,21 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     };
     let message = if sent_as.is_some() { sent_as } else { parse_id("message", query)? };
     let before = parse_id("before", query)?;
-    let find = |view: &View<'_>| -> Result<Vec<mail::Receipt>, Fault> {
+    let find = |view: &View<'_>| -> Result<Vec<ReceiptView>, Fault> {
         let mut found: Vec<mail::Receipt> = Vec::new();
         for sender in &senders {
-            match message {
-                Some(message) => found.extend(mail::receipt(view, sender, message)?),
-                None => found.extend(mail::sent(view, sender, before, limit)?),
+            let Some(message) = message else {
+                found.extend(mail::sent(view, sender, before, limit)?);
+                found.sort_by_key(|receipt| Reverse(receipt.id));
+                found.truncate(limit);
+                continue;
+            };
+            if let Some(receipt) = mail::receipt(view, sender, message)? {
+                let followed_by = mail::followed_by(view, sender, &receipt)?.map(message_id);
+                return Ok(vec![ReceiptView { followed_by, ..receipt_view(&receipt) }]);
             }
-            found.sort_by_key(|receipt| Reverse(receipt.id));
-            found.truncate(limit);
         }
-        Ok(found)
+        Ok(found.iter().map(receipt_view).collect())
     };
     let fresh = context.read(find).await?;
     let marks = context.marks(call, &fresh);
@@ -112,8 +116,7 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     let unsent = queued
         .iter()
         .filter(|message| is_first_page && !matches!(message.end, Some(End::Sent { .. })));
-    let sent = fresh.value.iter().map(receipt_view);
-    let receipts = unsent.map(queued_view).chain(sent).take(limit).collect();
+    let receipts = unsent.map(queued_view).chain(fresh.value).take(limit).collect();
     marks.stamp(&ReceiptList { receipts })
 }
 
@@ -140,6 +143,7 @@ fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {
         unread: receipt.unread,
         reply_to: receipt.reply_to.map(message_id),
         answered_by: receipt.answered_by.map(message_id),
+        followed_by: None,
         note: None,
     }
 }
@@ -183,6 +187,7 @@ pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
             }
         },
         answered_by: None,
+        followed_by: None,
         note: Some(note),
     }
 }

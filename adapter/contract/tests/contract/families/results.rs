@@ -230,6 +230,7 @@ fn mail(coverage: &mut Coverage) {
         unread: false,
         reply_to: None,
         answered_by: Some("13".into()),
+        followed_by: Some("14".into()),
         note: None,
     };
     let unread = ReceiptView { unread: true, reply_to: Some("7".into()), ..receipt.clone() };

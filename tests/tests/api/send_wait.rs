@@ -1,0 +1,79 @@
+//! `nexus send --wait`.
+
+use nexus_tests::api::mail::register;
+use nexus_tests::api::{call, codex, texts};
+use nexus_tests::command::Running;
+use nexus_tests::process::{Node, TIMEOUT, three_voters};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+const ASK: [&str; 6] = ["send", "shop", "green?", "--wait", "--as", "anna"];
+
+/// Asks the agent, and returns the command once it has printed this reason for waiting.
+async fn ask(node: &Node, flags: &[&str], reason: &str) -> Running {
+    let running = Running::start(node.command(&[ASK.as_slice(), flags].concat()));
+    wait::until(reason, TIMEOUT, async || {
+        let notes = running.stderr();
+        if notes.contains(reason) { Ok(()) } else { Err(notes) }
+    })
+    .await;
+    running
+}
+
+/// Waits until the agent can read the question, and replies to it.
+async fn reply(node: &Node, text: &str) {
+    let agent = codex("shop");
+    let id: Value = wait::until("the question", TIMEOUT, async || {
+        let read = node.http().call_as(&agent, "read", json!({}), None).await;
+        let read = read.map_err(|error| error.to_string())?;
+        read["messages"][0].get("messageId").cloned().ok_or_else(|| read.to_string())
+    })
+    .await;
+    call(node, &agent, "reply", json!({"messageId": id, "text": text})).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wait_prints_a_reply_or_a_plain_message_and_leaves_mail_unread() {
+    let node = Node::bootstrap("desk").await;
+    register(&node, &codex("shop"), "shop").await;
+    let to_anna = |text: &str| json!({"to": "anna", "text": text});
+
+    let running = ask(&node, &[], "Waiting for shop: the agent is idle").await;
+    call(&node, &codex("other"), "send", to_anna("unrelated")).await;
+    reply(&node, "yes\nall").await;
+    assert_eq!(running.wait(TIMEOUT).await.success().stdout, "yes\nall\n");
+
+    let running = ask(&node, &["--json"], "Waiting for shop").await;
+    call(&node, &codex("shop"), "send", to_anna("still")).await;
+    let result = running.wait(TIMEOUT).await.success().json();
+    assert_eq!(result["reply"]["text"], "still", "{result}");
+
+    let inbox = node.nexus(&["inbox", "--as", "anna", "--json"]).await.json();
+    assert_eq!(texts(&inbox), ["unrelated", "yes\nall", "still"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wait_fails_after_its_timeout_and_refuses_invalid_flags() {
+    let node = Node::bootstrap("desk").await;
+    register(&node, &codex("shop"), "shop").await;
+    for (flag, code, error) in [
+        ("--timeout=1s", 1, "no reply from shop within 1s: the agent is idle"),
+        ("--timeout=soon", 2, "soon"),
+        ("--no-answer", 2, "--no-answer"),
+    ] {
+        let output = node.nexus(&[ASK.as_slice(), [flag].as_slice()].concat()).await;
+        assert!(output.code() == code && output.stderr.contains(error), "{output}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wait_survives_a_queued_message_and_a_new_leader() {
+    let [mut leader, desk, mut lap] = three_voters(["leader", "desk", "lap"]).await;
+    register(&desk, &codex("shop"), "shop").await;
+    leader.kill();
+    lap.kill();
+    let running = ask(&desk, &[], "the message is queued").await;
+    lap.start(&[]).await;
+    reply(&desk, "yes").await;
+    assert_eq!(running.wait(TIMEOUT).await.success().stdout, "yes\n");
+}
