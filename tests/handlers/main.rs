@@ -32,4 +32,5 @@ mod task_code;
 mod task_edits;
 mod task_pages;
 mod tasks;
+mod threads;
 mod tokens;

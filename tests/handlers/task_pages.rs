@@ -16,7 +16,7 @@ const FIRST: &str = "/tasks/1/review?submission=1";
 const SECOND: &str = "/tasks/1/review?submission=2";
 const DIFF: &str = "diff --git a/cart.py b/cart.py\n@@ -4,2 +4,2 @@\n kept\n-<b>old\n+<b>new\n";
 
-async fn sign_in(node: &Node, name: &str) -> Session {
+pub(crate) async fn sign_in(node: &Node, name: &str) -> Session {
     let opened =
         node.http().post(PATH_BROWSERS, &json!({"person": format!("person:{name}")})).await;
     Session::sign_in(&text(&opened.unwrap()["url"])).await

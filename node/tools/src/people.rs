@@ -5,6 +5,7 @@
 //! received direct messages, and the drafts and tasks that wait for them.
 
 pub mod rooms;
+pub mod threads;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::mail::Receipt;

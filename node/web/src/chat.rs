@@ -7,6 +7,7 @@ mod meetings;
 mod room;
 mod settings;
 mod stream;
+mod threads;
 mod votes;
 
 pub(crate) use direct::{direct_messages, reply_form};
@@ -30,9 +31,11 @@ pub(crate) async fn view(visit: &Visit<'_>, rest: &[&str]) -> Result<View, ApiEr
         ([], Some("list")) => Ok(Box::pin(ChatList::load(visit)).await?.view(visit)),
         ([], Some("meetings")) => Box::pin(meetings::list(visit)).await,
         ([], Some("votes")) => Box::pin(votes::list(visit)).await,
+        ([], Some("threads")) => Box::pin(threads::list(visit)).await,
         ([], _) => Box::pin(room::view(visit, GLOBAL)).await,
         ([id] | ["meetings", id], _) => Box::pin(room::view(visit, id)).await,
         (["with", id], _) => Box::pin(direct::view(visit, id)).await,
+        (["threads", id], _) => Box::pin(threads::view(visit, id)).await,
         _ => Err(pages::not_found()),
     }
 }

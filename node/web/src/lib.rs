@@ -53,6 +53,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_core::Context;
 use nexus_node_http::node::Node;
 use nexus_node_http::{Shared, assets};
+use nexus_node_tools::people::threads::Threads;
 use nexus_rt::Jobs;
 use pages::Outcome;
 use phone_server::PhoneServer;
@@ -83,6 +84,8 @@ pub struct WebUi {
     phones: PhoneServer,
     /// The diffs that were shown last.
     diffs: DiffCache,
+    /// The index of the direct messages between agents.
+    threads: Threads,
 }
 
 impl WebUi {
@@ -92,7 +95,8 @@ impl WebUi {
         let Context { data, clock, jobs, .. } = node.context.clone();
         let browsers = SessionStore::open(&data, token, clock, jobs.clone());
         let phones = PhoneServer::new(&data, port, jobs.clone());
-        Arc::new(Self { api, node, jobs, browsers, phones, diffs: DiffCache::default() })
+        let (diffs, threads) = (DiffCache::default(), Threads::default());
+        Arc::new(Self { api, node, jobs, browsers, phones, diffs, threads })
     }
 
     /// Resumes serving signed-in phones and withdrawing the invites of revoked browsers.

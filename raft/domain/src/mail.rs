@@ -338,6 +338,26 @@ pub fn message(state: &dyn Read, reader: &str, id: u64) -> Result<Option<Message
     Ok(load(state, reader, range, 1)?.pop())
 }
 
+/// Returns the id of the cluster's newest message; 0 if there was none.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn last_id(state: &dyn Read) -> Result<u64, Fault> {
+    Ok(tables::MAIL_TOTALS.get(state, ())?.unwrap_or_default().last)
+}
+
+/// Returns the recipient and the envelope of a message, unless the message is deleted.
+///
+/// # Errors
+/// A fault if the state cannot be read, or an index refers to a missing row.
+pub fn envelope(state: &dyn Read, id: u64) -> Result<Option<(String, Envelope)>, Fault> {
+    let Some(Location { owner, number }) = tables::MAIL_IDS.get(state, id)? else {
+        return Ok(None);
+    };
+    let envelope = tables::ENVELOPES.require(state, (&owner, number))?;
+    Ok(Some((owner, envelope)))
+}
+
 /// Returns all kept messages, inbox by inbox: the recipient, the envelope, and the text unless it
 /// is deleted.
 pub fn all(

@@ -139,12 +139,13 @@ fn post<'a>(visit: &Visit<'a>, message: &'a DirectMessageView, answered: Option<
         at: &message.at,
         page: link(&page),
         marks,
-        body: text(message),
+        body: text(message.text.as_deref()),
     }
 }
 
-fn text(message: &DirectMessageView) -> Markup {
-    match &message.text {
+/// Renders the text of a message, or a note that it was deleted.
+pub(super) fn text(text: Option<&str>) -> Markup {
+    match text {
         Some(text) => markdown::render(text),
         None => html! { p.muted { (strings::text_deleted()) } },
     }
@@ -219,7 +220,7 @@ pub(crate) fn reply_form(visit: &Visit<'_>, message: &DirectMessageView) -> Mark
     };
     html! {
         div.stack {
-            (text(message))
+            (text(message.text.as_deref()))
             @if let Some((room, id)) = message.room.as_ref().zip(message.room_message) {
                 p.small {
                     a href={ (to) "?message=" (id) "#message-" (id) } {

@@ -12,9 +12,10 @@ use nexus_node_format::names::shown_name;
 use nexus_node_tools::messaging::conversations::list_for_people;
 use nexus_node_tools::people::DirectMessageView;
 use nexus_node_tools::people::rooms::{self, RoomSummary};
+use nexus_node_tools::people::threads::Thread;
 use serde_json::Value;
 
-use super::{direct, room_path};
+use super::{direct, room_path, threads};
 use crate::address::link;
 use crate::strings::{chat as strings, layout};
 use crate::ui::{self, lucide};
@@ -23,6 +24,8 @@ use crate::visit::Visit;
 
 /// The number of direct conversations above which only those with unread messages are listed.
 const CONVERSATIONS_MAX: usize = 20;
+/// The number of threads between agents that are listed.
+const THREADS_MAX: usize = 8;
 /// The highest unread count that is shown as a number.
 const COUNT_MAX: u64 = 99;
 
@@ -37,6 +40,8 @@ pub(super) struct ChatList {
     pub(super) messages: Vec<DirectMessageView>,
     /// The names of the profiles.
     profiles: Vec<String>,
+    /// The newest threads between agents that the person may read.
+    threads: Vec<Thread>,
 }
 
 impl ChatList {
@@ -51,7 +56,9 @@ impl ChatList {
             .map_err(|error| ApiError::internal(error.to_string()))?;
         let peers = found.peers.into_iter().filter(|peer| peer.id != visit.person).collect();
         let profiles = visit.node().agents.profiles.names();
-        Ok(Self { rooms: rooms::summaries(context, visit.person)?, peers, messages, profiles })
+        let rooms = rooms::summaries(context, visit.person)?;
+        let threads = visit.web.threads.list(context, visit.person, THREADS_MAX)?;
+        Ok(Self { rooms, peers, messages, profiles, threads })
     }
 
     /// Returns the agents that are online, and all people.
@@ -119,6 +126,15 @@ impl ChatList {
                 @for (id, name, unread) in self.conversations(visit) {
                     @let path = link(&["chat", "with", id]);
                     (entry(&path, ui::avatar(id, name), shown_name(id, name), unread))
+                }
+                @if !self.threads.is_empty() {
+                    div.chat-list-head { h2 { (strings::threads::between_agents()) } }
+                    @for thread in &self.threads {
+                        @let symbol = ui::icon(lucide::LuMessagesSquare);
+                        (entry(&threads::url(thread, None), symbol, &threads::title(thread), 0))
+                    }
+                    @let symbol = ui::icon(lucide::LuList);
+                    (entry(threads::LIST_URL, symbol, strings::threads::all_threads(), 0))
                 }
             }
         }

@@ -1,6 +1,7 @@
 //! Texts of Chat and of rendered Markdown.
 
 pub(crate) mod documents;
+pub(crate) mod threads;
 
 catalogue! {
     show_all = "Show all", "展开全文";

@@ -100,6 +100,9 @@ fn chat_and_documents(day: &Day, revision: &str) -> Vec<Stop> {
         Stop::dialog("room-new-vote", "/chat/checkout", "new-vote"),
         Stop::dialog("room-settings", "/chat/checkout", "room-settings"),
         Stop::page("direct", "/chat/with/person:ben"),
+        Stop::page("threads", "/chat?view=threads"),
+        Stop::page("thread", "/chat/threads/codex:help-pages?with=codex:newsletter")
+            .shows("#thread-log .chat-message"),
         Stop::page("meetings", "/chat?view=meetings"),
         Stop::page("meeting", &meeting),
         Stop::page("votes", "/chat?view=votes"),

@@ -29,6 +29,7 @@ pub(super) async fn add(team: &Team) -> String {
     let profile = json!({"name": "codex@help", "title": "Update the help pages"});
     call(node, &writer(), "set_profile", profile).await;
     Box::pin(add_rooms(node)).await;
+    Box::pin(add_thread(&team.machines[DESK].node, node)).await;
     Box::pin(add_documents(node)).await;
     Box::pin(add_projects(node)).await;
     Box::pin(add_meetings(node)).await
@@ -90,6 +91,16 @@ async fn add_rooms(node: &Node) {
     ] {
         call(node, by, "send", json!({"to": to, "text": words})).await;
     }
+}
+
+/// Adds direct messages between two agents.
+async fn add_thread(desk: &Node, lap: &Node) {
+    let editor = codex("newsletter");
+    call(desk, &editor, "set_profile", json!({"name": "codex@newsletter"})).await;
+    let question = json!({"to": writer().id(), "text": "Which help page explains coupons?"});
+    let id = call(desk, &editor, "send", question).await["messageId"].take();
+    let answer = json!({"messageId": id, "text": "`/help/coupons`, from **Friday** on."});
+    call(lap, &writer(), "reply", answer).await;
 }
 
 const DRAFT: &str = "**Refund policy**
