@@ -245,3 +245,18 @@ async fn hooks_have_a_separate_rate_limit() {
     let codex = Caller::Codex("a".into());
     node.http().call_as(&codex, "peers", json!({}), None).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn directory_lists_the_agents_of_other_machines_by_state() {
+    let nodes = three_voters(["one", "two", "three"]).await;
+    let all: Vec<&Endpoint> = nodes.iter().map(Deref::deref).collect();
+    start(&nodes[0], "busy").await;
+    hook(&nodes[0], "busy", "UserPromptSubmit", json!({})).await;
+    start(&nodes[1], "quiet").await;
+    wait_for_field(&all, "busy", "status", "working").await;
+    wait_for_field(&all, "quiet", "status", "idle").await;
+    let list = nodes[2].http().get("/api/directory?by=person:ann").await.unwrap();
+    let agents = list["agents"].as_array().unwrap().iter();
+    let rows: Vec<_> = agents.map(|it| [text(&it["id"]), text(&it["state"])].join(" ")).collect();
+    assert_eq!(rows, ["claude:busy working", "claude:quiet idle"]);
+}

@@ -56,6 +56,7 @@ pub mod coding_tool;
 pub mod conversations;
 mod conversion;
 pub mod decisions;
+pub mod directory;
 pub mod documents;
 pub mod endpoints;
 pub mod error;

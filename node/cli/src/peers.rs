@@ -4,27 +4,30 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use nexus_adapter::LocalNode;
-use nexus_contract::Tool as _;
-use nexus_contract::conversations::{NEEDS_APPROVAL, Peers, PeersOutput, Profile, Status};
+use nexus_contract::conversations::{NEEDS_APPROVAL, Peers, PeersOutput, Profile, Program};
+use nexus_contract::directory::{AgentList, ListedAgent, PATH_DIRECTORY, State};
 use nexus_contract::http::{PATH_PEERS, ToolCall};
+use nexus_contract::{ErrorCode, Tool as _};
 use nexus_node_format::names::{shown_name, token_of};
 use nexus_rt::boxed;
 use nexus_vendors::install::known_folders;
 use serde_json::{Map, Value, json};
 
 use crate::out::{Out, age_cell};
-use crate::{Exit, Failure, LocalArgs, call};
+use crate::person::PersonArgs;
+use crate::{Exit, Failure, LocalArgs, call, percent_encoded};
 
 const AFTER_HELP: &str = "\
 Statuses:
-  working          is busy, and sees a message at its next step
   waiting for you  needs an approval or an answer: see `nexus inbox`
-  listening        is waiting, and reacts to a message at once
-  idle             sees a message at its next prompt
+  working          is busy, and sees a message at its next step
+  idle             is open, and has finished its turn
   asleep           sees a message when its machine wakes
-  offline          has ended, or its machine is down
+  ended            has exited, or its machine is offline
 
-An offline agent gets messages when it resumes. Address it by its id, which
+The web UI's Agents page has the same list. People follow the agents.
+
+An ended agent gets messages when it resumes. Address it by its id, which
 `nexus peers --all` shows.";
 
 /// Arguments of `nexus peers`.
@@ -33,7 +36,7 @@ An offline agent gets messages when it resumes. Address it by its id, which
 pub struct PeersArgs {
     #[command(flatten)]
     local: LocalArgs,
-    /// Also list those that went offline in the last 24 hours
+    /// Also list ended agents, and people who are offline
     #[arg(long)]
     all: bool,
     /// Also show ids
@@ -51,36 +54,63 @@ pub struct PeersArgs {
 #[boxed]
 pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?;
-    let result = query(&node, args.all).await?;
-    if out.is_json() {
+    // An empty table gets a hint if there are ended agents.
+    let mut result = query(&node, args.all || !out.is_json()).await?;
+    // The directory asks every machine, which scripts that poll should not pay for.
+    if out.is_json() && !args.verbose {
         out.value(&result);
         return Ok(Exit::Done);
     }
-    let answer = read(&result)?;
-    if answer.peers.is_empty() {
-        let offline = if args.all { 0 } else { read(&query(&node, true).await?)?.peers.len() };
-        if offline == 0 {
-            out.line("No agents yet.");
-            out.hint(if is_installed() {
-                "start Claude Code or Codex and type a prompt, and the agent appears here"
-            } else {
-                "connect your coding agents with `nexus setup`"
-            });
-        } else {
-            out.line("No agent is online.");
-            out.hint(&format!("{offline} went offline in the last 24 hours: `nexus peers --all`"));
-        }
-    } else {
-        // An agent that is offline can only be addressed by its id.
-        let with_id = args.verbose || args.all;
+    let registered = read(&result)?.peers.into_iter().map(|peer| listed(peer, &result));
+    let (people, mut agents): (Vec<_>, Vec<_>) = registered.partition(is_person);
+    agents.sort_by_key(|agent| agent.state);
+    let AgentList { mut agents, incomplete } =
+        directory(&node).await?.unwrap_or(AgentList { agents, incomplete: Vec::new() });
+    let has_agents = !agents.is_empty();
+    let is_shown = |agent: &ListedAgent| args.all || agent.state != State::Ended;
+    agents.retain(is_shown);
+    if out.is_json() {
+        result.insert("agents".to_owned(), json!(agents));
+        out.value(&result);
+        return Ok(Exit::Done);
+    }
+    agents.extend(people.into_iter().filter(is_shown));
+    if !agents.is_empty() {
+        // An ended or unregistered agent can only be addressed by its id.
+        let with_id = args.verbose || args.all || agents.iter().any(|agent| !agent.is_registered);
         let mut header = vec!["NAME", "STATUS", "CLIENT", "MACHINE", "ACTIVE", "TITLE", "NOTE"];
         header.extend(with_id.then_some("ID"));
-        let rows =
-            answer.peers.iter().map(|peer| row(peer, is_blocked(&result, &peer.id), with_id));
-        out.table(&header, rows.collect());
+        out.table(&header, agents.into_iter().map(|agent| row(agent, with_id)).collect());
+    } else if has_agents {
+        out.line("No agent is running.");
+        out.hint("`nexus peers --all` lists the agents that have ended");
+    } else {
+        out.line("No agents yet.");
+        out.hint(if is_installed() {
+            "start Claude Code or Codex and type a prompt, and the agent appears here"
+        } else {
+            "connect your coding agents with `nexus setup`"
+        });
+    }
+    if args.all && !incomplete.is_empty() {
+        let machines = incomplete.join(", ");
+        out.hint(&format!("sessions on {machines} may be missing: `nexus sessions` shows why"));
     }
     call::show_marks(&result, out);
     Ok(Exit::Done)
+}
+
+/// Returns the list of the Agents page; `None` for an older node, and with an agent token.
+async fn directory(node: &LocalNode) -> Result<Option<AgentList>, Failure> {
+    if node.source().remote.is_some() {
+        return Ok(None);
+    }
+    let path = format!("{PATH_DIRECTORY}?by={}", percent_encoded(&PersonArgs::default().id()));
+    match node.get::<AgentList>(&path).await.map_err(|error| error.into_api_error(None)) {
+        Ok(list) => Ok(Some(list)),
+        Err(error) if error.code == ErrorCode::NotFound => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// The names of the agents and people that were online in the last 24 hours, by id.
@@ -140,29 +170,72 @@ fn read(answer: &Map<String, Value>) -> Result<PeersOutput, Failure> {
     read.map_err(unreadable)
 }
 
-fn row(peer: &Profile, needs_approval: bool, with_id: bool) -> Vec<String> {
-    let status = match peer.status {
-        Status::Working | Status::Idle | Status::Listening if needs_approval => "waiting for you",
-        Status::Working => "working",
-        Status::Idle => "idle",
-        Status::Listening => "listening",
-        Status::Asleep => "asleep",
-        Status::Offline => "offline",
+/// Describes an agent or a person from the registration alone.
+fn listed(peer: Profile, answer: &Map<String, Value>) -> ListedAgent {
+    let state = State::from(peer.status);
+    let is_waiting = state <= State::Idle && is_blocked(answer, &peer.id);
+    ListedAgent {
+        name: peer.shown_address().to_owned(),
+        id: peer.id,
+        kind: peer.client.as_str().to_owned(),
+        state: if is_waiting { State::Waiting } else { state },
+        is_registered: true,
+        machine: peer.node,
+        title: if peer.note.is_empty() { peer.title } else { peer.note },
+        last_active_at: peer.last_active_at,
+    }
+}
+
+fn is_person(listed: &ListedAgent) -> bool {
+    listed.kind == Program::Person.as_str()
+}
+
+fn row(agent: ListedAgent, with_id: bool) -> Vec<String> {
+    let status = match (is_person(&agent), agent.state <= State::Idle) {
+        (true, true) => "online",
+        (true, false) => "offline",
+        (false, _) => agent.state.label(),
     };
     // A token's agent may run anywhere, and only connects through this machine.
-    let machine = match token_of(&peer.id) {
-        Some(_) => format!("token, via {}", peer.node),
-        None => peer.node.clone(),
+    let machine = match token_of(&agent.id) {
+        Some(_) => format!("token, via {}", agent.machine),
+        None => agent.machine,
     };
+    let note = if agent.is_registered { "" } else { "gets no messages" };
     let mut row = vec![
-        peer.shown_address().to_owned(),
+        agent.name,
         status.to_owned(),
-        peer.client.as_str().to_owned(),
+        agent.kind,
         machine,
-        age_cell(&peer.last_active_at),
-        peer.title.clone(),
-        peer.note.clone(),
+        age_cell(&agent.last_active_at),
+        agent.title,
+        note.to_owned(),
     ];
-    row.extend(with_id.then(|| peer.id.clone()));
+    row.extend(with_id.then_some(agent.id));
     row
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statuses_of_an_older_node_are_shown_as_the_web_uis_states() {
+        let answer = Map::from_iter([(NEEDS_APPROVAL.to_owned(), json!(["codex:blocked"]))]);
+        for (id, status, expected) in [
+            ("codex:a", "listening", "idle"),
+            ("codex:a", "asleep", "asleep"),
+            ("codex:blocked", "working", "waiting for you"),
+            ("codex:blocked", "offline", "ended"),
+            ("person:ann", "idle", "online"),
+            ("person:ann", "offline", "offline"),
+        ] {
+            let peer = json!({
+                "id": id, "name": "a", "title": "", "client": Program::of(id), "node": "desk",
+                "cwd": "", "note": "", "status": status, "lastActiveAt": "",
+            });
+            let agent = listed(serde_json::from_value(peer).unwrap(), &answer);
+            assert_eq!(row(agent, false)[1], expected, "{id} {status}");
+        }
+    }
 }

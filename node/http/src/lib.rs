@@ -55,6 +55,7 @@ use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
 use nexus_contract::board::PATH_TASKS;
 use nexus_contract::catalog::ToolSet;
+use nexus_contract::directory::PATH_DIRECTORY;
 use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
     Body as _, PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH, PATH_HOOK,
@@ -130,6 +131,7 @@ fn api_routes() -> Routes<Arc<Shared>> {
         .post(PATH_ASK, hook::ask, INTERNAL)
         .get(PATH_TOOLS, tools::list, "List the tools with their schemas")
         .get(PATH_PEERS, tools::peers, "List the agents (`includeOffline`, `address`)")
+        .get(PATH_DIRECTORY, tools::directory, INTERNAL)
         .get(PATH_INBOX, inbox::get, "List the items that wait for a person (`by=person:NAME`)")
         .get(
             PATH_RECEIPTS,

@@ -8,16 +8,20 @@ use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{ConnectInfo, State};
 use axum::http::HeaderMap;
+use nexus_contract::directory::{AgentList, ListedAgent};
 use nexus_contract::http::{ToolAnswer, ToolCall, ToolList};
 use nexus_contract::{ApiError, catalog};
+use nexus_node_coding::SessionFilter;
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller;
+use nexus_node_tools::directory::{Directory, SESSIONS_DEFAULT};
 use nexus_node_tools::messaging::{addresses, conversations};
 use nexus_rt::boxed;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use crate::query::{self, Query};
+use crate::compat::coding::caller_or_owner;
+use crate::query::{self, ByPerson, Query};
 use crate::respond::{ErrorResponse, parse_body};
 use crate::{Shared, tokenless};
 
@@ -108,6 +112,22 @@ pub(super) async fn peers(
         list.insert("holders".to_owned(), addresses::holders(context, address)?.into());
     }
     Ok(Json(list))
+}
+
+/// `GET /api/directory`: the agents that the web UI lists, for `nexus peers`.
+pub(super) async fn directory(
+    State(shared): State<Arc<Shared>>,
+    Query(ByPerson { by }): Query<ByPerson>,
+) -> Result<Json<AgentList>, ErrorResponse> {
+    let (node, by) = (&shared.node, caller_or_owner(Some(by)));
+    let filter = SessionFilter { limit: SESSIONS_DEFAULT, ..SessionFilter::default() };
+    let found = node.agents.lists.list_all(&by, &filter).await;
+    let agents = Directory::load(&node.context)?.list(&found, &node.name())?;
+    let incomplete = found.machines.into_iter().filter(|machine| machine.trouble.is_some());
+    Ok(Json(AgentList {
+        agents: agents.into_iter().map(ListedAgent::from).collect(),
+        incomplete: incomplete.map(|machine| machine.name).collect(),
+    }))
 }
 
 fn record_metrics<T>(tool: &'static str, started: Instant, outcome: &Result<T, ApiError>) {

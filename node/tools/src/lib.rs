@@ -4,10 +4,12 @@
 //! one, define the tool in `nexus_contract`, write the handler in the module of its family, and
 //! list it in the table in [`dispatch`].
 //!
-//! Layers: inbox → dispatch, people → `token_rules` → work → messaging, content, events, visitors →
-//! pagination, suggestions.
+//! Layers: directory, inbox → dispatch, people → `token_rules` → work → messaging, content, events,
+//! visitors → deadlines, pagination, suggestions.
 
 pub mod content;
+mod deadlines;
+pub mod directory;
 pub mod dispatch;
 mod events;
 pub mod inbox;

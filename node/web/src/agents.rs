@@ -1,12 +1,12 @@
 //! The Agents section: one list of all agents, and one page for each.
 //!
 //! An agent is known from up to three sources: its registration in the log, its session on a
-//! machine, and a run that nexus has started. `directory.rs` merges them.
+//! machine, and a run that nexus has started. `nexus_node_tools::directory` merges them.
 
 mod actions;
+mod badges;
 mod changes;
 mod controls;
-mod directory;
 mod list;
 mod notices;
 mod runs;

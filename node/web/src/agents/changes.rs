@@ -4,8 +4,8 @@ use maud::{Markup, html};
 use nexus_contract::agents::Changes;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_coding::AgentRequest;
+use nexus_node_tools::directory::Directory;
 
-use super::directory::Directory;
 use super::source;
 use super::target::Target;
 use crate::address::link;

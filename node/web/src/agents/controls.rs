@@ -2,9 +2,10 @@
 
 use maud::{Markup, Render as _, html};
 use nexus_contract::agents::{Run, RunStatus, SessionStatus};
+use nexus_contract::directory::State;
 use nexus_contract::timeline::Anchor;
+use nexus_node_tools::directory::Agent;
 
-use super::directory::{Agent, State};
 use super::session::Page;
 use super::start::permission_field;
 use super::target::Place;

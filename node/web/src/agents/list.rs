@@ -1,18 +1,16 @@
 //! The list of all agents, grouped by state.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
-
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::agents::{AgentKind, SessionStatus};
+use nexus_contract::agents::AgentKind;
 use nexus_contract::coding::SessionList;
+use nexus_contract::directory::State;
 use nexus_domain::tasks::is_in_project;
 use nexus_node_coding::{SessionFilter, WatchTarget};
 use nexus_node_format::time;
+use nexus_node_tools::directory::{Agent, Directory, SESSIONS_DEFAULT};
 
-use super::directory::{Agent, Directory, State, is_live};
-use super::start;
+use super::{badges, start};
 use crate::address::{link, query_link};
 use crate::markdown;
 use crate::strings::{agents as strings, ui as words};
@@ -20,17 +18,16 @@ use crate::ui::{self, lucide};
 use crate::view::View;
 use crate::visit::Visit;
 
-/// The default number of sessions that are read, and of ended agents that are shown.
-const SESSIONS_DEFAULT: usize = 100;
 /// The maximum number of agents on a project's page.
 const PROJECT_ROWS_MAX: usize = 20;
 /// The maximum length of an agent's last line.
 const LAST_LINE_CHARS_MAX: usize = 120;
 /// The groups, with their HTML ids.
-const GROUPS: [(State, &str); 4] = [
+const GROUPS: [(State, &str); 5] = [
     (State::Waiting, "agents-waiting"),
     (State::Working, "agents-working"),
     (State::Idle, "agents-idle"),
+    (State::Asleep, "agents-asleep"),
     (State::Ended, "agents-ended"),
 ];
 
@@ -91,46 +88,14 @@ pub(crate) async fn rows_in_project(
     Ok((!agents.is_empty()).then(rows))
 }
 
-/// Returns every agent once, by state and then newest first.
 async fn load(
     visit: &Visit<'_>,
     agent: Option<AgentKind>,
     limit: usize,
 ) -> Result<(Vec<Agent>, SessionList), ApiError> {
-    let filter = SessionFilter { agent, limit, ..SessionFilter::default() };
-    let found = Box::pin(visit.node().agents.lists.list_all(visit.person, &filter)).await;
-    let (directory, here) = (Directory::load(&visit.node().context)?, visit.node().name());
-    let mut all: BTreeMap<String, Agent> = BTreeMap::new();
-    let sessions = found.sessions.iter();
-    for session in sessions.filter(|it| it.messages > 0 || it.status == SessionStatus::Running) {
-        let agent = directory.describe_session(session, session.device.as_deref().unwrap_or(&here));
-        // Machines with a shared home folder list the same session.
-        if all.get(&agent.id).is_none_or(|known| agent.state < known.state) {
-            all.insert(agent.id.clone(), agent);
-        }
-    }
-    for machine in found.machines.iter().filter(|machine| machine.trouble.is_none()) {
-        for run in machine.runs.iter().filter(|run| is_live(run)) {
-            let session = found.sessions.iter().find(|session| session.id == run.session_id);
-            let mut agent = directory.describe_run(run, &machine.name);
-            if let Some(id) = session.and_then(|session| session.conversation.as_ref()) {
-                agent.id.clone_from(id);
-            }
-            match all.get_mut(&agent.id) {
-                Some(known) if known.last_line.is_empty() => known.last_line = agent.last_line,
-                Some(_) => {}
-                None => {
-                    all.insert(agent.id.clone(), agent);
-                }
-            }
-        }
-    }
-    for agent in directory.registered()? {
-        all.entry(agent.id.clone()).or_insert(agent);
-    }
-    let mut agents: Vec<_> = all.into_values().collect();
-    agents.sort_by_key(|agent| (agent.state, Reverse(agent.active_at)));
-    Ok((agents, found))
+    let (node, filter) = (visit.node(), SessionFilter { agent, limit, ..SessionFilter::default() });
+    let found = Box::pin(node.agents.lists.list_all(visit.person, &filter)).await;
+    Ok((Directory::load(&node.context)?.list(&found, &node.name())?, found))
 }
 
 /// Returns whether an agent's row or folder has a lower-case text.
@@ -141,12 +106,13 @@ fn mentions(agent: &Agent, text: &str) -> bool {
 
 fn group(agents: &[Agent], state: State, id: &str) -> Markup {
     let own: Vec<_> = agents.iter().filter(|agent| agent.state == state).collect();
+    let tone = badges::tone(state);
     html! {
         @if !own.is_empty() {
             section id=(id) {
                 h2.group-head {
-                    span.dot.agents-ended-dot[state == State::Ended].(state.tone().class()) {}
-                    (state.label()) " " span.muted { (own.len()) }
+                    span.dot.agents-ended-dot[state == State::Ended].(tone.class()) {}
+                    (badges::label(state)) " " span.muted { (own.len()) }
                 }
                 ul.rows { @for agent in &own { (row(agent, false)) } }
             }
@@ -159,19 +125,19 @@ fn row(agent: &Agent, with_state: bool) -> Markup {
     html! {
         li.row.agent-row id=(format!("agent-{}", agent.id)) data-row {
             (ui::avatar(&agent.kind, &agent.name))
-            a.row-title href=(agent.link) { (ui::text(&agent.name)) }
+            a.row-title href=(link(&["agents", &agent.locator])) { (ui::text(&agent.name)) }
             span.row-detail {
                 @if !agent.title.is_empty() { span.agent-title { (ui::text(&agent.title)) } " " }
                 @if !last_line.is_empty() { span.agent-last-line { (ui::text(&last_line)) } }
             }
             span.row-meta {
-                @if with_state { (ui::badge(agent.state.tone(), agent.state.label())) }
+                @if with_state { (badges::state(agent.state)) }
                 @if let Some(task) = &agent.task {
                     a.chip.desktop-only href=(link(&["tasks", &task.id.to_string()])) {
                         (strings::task(task.id))
                     }
                 }
-                (agent.chips())
+                (badges::chips(agent))
                 (ui::time(&time::text(agent.active_at)))
             }
         }

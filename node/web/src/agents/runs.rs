@@ -5,8 +5,8 @@ use maud::{Markup, html};
 use nexus_contract::agents::{Run, RunStatus, Usage};
 use nexus_contract::timeline::{Content, Entry};
 use nexus_node_format::time;
+use nexus_node_tools::directory::is_live;
 
-use super::directory::is_live;
 use super::session::Page;
 use super::transcript::bubble;
 use crate::markdown;

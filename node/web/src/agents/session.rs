@@ -3,14 +3,15 @@
 use maud::{Markup, html};
 use nexus_contract::agents::{Run, RunStatus};
 use nexus_contract::approvals::QUESTION_TOOL;
+use nexus_contract::directory::State;
 use nexus_contract::timeline::{Anchor, Timeline};
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_coding::WatchTarget;
+use nexus_node_tools::directory::{Agent, Directory};
 use nexus_node_tools::people;
 
-use super::directory::{Agent, Directory, State};
 use super::target::{Place, Target, run_link};
-use super::{controls, runs, source, transcript};
+use super::{badges, controls, runs, source, transcript};
 use crate::address::{Address, link};
 use crate::strings::agents as strings;
 use crate::ui::{self, Tone, lucide};
@@ -140,7 +141,7 @@ pub(super) fn header(agent: &Agent, body: Markup) -> View {
             span.agent-subject { (ui::text(&agent.title)) }
         }
         span.agent-facts {
-            (agent.chips())
+            (badges::chips(agent))
             @if let Some(folder) = folder.filter(|_| agent.task.is_none()) {
                 span title=(ui::isolated(&agent.folder)) { (ui::chip(lucide::LuFolder, folder)) }
             }
@@ -149,7 +150,7 @@ pub(super) fn header(agent: &Agent, body: Markup) -> View {
     View::new(&agent.name, body)
         .parent(strings::title(), "/agents")
         .symbol(ui::avatar(&agent.kind, &agent.name))
-        .status(ui::badge(agent.state.tone(), agent.state.label()))
+        .status(badges::state(agent.state))
         .toolbar(facts)
 }
 

@@ -1,10 +1,11 @@
 //! Renders a tool call: one line with its outcome, which expands to its input, output and edits.
 
 use maud::{Markup, html};
+use nexus_contract::directory::State;
 use nexus_contract::timeline::{FileEdit, ToolKind, ToolStatus, ToolUse};
 use nexus_vendors::sessions::text::one_line;
 
-use super::directory::State;
+use super::badges;
 use crate::strings::agents as strings;
 use crate::ui::{self, Load, Tone, lucide};
 use crate::{markdown, review};
@@ -39,7 +40,7 @@ pub(super) fn render(
             }
             @if let Some(line) = last_line(&call.output) { span.tool-error { (ui::text(&line)) } }
         } @else if let Some(state) = state.filter(|_| call.status == ToolStatus::Unknown) {
-            (ui::badge(state.tone(), state.label()))
+            (badges::state(state))
         }
     };
     let is_empty = call.input.is_empty() && call.output.is_empty() && !call.is_partial;

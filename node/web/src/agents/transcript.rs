@@ -2,13 +2,13 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
+use nexus_contract::directory::State;
 use nexus_contract::mail::Receipt;
 use nexus_contract::timeline::{Anchor, Content, Entry};
 use nexus_node_format::time;
 use nexus_node_tools::people::{DirectMessageView, Direction};
 use nexus_vendors::sessions::text::truncate_bytes;
 
-use super::directory::State;
 use super::session::Page;
 use super::{notices, tools};
 use crate::address::query_link;

@@ -6,6 +6,7 @@ catalogue! {
     waiting = "Waiting for you", "等你处理";
     working = "Working", "工作中";
     idle = "Idle", "空闲";
+    asleep = "Asleep", "休眠";
     ended = "Ended", "已结束";
     task(id) = "Task {id}", "任务 {id}";
     token(name) = "Token {name}", "令牌 {name}";

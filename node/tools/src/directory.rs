@@ -1,27 +1,29 @@
 //! Merges an agent's registration, session, run and task into one description with one state.
+//!
+//! `nexus peers` and the web UI's Agents page both show [`Directory::list`].
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{Run, RunStatus, Session, SessionStatus};
+use nexus_contract::coding::SessionList;
 use nexus_contract::conversations::{Profile, Program, Status};
+use nexus_contract::directory::{ListedAgent, State};
 use nexus_domain::TaskId;
 use nexus_domain::conversations::{self, caller_row};
 use nexus_domain::tasks::{self, Stage};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors};
-use nexus_node_format::names::{shown_name, token_of};
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
-use nexus_node_tools::messaging::conversations::{address, needing_approval, profile};
 use nexus_raft::MemberState;
 use nexus_vendors::sessions::text::one_line;
 
-use super::target::{Place, run_link};
-use crate::address::link;
-use crate::strings::agents as strings;
-use crate::ui::{self, Tone, lucide};
+use crate::messaging::conversations::{address, needing_approval, profile};
 
+/// The default number of sessions that are read for a list.
+pub const SESSIONS_DEFAULT: usize = 100;
 /// The stages in which tasks are looked up. An agent with several tasks shows the first.
 const TASK_STAGES: [Stage; 5] =
     [Stage::InProgress, Stage::Escalated, Stage::Review, Stage::Merging, Stage::Done];
@@ -32,89 +34,62 @@ const OFFLINE_LISTED_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 /// The maximum length of a title or a last line.
 const LINE_CHARS_MAX: usize = 160;
 
-/// The state of an agent, in the order of the list.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum State {
-    Waiting,
-    Working,
-    Idle,
-    Ended,
-}
-
-impl State {
-    pub(super) fn label(self) -> &'static str {
-        match self {
-            Self::Waiting => strings::waiting(),
-            Self::Working => strings::working(),
-            Self::Idle => strings::idle(),
-            Self::Ended => strings::ended(),
-        }
-    }
-
-    pub(super) fn tone(self) -> Tone {
-        match self {
-            Self::Waiting => Tone::Attention,
-            Self::Working => Tone::Active,
-            Self::Idle | Self::Ended => Tone::Neutral,
-        }
-    }
-}
-
 /// The task that an agent works or has worked on.
 #[derive(Debug, Clone)]
-pub(super) struct OwnTask {
-    pub(super) id: TaskId,
-    pub(super) title: String,
-    pub(super) project: String,
+pub struct OwnTask {
+    /// The id.
+    pub id: TaskId,
+    /// The title; may be empty.
+    pub title: String,
+    /// The repository or project.
+    pub project: String,
     has_branch: bool,
 }
 
 /// An agent, as the list and the header of its page show it.
 #[derive(Debug, Clone)]
-pub(super) struct Agent {
+pub struct Agent {
     /// The id under which it is messaged; a run's id until the run has a session.
-    pub(super) id: String,
+    pub id: String,
     /// The kind, such as `claude`.
-    pub(super) kind: String,
-    pub(super) name: String,
+    pub kind: String,
+    /// The name to show.
+    pub name: String,
     /// The name of the added model that it uses.
-    endpoint: Option<String>,
-    pub(super) link: String,
-    pub(super) state: State,
+    pub endpoint: Option<String>,
+    /// Its session or run as `ID@MACHINE`, or else its id.
+    pub locator: String,
+    /// The state.
+    pub state: State,
     /// True if it can get direct messages.
-    pub(super) is_registered: bool,
-    pub(super) machine: String,
-    pub(super) folder: String,
-    pub(super) branch: Option<String>,
-    pub(super) task: Option<OwnTask>,
-    pub(super) title: String,
+    pub is_registered: bool,
+    /// Its machine's name.
+    pub machine: String,
+    /// Its working directory.
+    pub folder: String,
+    /// Its git branch.
+    pub branch: Option<String>,
+    /// Its task.
+    pub task: Option<OwnTask>,
+    /// The title of its task, or else its note or its session's title.
+    pub title: String,
     /// Its latest words or step, which may be Markdown.
-    pub(super) last_line: String,
+    pub last_line: String,
     /// The time of its last activity, in milliseconds since 1970.
-    pub(super) active_at: u64,
+    pub active_at: u64,
 }
 
-impl Agent {
-    /// Renders the added model, the branch and the machine.
-    pub(super) fn chips(&self) -> Markup {
-        html! {
-            // An unregistered agent is named after its model.
-            @if let Some(endpoint) = self.endpoint.as_ref().filter(|_| self.is_registered) {
-                (ui::chip(lucide::LuCpu, endpoint))
-            }
-            @if let Some(branch) = &self.branch {
-                span.agent-branch { (ui::chip(lucide::LuGitBranch, branch)) }
-            }
-            @if let Some(token) = token_of(&self.id) {
-                (ui::chip(lucide::LuKeyRound, &strings::token(token)))
-            }
-            @if !self.machine.is_empty() { (ui::chip(lucide::LuServer, &self.machine)) }
-        }
+impl From<Agent> for ListedAgent {
+    fn from(agent: Agent) -> Self {
+        let last_active_at = time::text(agent.active_at);
+        let Agent { id, name, kind, state, is_registered, machine, title, .. } = agent;
+        Self { id, name, kind, state, is_registered, machine, title, last_active_at }
     }
 }
 
 /// The facts about agents that the log has.
-pub(super) struct Directory<'a> {
+#[derive(Debug)]
+pub struct Directory<'a> {
     context: &'a Context,
     machines: Machines,
     /// The names of the machines that are asleep or down.
@@ -126,7 +101,11 @@ pub(super) struct Directory<'a> {
 }
 
 impl<'a> Directory<'a> {
-    pub(super) fn load(context: &'a Context) -> Result<Self, ApiError> {
+    /// Reads the machines, tasks and pending approvals.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn load(context: &'a Context) -> Result<Self, ApiError> {
         let read = context.cluster.read_local(|view| {
             let mut owned = BTreeMap::new();
             for stage in TASK_STAGES {
@@ -154,8 +133,47 @@ impl<'a> Directory<'a> {
         Ok(Self { context, machines, offline, waiting: needing_approval(context)?, tasks })
     }
 
+    /// Returns every agent once, by state and then newest first. `here` is this machine's name.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn list(&self, found: &SessionList, here: &str) -> Result<Vec<Agent>, ApiError> {
+        let mut all: BTreeMap<String, Agent> = BTreeMap::new();
+        let sessions = found.sessions.iter();
+        for session in sessions.filter(|it| it.messages > 0 || it.status == SessionStatus::Running)
+        {
+            let agent = self.describe_session(session, session.device.as_deref().unwrap_or(here));
+            // Machines with a shared home folder list the same session.
+            if all.get(&agent.id).is_none_or(|known| agent.state < known.state) {
+                all.insert(agent.id.clone(), agent);
+            }
+        }
+        for machine in found.machines.iter().filter(|machine| machine.trouble.is_none()) {
+            for run in machine.runs.iter().filter(|run| is_live(run)) {
+                let session = found.sessions.iter().find(|session| session.id == run.session_id);
+                let mut agent = self.describe_run(run, &machine.name);
+                if let Some(id) = session.and_then(|session| session.conversation.as_ref()) {
+                    agent.id.clone_from(id);
+                }
+                match all.get_mut(&agent.id) {
+                    Some(known) if known.last_line.is_empty() => known.last_line = agent.last_line,
+                    Some(_) => {}
+                    None => {
+                        all.insert(agent.id.clone(), agent);
+                    }
+                }
+            }
+        }
+        for agent in self.registered()? {
+            all.entry(agent.id.clone()).or_insert(agent);
+        }
+        let mut agents: Vec<_> = all.into_values().collect();
+        agents.sort_by_key(|agent| (agent.state, Reverse(agent.active_at)));
+        Ok(agents)
+    }
+
     /// Returns the registration of an agent. An unreadable one counts as missing.
-    pub(super) fn profile(&self, id: &str) -> Option<Profile> {
+    pub fn profile(&self, id: &str) -> Option<Profile> {
         let row = self.context.cluster.read_local(|view| caller_row(view, id));
         self.profile_of(&row.ok()??)
     }
@@ -166,7 +184,7 @@ impl<'a> Directory<'a> {
     }
 
     /// Returns the registered agents that were online in the last day.
-    pub(super) fn registered(&self) -> Result<Vec<Agent>, ApiError> {
+    fn registered(&self) -> Result<Vec<Agent>, ApiError> {
         let since = self.context.clock.wall_millis().saturating_sub(OFFLINE_LISTED_MILLIS);
         let cluster = &self.context.cluster;
         let rows = cluster.read_local(|view| conversations::peers(view, Some(since), usize::MAX));
@@ -177,15 +195,14 @@ impl<'a> Directory<'a> {
     }
 
     /// Describes an agent of which only the id is known.
-    pub(super) fn describe_id(&self, id: &str) -> Agent {
+    pub fn describe_id(&self, id: &str) -> Agent {
         self.finish(unknown(id), self.profile(id).as_ref(), "")
     }
 
     /// Describes the agent of a session.
-    pub(super) fn describe_session(&self, session: &Session, machine: &str) -> Agent {
-        let (agent, id) = (session.agent, session.id.clone());
-        let place = Place { agent, id, machine: machine.to_owned() };
-        let key = place.key();
+    pub fn describe_session(&self, session: &Session, machine: &str) -> Agent {
+        let agent = session.agent;
+        let key = format!("{}:{}", agent.id(), session.id);
         let id = session.conversation.as_ref().unwrap_or(&key);
         let profile = self.profile(id);
         // The file of an agent that was killed ends in the middle of a turn.
@@ -201,7 +218,7 @@ impl<'a> Directory<'a> {
         let known = Agent {
             name: session.endpoint.as_deref().unwrap_or(agent.id()).to_owned(),
             endpoint: session.endpoint.clone(),
-            link: place.link(),
+            locator: format!("{key}@{machine}"),
             state,
             machine: machine.to_owned(),
             folder: session.workspace.clone(),
@@ -215,14 +232,14 @@ impl<'a> Directory<'a> {
     }
 
     /// Describes the agent of a run whose session cannot be read.
-    pub(super) fn describe_run(&self, run: &Run, machine: &str) -> Agent {
+    pub fn describe_run(&self, run: &Run, machine: &str) -> Agent {
         let key = format!("{}:{}", run.agent.id(), run.session_id);
         let id = if run.session_id.is_empty() { &run.id } else { &key };
         let known = Agent {
             kind: run.agent.id().to_owned(),
             name: run.endpoint.as_deref().unwrap_or(run.agent.id()).to_owned(),
             endpoint: run.endpoint.clone(),
-            link: run_link(run, machine),
+            locator: format!("{}@{machine}", run.id),
             state: if is_live(run) { State::Working } else { State::Ended },
             machine: machine.to_owned(),
             folder: run.workspace.clone(),
@@ -250,7 +267,7 @@ impl<'a> Directory<'a> {
         }
         if self.offline.contains(&agent.machine) {
             let is_asleep = profile.is_some_and(|it| it.status == Status::Asleep);
-            agent.state = if is_asleep { State::Idle } else { State::Ended };
+            agent.state = if is_asleep { State::Asleep } else { State::Ended };
         } else if self.waiting.iter().any(|id| *id == agent.id || id == key) {
             agent.state = State::Waiting;
         }
@@ -267,7 +284,7 @@ impl<'a> Directory<'a> {
 }
 
 /// Returns whether a run is in progress or queued.
-pub(super) fn is_live(run: &Run) -> bool {
+pub fn is_live(run: &Run) -> bool {
     matches!(run.status, RunStatus::Running | RunStatus::Queued)
 }
 
@@ -278,7 +295,7 @@ fn unknown(id: &str) -> Agent {
         name: kind.clone(),
         kind,
         endpoint: None,
-        link: link(&["agents", id]),
+        locator: id.to_owned(),
         state: State::Ended,
         is_registered: false,
         machine: String::new(),
@@ -294,11 +311,7 @@ fn unknown(id: &str) -> Agent {
 fn add_profile(agent: &mut Agent, profile: &Profile) {
     shown_name(&profile.id, profile.shown_address()).clone_into(&mut agent.name);
     agent.is_registered = true;
-    agent.state = agent.state.min(match profile.status {
-        Status::Working => State::Working,
-        Status::Idle | Status::Listening | Status::Asleep => State::Idle,
-        Status::Offline => State::Ended,
-    });
+    agent.state = agent.state.min(State::from(profile.status));
     if agent.machine.is_empty() {
         (agent.machine, agent.folder) = (profile.node.clone(), profile.cwd.clone());
         agent.active_at = time::millis(&profile.last_active_at).unwrap_or_default();
