@@ -85,7 +85,7 @@ async fn task_says_why_it_waits_and_what_to_do() {
         (json!({"project": "shpo"}), "No machine has shpo; did you mean shop?"),
         (json!({"project": "shop"}), "No machine starts agents for shop: run `nexus repo add"),
         (json!({"depends_on": ["1"]}), "It waits for task 1"),
-        (json!({"risk": "high"}), "`nexus task confirm 4`"),
+        (json!({"risk": "high"}), "`nexus task approve-start 4`"),
         (json!({}), "It goes to the next free agent."),
     ] {
         let created = add(node, args).await;
@@ -209,7 +209,7 @@ async fn commit_is_reviewed_from_git_and_lands_with_its_check() {
     // The queue may be faster than the read that follows the approval.
     let message = text(&board(node, "accept").await["message"]);
     assert!(
-        message.contains("number 1 in the merge queue") || message.contains("landed"),
+        message.contains("number 1 in the merge queue") || message.contains("was merged"),
         "{message}"
     );
     let done = wait::until("the task landed", TIMEOUT, async || {
@@ -217,7 +217,7 @@ async fn commit_is_reviewed_from_git_and_lands_with_its_check() {
         if shown["task"]["stage"] == "done" { Ok(shown) } else { Err(shown) }
     })
     .await;
-    assert!(text(&done["message"]).contains("It landed on main as"), "{done}");
+    assert!(text(&done["message"]).contains("It was merged into main as"), "{done}");
     let code = &done["task"]["board"]["code"];
     assert_eq!([&code["landed"], &code["check"]["commit"]], [&json!(commit); 2]);
     assert_eq!(code["check"]["passed"], true);

@@ -48,7 +48,7 @@ impl Stage {
     #[must_use]
     pub fn label(self) -> &'static str {
         match self {
-            Self::PendingApproval => "to be confirmed",
+            Self::PendingApproval => "needs approval",
             Self::Waiting => "waiting",
             Self::Ready => "ready",
             Self::InProgress => "in progress",

@@ -7,7 +7,7 @@ use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
 use crate::out::Out;
 
 /// Fields whose flag has another name. A flag is shown only if the failed command has it.
-const FLAGS: [(&str, &str); 15] = [
+const FLAGS: [(&str, &str); 16] = [
     ("criteria", "criterion"),
     ("depends_on", "after"),
     ("details", "text"),
@@ -19,6 +19,7 @@ const FLAGS: [(&str, &str); 15] = [
     ("meetingId", "room"),
     ("messageId", "answer"),
     ("most", "max-agents"),
+    ("owner", "assignee"),
     ("risk", "high-risk"),
     ("seconds", "for"),
     ("source_meeting_id", "room"),

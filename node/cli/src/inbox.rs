@@ -141,7 +141,7 @@ fn show_task(task: &Task, out: &mut Out) {
     } else if task.allows(Action::Claim) && task.board.is_none() {
         format!(", then nexus task claim {id}")
     } else if matches!(stage, Stage::PendingApproval | Stage::Ready | Stage::Waiting) {
-        format!(", then nexus task confirm {id}")
+        format!(", then nexus task approve-start {id}")
     } else if stage == Stage::Escalated {
         format!(", then nexus task reassign {id} to retry, or nexus task cancel {id}")
     } else {

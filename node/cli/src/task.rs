@@ -70,7 +70,7 @@ enum Verb {
     Open(open::OpenArgs),
     /// Change a task that is not finished
     Edit(Box<EditArgs>),
-    /// Comment on a task; its owner is notified
+    /// Comment on a task; its assignee is notified
     Comment {
         /// The task's id
         id: String,
@@ -86,6 +86,7 @@ enum Verb {
     },
     /// Let one or more tasks start. Required for high-risk tasks, and before a worker runs a task
     /// that an agent created
+    #[command(name = "approve-start", alias = "confirm")]
     Confirm(TaskRef),
     /// Assign a task to yourself and start it
     #[command(visible_alias = "take")]
@@ -123,9 +124,10 @@ enum Verb {
     Reassign {
         /// The task's id
         id: String,
-        /// The new owner [default: assign it automatically again, such as to a new agent]
+        /// The new assignee [default: assign it automatically again, such as to a new agent]
+        #[arg(value_name = "ASSIGNEE")]
         owner: Option<String>,
-        /// Give the next owner these instructions
+        /// Give the next assignee these instructions
         #[arg(long, value_name = "TEXT")]
         comment: Option<String>,
         /// Set a new token budget
@@ -203,7 +205,7 @@ struct AddArgs {
     #[arg(long, value_name = "FILE", requires = "criterion")]
     attach: Vec<PathBuf>,
     /// Assign it to this agent or person, who is notified only if it has criteria
-    #[arg(long, value_name = "NAME")]
+    #[arg(long = "assignee", alias = "owner", value_name = "NAME")]
     owner: Option<String>,
     /// Have this agent or person review it [default: you]
     #[arg(long, value_name = "NAME", requires = "criterion")]
@@ -229,7 +231,7 @@ struct AddArgs {
     /// Assign it to a free member of this room, or else to a new agent on a worker
     #[arg(long, requires = "criterion")]
     room: Option<String>,
-    /// Wait for `nexus task confirm` before work begins
+    /// Wait for `nexus task approve-start` before work begins
     #[arg(long, requires = "criterion")]
     high_risk: bool,
     /// Reassign it after this time without progress [default: 30m]

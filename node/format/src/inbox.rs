@@ -67,7 +67,7 @@ pub fn headline(item: &Item) -> String {
         ItemKind::Question => format!("{from} has a question"),
         ItemKind::Escalation if item.is_worker => format!("{from} cannot start tasks"),
         ItemKind::Escalation => "A task needs a person".to_owned(),
-        ItemKind::Confirmation => "A task needs confirmation".to_owned(),
+        ItemKind::Confirmation => "A task needs approval to start".to_owned(),
         ItemKind::AccessRequest => format!("{from} requests access"),
         ItemKind::Review => match item.outcome {
             None => "A task is ready for review".to_owned(),
@@ -255,7 +255,7 @@ mod tests {
             links,
             ["/tasks/5", &approval, "/tasks/3/review", "/tasks/4/review", "/tasks/1"]
         );
-        assert_eq!(headline(&items[0]), "High risk: A task needs confirmation");
+        assert_eq!(headline(&items[0]), "High risk: A task needs approval to start");
         assert_eq!(items[0].title, "A b");
     }
 

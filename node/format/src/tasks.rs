@@ -53,7 +53,7 @@ pub fn owner_text(task: &Task) -> Option<String> {
 /// Returns the heading of the submitted output, which says whose word it is.
 pub fn summary_heading(work: &Work) -> &'static str {
     let is_person = work.owner.as_ref().is_some_and(|owner| owner.id.starts_with(PERSON));
-    if is_person { "The owner's summary" } else { "The agent's summary" }
+    if is_person { "The assignee's summary" } else { "The agent's summary" }
 }
 
 /// Describes the outcome of a check, such as `passed on commit 1a2b3c4 in 2.5 s`.
@@ -105,7 +105,9 @@ pub fn step_text(step: &Step) -> String {
         "assigned" if step.text.starts_with("to ") => return format!("assigned it {}", step.text),
         "promise" => return due_date_text(&step.text),
         "prepared" | "rescued" => return format!("{} {}", step.did, step.text),
-        "queued" | "landed" => return format!("{} it {}", step.did, step.text),
+        "queued" => return format!("queued it {}", step.text),
+        "landed" => return format!("merged it {}", step.text),
+        "confirmed" => "approved the start",
         "was refused" if step.by.id == CLUSTER => "refused the work",
         "was refused" => return "submitted it without evidence".to_owned(),
         "check failed" => "found that the check fails",

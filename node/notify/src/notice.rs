@@ -91,8 +91,8 @@ fn describe(kind: ItemKind) -> (&'static str, &'static str) {
     match kind {
         ItemKind::Approval => ("approval", "An agent needs approval"),
         ItemKind::Question => ("question", "An agent has a question"),
-        ItemKind::Escalation => ("escalation", "A task needs your help"),
-        ItemKind::Confirmation => ("confirmation", "A task needs confirmation"),
+        ItemKind::Escalation => ("escalation", "A task needs a person"),
+        ItemKind::Confirmation => ("confirmation", "A task needs approval to start"),
         ItemKind::AccessRequest => ("access_request", "A machine requests access"),
         ItemKind::Review => ("review", "A task is ready for review"),
         ItemKind::Vote => ("vote", "A vote is open"),

@@ -113,6 +113,8 @@ fn old_spellings_of_task_room_and_chat_commands_still_work() {
     for (old, new) in [
         ("task add x --accept a -a b", "task add x --criterion a -c b"),
         ("task add x -a a --lease 5m", "task add x -c a --idle-timeout 5m"),
+        ("task confirm 1", "task approve-start 1"),
+        ("task add x --owner anna", "task add x --assignee anna"),
         ("task accept 1", "task approve 1"),
         ("task return 1 why", "task request-changes 1 why"),
         ("task hand-in 1", "task submit 1"),

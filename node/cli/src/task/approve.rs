@@ -85,7 +85,7 @@ async fn approve(caller: &CallerArgs, args: ApproveArgs, out: &mut Out) -> Resul
     let code = found.task.as_ref().and_then(|task| task.board.as_ref()?.code.as_ref());
     if let Some(code) = code.filter(|code| is_done && code.landed.is_some()) {
         crate::repo::wait_for_push(&code.repository, caller, out).await.inspect_err(|_| {
-            out.note(&format!("Task {id} is done, and has landed on the cluster's branch."));
+            out.note(&format!("Task {id} is done, and was merged into the cluster's branch."));
         })?;
     }
     if out.is_json() {

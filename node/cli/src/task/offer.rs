@@ -17,7 +17,7 @@ const WARNING: &str = "any person in the cluster can add a task to make an agent
 const AFTER_HELP: &str = "\
 A worker starts agents for tasks that people add on any machine, so every person
 in the cluster can make an agent run commands on it. A task that an agent
-created waits for `nexus task confirm`.";
+created waits for `nexus task approve-start`.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]

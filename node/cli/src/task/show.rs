@@ -55,7 +55,10 @@ fn table(tasks: &[Task], out: &mut Out) {
         out.line("No tasks.");
         return out.hint("add one with `nexus task add TITLE`");
     }
-    out.table(&["ID", "STAGE", "TASK", "OWNER", "TOKENS", "NOTE"], tasks.iter().map(row).collect());
+    out.table(
+        &["ID", "STAGE", "TASK", "ASSIGNEE", "TOKENS", "NOTE"],
+        tasks.iter().map(row).collect(),
+    );
 }
 
 fn row(task: &Task) -> Vec<String> {
@@ -120,7 +123,7 @@ fn subcommand(action: Action) -> Option<&'static str> {
         Action::Return => "request-changes",
         Action::Assign => "reassign",
         Action::Depend => "depend",
-        Action::Confirm => "confirm",
+        Action::Confirm => "approve-start",
         Action::Cancel => "cancel",
         Action::Reopen => "reopen",
         Action::Promise => "promise",
@@ -196,7 +199,7 @@ fn code_lines(code: &Code) -> String {
         ("base", code.base.clone()),
         ("commit", code.commit.clone()),
         ("checkpoint", code.checkpoint_at.as_deref().map(local_text)),
-        ("landed as", code.landed.clone()),
+        ("merged as", code.landed.clone()),
         ("pull request", code.pull_request.clone()),
         ("rescued", rescued),
     ];

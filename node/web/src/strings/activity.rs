@@ -12,13 +12,13 @@ catalogue! {
     task_submitted(task) = "{task} was submitted for review", "{task}已提交评审";
     task_returned(task) = "{task} was sent back for changes", "{task}被要求修改";
     task_approved(task) = "{task} was approved", "{task}已通过评审";
-    task_escalated(task) = "{task} needs a person", "{task}需要人工处理";
+    task_escalated(task) = "{task} needs a person", "{task}需人工处理";
     task_cancelled(task) = "{task} was cancelled", "{task}已取消";
     task_reopened(task) = "{task} was reopened", "{task}已重新打开";
     task_check_failed(task) = "{task} failed its check", "{task}未通过检查";
     task_interrupted(task) = "{task} was interrupted", "{task}被中断";
     task_conflicted(task) = "{task} has a merge conflict", "{task}存在合并冲突";
-    task_landed(task) = "{task} landed", "{task}已合入";
+    task_landed(task) = "{task} was merged", "{task}已合并";
     task_finished(task) = "{task} is done", "{task}已完成";
     task_failed(task) = "{task} failed", "{task}已失败";
     task_moved(task, machine) = "{task} moved to {machine}", "{task}已转移到 {machine}";

@@ -16,7 +16,7 @@ catalogue! {
     meetings = "Meetings", "会议";
     votes = "Votes", "投票";
     direct_messages = "Direct messages", "私信";
-    everyone = "Everyone", "所有人";
+    everyone = "Global chat", "全局聊天";
     all_meetings = "All meetings", "全部会议";
     all_votes = "All votes", "全部投票";
     global_chat = "the global chat", "全局聊天";
@@ -76,8 +76,8 @@ catalogue! {
     protection_hint = "They keep agents from replying to each other forever. People are never \
         blocked.",
         "它们防止智能体无休止地互相回复，且从不拦截真人。";
-    protection_inherited = "Meetings use the setting of “Everyone” unless they have their own.",
-        "会议默认沿用“所有人”的设置，可在会议中单独更改。";
+    protection_inherited = "Meetings use the global chat's setting unless they have their own.",
+        "会议默认沿用全局聊天的设置，可在会议中单独更改。";
     blocked_when = "An agent’s message is blocked in these cases:", "智能体的消息在以下情况会被拦截：";
     rule_rate = "The agent posts more than 30 messages a minute.", "一分钟内发送超过 30 条消息。";
     rule_repeated = "The message repeats the previous one.", "重复上一条消息。";
@@ -149,7 +149,7 @@ catalogue! {
     start_vote = "Start the vote", "开始投票";
     vote_number(number) = "Vote {number}", "投票 {number}";
     voting = "Voting", "投票中";
-    needs_person = "Needs a person", "需要人工决定";
+    needs_person = "Needs a person", "需人工处理";
     vote_count(count) = "{count} vote", "{count} votes", "{count} 票";
     voted_for(option) = "voted for “{option}”", "投给了“{option}”";
     no_vote = "Not voted yet:", "尚未投票：";

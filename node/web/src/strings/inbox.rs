@@ -8,8 +8,8 @@ catalogue! {
     gave_up(name) = "{name} gave up", "{name} 已放弃";
     worker_paused(name) = "{name} cannot start tasks", "{name} 无法开始任务";
     worker_resumes = "It resumes by itself once this is fixed.", "问题解决后会自动恢复。";
-    escalation = "Needs your decision", "需要你来决定";
-    confirmation = "Start needs approval", "开始前需要批准";
+    escalation = "Needs a person", "需人工处理";
+    confirmation = "Needs approval to start", "开始前需要批准";
     access_request(name) = "{name} requests access", "{name} 请求访问权限";
     access_read = "To see agents and read their sessions", "查看智能体并读取其会话";
     access_steer = "To start and control agents", "启动并控制智能体";

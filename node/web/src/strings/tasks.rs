@@ -40,10 +40,11 @@ catalogue! {
     not_started = "Not started", "未开始";
     needs_approval = "Needs approval", "待审批";
     waiting = "Waiting", "等待中";
+    ready = "Ready", "就绪";
     in_progress = "In progress", "进行中";
     in_review = "In review", "评审中";
     merging = "Merging", "合并中";
-    needs_person = "Needs attention", "需人工处理";
+    needs_person = "Needs a person", "需人工处理";
     done = "Done", "已完成";
     cancelled = "Cancelled", "已取消";
     failed = "Failed", "已失败";
@@ -112,9 +113,8 @@ catalogue! {
     set_dependencies = "Set dependencies", "设置依赖";
     cancel_task = "Cancel the task", "取消任务";
     create = "Create", "创建";
-    unconfirmed = "No person has confirmed this task, so no machine starts an agent for it.",
-        "此任务尚未经人工确认，机器不会为它启动智能体。";
-    allow_agent = "Let a machine start an agent", "允许机器启动智能体";
+    unconfirmed = "No machine starts an agent for this task until a person approves the start.",
+        "此任务尚未获准开始，机器不会为它启动智能体。";
     due_date_asked = "You are asked to commit to this due date:", "请你确认以下截止时间：";
     promise = "Commit to the due date", "承诺按时完成";
     decline = "Decline", "拒绝";
@@ -207,6 +207,6 @@ catalogue! {
     step_interrupted = "interrupted it", "中断了任务";
     step_queued = "added it to the merge queue", "将任务加入合并队列";
     step_conflicted = "could not merge it", "未能合并";
-    step_landed = "landed it", "完成了合入";
+    step_landed = "merged it", "完成了合并";
     step_rescued = "rescued unsaved work", "找回了未保存的改动";
 }

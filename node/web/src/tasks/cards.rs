@@ -25,7 +25,7 @@ fn stage_style(stage: Stage) -> (Tone, Icon, &'static str) {
             (Tone::Attention, lucide::LuCirclePause, strings::needs_approval())
         }
         Stage::Waiting => (Tone::Neutral, lucide::LuCircleDashed, strings::waiting()),
-        Stage::Ready => (Tone::Neutral, lucide::LuCircle, strings::not_started()),
+        Stage::Ready => (Tone::Neutral, lucide::LuCircle, strings::ready()),
         Stage::InProgress => (Tone::Active, lucide::LuCircleDot, strings::in_progress()),
         Stage::Review => (Tone::Attention, lucide::LuGitPullRequest, strings::in_review()),
         Stage::Merging => (Tone::Active, lucide::LuGitMerge, strings::merging()),

@@ -104,7 +104,8 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
         (code::obstacles(task))
         (super::remarks::render(visit, task))
         @if is_unconfirmed {
-            (question(&html! { (strings::unconfirmed()) }, &[("confirm", strings::allow_agent())]))
+            @let text = html! { (strings::unconfirmed()) };
+            (question(&text, &[("confirm", strings::approve_start())]))
         }
         @if let Some(promise) = asked {
             @let buttons = [("promise", strings::promise()), ("decline", strings::decline())];

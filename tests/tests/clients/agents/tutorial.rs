@@ -1,4 +1,5 @@
-//! The commands and prompts of `ops/docs/tutorial.md`, in an empty home with the real clients.
+//! The commands, prompts and output of `ops/docs/tutorial.md`, with the real clients.
+#![expect(clippy::print_stderr, reason = "all of this module is a test")]
 
 use std::path::Path;
 use std::process::Command;
@@ -9,6 +10,7 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
+use crate::agents::meeting_turns::turn;
 use crate::agents::terminal_client::{
     CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
 };
@@ -17,15 +19,16 @@ const CLAUDE: &str = "claude@project";
 const CODEX: &str = "codex@project";
 
 /// Runs before each shell block. Setup accepts its defaults but installs no service, and the
-/// clients only print their names, because the test starts them in terminals.
+/// clients do nothing, because the test starts them in terminals.
 const PRELUDE: &str = r#"
 set -eu
+exec 2>&1
 nexus() {
     if [ "$1" = setup ]; then set -- "$@" --yes --no-service --no-open; fi
     "$BINARY" "$@"
 }
-claude() { echo claude; }
-codex() { echo codex; }
+claude() { :; }
+codex() { :; }
 "#;
 
 /// The reader's shell. The node that setup has started is stopped on drop.
@@ -37,11 +40,11 @@ struct Shell<'a> {
 
 impl<'a> Shell<'a> {
     /// Prepares a home in which setup finds Claude Code, and the node stays on loopback.
-    fn new(home: &'a Home, variables: Vec<(String, String)>) -> Self {
+    fn new(machine: &str, home: &'a Home, variables: Vec<(String, String)>) -> Self {
         let data = home.path().join(".local/share/n2n-nexus");
         std::fs::create_dir_all(&data).unwrap();
         std::fs::create_dir_all(home.path().join(".claude")).unwrap();
-        let settings = json!({"http": "127.0.0.1:0", "cluster": "127.0.0.1:0", "mdns": false});
+        let settings = json!({"name": machine, "http": "127.0.0.1:0", "cluster": "127.0.0.1:0", "mdns": false});
         std::fs::write(data.join("settings.json"), settings.to_string()).unwrap();
         let identity = "[user]\nname = Tester\nemail = tester@localhost\n";
         std::fs::write(home.path().join(".gitconfig"), identity).unwrap();
@@ -52,16 +55,25 @@ impl<'a> Shell<'a> {
         let mut shell = Command::new("/bin/sh");
         shell.arg("-c").arg(format!("{PRELUDE}{script}")).env_clear();
         shell.current_dir(self.home.path().join("project")).envs(self.variables.iter().cloned());
-        shell.env("USER", "tester").env("BINARY", command::binary());
+        shell.env("USER", "ann").env("BINARY", command::binary()).env("NEXUS_DESKTOP", "off");
         shell
     }
 
-    /// Runs a script, and checks that it succeeds and prints each of these texts.
-    async fn run(&self, script: &str, expected: &[&str]) {
-        let output = command::run(self.command(script)).await.success();
-        for text in expected {
-            assert!(output.stdout.contains(text), "{script} must print {text:?}: {output}");
+    /// Runs the commands of a console block, and checks that they print what the block shows.
+    async fn run(&self, block: &str) -> String {
+        let (commands, shown): (Vec<_>, Vec<_>) = block.lines().partition(|it| {
+            it.starts_with(
+                "$ \
+                                                                                               ",
+            )
+        });
+        let script: Vec<_> = commands.iter().map(|line| &line[2..]).collect();
+        let output = command::run(self.command(&script.join("\n"))).await.success().stdout;
+        eprintln!("{}\n{output}", commands.join("\n"));
+        for part in shown.iter().flat_map(|line| line.split('…')) {
+            assert!(stable_words(&output).contains(&stable_words(part)), "{part:?} is missing");
         }
+        output
     }
 
     /// Waits until an agent is listed with one of these statuses.
@@ -95,6 +107,12 @@ impl Drop for Shell<'_> {
     }
 }
 
+/// Returns a text without its layout, and without ids, times and other words with digits.
+fn stable_words(text: &str) -> String {
+    let words = text.split_whitespace().filter(|word| !word.contains(|it: char| it.is_numeric()));
+    words.collect::<Vec<_>>().join(" ")
+}
+
 /// Returns the code blocks in one language. Fails unless there are `N`, so that none is left out.
 fn blocks<'a, const N: usize>(page: &'a str, language: &str) -> [&'a str; N] {
     let fenced = page.split("```").skip(1).step_by(2);
@@ -107,6 +125,10 @@ fn blocks<'a, const N: usize>(page: &'a str, language: &str) -> [&'a str; N] {
 /// for the agent that is started for the task.
 fn claude_script(folder: &Path) -> Value {
     let of = Program::Claude;
+    let position = json!({"message": "Text is enough for one line."});
+    let [join, answer] = turn(of, "position", "Text or JSON", "send_message", position);
+    let decision = json!({"message": "Return JSON with one field, text.", "draft": true});
+    let [read, draft] = turn(of, "draft", "add a language", "send_message", decision);
     let greeting = json!({"file_path": "hello.txt", "content": "Hello, world\n"});
     json!([
         of.tool("peers", json!({})),
@@ -116,6 +138,10 @@ fn claude_script(folder: &Path) -> Value {
         {"text": "it replied", "expect": "pong", "touch": folder.join("greeted")},
         {"tool": "Write", "input": greeting, "after": "Task 1: Write a greeting"},
         {"text": "I wrote the greeting."},
+        join,
+        answer,
+        read,
+        draft,
     ])
 }
 
@@ -133,18 +159,38 @@ fn codex_script(folder: &Path) -> Value {
         step(reply("ping", "pong"), json!({"wait_file": folder.join("sent")})),
         {"text": "replied", "expect": "messageId"},
         read("What are you working on"),
-        reply("What are you working on", "nothing yet"),
-        {"text": "replied", "expect": "messageId", "touch": folder.join("answered")},
+        reply("What are you working on", "Nothing yet."),
+        {"text": "replied", "expect": "messageId"},
     ])
 }
 
+fn second_codex_script() -> Value {
+    let (of, position) = (
+        Program::Codex,
+        json!({"message": "JSON, so that we can add a \
+                                                             language."}),
+    );
+    let [join, answer] = turn(of, "position", "Text or JSON", "send_message", position);
+    let [read, endorse] = turn(of, "stance", "one field", "stance", json!({"stance": "endorse"}));
+    json!([{"text": "hi"}, join, answer, read, endorse])
+}
+
+fn page(name: &str) -> String {
+    std::fs::read_to_string(command::clients().join("../../ops/docs").join(name)).unwrap()
+}
+
+#[test]
+fn the_translation_has_the_same_commands_and_output() {
+    let (original, translated) = (page("tutorial.md"), page("tutorial.zh-CN.md"));
+    assert_eq!(blocks::<14>(&translated, "console"), blocks::<14>(&original, "console"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn the_tutorial_works_in_an_empty_home() {
+async fn the_tutorial_works_in_empty_homes() {
     let Some(clients) = clients() else { return };
-    let page = command::clients().join("../../ops/docs/tutorial.md");
-    let page = std::fs::read_to_string(page).unwrap();
-    let [setup, start_codex, start_claude, peers, send, inbox, add_repo, add, show, approve] =
-        blocks(&page, "sh");
+    let page = page("tutorial.md");
+    let [setup, start_codex, start_claude, peers, send, rest @ ..] = blocks::<14>(&page, "console");
+    let [add_repo, add, show, approve, invite, second_setup, all_peers, meeting, search] = rest;
     let [codex_prompt, claude_prompt] = blocks(&page, "text");
 
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
@@ -155,30 +201,42 @@ async fn the_tutorial_works_in_an_empty_home() {
     // Building the commands writes the clients' settings, which setup then edits.
     let claude = Program::Claude.command(&clients, &home, &claude_model);
     let codex = Program::Codex.command(&clients, &home, &codex_model);
-    let shell = Shell::new(&home, clients.variables(&home, &claude_model));
-    shell.run(setup, &["Connected Claude Code.", "Connected Codex.", claude_prompt]).await;
+    let desk = Shell::new("desk", &home, clients.variables(&home, &claude_model));
+    assert!(desk.run(setup).await.contains(claude_prompt));
 
-    shell.run(start_codex, &["codex"]).await;
+    desk.run(start_codex).await;
     let codex = TerminalClient::start(Program::Codex, "codex", codex_model, &codex).await;
     codex.prompt(codex_prompt).await;
-    shell.run(start_claude, &["claude"]).await;
+    desk.run(start_claude).await;
     let claude = TerminalClient::start(Program::Claude, "claude", claude_model, &claude).await;
-    shell.wait_for_agent(CODEX, &["listening"]).await;
-    shell.wait_for_agent(CLAUDE, &["listening", "idle"]).await;
-    shell.run(peers, &[CLAUDE, CODEX]).await;
+    desk.wait_for_agent(CODEX, &["listening"]).await;
+    desk.wait_for_agent(CLAUDE, &["listening", "idle"]).await;
+    desk.run(peers).await;
 
     claude.prompt(claude_prompt).await;
     wait_for_marker(folder, "greeted", &[&claude, &codex]).await;
+    desk.wait_for_agent(CODEX, &["listening"]).await;
+    for block in [send, add_repo, add] {
+        desk.run(block).await;
+    }
+    desk.wait_for_review().await;
+    desk.run(show).await;
+    desk.run(approve).await;
 
-    shell.wait_for_agent(CODEX, &["listening"]).await;
-    shell.run(send, &["Sent to codex@project."]).await;
-    wait_for_marker(folder, "answered", &[&codex]).await;
-    shell.run(inbox, &[CODEX, "nothing yet"]).await;
-
-    shell.run(add_repo, &["Added project."]).await;
-    shell.run(add, &["in the repository project"]).await;
-    shell.wait_for_review().await;
-    let summary = "The agent's summary:\n  I wrote the greeting.";
-    shell.run(show, &["Check (run by nexus):", "passed on commit", summary, "+Hello, world"]).await;
-    shell.run(approve, &["Task 1 is done. It landed on main", "Hello, world"]).await;
+    let home = Home::new(folder, "second");
+    let model = Model::start(folder, "second", &second_codex_script()).await;
+    let mut second = Program::Codex.command(&clients, &home, &model);
+    let (api, config) = (home.path().join("api"), home.path().join(".codex/config.toml"));
+    std::fs::write(config, format!("[projects.{}]\ntrust_level = \"trusted\"\n", json!(api)))
+        .unwrap();
+    let lap = Shell::new("lap", &home, clients.variables(&home, &model));
+    let invite = desk.run(invite).await;
+    lap.run(&format!("$ {}", invite.lines().find(|line| line.contains("mktemp")).unwrap())).await;
+    lap.run(second_setup).await;
+    let second = TerminalClient::start(Program::Codex, "api", model, second.current_dir(api)).await;
+    second.prompt(codex_prompt).await;
+    desk.wait_for_agent("codex@api", &["listening"]).await;
+    for block in [all_peers, meeting, search] {
+        desk.run(block).await;
+    }
 }

@@ -143,12 +143,12 @@ fn describe_landing(stage: Stage, code: &Code) -> String {
     let (Some(target), Some(branch)) = (&code.target, &code.branch) else { return String::new() };
     if stage == Stage::Merging {
         let commit = short_commit(code.commit.as_deref().unwrap_or_default());
-        let check = if code.check.is_some() { " and passes the check" } else { "" };
-        format!(" Commit {commit} lands if it merges with {target}{check}.")
+        let check = if code.check.is_some() { " if the result passes the check" } else { "" };
+        format!(" Commit {commit} will be merged into {target}{check}.")
     } else if stage != Stage::Done {
         String::new()
     } else if let Some(head) = &code.landed {
-        format!(" It landed on {target} as {}.", short_commit(head))
+        format!(" It was merged into {target} as {}.", short_commit(head))
     } else if let Some(url) = &code.pull_request {
         format!(" Its pull request is {url}")
     } else if code.has_changes() {
@@ -328,6 +328,6 @@ mod tests {
         let [target, branch, commit] = ["main", "task/1", "bb"].map(|it| Some(it.to_owned()));
         let code = Code { target, branch, commit, ..Code::default() };
         let text = describe_landing(Stage::Merging, &code);
-        assert_eq!(text, " Commit bb lands if it merges with main.");
+        assert_eq!(text, " Commit bb will be merged into main.");
     }
 }

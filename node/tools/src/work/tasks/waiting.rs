@@ -13,7 +13,7 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
     let (id, placement) = (task.id, work.placement.clone().unwrap_or_default());
     Ok(Some(match waiting {
         Waiting::Confirmation => {
-            format!("It waits for a person to confirm it with `nexus task confirm {id}`.")
+            format!("It waits for a person to run `nexus task approve-start {id}`.")
         }
         Waiting::Dependencies(open) => {
             let open: Vec<_> = open.iter().map(TaskId::to_string).collect();
