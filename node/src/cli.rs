@@ -91,7 +91,7 @@ enum Verb {
     Remind(remind::RemindArgs),
     /// Manage the lessons that agents learn from tasks
     Principles(principles::PrinciplesArgs),
-    /// List coding agents, approve requests, and grant access
+    /// List installed clients, approve requests, and grant access
     Agents(agents::AgentsArgs),
     /// Name an agent with its model, instructions and image
     #[command(alias = "profiles")]

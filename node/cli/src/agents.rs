@@ -35,7 +35,6 @@ Examples:
   nexus agents deny laptop              Revoke the permissions of laptop
   nexus agents audit                    Show the audit log
   nexus agents answer 3f2a yes          Approve a request that `nexus agents` lists
-  nexus agents search \"rounding mode\"   Search the sessions of all machines
   nexus agents add local --url http://localhost:11434/v1 --model qwen3
   nexus agents add goose --acp \"goose acp\"
 

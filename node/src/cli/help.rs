@@ -28,8 +28,8 @@ const GROUPS: [Group; 6] = [
     },
     Group {
         heading: "Control coding agents",
-        everyday: &["agents", "runs", "sessions", "attach", "move"],
-        rare: &["profile", "usage"],
+        everyday: &["runs", "attach", "move"],
+        rare: &["agents", "sessions", "profile", "usage"],
     },
     Group {
         heading: "Manage machines",
@@ -47,6 +47,10 @@ const GROUPS: [Group; 6] = [
         rare: &["call", "mcp", "hook", "completions", "version"],
     },
 ];
+
+/// Subcommands that only `nexus help --all` lists, each with the command that covers most uses.
+const OVERLAPPING: [(&str, &str, &str); 2] =
+    [("task", "offer", "repo add"), ("agents", "search", "search")];
 
 const SHORT_FOOTER: &str =
     "Use `nexus help COMMAND` for details, and `nexus help --all` for all commands.";
@@ -101,7 +105,10 @@ const GUESSES: [(&[&str], &str); 14] = [
 ];
 
 /// Replaces the top-level help with the grouped one. With `all`, it lists every command.
-pub(super) fn grouped(command: Command, all: bool) -> Command {
+pub(super) fn grouped(mut command: Command, all: bool) -> Command {
+    for (parent, name, _) in OVERLAPPING {
+        command = command.mut_subcommand(parent, |it| it.mut_subcommand(name, |it| it.hide(true)));
+    }
     let styles = command.get_styles();
     let (header, literal) = (styles.get_header(), styles.get_literal());
     let about = |command: &Command| command.get_about().map(ToString::to_string);
@@ -120,6 +127,11 @@ pub(super) fn grouped(command: Command, all: bool) -> Command {
         }
     }
     if all {
+        text.push_str(&format!("\n{header}Rarely needed:{header:#}\n"));
+        for (parent, name, usual) in OVERLAPPING {
+            let name = format!("{parent} {name}");
+            text.push_str(&format!("  {literal}{name:<13}{literal:#}  Prefer `nexus {usual}`\n"));
+        }
         for (heading, body) in REFERENCE {
             text.push_str(&format!("\n{header}{heading}:{header:#}\n{body}\n"));
         }
@@ -202,6 +214,16 @@ mod tests {
         }
         assert!(asks_for_all(&["help".into(), "--all".into()]));
         assert!(!asks_for_all(&["peers".into(), "--all".into()]));
+    }
+
+    #[test]
+    fn overlapping_subcommands_are_listed_only_in_the_full_help() {
+        let parser = grouped(Cli::command(), false);
+        for (parent, name, _) in OVERLAPPING {
+            let command = parser.find_subcommand(parent).unwrap().find_subcommand(name).unwrap();
+            assert!(command.is_hide_set() && command.get_about().is_some(), "{parent} {name}");
+            assert!(help(true).contains(&format!("\n  {parent} {name} ")));
+        }
     }
 
     #[test]
