@@ -85,6 +85,4 @@ $nexus up --detach --join CODE${mine:+ --mine} @SEEDS@"
 
 echo "
 This machine has joined the cluster of $cluster. Next steps:
-  $nexus setup    connect your coding agents, and open the web UI
-To start nexus at each login:
-  $nexus down; $nexus service install" >&2
+  $nexus setup    start nexus at each login, connect your coding agents, and open the web UI" >&2

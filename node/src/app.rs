@@ -245,6 +245,7 @@ impl App {
             pid: std::process::id(),
             started_at,
         })?;
+        lock.set_flag_settings(config.flag_settings.clone());
         lock.set_http_address(&url)?;
         Ok(Running { url, node, config, lock, jobs, served })
     }

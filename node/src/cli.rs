@@ -275,7 +275,7 @@ fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
 
 async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
     match verb {
-        Verb::Setup(args) => setup::run(&args, out),
+        Verb::Setup(args) => setup::run(&args, out).await,
         Verb::Up(args) => Box::pin(up::run(args, out)).await,
         Verb::Down(args) => down::run(args, out).await,
         Verb::Restart(args) => restart::run(args, out).await,

@@ -135,7 +135,7 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     if let Some(other) = other {
         out.warning(&format!(
             "{other} was started manually and keeps running. To switch to the service now, run \
-             `nexus down`, then `nexus service install`"
+             `nexus setup`"
         ));
     } else {
         manager.start()?;
@@ -165,6 +165,22 @@ pub(crate) fn file_to_install(folder: &Folder) -> Option<PathBuf> {
     (!is_taken && !is_sudo && manager.is_available()).then(|| manager.file().to_owned())
 }
 
+/// Returns the managers of this user's service and of the system-wide one, if they are installed.
+fn installed() -> impl Iterator<Item = Manager> {
+    let managers = [false, true].into_iter().filter_map(|is_system| Manager::find(is_system).ok());
+    managers.filter(|manager| manager.file().exists())
+}
+
+/// Returns whether this user's service or the system-wide one runs.
+pub(crate) fn is_running() -> bool {
+    installed().any(|manager| manager.is_running())
+}
+
+/// Stops and removes the service that [`file_to_install`] names.
+pub(crate) fn remove() -> anyhow::Result<()> {
+    Manager::find(rustix::process::geteuid().is_root())?.uninstall().map(drop)
+}
+
 /// Starts the service of a data folder, and waits for its node. Returns false if there is none.
 ///
 /// # Errors
@@ -179,7 +195,7 @@ pub(crate) async fn start_if_installed(folder: &Folder) -> Result<bool, Failure>
 }
 
 /// Waits until the node serves.
-async fn await_node(folder: &Folder) -> Result<(), Failure> {
+pub(crate) async fn await_node(folder: &Folder) -> Result<(), Failure> {
     let since = Instant::now();
     while folder.holder().is_none_or(|holder| holder.http.is_none()) {
         if since.elapsed() >= START_TIMEOUT {

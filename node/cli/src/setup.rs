@@ -5,6 +5,7 @@
 //! line, and their output must stay out of the JSON report.
 
 mod agents;
+mod handover;
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -13,6 +14,7 @@ use anyhow::Context as _;
 use nexus_adapter::environment::{has_agent_token, is_discover, variable};
 use nexus_contract::catalog::ToolSet;
 use nexus_node_config::{Folder, value};
+use nexus_rt::boxed;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -23,6 +25,7 @@ use crate::{Exit, Failure, LocalArgs, prompt, service};
 const AFTER_HELP: &str = "\
 Setup asks before each change, and is safe to repeat. With --yes, it:
   - starts the node as a service, or in the background if there is no service manager
+  - with --service, hands a running node to the service, unless work is in progress
   - connects every agent that it finds, with all tools unless you have chosen a tool set
   - lets Claude Code read shared data, send messages and manage tasks without asking
   - opens the web UI, if there is a display and the output is not JSON
@@ -59,6 +62,9 @@ pub struct SetupArgs {
     /// Start the node in the background, not as a service
     #[arg(long)]
     no_service: bool,
+    /// With --yes, also restart a running node as the service
+    #[arg(long, conflicts_with = "no_service")]
+    service: bool,
     /// Do not let agents use tools without asking
     #[arg(long)]
     no_allow_tools: bool,
@@ -81,7 +87,8 @@ pub struct SetupArgs {
 ///
 /// # Errors
 /// If nobody can confirm the changes, or the home folder or the data folder cannot be found.
-pub fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
+#[boxed]
+pub async fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
     if !args.yes && !args.dry_run && !prompt::is_interactive(out) {
         let text = "setup needs your confirmation, and nothing was changed: run it in a terminal, \
                     or add --yes (--dry-run shows the changes)";
@@ -90,7 +97,7 @@ pub fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
     let local = without_discover(&args.local);
     let setup = crate::install::prepare(&local, args.tools, out)?;
     let mut wizard = Wizard { args, local, out, reports: Vec::new() };
-    let has_node = wizard.start_node()?;
+    let has_node = wizard.start_node().await?;
     agents::connect(&mut wizard, &setup)?;
     let is_usable = has_node && !args.dry_run;
     let mut doctor = Value::Null;
@@ -166,15 +173,14 @@ enum StepOutcome {
 
 impl Wizard<'_> {
     /// Starts the node unless one runs. Returns whether there is a node afterwards.
-    fn start_node(&mut self) -> Result<bool, Failure> {
+    async fn start_node(&mut self) -> Result<bool, Failure> {
         let folder = self.local.folder()?;
         if let Some(url) = self.local.given_endpoint() {
             self.report("node", StepOutcome::Unchanged, format!("Using the node at {url}."));
             return Ok(true);
         }
-        if folder.holder().is_some() {
-            self.report("node", StepOutcome::Unchanged, "The node is already running.".to_owned());
-            return Ok(true);
+        if let Some(holder) = folder.holder() {
+            return handover::offer(self, &folder, holder).await;
         }
         self.say(&format!("The node keeps its data in {}.", folder.path().display()));
         let file = if self.args.no_service { None } else { service::file_to_install(&folder) };

@@ -8,9 +8,12 @@ use nexus_adapter::endpoint::{ENDPOINT_FILE, TOKEN_FILE, default_data};
 use nexus_contract::http::EndpointFile;
 use nexus_node_format::time::local_time;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 /// The file that a running node holds locked.
 const LOCK_FILE: &str = "lock";
+/// The maximum size of the lock file that is read.
+const LOCK_BYTES_MAX: u64 = 1024 * 1024;
 /// The folder in which a restore or recovery builds the new cluster.
 pub const REBUILD_FOLDER: &str = "refounding";
 /// The file that makes a data folder a member's.
@@ -87,6 +90,9 @@ pub struct Holder {
     /// The node's HTTP address, once it is listening.
     #[serde(default)]
     pub http: Option<String>,
+    /// The settings that have the effect of the node's flags; `None` for an older or starting node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flag_settings: Option<Map<String, Value>>,
 }
 
 impl std::fmt::Display for Holder {
@@ -176,7 +182,8 @@ impl Folder {
             .map_err(file_error(&path, "opened"))?;
         match file.try_lock() {
             Ok(()) => {
-                let holder = Holder { pid: std::process::id(), since, http: None };
+                let holder =
+                    Holder { pid: std::process::id(), since, http: None, flag_settings: None };
                 let mut lock = Lock { file, path, holder };
                 lock.write()?;
                 Ok(lock)
@@ -356,6 +363,11 @@ pub struct Lock {
 }
 
 impl Lock {
+    /// Sets [`Holder::flag_settings`], which is written together with the HTTP address.
+    pub fn set_flag_settings(&mut self, settings: Map<String, Value>) {
+        self.holder.flag_settings = Some(settings);
+    }
+
     /// Records the node's HTTP address in the lock file.
     ///
     /// # Errors
@@ -390,10 +402,10 @@ impl Lock {
 
 fn read_holder(file: &mut File) -> Holder {
     let mut text = Vec::new();
-    let read = file.take(4096).read_to_end(&mut text).ok();
+    let read = file.take(LOCK_BYTES_MAX).read_to_end(&mut text).ok();
     let holder = read.and_then(|_| serde_json::from_slice(&text).ok());
     // The holder may not have written its details.
-    holder.unwrap_or(Holder { pid: 0, since: 0, http: None })
+    holder.unwrap_or(Holder { pid: 0, since: 0, http: None, flag_settings: None })
 }
 
 /// Replaces a file atomically: readers see the old or the new contents, even after a crash.

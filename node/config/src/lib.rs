@@ -25,6 +25,7 @@ use nexus_discovery::Seed;
 use nexus_domain::command::Timing;
 use nexus_rt::platform;
 use nexus_vendors::{Homes, VendorRef};
+use serde_json::{Map, Value};
 pub use settings::Settings;
 pub use settings::SettingsError;
 
@@ -80,6 +81,24 @@ pub struct Flags {
     /// a code from `nexus invite --mine`)
     #[arg(long, requires = "join")]
     pub mine: bool,
+}
+
+impl Flags {
+    /// Returns the changes to `settings` with which a start without flags has the same effect.
+    fn to_settings(&self, settings: &Settings) -> Map<String, Value> {
+        let known = settings.seeds.iter().map(|given| &given.seed);
+        let added = self.seeds.iter().filter(|seed| !known.clone().any(|it| it == *seed));
+        let seeds: Vec<String> = added.chain(known.clone()).map(ToString::to_string).collect();
+        let changes = [
+            ("http", self.http.map(|address| Value::from(address.to_string()))),
+            ("cluster", self.cluster.map(|address| Value::from(address.to_string()))),
+            // The cluster keeps the name, unless the settings ask for another one.
+            ("name", self.name.as_deref().filter(|_| settings.name.is_some()).map(Value::from)),
+            ("mdns", self.no_mdns.then_some(Value::Bool(false))),
+            ("seeds", (!self.seeds.is_empty()).then(|| Value::from(seeds))),
+        ];
+        changes.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
+    }
 }
 
 /// The address that the cluster's port is bound to.
@@ -272,6 +291,8 @@ pub struct Config {
     pub discard: bool,
     /// Consents to mutual grants with the machines of the invite's creator.
     pub mine: bool,
+    /// The settings that have the effect of the flags, for a handover to the service.
+    pub flag_settings: Map<String, Value>,
     /// Warnings to show before the node starts.
     pub warnings: Vec<String>,
 }
@@ -304,6 +325,7 @@ impl Config {
     /// If the settings or the invite code are invalid.
     pub fn load(folder: Folder, flags: Flags) -> Result<Self, ConfigError> {
         let settings = Settings::read(&folder.settings())?;
+        let flag_settings = flags.to_settings(&settings);
         let join = match &flags.join {
             Some(code) => {
                 let code = value::invite_code(code);
@@ -358,6 +380,7 @@ impl Config {
             new: flags.new,
             discard: flags.discard,
             mine: flags.mine,
+            flag_settings,
             warnings,
             folder,
         })

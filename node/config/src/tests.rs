@@ -318,3 +318,25 @@ fn durations_are_validated() {
         assert_eq!(value::seconds(text).unwrap_err(), "give 30d or less", "{text}");
     }
 }
+
+#[test]
+fn saved_flag_settings_have_the_effect_of_the_flags() {
+    let (_temp, folder) = folder(r#"{"name": "old", "seeds": ["10.0.0.3"]}"#);
+    let flags = Flags {
+        name: Some("desk".to_owned()),
+        http: Some("127.0.0.1:1".parse().unwrap()),
+        cluster: Some("127.0.0.1:2".parse().unwrap()),
+        seeds: vec!["10.0.0.4:9".parse().unwrap()],
+        no_mdns: true,
+        ..Flags::default()
+    };
+    let before = Config::load(folder.clone(), flags).unwrap();
+    for (key, value) in &before.flag_settings {
+        Settings::change(&folder.settings(), &[(key.as_str(), value.clone())]).unwrap();
+    }
+    let effect = |config: Config| {
+        let seeds: Vec<_> = config.seeds.into_iter().map(|given| given.seed).collect();
+        (config.name, config.http, config.cluster_bind, config.mdns, seeds)
+    };
+    assert_eq!(effect(Config::load(folder, Flags::default()).unwrap()), effect(before));
+}

@@ -316,7 +316,7 @@ fn percent_encoding_escapes_path_separators() {
 /// `kill 0` would end the user's shell.
 #[test]
 fn never_suggests_killing_process_0() {
-    let holder = |pid| Holder { pid, since: 0, http: None };
+    let holder = |pid| Holder { pid, since: 0, http: None, flag_settings: None };
     assert!(kill_hint(&holder(7)).contains("kill -9 7 "));
     assert!(!kill_hint(&holder(0)).contains("kill"));
 }

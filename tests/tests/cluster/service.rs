@@ -67,15 +67,23 @@ nexus service uninstall --user
 echo "all is as said"
 "#;
 
-/// Runs setup twice. For root it would install the machine's service, outside of the test's home,
+/// Repeats setup. For root it would install the machine's service, outside of the test's home,
 /// so a user namespace makes it an ordinary user.
 const SETUP: &str = r#"
-setup() { unshare --map-user=1000 --map-group=1000 nexus setup --yes --no-open; }
+setup() { unshare --map-user=1000 --map-group=1000 nexus setup --yes --no-open "$@"; }
 setup
 nexus service status --user
 systemctl --user is-enabled nexus
 nexus status
 setup
+nexus service uninstall --user
+
+# A node that was started manually is handed to the service, with its flags.
+nexus up --detach --cluster 127.0.0.2:0
+setup --service
+nexus service status --user
+nexus status
+grep -qF 127.0.0.2:0 "$HOME/.local/share/n2n-nexus/settings.json"
 nexus service uninstall --user
 "#;
 

@@ -44,6 +44,14 @@ impl User {
         command
     }
 
+    /// Puts a shell script into the `PATH` as the service manager.
+    fn fake_service_manager(&self, script: &str) {
+        for manager in ["bin/systemctl", "bin/launchctl"] {
+            std::fs::write(self.path(manager), format!("#!/bin/sh\n{script}\n")).unwrap();
+            std::fs::set_permissions(self.path(manager), Permissions::from_mode(0o755)).unwrap();
+        }
+    }
+
     async fn nexus(&self, arguments: &[&str]) -> Output {
         command::run(self.command(&command::binary(), arguments)).await
     }
@@ -109,10 +117,7 @@ async fn setup_works_in_an_empty_home_and_is_safe_to_repeat() {
 #[tokio::test]
 async fn nothing_changes_without_a_terminal_or_in_a_dry_run() {
     let user = User::new();
-    for manager in ["bin/systemctl", "bin/launchctl"] {
-        std::fs::write(user.path(manager), "#!/bin/sh\n").unwrap();
-        std::fs::set_permissions(user.path(manager), Permissions::from_mode(0o755)).unwrap();
-    }
+    user.fake_service_manager("");
     let before = all(user.0.path());
     let refused = user.nexus(&["setup", "--no-service"]).await;
     assert!(refused.code() == 2 && refused.stderr.contains("nothing was changed"), "{refused}");
@@ -163,5 +168,26 @@ async fn plain_nexus_offers_setup_which_asks_before_each_change() {
     terminal.shows("ended 0").await;
     assert!(user.read("home/.claude/skills/nexus/.mcp.json").contains("\"core\""));
     assert!(!user.path("home/.claude/settings.json").exists());
+    let _running = user.nexus(&["status"]).await.success();
+}
+
+#[tokio::test]
+async fn failed_handover_to_the_service_leaves_a_node_with_the_same_flags() {
+    let user = User::new();
+    if std::os::unix::fs::MetadataExt::uid(&user.path("home").metadata().unwrap()) == 0 {
+        return skip("a failed handover", "root's service is outside of the test's home");
+    }
+    user.fake_service_manager("case \"$*\" in *is-active*|*start*|bootstrap*) exit 1;; esac");
+    let _started = user.nexus(&["up", "--detach", "--cluster", "127.0.0.1:0"]).await.success();
+    let before = user.read("data/endpoint.json");
+    for (flag, step) in [("--dry-run", "node planned"), ("--no-service", "node unchanged")] {
+        let report = user.nexus(&["setup", "--yes", "--json", flag]).await.success().json();
+        assert_eq!(steps(&report)[0], step);
+        assert_eq!(user.read("data/endpoint.json"), before);
+    }
+    let ended = user.nexus(&["setup", "--yes", "--json"]).await;
+    assert_eq!(steps(&ended.json())[..2], ["node failed", "node done"], "{ended}");
+    assert!(user.read("data/settings.json").contains("\"cluster\""));
+    assert!(!user.path("home/.config/systemd/user/nexus.service").exists());
     let _running = user.nexus(&["status"]).await.success();
 }
