@@ -10,20 +10,25 @@ const COMMON_FLAGS: [&str; 3] = ["data", "endpoint", "json"];
 
 pub(super) fn page() -> String {
     let nexus = crate::cli::definition();
-    let commands = markdown_table(["Command", "Purpose"], rows_below("nexus", &nexus));
+    let index = visible_below(&nexus).map(|command| {
+        let name = command.get_name();
+        [format!("[`nexus {name}`](#nexus-{name})"), about(command)]
+    });
+    let index = markdown_table(["Command", "Purpose"], index);
     let status = nexus.find_subcommand("status").unwrap();
     let flags = COMMON_FLAGS.map(|name| {
         let flag = status.get_arguments().find(|arg| arg.get_long() == Some(name)).expect(name);
-        [format!("`{}`", spelling(flag)), flag.get_help().expect(name).to_string()]
+        row(flag)
     });
+    let sections = sections_below("nexus", &nexus, &flags).join("\n\n");
     let flags = markdown_table(["Flag", "Meaning"], flags);
     let exit_codes = exit_codes();
     format!(
         "# Commands
 
-`nexus help COMMAND` explains a command's arguments, and lists its flags.
+`nexus help COMMAND` prints the same details, with examples.
 
-{commands}
+{index}
 
 ## Common flags
 
@@ -34,26 +39,66 @@ Most commands also take these flags, and read [environment variables](settings.m
 ## Exit codes
 
 {exit_codes}
+
+{sections}
 "
     )
 }
 
-/// Returns a row for each visible command below `parent`, which is invoked as `line`.
-fn rows_below(line: &str, parent: &Command) -> Vec<[String; 2]> {
-    let mut rows = Vec::new();
-    for command in parent.get_subcommands().filter(|command| !command.is_hide_set()) {
+fn visible_below(parent: &Command) -> impl Iterator<Item = &Command> {
+    parent.get_subcommands().filter(|command| !command.is_hide_set())
+}
+
+fn about(command: &Command) -> String {
+    let name = command.get_name();
+    command.get_about().unwrap_or_else(|| panic!("`{name}` has no help")).to_string()
+}
+
+/// Returns the paragraphs about each visible command below `parent`, which is invoked as `line`.
+/// Flags with a row in `common` are only named.
+fn sections_below(line: &str, parent: &Command, common: &[[String; 2]]) -> Vec<String> {
+    let level = if line.contains(' ') { "###" } else { "##" };
+    let mut parts = Vec::new();
+    for command in visible_below(parent) {
         let line = format!("{line} {}", command.get_name());
-        let about = command.get_about().unwrap_or_else(|| panic!("`{line}` has no help"));
-        let arguments = command.get_positionals().filter(|arg| !arg.is_hide_set());
         let mut words = vec![line.clone()];
-        words.extend(arguments.map(synopsis));
+        let mut arguments: Vec<&Arg> =
+            command.get_arguments().filter(|arg| !arg.is_hide_set()).collect();
+        arguments.sort_by_key(|arg| !arg.is_positional());
+        let is_in_synopsis = |arg: &&Arg| arg.is_positional() || arg.is_required_set();
+        words.extend(arguments.iter().copied().filter(is_in_synopsis).map(synopsis));
         if command.is_subcommand_required_set() {
             words.push("COMMAND".to_owned());
         }
-        rows.push([format!("`{}`", words.join(" ")), about.to_string()]);
-        rows.extend(rows_below(&line, command));
+        parts.push(format!("{level} {line}"));
+        parts.push(format!("`{}`: {}.", words.join(" "), about(command)));
+        arguments
+            .extend(parent.get_arguments().filter(|it| it.is_global_set() && !it.is_hide_set()));
+        let (shared, own): (Vec<_>, Vec<_>) =
+            arguments.into_iter().map(row).partition(|row| common.contains(row));
+        if !own.is_empty() {
+            parts.push(markdown_table(["Argument", "Meaning"], own));
+        }
+        if !shared.is_empty() {
+            let names: Vec<String> = shared.into_iter().map(|[name, _]| name).collect();
+            parts.push(format!("Common flags: {}.", names.join(", ")));
+        }
+        parts.extend(sections_below(&line, command, common));
     }
-    rows
+    parts
+}
+
+/// Returns an argument's spellings, and its help with the default and the environment variable.
+fn row(arg: &Arg) -> [String; 2] {
+    let short = arg.get_short().filter(|_| arg.get_long().is_some());
+    let short = short.map(|short| format!("`-{short}`, ")).unwrap_or_default();
+    let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string);
+    let defaults: Vec<_> = arg.get_default_values().iter().map(|it| it.to_string_lossy()).collect();
+    let default = (!defaults.is_empty() && !arg.is_hide_default_value_set())
+        .then(|| format!("[default: {}]", defaults.join(",")));
+    let variable = arg.get_env().map(|name| format!("[env: `{}`]", name.to_string_lossy()));
+    let meaning: Vec<String> = [help, default, variable].into_iter().flatten().collect();
+    [format!("{short}`{}`", spelling(arg)), meaning.join(" ")]
 }
 
 /// Returns an argument with its marks for optional and repeated: `[TEXT]...`.
@@ -101,4 +146,12 @@ fn exit_codes() -> String {
     });
     let interrupted = ["130", "A second signal stopped `nexus up` at once"].map(str::to_owned);
     markdown_table(["Code", "Meaning"], rows.into_iter().chain([interrupted]))
+}
+
+#[test]
+fn page_lists_arguments_flags_and_defaults() {
+    let page = page();
+    for part in ["### nexus task offer\n", "| `TITLE` |", "`-n`, `--lines N`", "[default: 100]"] {
+        assert!(page.contains(part), "{part}");
+    }
 }
