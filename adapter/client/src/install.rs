@@ -146,6 +146,11 @@ pub fn connected_folders(client: VendorRef, home: &Path) -> Vec<PathBuf> {
 }
 
 impl ClientArgs {
+    /// Returns whether the command is for all agents, and not for a named one.
+    pub fn is_for_all(&self) -> bool {
+        self.which.as_deref().is_none_or(|which| which == "all")
+    }
+
     /// Returns the selected clients, each with its folder.
     fn clients(
         &self,

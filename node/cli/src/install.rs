@@ -7,10 +7,10 @@ use nexus_adapter::environment::variable;
 use nexus_client::install::{self, ClientArgs, Operation};
 use nexus_contract::catalog::ToolSet;
 use nexus_node_config::{Folder, value};
-use nexus_vendors::install::Setup;
+use nexus_vendors::install::{CLIENT_BINARY, Setup};
 
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs};
+use crate::{Exit, Failure, LocalArgs, detach, service};
 
 /// The name of this binary in hints.
 const COMMAND: &str = "nexus";
@@ -95,7 +95,32 @@ pub(super) fn prepare(
 /// # Errors
 /// If a client's settings cannot be read or written.
 pub fn run_uninstall(args: &UninstallArgs, out: &mut Out) -> Result<Exit, Failure> {
-    apply(&args.clients, &nexus_node_config::home()?, &Operation::Uninstall, out)
+    let exit = apply(&args.clients, &nexus_node_config::home()?, &Operation::Uninstall, out)?;
+    if args.clients.is_for_all() && !out.is_json() {
+        show_kept(&Folder::find(variable("NEXUS_ROOT").as_deref().map(Path::new))?, out);
+    }
+    Ok(exit)
+}
+
+/// Lists the parts of nexus that an uninstall keeps, with the way to remove each.
+fn show_kept(folder: &Folder, out: &mut Out) {
+    let binaries = std::env::current_exe()
+        .map(|own| vec![own.with_file_name("nexus-hook"), own.with_file_name(CLIENT_BINARY), own]);
+    let mut logs = service::log_files();
+    logs.push(detach::log_file(folder));
+    out.line("\nThese stay on this machine:");
+    for (label, paths, advice) in [
+        ("service", service::installed_files(), " (remove with `nexus service uninstall`)"),
+        ("data", vec![folder.path().to_owned()], " (includes backups and unmerged work)"),
+        ("log", logs, ""),
+        ("binary", binaries.unwrap_or_default(), ""),
+    ] {
+        for path in paths.iter().filter(|path| path.exists()) {
+            out.line(&format!("  {label:<7}  {}{advice}", path.display()));
+        }
+    }
+    out.line("  remote   `nexus` in each shared clone (remove with `git remote remove nexus`)");
+    out.line("To remove nexus completely, stop the node, then delete the data, log and binaries.");
 }
 
 fn apply(

@@ -165,15 +165,28 @@ pub(crate) fn file_to_install(folder: &Folder) -> Option<PathBuf> {
     (!is_taken && !is_sudo && manager.is_available()).then(|| manager.file().to_owned())
 }
 
-/// Returns the managers of this user's service and of the system-wide one, if they are installed.
+/// Returns the managers of this user's service and of the system-wide one.
+fn managers() -> impl Iterator<Item = Manager> {
+    [false, true].into_iter().filter_map(|is_system| Manager::find(is_system).ok())
+}
+
 fn installed() -> impl Iterator<Item = Manager> {
-    let managers = [false, true].into_iter().filter_map(|is_system| Manager::find(is_system).ok());
-    managers.filter(|manager| manager.file().exists())
+    managers().filter(|manager| manager.file().exists())
 }
 
 /// Returns whether this user's service or the system-wide one runs.
 pub(crate) fn is_running() -> bool {
     installed().any(|manager| manager.is_running())
+}
+
+/// Returns the definition files of the installed services.
+pub(crate) fn installed_files() -> Vec<PathBuf> {
+    installed().map(|manager| manager.file().to_owned()).collect()
+}
+
+/// Returns the paths at which launchd keeps the services' logs.
+pub(crate) fn log_files() -> Vec<PathBuf> {
+    managers().filter_map(|manager| manager.log_file().ok()).collect()
 }
 
 /// Stops and removes the service that [`file_to_install`] names.

@@ -110,6 +110,11 @@ async fn setup_works_in_an_empty_home_and_is_safe_to_repeat() {
     assert_eq!(plain.stdout.lines().next(), status.stdout.lines().next(), "{plain}");
     let undone = user.nexus(&["uninstall"]).await.success();
     assert!(undone.stdout.contains("Disconnected Claude Code and Codex."), "{undone}");
+    let data = user.path("data").display().to_string();
+    for kept in [format!("data     {data} "), format!("log      {data}.log")] {
+        assert!(undone.stdout.contains(&kept), "{kept}: {undone}");
+    }
+    assert!(undone.stdout.contains("git remote remove nexus"), "{undone}");
     assert!(undone.stderr.contains("nexus is still running"), "{undone}");
     assert_eq!(written(all(&user.path("home"))), empty);
 }
