@@ -106,7 +106,10 @@ pub fn step_text(step: &Step) -> String {
         "promise" => return due_date_text(&step.text),
         "prepared" | "rescued" => return format!("{} {}", step.did, step.text),
         "queued" => return format!("queued it {}", step.text),
-        "landed" => return format!("merged it {}", step.text),
+        "landed" => match step.text.strip_prefix("on ") {
+            Some(target) => return format!("merged it into {target}"),
+            None => return format!("published it {}", step.text),
+        },
         "confirmed" => "approved the start",
         "was refused" if step.by.id == CLUSTER => "refused the work",
         "was refused" => return "submitted it without evidence".to_owned(),

@@ -18,7 +18,7 @@ catalogue! {
     task_check_failed(task) = "{task} failed its check", "{task}未通过检查";
     task_interrupted(task) = "{task} was interrupted", "{task}被中断";
     task_conflicted(task) = "{task} has a merge conflict", "{task}存在合并冲突";
-    task_landed(task) = "{task} was merged", "{task}已合并";
+    task_landed(task) = "{task} passed the merge queue", "{task}已通过合并队列";
     task_finished(task) = "{task} is done", "{task}已完成";
     task_failed(task) = "{task} failed", "{task}已失败";
     task_moved(task, machine) = "{task} moved to {machine}", "{task}已转移到 {machine}";

@@ -208,5 +208,6 @@ catalogue! {
     step_queued = "added it to the merge queue", "将任务加入合并队列";
     step_conflicted = "could not merge it", "未能合并";
     step_landed = "merged it", "完成了合并";
+    step_published = "published it", "发布了改动";
     step_rescued = "rescued unsaved work", "找回了未保存的改动";
 }

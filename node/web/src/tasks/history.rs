@@ -106,7 +106,8 @@ fn describe(step: &Step) -> (String, Text) {
         "interrupted" => (strings::step_interrupted(), Text::Generated),
         "queued" => (strings::step_queued(), Text::Included),
         "conflicted" => (strings::step_conflicted(), Text::Generated),
-        "landed" => (strings::step_landed(), Text::Generated),
+        "landed" if step.text.starts_with("on ") => (strings::step_landed(), Text::Generated),
+        "landed" => (strings::step_published(), Text::Generated),
         "rescued" => (strings::step_rescued(), Text::Generated),
         _ => return included(ui::isolated(&step_text(step))),
     };
