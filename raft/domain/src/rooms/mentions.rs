@@ -7,6 +7,7 @@ use super::gates;
 use crate::chat::room_key;
 use crate::command::Room;
 use crate::context::{CommandError, Context};
+use crate::conversations::CallerRow;
 use crate::limits::profiles::MENTIONED_MAX;
 use crate::limits::team;
 use crate::mail::{self, Subject};
@@ -29,7 +30,7 @@ pub(crate) fn notify(
     let from = sender.id;
     let (mut named, mut to_start) = (BTreeSet::new(), BTreeMap::new());
     for name in names_in(text).take(team::MENTIONS_MAX) {
-        named.extend(people::find(context.state, name)?.map(|row| row.id));
+        named.extend(find(context.state, name)?.map(|row| row.id));
         if let Some(profile) = profiles::profile(context.state, name)?
             && profiles::id_of(&profile.name) != from
             && to_start.len() < MENTIONED_MAX
@@ -60,13 +61,22 @@ pub(crate) fn notify(
     Ok(())
 }
 
+/// Finds the caller that a mention names. A bare number, as in "deploy @3", is not a task.
+fn find(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fault> {
+    let is_number = name.bytes().all(|byte| byte.is_ascii_digit());
+    let is_meant = |row: &CallerRow| {
+        !is_number || row.name == name || row.id.strip_prefix(people::PERSON) == Some(name)
+    };
+    Ok(people::find(state, name)?.filter(is_meant))
+}
+
 /// Returns the first mention in a text that matches no name.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn first_unknown<'a>(state: &dyn Read, text: &'a str) -> Result<Option<&'a str>, Fault> {
     for name in names_in(text).take(team::MENTIONS_MAX) {
-        if people::find(state, name)?.is_none() && profiles::profile(state, name)?.is_none() {
+        if find(state, name)?.is_none() && profiles::profile(state, name)?.is_none() {
             return Ok(Some(name));
         }
     }
