@@ -12,7 +12,7 @@
 //! 7. there is room to record the answer;
 //! 8. if the actor belongs to an agent token, that token is valid and within its limits;
 //! 9. the command runs on an overlay of its own; if it is refused, its writes and events are
-//!    discarded.
+//!    discarded. Otherwise the moderated meetings that it changed take their next step.
 //!
 //! Then the answer is recorded, if the command ran or came too late. Any other refusal leaves the
 //! request id free, so that the same call can be made again once the reason is gone. So does
@@ -217,7 +217,7 @@ fn run_command(
         Command::Token(command) => tokens::run(context, command),
         Command::Profile(command) => profiles::run(context, command),
     };
-    match done {
+    match done.and_then(|reply| meetings::moderate_changed(context).map(|()| reply)) {
         Ok(reply) => {
             let changes = state.into_changes();
             store.write_changes(changes)?;

@@ -26,7 +26,7 @@ pub(crate) use crate::chat::maintenance::sweep;
 use crate::command::{Category, Room};
 use crate::reply::IdRange;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::{NodeId, codec, conversations, limits, meetings, tables};
+use crate::{NodeId, codec, conversations, limits, meetings, people, tables};
 
 /// The id of the cluster itself: it signs its messages in meetings and its changes of tasks. Nobody
 /// else can have this id or name.
@@ -426,6 +426,8 @@ pub struct MessageSummary {
     pub last: u64,
     /// The first few senders: their ids, and the names of those that are conversations.
     pub senders: Vec<(String, Option<String>)>,
+    /// True if a person is among the senders.
+    pub has_person: bool,
     /// The last message that this summary covers.
     pub upto: u64,
 }
@@ -460,6 +462,7 @@ pub(crate) fn news(
             summary.first = id;
         }
         summary.last = id;
+        summary.has_person |= people::is_person(view.from);
         let known = summary.senders.iter().any(|(sender, _)| sender == view.from);
         if !known && summary.senders.len() < limits::NEWS_SENDERS_MAX {
             summary.senders.push((view.from.into(), view.sender_name.map(String::from)));

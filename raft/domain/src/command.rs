@@ -218,6 +218,12 @@ impl Command {
             Self::Profile(_) | Self::System(SystemCommand::Fire { kind: DueKind::Mention, .. }) => {
                 crate::VERSION_CONTAINERS
             }
+            Self::System(SystemCommand::Fire { kind: DueKind::Agenda, .. })
+            | Self::Meeting(
+                MeetingCommand::Convene { .. }
+                | MeetingCommand::ChangeMembers { .. }
+                | MeetingCommand::TakeTurn { .. },
+            ) => crate::VERSION_INVITATIONS,
             Self::Board(command) if command.names_profile() => crate::VERSION_CONTAINERS,
             Self::Token(_)
             | Self::Retention(_)

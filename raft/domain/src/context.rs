@@ -3,15 +3,15 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::NodeId;
 use crate::clock::Clock;
-use crate::conversations::CallerRow;
+use crate::conversations::{CallerRow, shown_address};
 use crate::due::{self, Due};
 use crate::entry::Actor;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
 use crate::wording::{self, Text};
+use crate::{NodeId, VERSION_INVITATIONS};
 
 /// The context in which a command runs. If the command is refused, its writes and events are
 /// discarded.
@@ -38,6 +38,21 @@ impl<'a> Context<'a> {
     /// Returns the actor's row, which the home check in `apply` has found.
     pub(crate) fn caller(&self) -> Result<&'a CallerRow, Rejection> {
         self.caller.ok_or(Rejection::NotHere { home: NodeId(0) })
+    }
+
+    /// Returns the name under which the caller appears in a stored text.
+    pub(crate) fn signature(&self, caller: &CallerRow) -> Result<String, Fault> {
+        if self.version < VERSION_INVITATIONS || caller.name.is_empty() {
+            return Ok(caller.name.clone());
+        }
+        shown_address(self.state, caller)
+    }
+
+    /// Returns the context for a part of the command that acts for another caller.
+    pub(crate) fn on_behalf_of<'b>(&'b mut self, caller: &'b CallerRow) -> Context<'b> {
+        let Self { index, now, version, node, actor, .. } = *self;
+        let caller = Some(caller);
+        Context { state: self.state, events: self.events, index, now, version, node, actor, caller }
     }
 
     /// Words a text for the cluster's state version.

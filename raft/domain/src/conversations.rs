@@ -27,7 +27,7 @@ pub use crate::conversations::addresses::{
 pub(crate) use crate::conversations::closed::{check_tomorrow, remove_inactive};
 pub(crate) use crate::conversations::commands::run;
 pub use crate::conversations::nodes::{NodeRecord, node_state, nodes};
-pub(crate) use crate::conversations::presence::{mark_active, set_offline, take_offline};
+pub(crate) use crate::conversations::presence::{mark_active, relabel, set_offline, take_offline};
 pub use crate::conversations::turns::is_awaited;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read};

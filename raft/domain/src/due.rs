@@ -115,6 +115,7 @@ pub(crate) fn number(kind: DueKind) -> u8 {
         DueKind::Failover => 21,
         DueKind::Retention => 50,
         DueKind::Mention => 45,
+        DueKind::Agenda => 51,
     }
 }
 
@@ -145,6 +146,7 @@ pub(crate) fn kind_of(number: u8) -> Option<DueKind> {
         21 => Some(DueKind::Failover),
         50 => Some(DueKind::Retention),
         45 => Some(DueKind::Mention),
+        51 => Some(DueKind::Agenda),
         _ => None,
     }
 }

@@ -5,6 +5,7 @@
 //! `assertions` checks the relations between them.
 
 mod assertions;
+pub mod moderation;
 pub mod notifications;
 pub mod profiles;
 pub mod repos;

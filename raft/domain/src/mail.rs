@@ -124,6 +124,9 @@ pub enum Subject {
     /// The message's text is an envelope for an agent of the bus.
     #[n(8)]
     Envelope,
+    /// The reader is invited to this meeting, or is told of its problem or its outcome.
+    #[n(9)]
+    Meeting(#[n(0)] String),
 }
 
 /// A message's text.

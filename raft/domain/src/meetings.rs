@@ -11,16 +11,25 @@
 //! marks in its member row and in the draft ([`news()`]). Nothing is queued, so nothing is lost if
 //! a node misses a hint. With `MarkDelivered`, a node reports the news that it delivered, and the
 //! conversations that it woke.
+//!
+//! A meeting with an [`Agenda`] is moderated: it has invitees, says whose [`Turn`] it is, and ends
+//! at a limit if it reaches no decision.
 
+mod agenda;
+mod answers;
 mod approvals;
 mod drafts;
 mod ids;
+mod invitations;
 mod joined;
 mod lifecycle;
 mod members;
+mod moderator;
 mod news;
+mod report;
 mod retention;
 mod seat;
+mod turns;
 mod view;
 
 use alloc::format;
@@ -32,18 +41,23 @@ use crate::chat;
 use crate::command::meetings::{Approver, MeetingCommand, Mode, Opinion};
 use crate::command::{Category, Room};
 use crate::context::{CommandError, Context};
+pub use crate::meetings::agenda::{Agenda, Limit, Step};
 #[cfg(feature = "testing")]
 pub(crate) use crate::meetings::approvals::stances_on;
 pub use crate::meetings::approvals::{Approvals, SeatStance, StanceNote};
 pub(crate) use crate::meetings::drafts::remind;
+pub use crate::meetings::ids::{by_short_id, short_id};
+pub use crate::meetings::invitations::Invitation;
 pub(crate) use crate::meetings::joined::begin_index;
 #[cfg(feature = "testing")]
 pub(crate) use crate::meetings::joined::is_indexed;
 pub use crate::meetings::joined::own_meeting;
 pub(crate) use crate::meetings::lifecycle::{activate, create, end};
 pub(crate) use crate::meetings::members::release;
-pub use crate::meetings::news::{News, news};
+pub(crate) use crate::meetings::moderator::{check_time, moderate_changed};
+pub use crate::meetings::news::{News, listeners, news};
 pub(crate) use crate::meetings::retention::{expire, remove, sweep};
+pub use crate::meetings::turns::{Turn, host_of, owed_by, turn_of, turns};
 pub use crate::meetings::view::{MemberView, View, approvals, list, members, newest, view};
 use crate::rejection::parts::MeetingConflict;
 use crate::rejection::{EntityKind, Rejection};
@@ -152,6 +166,9 @@ pub struct Meeting {
     /// The tick of its end; `None` while it is active, and if it ended before state version 11.
     #[n(17)]
     pub ended_tick: Option<u64>,
+    /// The question, the limits and the progress of a moderated meeting.
+    #[n(18)]
+    pub agenda: Option<Agenda>,
 }
 
 impl Meeting {
@@ -187,7 +204,8 @@ pub struct Draft {
     /// The draft's author.
     #[n(1)]
     pub author: String,
-    /// The entry that published the draft. Members that joined later are not asked.
+    /// The entry that published the draft. Members that joined later are not asked, unless the
+    /// meeting is moderated.
     #[n(2)]
     pub published: u64,
     /// The version of the list of required approvers, from 1.
@@ -253,6 +271,21 @@ pub struct Member {
     /// The last draft for which the member was reminded of its missing stance.
     #[n(11)]
     pub delivered_reminder: u64,
+    /// The invitation that made it a member.
+    #[n(12)]
+    pub invitation: Option<Invitation>,
+    /// The last request for a turn that its node has answered for it (see [`Turn::asked`]).
+    #[n(13)]
+    pub answered: Option<u64>,
+    /// The reason why that answer was a failure.
+    #[n(14)]
+    pub failure: Option<String>,
+    /// The session in which its node last ran it, which identifies its approval requests.
+    #[n(15)]
+    pub session: Option<String>,
+    /// The number of requests that its node has answered for it.
+    #[n(16)]
+    pub runs: Option<usize>,
 }
 
 /// A caller's opinion on a proposal. A withdrawn one is kept, so that the author can be told.
@@ -334,6 +367,22 @@ pub(crate) fn run(
             drafts::stance(context, meeting, &stance)
         }
         MeetingCommand::MarkDelivered { told: marks } => members::mark_delivered(context, marks),
+        MeetingCommand::Convene { topic, question, ticks, invitees, in_seat } => {
+            let id = lifecycle::start(context, topic)?;
+            invitations::convene(context, &id, question, *ticks, invitees)?;
+            if *in_seat {
+                seat::take(context, &id)?;
+            }
+            Ok(Reply::Meeting { id })
+        }
+        MeetingCommand::ChangeMembers { meeting, invitees, removed } => {
+            invitations::invite(context, meeting, invitees)?;
+            invitations::remove(context, meeting, removed)?;
+            Ok(Reply::Meeting { id: meeting.clone() })
+        }
+        MeetingCommand::TakeTurn { meeting, member, asked, answer } => {
+            answers::take_turn(context, (meeting, member), *asked, answer).map(|()| Reply::Done)
+        }
     }
 }
 
@@ -351,6 +400,12 @@ pub fn meeting(state: &dyn Read, id: &str) -> Result<Option<Meeting>, Fault> {
 /// Returns all meetings and named rooms by id, without reading their members.
 pub fn rows(state: &dyn Read) -> impl Iterator<Item = Result<Meeting, Fault>> {
     tables::MEETINGS.rows(state, tables::MEETINGS.all(), Direction::Forward).map(|row| Ok(row?.1))
+}
+
+/// Returns the ids of the active meetings, without the named rooms.
+pub fn active_ids(state: &dyn Read) -> impl Iterator<Item = Result<String, Fault>> {
+    let active = &tables::MEETINGS_ACTIVE;
+    active.rows(state, active.all(), Direction::Forward).map(|row| Ok(row?.1))
 }
 
 /// Returns the id of the default meeting: the active one that was last started or reopened.

@@ -20,7 +20,7 @@ use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX, profiles as limits};
 pub use crate::profiles::mentions::{Mention, mention, unanswered};
-pub(crate) use crate::profiles::mentions::{Sender, enqueue, expire};
+pub(crate) use crate::profiles::mentions::{Sender, enqueue, expire, is_guest, refusal};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};

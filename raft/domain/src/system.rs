@@ -230,5 +230,6 @@ fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
         DueKind::Failover => tasks::fail_over(context),
         DueKind::Retention => retention::step(context),
         DueKind::Mention => profiles::expire(context, due),
+        DueKind::Agenda => meetings::check_time(context, due),
     }
 }

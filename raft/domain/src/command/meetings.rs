@@ -190,6 +190,96 @@ pub enum MeetingCommand {
         #[n(3)]
         since: Since,
     },
+    /// Starts a moderated meeting. State version 14, as are the following.
+    #[n(52)]
+    Convene {
+        /// The topic: 1 to 200 characters on one line.
+        #[n(0)]
+        topic: String,
+        /// The question to decide, at most 4,000 characters; empty if the topic says it.
+        #[n(1)]
+        question: String,
+        /// The time limit.
+        #[n(2)]
+        ticks: u64,
+        /// The members to invite.
+        #[n(3)]
+        invitees: Invitees,
+        /// True if the caller takes the user's seat.
+        #[n(4)]
+        in_seat: bool,
+    },
+    /// Invites members, and then removes others. An invitation makes the meeting a moderated one.
+    #[n(53)]
+    ChangeMembers {
+        /// The meeting's id.
+        #[n(0)]
+        meeting: String,
+        /// The members to invite.
+        #[n(1)]
+        invitees: Invitees,
+        /// The ids of the members to remove, at most 16.
+        #[n(2)]
+        removed: Vec<String>,
+    },
+    /// Takes a turn for a member whose agent the proposing node has started.
+    #[n(54)]
+    TakeTurn {
+        /// The meeting's id.
+        #[n(0)]
+        meeting: String,
+        /// The member's id.
+        #[n(1)]
+        member: String,
+        /// The message that asked for the turn. Each is answered once.
+        #[n(2)]
+        asked: u64,
+        /// The result of the agent's run.
+        #[n(3)]
+        answer: TurnAnswer,
+    },
+}
+
+/// The agents, people and profiles to invite.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Invitees {
+    /// Their ids, at most 16. The first agent among them writes the draft.
+    #[n(0)]
+    pub ids: Vec<String>,
+    /// True if the caller's machine lets it start agents. Only that machine knows who is behind one
+    /// of its agents.
+    #[n(1)]
+    pub may_start: bool,
+}
+
+/// A report of the run that takes a member's turn.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum TurnAnswer {
+    /// The run has begun in this session (`AGENT:SESSION`), and its answer follows later.
+    #[n(0)]
+    Started(#[n(0)] String),
+    /// A message.
+    #[n(1)]
+    Message(#[n(0)] String),
+    /// A draft.
+    #[n(2)]
+    Draft(#[n(0)] String),
+    /// A stance.
+    #[n(3)]
+    Stance {
+        /// The draft that the agent was shown.
+        #[n(0)]
+        proposal: u64,
+        /// The opinion.
+        #[n(1)]
+        opinion: Opinion,
+        /// The reason or reservation.
+        #[n(2)]
+        note: String,
+    },
+    /// The reason why the agent has not answered.
+    #[n(4)]
+    Failed(#[n(0)] String),
 }
 
 /// The meeting news delivered to a conversation. The marks only rise, so repeating it is harmless.
@@ -233,8 +323,10 @@ impl MeetingCommand {
             | Self::Draft { .. }
             | Self::StartInSeat { .. }
             | Self::JoinInSeat { .. }
+            | Self::Convene { .. }
+            | Self::ChangeMembers { .. }
             | Self::Stance { .. } => Origin::Caller,
-            Self::MarkDelivered { .. } => Origin::Member,
+            Self::MarkDelivered { .. } | Self::TakeTurn { .. } => Origin::Member,
         }
     }
 
@@ -253,6 +345,9 @@ impl MeetingCommand {
             Self::MarkDelivered { .. } => "meeting_told",
             Self::StartInSeat { .. } => "meeting_start_in_seat",
             Self::JoinInSeat { .. } => "meeting_join_in_seat",
+            Self::Convene { .. } => "meeting_convene",
+            Self::ChangeMembers { .. } => "meeting_change_members",
+            Self::TakeTurn { .. } => "meeting_take_turn",
         }
     }
 }

@@ -133,6 +133,9 @@ pub enum DueKind {
     /// A mention of a profile has had no answer in time. State version 11.
     #[n(45)]
     Mention,
+    /// A moderated meeting is due for a reminder, or out of time. State version 14.
+    #[n(51)]
+    Agenda,
 }
 
 impl SystemCommand {

@@ -11,7 +11,7 @@ use crate::conversations::{CallerRow, activity, addresses, closed, turns};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{NodeId, VERSION_INVITATIONS, limits, mail, names, people, tables, tokens};
+use crate::{NodeId, VERSION_INVITATIONS, limits, mail, names, people, tables, texts, tokens};
 
 /// Writes a caller's row with its index rows; `before` is the present row.
 pub(super) fn save(
@@ -164,4 +164,24 @@ pub(super) fn default_name(version: u32, client: Client, id: &str, cwd: &str) ->
     }
     name.truncate(limits::NAME_CHARS_MAX);
     name
+}
+
+/// Gives one of this node's conversations another name and title, and leaves its status alone.
+pub(crate) fn relabel(
+    context: &mut Context<'_>,
+    id: &str,
+    name: &str,
+    title: &str,
+) -> Result<(), CommandError> {
+    let Some(before) = tables::CALLERS.get(context.state, id)? else { return Ok(()) };
+    let has_fixed_name = before.client == Client::Instance
+        || people::is_person(id)
+        || tokens::token_of(id).is_some();
+    if has_fixed_name || before.home != context.node || names::base(&before.name, '#') == name {
+        return Ok(());
+    }
+    let name = free_name(context.state, id, name)?;
+    let own_title = Some(texts::truncate(title, limits::TITLE_CHARS_MAX.saturating_sub(1)));
+    context.events.push(Event::Conversation { id: id.into() });
+    Ok(save(context.state, Some(&before), &CallerRow { name, own_title, ..before.clone() })?)
 }

@@ -51,6 +51,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
             found.push(format!("meetings: {what} is {number} and should be {expected}"));
         }
     }
+    agendas(state, found)?;
     joined_index(state, found)?;
     check_timers(state, found)?;
     orphaned_rows(state, found)
@@ -238,6 +239,25 @@ fn orphaned_rows(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault>
         if !waits.is_some_and(|draft| draft.quiet_ticks > 0 && draft.reminded_at.is_none()) {
             found.push(format!("meeting {id}: has an activity row and no reminder"));
         }
+    }
+    Ok(())
+}
+
+/// Checks that a moderated meeting has a timer exactly while it is active, so that it will end.
+fn agendas(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let mut wanted = BTreeSet::new();
+    for meeting in meetings::rows(state) {
+        let Meeting { id, phase, agenda, .. } = meeting?;
+        let Some(agenda) = agenda else { continue };
+        if (phase == Phase::Active) != (1..=agenda.until_tick).contains(&agenda.timer) {
+            found.push(format!("meeting {id}: is {phase:?} with {agenda:?}"));
+        } else if phase == Phase::Active {
+            wanted.insert(agenda.due(&id));
+        }
+    }
+    let armed = timers(state, DueKind::Agenda)?;
+    if !wanted.iter().eq(&armed) {
+        found.push(format!("agendas: want the timers {wanted:?}, have {armed:?}"));
     }
     Ok(())
 }

@@ -85,7 +85,8 @@ fn send(
     }
     let capacity = capacity(context.state, &recipient, outgoing)?;
     let caller = conversations::mark_active(context)?;
-    let id = deliver(context, (&caller.id, &caller.name), &recipient, outgoing, capacity)?;
+    let name = context.signature(&caller)?;
+    let id = deliver(context, (&caller.id, &name), &recipient, outgoing, capacity)?;
     if notify_when_idle {
         turns::watch(context, &recipient.id, &caller.id)?;
     }
@@ -120,10 +121,11 @@ fn broadcast(
     let all = broadcasts::recipients(context.state, sender, folder, outgoing.text.len())?;
     let caller = conversations::mark_active(context)?;
     let (id, mut recipients) = (context.index, 0_u64);
+    let name = context.signature(&caller)?;
     for recipient in &all {
         let wake = recipient.status == Status::Listening;
         let copy = Outgoing { wake, broadcast: Some(id), ..*outgoing };
-        if deliver_unless_full(context, (&caller.id, &caller.name), recipient, &copy)? {
+        if deliver_unless_full(context, (&caller.id, &name), recipient, &copy)? {
             recipients = recipients.saturating_add(1);
         }
     }
@@ -188,7 +190,8 @@ fn reply(
     let capacity = capacity(context.state, &recipient, outgoing)?;
     let caller = conversations::mark_active(context)?;
     let outgoing = Outgoing { reply_to: Some(message), ..*outgoing };
-    let id = deliver(context, (&caller.id, &caller.name), &recipient, &outgoing, capacity)?;
+    let name = context.signature(&caller)?;
+    let id = deliver(context, (&caller.id, &name), &recipient, &outgoing, capacity)?;
     if answered.answered_by.is_none() {
         answered.answered_by = Some(id);
         tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;

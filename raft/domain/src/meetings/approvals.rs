@@ -30,14 +30,16 @@ pub struct Approvals {
     pub reservations: Vec<StanceNote>,
     /// The holder of the user's seat, who is in none of the lists.
     pub seat: Option<SeatStance>,
+    /// True if a required approver was invited. Someone else has then asked for its decision.
+    pub has_invitee: bool,
 }
 
 impl Approvals {
-    /// Returns whether there is consensus: at least two approvers are required, all of them
-    /// endorsed it, and nobody objects.
+    /// Returns whether there is consensus: at least two approvers or one invitee are required, all
+    /// of them endorsed it, and nobody objects.
     #[must_use]
     pub fn is_consensus(&self) -> bool {
-        self.required.len() >= 2
+        (self.required.len() >= 2 || self.has_invitee)
             && self.endorsed.len() == self.required.len()
             && self.objections.is_empty()
     }
@@ -92,7 +94,10 @@ pub(crate) fn stances_on(
 pub(super) fn is_required_approver(member: &Member, meeting: &Meeting) -> bool {
     let can = !member.instance && member.approver == Approver::Required;
     can && !meeting.is_in_seat(&member.id)
-        && meeting.draft.as_ref().is_some_and(|draft| member.joined < draft.published)
+        && meeting
+            .draft
+            .as_ref()
+            .is_some_and(|draft| member.joined < draft.published || meeting.agenda.is_some())
 }
 
 /// Returns the status of a meeting's current draft; `None` if it has none.
@@ -145,6 +150,7 @@ fn tally(
             Some(Opinion::Object) => {}
             Some(Opinion::Withdraw) | None => found.waiting.push(member.id.clone()),
         }
+        found.has_invitee |= member.invitation.is_some();
         found.required.push(member.id);
     }
     for Stance { id, opinion, note, .. } in stances {

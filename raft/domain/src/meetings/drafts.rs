@@ -25,13 +25,13 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::approvals::{self, Approvals};
+use super::approvals;
 use super::{
     Draft, Ending, Meeting, Stance, active, announce, given_or_default, lifecycle, members,
 };
 use super::{active_with_capacity, existing, seat};
 use crate::chat::{self, Message};
-use crate::command::meetings::Opinion;
+use crate::command::meetings::{Approver, Opinion};
 use crate::command::{Category, Client, DueKind, Room};
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
@@ -41,7 +41,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::wording::{ApproverChange, Named, RoomText};
-use crate::{VERSION_REVISIONS, limits, rooms, tables, texts};
+use crate::{VERSION_REVISIONS, limits, people, rooms, tables, texts};
 
 /// Posts a message to the caller's own meeting, or to the global chat if it has joined none. State
 /// version 1 uses the default meeting, regardless of its members.
@@ -61,7 +61,8 @@ pub(super) fn post(
     Ok(sent.map_or_else(|held| held, |id| Reply::PostedIn { meeting, id }))
 }
 
-/// Publishes a draft. Its approvers are determined by the members at this moment.
+/// Publishes a draft. Its approvers are determined by the members at this moment. In a moderated
+/// meeting, its author endorses it.
 pub(super) fn publish(
     context: &mut Context<'_>,
     given: &str,
@@ -73,11 +74,9 @@ pub(super) fn publish(
     }
     let id = given_or_default(context, given)?;
     let before = active_with_capacity(context.state, &id)?;
-    if rooms::is_named(&id) {
-        let rule = "is not allowed in a room, because agreeing on it would end the room; open a \
-            vote (decide), or start a meeting";
-        return Err(Rejection::invalid("draft", rule).into());
-    }
+    check_draft(context, &before, text)?;
+    // The moderator has reminders of its own.
+    let reminder_minutes = if before.agenda.is_some() { 0 } else { reminder_minutes };
     let caller = context.caller()?;
     let mut displaced = Vec::new();
     if caller.client != Client::Instance {
@@ -113,7 +112,58 @@ pub(super) fn publish(
     schedule_reminder(context, &mut meeting)?;
     tables::MEETINGS.put(context.state, &id, &meeting)?;
     context.events.push(Event::Meeting { id: id.clone() });
+    if meeting.agenda.is_some() && !meeting.is_in_seat(&caller.id) {
+        let own = NewStance { proposal: number, opinion: Opinion::Endorse, note: "" };
+        let own = own.taken_by(context, caller);
+        tables::STANCES.put(context.state, (&id, number, &caller.id), &own)?;
+        close_if_agreed(context, &mut meeting, &caller.id)?;
+        tables::MEETINGS.put(context.state, &id, &meeting)?;
+    }
     Ok(Reply::PostedIn { meeting: id, id: number })
+}
+
+fn check_draft(context: &Context<'_>, meeting: &Meeting, text: &str) -> Result<(), CommandError> {
+    if rooms::is_named(&meeting.id) {
+        let rule = "is not allowed in a room, because agreeing on it would end the room; open a \
+            vote (decide), or start a meeting";
+        return Err(Rejection::invalid("draft", rule).into());
+    }
+    if must_wait(context, meeting)? {
+        let what = format!(
+            "draft: another member's draft #{} is open; read it (read_messages), and endorse it or \
+             object with your changes (stance)",
+            meeting.draft_number()
+        );
+        return Err(Rejection::conflict(what).into());
+    }
+    if meeting.agenda.is_some() {
+        texts::check_length("message", text, limits::moderation::DRAFT_CHARS_MAX)?;
+    }
+    Ok(())
+}
+
+/// Returns whether the caller has to answer the open draft before it may post its own. In a
+/// moderated meeting, two agents that draft at once would otherwise replace each other's text.
+pub(super) fn must_wait(context: &Context<'_>, meeting: &Meeting) -> Result<bool, CommandError> {
+    let caller = &context.caller()?.id;
+    if meeting.agenda.is_none() || people::is_person(caller) {
+        return Ok(false);
+    }
+    let open = approvals::of_draft(context.state, meeting)?;
+    Ok(open.is_some_and(|open| open.author != *caller && open.objections.is_empty()))
+}
+
+/// Withdraws a removed member's objection to the draft. Its reason stays, for the report.
+pub(super) fn withdraw_objection(
+    state: &mut dyn Store,
+    meeting: &Meeting,
+    member: &str,
+) -> Result<(), Fault> {
+    let key = (meeting.id.as_str(), meeting.draft_number(), member);
+    match tables::STANCES.get(state, key)?.filter(|stance| stance.opinion == Opinion::Object) {
+        Some(old) => tables::STANCES.put(state, key, &Stance { opinion: Opinion::Withdraw, ..old }),
+        None => Ok(()),
+    }
 }
 
 /// A stance on a proposal.
@@ -124,6 +174,17 @@ pub(super) struct NewStance<'a> {
 }
 
 impl NewStance<'_> {
+    fn taken_by(&self, context: &Context<'_>, caller: &CallerRow) -> Stance {
+        Stance {
+            id: caller.id.clone(),
+            opinion: self.opinion,
+            note: (!self.note.is_empty()).then(|| self.note.into()),
+            instance: caller.client == Client::Instance,
+            taken: context.index,
+            at: context.now.at,
+        }
+    }
+
     fn check(&self) -> Result<(), Rejection> {
         if !texts::has_at_most(self.note, limits::STANCE_NOTE_CHARS_MAX) {
             return Err(Rejection::invalid("note", "must have at most 2,000 characters"));
@@ -157,15 +218,7 @@ pub(super) fn stance(
         check_capacity(context.state, id, proposal.id, &caller.id)?;
     }
     let caller = conversations::mark_active(context)?;
-    let instance = caller.client == Client::Instance;
-    let after = Stance {
-        id: caller.id.clone(),
-        opinion: wanted.opinion,
-        note: (!wanted.note.is_empty()).then(|| wanted.note.into()),
-        instance,
-        taken: context.index,
-        at: context.now.at,
-    };
+    let after = wanted.taken_by(context, &caller);
     let decision = if is_same(before.as_ref(), &after) {
         0
     } else {
@@ -173,7 +226,7 @@ pub(super) fn stance(
         after_stance(context, meeting, &proposal, &caller, &after)?
     };
     let draft = existing(context.state, id)?.draft_number();
-    Ok(Reply::Stanced { draft, counted: !instance, decision })
+    Ok(Reply::Stanced { draft, counted: !after.instance, decision })
 }
 
 /// Checks the limit on a proposal's stances. It is lower for non-members, so that members can
@@ -219,13 +272,22 @@ fn after_stance(
     stance: &Stance,
 ) -> Result<u64, CommandError> {
     if stance.opinion == Opinion::Object {
-        let by = &named(caller);
+        let by = &Named { name: context.signature(caller)?, ..named(caller) };
         let note = stance.note.as_deref().unwrap_or_default();
         if seat::may_veto(context.state, &meeting, proposal, &caller.id)? {
             return seat::veto(context, &mut meeting, by, note).map(|()| 0);
         }
         let text = context.render(&RoomText::Objection { by, proposal: proposal.id, note });
         announce(context, &meeting, &text, Category::Update, &caller.id)?;
+        // Agents revise within seconds, and must not decide before the person has seen the result.
+        if meeting.agenda.is_some()
+            && people::is_person(&caller.id)
+            && let Some(mut member) =
+                tables::MEETING_MEMBERS.get(context.state, (&meeting.id, &caller.id))?
+        {
+            member.approver = Approver::Required;
+            members::add(context.state, &meeting, &member)?;
+        }
     }
     context.events.push(Event::Meeting { id: meeting.id.clone() });
     if meeting.draft_number() != proposal.id {
@@ -240,23 +302,26 @@ fn after_stance(
 }
 
 /// Closes the meeting if its draft is agreed; returns the decision's number. If the user's seat is
-/// taken, its holder decides instead, and the meeting continues.
-fn close_if_agreed(
+/// taken, its holder decides instead, and only a moderated meeting ends.
+pub(super) fn close_if_agreed(
     context: &mut Context<'_>,
     meeting: &mut Meeting,
     by: &str,
 ) -> Result<Option<u64>, CommandError> {
+    let Some(found) = approvals::of_draft(context.state, meeting)? else { return Ok(None) };
     if meeting.seat.is_some() {
-        return seat::settle(context, meeting, by);
+        if meeting.agenda.is_none() || seat::adopter(&found).is_none() {
+            return seat::settle(context, meeting, by);
+        }
+    } else if !found.is_consensus() {
+        return Ok(None);
     }
-    let agreed = approvals::of_draft(context.state, meeting)?.filter(Approvals::is_consensus);
-    let Some(agreed) = agreed else { return Ok(None) };
-    let draft = proposal(context.state, meeting, agreed.message_id)?;
+    let draft = proposal(context.state, meeting, found.message_id)?;
     let decision = announce(context, meeting, &draft.text, Category::Decision, by)?;
     meeting.decisions = meeting.decisions.saturating_add(1);
     // A reopened meeting still has the summary of its last end, which this decision replaces.
     meeting.summary = None;
-    lifecycle::close(context, meeting, Ending::Consensus { decision })?;
+    lifecycle::close(context, meeting, Ending::Consensus { decision }, by)?;
     Ok(Some(decision))
 }
 

@@ -7,11 +7,38 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::{calendar, limits};
+use crate::store::{Direction, Fault, Read};
+use crate::{calendar, limits, tables};
 
 /// Makes a meeting's id.
 pub(super) fn make(at_millis: u64, topic: &str, index: u64) -> String {
     format!("{}-{}-{}", calendar::digits(at_millis), slug(topic), number(index))
+}
+
+/// Returns the last part of a meeting's id, which is unique too, or the name of a room unchanged.
+#[must_use]
+pub fn short_id(id: &str) -> &str {
+    let has_time = id.bytes().take_while(u8::is_ascii_digit).count() >= "YYYYMMDDhhmmss".len();
+    id.rsplit_once('-').filter(|_| has_time).map_or(id, |(_, last)| last)
+}
+
+/// Returns the id of the meeting with this short id, unless a room has that name.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn by_short_id(state: &dyn Read, given: &str) -> Result<Option<String>, Fault> {
+    let given = given.trim().to_ascii_lowercase();
+    if given.contains('-') || super::exists(state, &given)? {
+        return Ok(None);
+    }
+    let started = &tables::MEETINGS_STARTED;
+    for row in started.rows(state, started.all(), Direction::Reverse) {
+        let (_, id) = row?;
+        if short_id(&id) == given {
+            return Ok(Some(id));
+        }
+    }
+    Ok(None)
 }
 
 /// Truncates a caller's id for an error message.

@@ -7,7 +7,7 @@ use alloc::string::String;
 use super::approvals::members_of;
 use super::{Ending, Meeting, Phase, active, drafts, given_or_default, ids, joined, members};
 use super::{existing, retention, seat};
-use crate::command::meetings::{Approver, Mode};
+use crate::command::Client;
 use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -28,7 +28,7 @@ pub(super) fn start(context: &mut Context<'_>, topic: &str) -> Result<String, Co
     let caller = conversations::mark_active(context)?;
     members::drop_news(context.state, &caller.id, &displaced)?;
     let meeting = begin(context, &id, topic, oldest)?;
-    let member = members::new(context, &caller, Mode::Active, Approver::Required, 0);
+    let member = members::new(context, &caller.id, caller.client == Client::Instance, 0);
     members::add(context.state, &meeting, &member)?;
     Ok(id)
 }
@@ -79,6 +79,7 @@ fn begin(
         kept_until: 0,
         seat: None,
         ended_tick: None,
+        agenda: None,
     };
     write(context.state, None, &meeting)?;
     record(context, "meeting.start", &meeting, Some(topic.to_owned()))?;
@@ -116,9 +117,9 @@ pub(crate) fn end(
     let id = given_or_default(context, given)?;
     let mut meeting = active(context.state, &id)?;
     seat::check_closer(&meeting, &context.caller()?.id)?;
-    conversations::mark_active(context)?;
+    let caller = conversations::mark_active(context)?;
     meeting.summary = (!summary.is_empty()).then(|| summary.to_owned());
-    close(context, &mut meeting, Ending::Manual)?;
+    close(context, &mut meeting, Ending::Manual, &caller.id)?;
     Ok(Reply::Meeting { id })
 }
 
@@ -127,8 +128,8 @@ pub(super) fn close(
     context: &mut Context<'_>,
     meeting: &mut Meeting,
     ending: Ending,
+    by: &str,
 ) -> Result<(), CommandError> {
-    let caller = context.caller()?;
     let before = meeting.clone();
     drafts::cancel_reminder(context.state, meeting)?;
     if let Some(draft) = &mut meeting.draft {
@@ -138,10 +139,10 @@ pub(super) fn close(
     meeting.ended = context.index;
     meeting.ended_at = Some(context.now.at);
     meeting.ended_tick = (context.version >= VERSION_CONTAINERS).then_some(context.now.tick);
-    meeting.ended_by = Some(caller.id.clone());
+    meeting.ended_by = Some(by.to_owned());
     meeting.ending = ending;
     write(context.state, Some(&before), meeting)?;
-    members::release_after_end(context.state, meeting, &caller.id)?;
+    members::release_after_end(context.state, meeting, by)?;
     let detail = match ending {
         Ending::Consensus { decision } => {
             Some(format!("consensus: draft #{}, decision #{decision}", meeting.draft_number()))

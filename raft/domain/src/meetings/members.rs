@@ -16,7 +16,7 @@ use super::{joined, lifecycle, seat};
 use crate::command::Client;
 use crate::command::meetings::{Approver, DeliveredNews, Mode, Since};
 use crate::context::{CommandError, Context};
-use crate::conversations::{self, CallerRow};
+use crate::conversations;
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::rejection::parts::MeetingConflict;
@@ -57,7 +57,7 @@ pub(super) fn join(
     drop_news(context.state, key.1, &displaced)?;
     let mut member = match &before {
         Some(before) => before.clone(),
-        None => new(context, &caller, part.mode, part.approver, last),
+        None => new(context, &caller.id, caller.client == Client::Instance, last),
     };
     (member.mode, member.approver) = (part.mode, part.approver);
     let start = match (part.since, &before) {
@@ -95,19 +95,24 @@ pub(super) fn leave(context: &mut Context<'_>, id: &str) -> Result<Reply, Comman
         return Err(MeetingConflict::NotJoined.refusal(id).into());
     };
     let caller = conversations::mark_active(context)?;
-    tables::MEETING_MEMBERS.delete(context.state, key)?;
-    joined::remove(context.state, &meeting, key.1)?;
-    if is_author(&meeting, key.1) {
-        release(context.state, &meeting, key.1)?;
-    } else {
-        tables::NEWS_INDEX.delete(context.state, (key.1, id))?;
-    }
+    remove(context.state, &meeting, key.1)?;
     lifecycle::record(context, "meeting.leave", &meeting, None)?;
-    let was_in_seat = seat::release(context, &mut meeting, &caller)?;
+    let was_in_seat = seat::release(context, &mut meeting, &drafts::named(&caller))?;
     if meeting.phase == Phase::Active && (was_in_seat || is_required_approver(&member, &meeting)) {
         drafts::approvers_changed(context, &mut meeting, &caller, ApproverChange::Left)?;
     }
     Ok(Reply::Meeting { id: id.to_string() })
+}
+
+/// Deletes a member with its index rows.
+pub(super) fn remove(state: &mut dyn Store, meeting: &Meeting, member: &str) -> Result<(), Fault> {
+    tables::MEETING_MEMBERS.delete(state, (&meeting.id, member))?;
+    joined::remove(state, meeting, member)?;
+    if is_author(meeting, member) {
+        release(state, meeting, member)
+    } else {
+        tables::NEWS_INDEX.delete(state, (member, &meeting.id))
+    }
 }
 
 fn mode_label(mode: Mode) -> &'static str {
@@ -125,7 +130,7 @@ fn approver_label(approver: Approver) -> &'static str {
 }
 
 /// Checks that there is room for another member.
-fn check_capacity(state: &dyn Read, id: &str) -> Result<(), CommandError> {
+pub(super) fn check_capacity(state: &dyn Read, id: &str) -> Result<(), CommandError> {
     let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
     let most = limits::MEETING_MEMBERS_MAX;
     if tables::MEETING_MEMBERS.count(state, range, most)? < most {
@@ -223,19 +228,13 @@ pub(super) fn drop_news(
     Ok(())
 }
 
-/// Returns the row of a new member.
-pub(super) fn new(
-    context: &Context<'_>,
-    caller: &CallerRow,
-    mode: Mode,
-    approver: Approver,
-    last: u64,
-) -> Member {
+/// Returns the row of a new member, which is active and required.
+pub(super) fn new(context: &Context<'_>, id: &str, instance: bool, last: u64) -> Member {
     Member {
-        id: caller.id.clone(),
-        instance: caller.client == Client::Instance,
-        mode,
-        approver,
+        id: id.into(),
+        instance,
+        mode: Mode::Active,
+        approver: Approver::Required,
         joined: context.index,
         joined_at: context.now.at,
         wakes: 0,
@@ -245,6 +244,11 @@ pub(super) fn new(
         delivered_end: 0,
         reminded: 0,
         delivered_reminder: 0,
+        invitation: None,
+        answered: None,
+        failure: None,
+        session: None,
+        runs: None,
     }
 }
 

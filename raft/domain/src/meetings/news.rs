@@ -5,11 +5,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::approvals::{self, Approvals, stances_on};
-use super::{Ending, Meeting, Member, Phase, Stance};
+use super::{Ending, Meeting, Member, Phase, Stance, Turn, turns};
 use crate::chat::{self, MessageSummary};
 use crate::command::meetings::{DeliveredNews, Mode};
 use crate::store::{Direction, Fault, Read};
-use crate::{limits, tables, tasks};
+use crate::{limits, rooms, tables, tasks};
 
 /// The pending news of one meeting for a conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +31,10 @@ pub struct News {
     pub reminded: bool,
     /// The approvers whose stances on the conversation's own draft are missing after a reminder.
     pub missing: Vec<String>,
+    /// The inviter, if the conversation is to be told of its invitation.
+    pub invited_by: Option<String>,
+    /// The conversation's turn in a moderated meeting.
+    pub turn: Option<Turn>,
     /// True if any of this news wakes the conversation or holds its turn.
     pub wakes: bool,
     /// The report to make once all of this news is delivered; `woke` is false.
@@ -38,8 +42,8 @@ pub struct News {
 }
 
 /// Returns a conversation's pending meeting news, ordered by meeting id. Its home node may know of
-/// delivered news (`shown`) before the log does. All news is deferred while the conversation works
-/// on a board task.
+/// delivered news (`shown`) before the log does. While the conversation works on a board task, only
+/// a request for its turn is news.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -48,9 +52,7 @@ pub fn news(
     conversation: &str,
     shown: &[DeliveredNews],
 ) -> Result<Vec<News>, Fault> {
-    if tasks::has_task_in_progress(state, conversation)? {
-        return Ok(Vec::new());
-    }
+    let is_busy = tasks::has_task_in_progress(state, conversation)?;
     let range = tables::NEWS_INDEX.prefix_range::<String>(conversation);
     let keys: Vec<_> = tables::NEWS_INDEX
         .keys(state, range, Direction::Forward)
@@ -60,12 +62,29 @@ pub fn news(
     for (_, id) in keys {
         // An expired meeting is deleted before its rows.
         if let Some(meeting) = super::meeting(state, &id)?
+            && (!is_busy || meeting.agenda.is_some())
             && let Some(news) = of_meeting(state, conversation, meeting, shown)?
+            && (!is_busy || news.turn.is_some())
         {
             found.push(news);
         }
     }
     Ok(found)
+}
+
+/// Returns the conversations that a change of a meeting or room can wake.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn listeners(state: &dyn Read, id: &str) -> Result<Vec<String>, Fault> {
+    let mut members = approvals::members_of(state, id)?;
+    let mut author = None;
+    if rooms::is_named(id) {
+        members.retain(|member| member.mode == Mode::Active);
+    } else {
+        author = super::meeting(state, id)?.and_then(|meeting| Some(meeting.draft?.author));
+    }
+    Ok(members.into_iter().map(|member| member.id).chain(author).collect())
 }
 
 fn of_meeting(
@@ -92,26 +111,58 @@ fn of_meeting(
     let reminded = is_reminded(&meeting, member.as_ref(), approval_status.as_ref());
     let (stances, missing) = of_author(state, conversation, &meeting, approval_status.as_ref())?;
     let speaks = messages.count > 0 || messages.more;
-    if !(speaks || ended || reminded || !stances.is_empty() || !missing.is_empty()) {
+    let delivered = member.as_ref().map_or(0, |member| member.delivered_messages);
+    let turn = match &meeting.agenda {
+        Some(_) => turns::turn_of(state, &meeting, conversation)?,
+        None => None,
+    };
+    let asked = turn.as_ref().map(|turn| turn.asked).filter(|asked| *asked > delivered);
+    let invitation = member.as_ref().and_then(|member| member.invitation.as_ref());
+    let invitation = invitation.filter(|it| !ended && it.message > delivered);
+    let invited_by = invitation.map(|invitation| invitation.by.clone());
+    if !(speaks
+        || asked.is_some()
+        || ended
+        || reminded
+        || !stances.is_empty()
+        || !missing.is_empty())
+    {
         return Ok(None);
     }
     let mode = member.as_ref().map(|member| member.mode);
     let active = mode == Some(Mode::Active);
-    let wakes = (active && (messages.count > 0 || ended))
-        || reminded
-        || !stances.is_empty()
-        || !missing.is_empty();
+    let wakes = if meeting.agenda.is_some() {
+        // Agents that wake each other keep talking, so they wait for their turn or for a person.
+        asked.is_some() || (active && (ended || messages.has_person))
+    } else {
+        (active && (messages.count > 0 || ended))
+            || reminded
+            || !stances.is_empty()
+            || !missing.is_empty()
+    };
     let number = meeting.draft_number();
     let told = DeliveredNews {
         meeting: meeting.id.clone(),
         conversation: conversation.into(),
-        messages: if speaks { messages.upto } else { 0 },
+        messages: if speaks || asked.is_some() { messages.upto } else { 0 },
         stances: stances.iter().map(|stance| stance.taken).max().unwrap_or_default(),
         reminder: if reminded || !missing.is_empty() { number } else { 0 },
         ended: if ended { meeting.ended } else { 0 },
         woke: false,
     };
-    Ok(Some(News { meeting, mode, messages, ended, stances, reminded, missing, wakes, told }))
+    Ok(Some(News {
+        meeting,
+        mode,
+        messages,
+        ended,
+        stances,
+        reminded,
+        missing,
+        invited_by,
+        turn,
+        wakes,
+        told,
+    }))
 }
 
 /// Raises the marks of a conversation to the delivered news, as

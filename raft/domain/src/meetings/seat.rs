@@ -1,9 +1,9 @@
 //! The user's seat: one member of a meeting decides its drafts.
 //!
 //! The holder's endorsement adopts the current draft, and its objection drops the draft. The
-//! meeting then continues with the next one. Consensus of the other members is announced, and
-//! decides nothing. Only the holder or a person can end the meeting. The seat is free again when
-//! its holder leaves.
+//! meeting then continues, unless it is moderated and has its decision. Consensus of the other
+//! members is announced, and decides nothing. Only the holder or a person can end the meeting. The
+//! seat is free again when its holder leaves.
 //!
 //! Any agent can claim to speak for its user, so the seat is a role and not a permission. An agent
 //! in the seat never overrules a person: it cannot take the seat from one, and its endorsement
@@ -12,13 +12,12 @@
 
 use alloc::format;
 
-use super::approvals::{self, Approvals};
+use super::approvals::{self, Approvals, SeatStance};
 use super::{Meeting, Phase, active_with_capacity, announce, drafts, lifecycle, members};
 use crate::chat::Message;
 use crate::command::meetings::Opinion;
 use crate::command::{Category, Client};
 use crate::context::{CommandError, Context};
-use crate::conversations::CallerRow;
 use crate::event::Event;
 use crate::people::{self, is_person};
 use crate::rejection::Rejection;
@@ -41,6 +40,7 @@ pub(super) fn take(context: &mut Context<'_>, id: &str) -> Result<(), CommandErr
     if meeting.is_in_seat(&caller.id) {
         return Ok(());
     }
+    check_chair(&meeting, &caller.id, "take the user's seat")?;
     if meeting.seat.as_deref().is_some_and(is_person) && !is_person(&caller.id) {
         let what = "seat: is held by a person, and an agent cannot take it; join without seat";
         return Err(Rejection::forbidden(what).into());
@@ -58,26 +58,41 @@ pub(super) fn take(context: &mut Context<'_>, id: &str) -> Result<(), CommandErr
 pub(super) fn release(
     context: &mut Context<'_>,
     meeting: &mut Meeting,
-    caller: &CallerRow,
+    member: &Named,
 ) -> Result<bool, CommandError> {
-    if !meeting.is_in_seat(&caller.id) {
+    if !meeting.is_in_seat(&member.id) {
         return Ok(false);
     }
     meeting.seat = None;
     tables::MEETINGS.put(context.state, &meeting.id, meeting)?;
     if meeting.phase == Phase::Active {
-        post(context, meeting, SeatNews::Released { by: &drafts::named(caller) }, &caller.id)?;
+        post(context, meeting, SeatNews::Released { by: member }, &member.id)?;
     }
     Ok(true)
 }
 
 /// Checks that a caller may end a meeting.
 pub(super) fn check_closer(meeting: &Meeting, caller: &str) -> Result<(), Rejection> {
-    if meeting.seat.is_none() || meeting.is_in_seat(caller) || is_person(caller) {
+    if meeting.seat.is_none() {
+        return check_chair(meeting, caller, "end it");
+    }
+    if meeting.is_in_seat(caller) || is_person(caller) {
         return Ok(());
     }
     Err(Rejection::forbidden(format!(
         "meeting {}: only the user's seat or a person can end it; propose that with send_message",
+        meeting.id
+    )))
+}
+
+/// Keeps an invited agent from settling a moderated meeting alone.
+fn check_chair(meeting: &Meeting, caller: &str, action: &str) -> Result<(), Rejection> {
+    if meeting.agenda.is_none() || meeting.initiator == caller || is_person(caller) {
+        return Ok(());
+    }
+    Err(Rejection::forbidden(format!(
+        "meeting {}: only its initiator or a person can {action}; wait for your turn, or leave \
+         (leave_meeting)",
         meeting.id
     )))
 }
@@ -91,8 +106,7 @@ pub(super) fn settle(
 ) -> Result<Option<u64>, CommandError> {
     let Some(found) = approvals::of_draft(context.state, meeting)? else { return Ok(None) };
     let draft = found.message_id;
-    let endorsed = found.seat.as_ref().filter(|seat| seat.opinion == Some(Opinion::Endorse));
-    if let Some(seat) = endorsed.filter(|seat| is_person(&seat.id) || !needs_person(&found)) {
+    if let Some(seat) = adopter(&found) {
         let text = drafts::proposal(context.state, meeting, draft)?.text;
         let holder = Named { id: seat.id.clone(), name: people::name_of(context.state, &seat.id)? };
         let note = seat.note.as_deref().unwrap_or_default();
@@ -109,6 +123,12 @@ pub(super) fn settle(
         post(context, meeting, SeatNews::Consensus { draft, is_agreed }, by)?;
     }
     Ok(None)
+}
+
+/// Returns the holder's stance, if it adopts the draft.
+pub(super) fn adopter(found: &Approvals) -> Option<&SeatStance> {
+    let endorsed = found.seat.as_ref().filter(|seat| seat.opinion == Some(Opinion::Endorse));
+    endorsed.filter(|seat| is_person(&seat.id) || !needs_person(found))
 }
 
 /// Returns whether a person objects to a draft, or is required and has not taken a stance.

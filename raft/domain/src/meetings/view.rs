@@ -4,12 +4,12 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::approvals::{self, Approvals, members_of};
-use super::{Meeting, Phase};
+use super::{Meeting, Phase, Turn, turns};
 use crate::command::meetings::{Approver, Mode};
 use crate::command::{Category, Client, Status};
-use crate::conversations::{self, CallerRow};
+use crate::conversations;
 use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::{NodeId, chat, limits, tables};
+use crate::{NodeId, agents, chat, limits, profiles, tables};
 
 /// A meeting with everything that belongs to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,10 @@ pub struct View {
     pub messages: u64,
     /// The status of its current draft.
     pub proposal: Option<Approvals>,
+    /// The turns that it waits for.
+    pub turns: Vec<Turn>,
+    /// The members with a turn whose agents wait for an approval.
+    pub blocked: Vec<String>,
 }
 
 /// A member, for display.
@@ -127,7 +131,14 @@ fn full(state: &dyn Read, meeting: Meeting) -> Result<View, Fault> {
     let members = member_views(state, &meeting.id)?;
     let messages = chat::last_id(state, &meeting.room())?;
     let proposal = approvals::of_draft(state, &meeting)?;
-    Ok(View { meeting, participants, members, messages, proposal })
+    let turns = turns(state, &meeting)?;
+    let requests = if turns.is_empty() { Vec::new() } else { agents::waiting(state)? };
+    let blocked = turns.iter().map(|turn| &turn.member).filter(|member| {
+        let session = member.session.as_ref().unwrap_or(&member.id).split_once(':');
+        requests.iter().any(|request| session == Some((&request.agent, &request.session)))
+    });
+    let blocked = blocked.map(|member| member.id.clone()).collect();
+    Ok(View { meeting, participants, members, messages, proposal, turns, blocked })
 }
 
 /// Returns the members of a meeting, in the order of their ids.
@@ -147,17 +158,25 @@ fn member_views(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
     for member in members_of(state, id)? {
         let row = conversations::caller_row(state, &member.id)?;
         let seen = row.as_ref().filter(|row| row.client != Client::Instance);
-        // A conversation that is not known any more will not come back by itself.
+        let profile = member.id.strip_prefix(profiles::PREFIX);
+        let home = match profile {
+            Some(_) => turns::host_of(state, &member.id)?,
+            None => row.as_ref().map(|row| row.home),
+        };
         let status = if member.instance {
             None
+        } else if profile.is_some() && home.is_some() {
+            Some(Status::Listening)
         } else {
+            // A conversation that is not known any more will not come back by itself.
             Some(seen.map_or(Status::Offline, |row| row.status))
         };
+        let name = seen.map(|row| conversations::shown_address(state, row)).transpose()?;
         found.push(MemberView {
-            name: seen.map(|row| row.name.clone()),
+            name: name.or(profile.map(String::from)),
             title: seen.map(|row| row.shown_title().into()),
             status,
-            home: row.as_ref().map_or(NodeId(0), |row: &CallerRow| row.home),
+            home: home.unwrap_or(NodeId(0)),
             id: member.id,
             instance: member.instance,
             mode: member.mode,

@@ -153,17 +153,24 @@ pub(crate) fn enqueue(
 }
 
 /// Returns why a sender may never start a profile.
-fn refusal(state: &dyn Read, profile: &Profile, sender: &str) -> Result<Option<String>, Fault> {
+pub(crate) fn refusal(
+    state: &dyn Read,
+    profile: &Profile,
+    sender: &str,
+) -> Result<Option<String>, Fault> {
     if people::is_person(sender) {
         return Ok(None);
     }
     if !profile.settings.answers_agents {
         return Ok(Some("only people can start it".into()));
     }
-    let is_guest = !sender.contains(':')
-        || tokens::token_of(sender).is_some()
-        || BUS_AGENTS.has(state, sender)?;
-    Ok(is_guest.then(|| "scripts, bus agents and agent tokens cannot start agents".into()))
+    let why = "scripts, bus agents and agent tokens cannot start agents";
+    Ok(is_guest(state, sender)?.then(|| why.into()))
+}
+
+/// Returns whether a caller is a script, a bus agent or the agent of a token.
+pub(crate) fn is_guest(state: &dyn Read, id: &str) -> Result<bool, Fault> {
+    Ok(!id.contains(':') || tokens::token_of(id).is_some() || BUS_AGENTS.has(state, id)?)
 }
 
 /// Returns the profile's machine, or the reason why it cannot take a mention now.

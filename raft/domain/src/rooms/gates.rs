@@ -185,7 +185,10 @@ fn is_gated(state: &dyn Read, room: &Room, round: &Round) -> Result<bool, Fault>
     match (round.is_gated, room) {
         (Some(is_on), _) => Ok(is_on),
         (None, Room::Global) => Ok(false),
-        (None, Room::Meeting(id)) => Ok(super::is_named(id) || is_on(state, &Room::Global)?),
+        (None, Room::Meeting(id)) if super::is_named(id) => Ok(true),
+        // A moderated meeting has limits of its own.
+        (None, Room::Meeting(id)) => Ok(is_on(state, &Room::Global)?
+            && meetings::meeting(state, id)?.is_none_or(|meeting| meeting.agenda.is_none())),
     }
 }
 
@@ -215,7 +218,8 @@ pub(crate) fn check_message(
     id: u64,
     text: &str,
 ) -> Result<Option<Reply>, CommandError> {
-    if context.version < VERSION_TEAMS {
+    // A node posts for a member only when a meeting has asked for its turn.
+    if context.version < VERSION_TEAMS || *context.actor == crate::Actor::Node {
         return Ok(None);
     }
     let from = &context.caller()?.id;

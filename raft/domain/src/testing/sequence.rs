@@ -2,6 +2,7 @@
 
 mod agents;
 mod meetings;
+mod moderation;
 mod notifications;
 mod profiles;
 mod projects;
@@ -186,7 +187,7 @@ impl Sequence {
             let command = self.fire();
             return self.wrap(member, Actor::Node, command);
         }
-        if let Some(proposal) = self.token_proposal() {
+        if let Some(proposal) = self.token_proposal().or_else(|| self.moderation_proposal()) {
             return proposal;
         }
         if let Some(proposal) = self.notification_proposal().or_else(|| self.profile_proposal()) {

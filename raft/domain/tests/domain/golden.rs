@@ -159,7 +159,8 @@ fn every_command_keeps_its_bytes() {
             + logs::nodes::COMMANDS
             + logs::compat::COMMANDS
             + logs::profiles::COMMANDS
-            + logs::tokens::COMMANDS,
+            + logs::tokens::COMMANDS
+            + logs::v14::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }

@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..28;
 
 /// The commands that must be done in them.
-const DONE: [&str; 116] = [
+const DONE: [&str; 119] = [
     "bus_arrive",
     "bus_depart",
     "bus_open",
@@ -73,6 +73,9 @@ const DONE: [&str; 116] = [
     "meeting_draft",
     "meeting_stance",
     "meeting_told",
+    "meeting_convene",
+    "meeting_change_members",
+    "meeting_take_turn",
     "task_create",
     "task_update",
     "task_cancel",

@@ -153,9 +153,9 @@ impl Reader<'_> {
                     Some(wrap(json!({"kind": "notice", "text": text})))
                 }
             }
-            Some(Subject::Review(_) | Subject::Task(_) | Subject::Decided(_)) => {
-                Some(wrap(json!({"kind": "notice", "text": text})))
-            }
+            Some(
+                Subject::Review(_) | Subject::Task(_) | Subject::Decided(_) | Subject::Meeting(_),
+            ) => Some(wrap(json!({"kind": "notice", "text": text}))),
             None => {
                 if let Some(relayed) = names::agent(&head.from).and_then(|_| parsed(text)) {
                     return Ok(Some(relayed));

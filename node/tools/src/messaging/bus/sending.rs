@@ -133,7 +133,11 @@ impl Registry {
                 BusAction::Decide(DecisionCommand::Vote { decision, round, option, why })
             }
             Some(
-                Subject::Review(_) | Subject::Task(_) | Subject::Decided(_) | Subject::Envelope,
+                Subject::Review(_)
+                | Subject::Task(_)
+                | Subject::Decided(_)
+                | Subject::Envelope
+                | Subject::Meeting(_),
             ) => {
                 return Err(unknown());
             }

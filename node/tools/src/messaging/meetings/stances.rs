@@ -142,6 +142,7 @@ mod tests {
 
     fn known() -> Approvals {
         Approvals {
+            has_invitee: false,
             message_id: 4,
             author: "a".into(),
             approvers_version: 1,

@@ -20,7 +20,7 @@ const NOTE_LEFT_OUT: &str = "(not shown: the notes together are too long for one
 
 /// Converts a meeting with its members and proposal. `machines` gives the members' status.
 pub fn meeting(found: &View, machines: &Machines) -> Meeting {
-    let View { meeting, participants, members, messages, proposal } = found;
+    let View { meeting, participants, members, messages, proposal, .. } = found;
     Meeting {
         id: meeting.id.clone(),
         topic: meeting.topic.clone(),
@@ -206,10 +206,12 @@ mod tests {
             }),
             kept_until: 0,
             ended_tick: None,
+            agenda: None,
             seat: None,
         };
         let notes = |note: &str| vec![StanceNote { id: "mcp-1".into(), note: note.into() }];
         let proposal = meetings::Approvals {
+            has_invitee: false,
             message_id: 2,
             author: "codex:a".into(),
             approvers_version: 3,
@@ -221,6 +223,8 @@ mod tests {
             seat: None,
         };
         View {
+            turns: Vec::new(),
+            blocked: Vec::new(),
             meeting,
             participants: vec!["codex:a".into()],
             members: members(),

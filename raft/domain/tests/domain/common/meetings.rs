@@ -2,7 +2,9 @@
 
 use nexus_domain::MeetingCommand;
 use nexus_domain::command::Category;
-use nexus_domain::command::meetings::{Approver, DeliveredNews, Mode, Opinion, Since};
+use nexus_domain::command::meetings::{
+    Approver, DeliveredNews, Invitees, Mode, Opinion, Since, TurnAnswer,
+};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -42,6 +44,29 @@ pub(crate) fn meeting() -> BoxedStrategy<MeetingCommand> {
             }
         ),
         vec(told, 0..250).prop_map(|told| MeetingCommand::MarkDelivered { told }),
+        moderated(),
     ];
     some.boxed()
+}
+
+fn moderated() -> impl Strategy<Value = MeetingCommand> {
+    let invitees = || {
+        (vec(text(), 0..3), any::<bool>()).prop_map(|(ids, may_start)| Invitees { ids, may_start })
+    };
+    let answer = prop_oneof![
+        text().prop_map(TurnAnswer::Started),
+        text().prop_map(TurnAnswer::Draft),
+        text().prop_map(TurnAnswer::Failed),
+    ];
+    prop_oneof![
+        (text(), text(), number(), invitees()).prop_map(|(topic, question, ticks, invitees)| {
+            MeetingCommand::Convene { topic, question, ticks, invitees, in_seat: false }
+        }),
+        (text(), invitees(), vec(text(), 0..3)).prop_map(|(meeting, invitees, removed)| {
+            MeetingCommand::ChangeMembers { meeting, invitees, removed }
+        }),
+        (text(), text(), number(), answer).prop_map(|(meeting, member, asked, answer)| {
+            MeetingCommand::TakeTurn { meeting, member, asked, answer }
+        }),
+    ]
 }

@@ -68,6 +68,7 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::Alarm),
         Just(DueKind::Failover),
         Just(DueKind::Mention),
+        Just(DueKind::Agenda),
     ];
     prop_oneof![
         (number(), number(), any::<u32>(), text()).prop_map(|(boot, nonce, supports, software)| {

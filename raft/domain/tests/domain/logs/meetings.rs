@@ -25,6 +25,9 @@ pub(crate) fn number(command: &MeetingCommand) -> usize {
         MeetingCommand::MarkDelivered { .. } => 9,
         MeetingCommand::StartInSeat { .. } => 1_500,
         MeetingCommand::JoinInSeat { .. } => 1_501,
+        MeetingCommand::Convene { .. } => 2_400,
+        MeetingCommand::ChangeMembers { .. } => 2_401,
+        MeetingCommand::TakeTurn { .. } => 2_402,
     };
     600 + number
 }

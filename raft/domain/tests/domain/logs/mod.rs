@@ -18,6 +18,7 @@ mod v10;
 mod v11;
 pub(crate) mod v12;
 pub(crate) mod v13;
+pub(crate) mod v14;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -45,7 +46,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 25] {
+pub(crate) fn all() -> [Log; 26] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -73,5 +74,6 @@ pub(crate) fn all() -> [Log; 25] {
         Log { prefix: "v11/tokens-", entries: tokens::log(), shared: 0 },
         Log { prefix: "v12/", entries: v12::log(), shared: 0 },
         Log { prefix: "v13/", entries: v13::log(), shared: 0 },
+        Log { prefix: "v14/", entries: v14::log(), shared: 0 },
     ]
 }

@@ -4,7 +4,9 @@ use std::fmt::Write as _;
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::chat::MessageSummary;
-use nexus_domain::command::meetings::{Approver, DeliveredNews, Mode, Opinion, Since};
+use nexus_domain::command::meetings::{
+    Approver, DeliveredNews, Invitees, Mode, Opinion, Since, TurnAnswer,
+};
 use nexus_domain::command::{Category, Room};
 use nexus_domain::meetings::{self, Approvals, Phase, View};
 use nexus_domain::{Direction, KeyRange, MeetingCommand, MemoryStore, Read};
@@ -77,6 +79,40 @@ pub(super) fn command(
         },
         "told" => told(state, args)?,
         "tell" => tell(state, args)?,
+        _ => return moderation(state, name, args),
+    }))
+}
+
+/// Parses the commands of moderated meetings. Lists of ids are separated by spaces.
+fn moderation(
+    state: &MemoryStore,
+    name: &str,
+    args: &mut ArgumentConsumer<'_>,
+) -> Result<Option<MeetingCommand>> {
+    let ids = |list: Option<&str>| list.iter().flat_map(|it| it.split(' ')).map(text).collect();
+    Ok(Some(match name {
+        "convene" => MeetingCommand::Convene {
+            topic: position(args, "topic")?,
+            question: text(args.next_pos().unwrap_or_default()),
+            ticks: key(args, "ticks")?.unwrap_or(600_000),
+            invitees: Invitees { ids: ids(args.take_key("with")), may_start: true },
+            in_seat: key(args, "seat")?.unwrap_or(false),
+        },
+        "change-members" => MeetingCommand::ChangeMembers {
+            meeting: first(state, args)?,
+            invitees: Invitees { ids: ids(args.take_key("with")), may_start: true },
+            removed: ids(args.take_key("remove")),
+        },
+        "take-turn" => MeetingCommand::TakeTurn {
+            meeting: first(state, args)?,
+            member: position(args, "member")?,
+            asked: position(args, "asked")?,
+            answer: match position::<String>(args, "kind")?.as_str() {
+                "draft" => TurnAnswer::Draft(position(args, "text")?),
+                "failed" => TurnAnswer::Failed(position(args, "text")?),
+                _ => TurnAnswer::Message(position(args, "text")?),
+            },
+        },
         _ => return Ok(None),
     }))
 }
@@ -166,6 +202,23 @@ pub(super) fn query(
                 Some(approvals) => show_approvals(&mut out, &approvals)?,
                 None => writeln!(out, "None")?,
             }
+        }
+        // The members that a meeting waits for, and those that it would wake.
+        "whose-turn" => {
+            let view = meetings::view(state, &first(state, args)?)?.ok_or("no meeting")?;
+            let mut woken = Vec::new();
+            for member in view.members.iter().filter(|it| it.id.starts_with("claude:")) {
+                let news = meetings::news(state, &member.id, &[])?;
+                woken.extend(news.iter().any(|news| news.wakes).then_some(&member.id));
+            }
+            let ids: Vec<_> = view.turns.iter().map(|turn| &turn.member.id).collect();
+            let step = view.turns.first().map(|turn| &turn.step);
+            writeln!(out, "{step:?} of {ids:?}, wakes {woken:?}")?;
+        }
+        "outcome" => {
+            let meeting = meetings::meeting(state, &first(state, args)?)?.ok_or("no meeting")?;
+            let summary = meeting.summary.unwrap_or_default().replace("\n\n", "\n");
+            writeln!(out, "{:?}: {summary}", meeting.ending)?;
         }
         "news" => show_news(&mut out, state, position(args, "conversation")?)?,
         // The number of rows in each table of meetings, messages and cursors.

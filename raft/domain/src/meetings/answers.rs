@@ -1,0 +1,113 @@
+//! Turns that a node takes for a profile, or for an agent that it has resumed.
+//!
+//! Those runs are read-only and may have no nexus tools, so their node posts the final answer in
+//! the member's name. A restarted node may repeat a run, but each request is answered once.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::drafts::{self, NewStance};
+use super::{Meeting, active_with_capacity, announce, report, turns};
+use crate::chat::{self, CLUSTER};
+use crate::command::meetings::TurnAnswer;
+use crate::command::{Category, Client, Status};
+use crate::context::{CommandError, Context};
+use crate::conversations::{self, CallerRow};
+use crate::event::Event;
+use crate::limits::STANCE_NOTE_CHARS_MAX;
+use crate::limits::profiles::FAILURE_CHARS_MAX;
+use crate::rejection::Rejection;
+use crate::tables::MEETING_MEMBERS;
+use crate::{people, profiles, texts};
+
+pub(super) fn take_turn(
+    context: &mut Context<'_>,
+    (id, who): (&str, &str),
+    asked: u64,
+    answer: &TurnAnswer,
+) -> Result<(), CommandError> {
+    conversations::check_id_in("member", who)?;
+    let meeting = active_with_capacity(context.state, id)?;
+    let conflict = |why: &str| Rejection::conflict(format!("member {who}: {why}"));
+    let member = MEETING_MEMBERS.get(context.state, (id, who))?;
+    let mut member = member.filter(|it| !it.instance).ok_or_else(|| conflict("has left"))?;
+    if people::is_person(who) || turns::host_of(context.state, who)? != Some(context.node) {
+        return Err(conflict("is not an agent of this machine").into());
+    }
+    if member.answered >= Some(asked) || asked > chat::last_id(context.state, &meeting.room())? {
+        return Err(conflict("has no such turn").into());
+    }
+    context.events.push(Event::Meeting { id: id.into() });
+    let last_failure = member.failure.take();
+    if let TurnAnswer::Started(session) = answer {
+        conversations::check_id_in("session", session)?;
+        member.session = Some(session.clone());
+    } else {
+        member.answered = Some(asked);
+        member.runs = Some(member.runs.unwrap_or_default().saturating_add(1));
+    }
+    // A profile's agent must not keep the name of a terminal in the same folder.
+    if let Some((profile, session)) =
+        who.strip_prefix(profiles::PREFIX).zip(member.session.as_ref())
+    {
+        conversations::relabel(context, session, &format!("{profile}@meeting"), &meeting.topic)?;
+    }
+    let speaker = speaker(context, who)?;
+    if let TurnAnswer::Failed(why) = answer {
+        let why = texts::truncate(&report::one_line(why), FAILURE_CHARS_MAX);
+        if last_failure.as_ref() != Some(&why) {
+            let text = format!("{} cannot answer: {}.", speaker.name, why.trim_end_matches('.'));
+            announce(context, &meeting, &text, Category::Update, CLUSTER)?;
+            let problem = format!("is blocked. {text} Invite it again to retry, or remove it.");
+            report::notify(context, &meeting, &problem, "")?;
+        }
+        member.failure = Some(why);
+    }
+    MEETING_MEMBERS.put(context.state, (id, who), &member)?;
+    speak(&mut context.on_behalf_of(&speaker), &meeting, answer)
+}
+
+fn speak(
+    context: &mut Context<'_>,
+    meeting: &Meeting,
+    answer: &TurnAnswer,
+) -> Result<(), CommandError> {
+    let (id, room) = (&meeting.id, &meeting.room());
+    match answer {
+        TurnAnswer::Started(_) | TurnAnswer::Failed(_) => Ok(()),
+        TurnAnswer::Message(text) => chat::send(context, room, text, Category::Chat).map(drop),
+        TurnAnswer::Draft(text) if drafts::must_wait(context, meeting)? => {
+            chat::send(context, room, text, Category::Proposal).map(drop)
+        }
+        TurnAnswer::Draft(text) => drafts::publish(context, id, text, 0).map(drop),
+        TurnAnswer::Stance { proposal, opinion, note } => {
+            let short = texts::truncate(note, STANCE_NOTE_CHARS_MAX.saturating_sub(1));
+            if short != *note {
+                chat::send(context, room, note, Category::Chat).map(drop)?;
+            }
+            let stance = NewStance { proposal: *proposal, opinion: *opinion, note: &short };
+            drafts::stance(context, id, &stance).map(drop)
+        }
+    }
+}
+
+/// Returns a caller with a member's id and name. It is active already, so that no command stores
+/// it: a profile has no row, and an ended agent stays offline.
+fn speaker(context: &Context<'_>, id: &str) -> Result<CallerRow, CommandError> {
+    Ok(CallerRow {
+        id: id.into(),
+        client: Client::Other,
+        name: people::name_of(context.state, id)?,
+        title: String::new(),
+        own_title: None,
+        note: String::new(),
+        cwd: String::new(),
+        status: Status::Working,
+        home: context.node,
+        incarnation: u64::MAX,
+        registered_at: context.now.at,
+        last_active_at: context.now.at,
+        last_active_tick: context.now.tick,
+        listens: None,
+    })
+}
