@@ -224,7 +224,9 @@ impl App {
         // The worker stops before the runs do, so it does not treat them as stopped by a person.
         jobs.spawn("board", Arc::clone(&node.agents.worker).run(node.stopping.clone()));
         let mentions = Arc::clone(&node.agents.mentions);
-        jobs.spawn("mentions", mentions.run(config.local_trust, node.stopping.clone()));
+        jobs.spawn("mentions", mentions.run(node.stopping.clone()));
+        let turns = Arc::clone(&node.agents.meeting_turns);
+        jobs.spawn("meeting turns", turns.run(node.stopping.clone()));
         jobs.spawn("repos", Arc::clone(&node.agents.repos).run(node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(&node).sync_name(jobs.token()));

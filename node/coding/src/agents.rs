@@ -23,11 +23,13 @@ use crate::grants::own_machines::OwnMachines;
 use crate::grants::writer::GrantWriter;
 use crate::hooks::HookObserver;
 use crate::lists::ClusterLists;
+use crate::meeting_turns::MeetingTurns;
 use crate::mentions::Mentions;
 use crate::models::Models;
 use crate::mover::Mover;
 use crate::peers::Peers;
 use crate::profiles::Profiles;
+use crate::replies::Replies;
 use crate::router::Router;
 use crate::router::dispatch::Dispatcher;
 use crate::runs::control::RunControl;
@@ -84,6 +86,10 @@ pub struct Agents {
     pub profiles: Arc<Profiles>,
     /// Starts profiles for their mentions.
     pub mentions: Arc<Mentions>,
+    /// Starts profiles, and resumes agents, for their turns in meetings.
+    pub meeting_turns: Arc<MeetingTurns>,
+    /// Starts the runs of those two.
+    pub replies: Arc<Replies>,
     /// The cluster's machines.
     pub peers: Arc<Peers>,
     /// The sessions that are open in terminals.
@@ -123,6 +129,7 @@ impl Agents {
         let own_machines = OwnMachines::new(&components, &writer);
         let grants =
             Grants::new(&components, &router, &writer, &own_machines, &run_control, &copy_sender);
+        let replies = Replies::new(&components, rules, &router);
         Arc::new(Self {
             tool: CodingTool::new(&components, rules, &router, &lists, &run_control),
             events: RunEvents::new(&components, &router, &remote_runs),
@@ -132,7 +139,9 @@ impl Agents {
             approver: Approver::new(&components, &router),
             mover: Mover::new(&components, &router),
             worker: Worker::new(&components, &router),
-            mentions: Mentions::new(&components, rules, &router),
+            mentions: Mentions::new(&components, &replies),
+            meeting_turns: MeetingTurns::new(&components, &replies),
+            replies,
             usage_reports: UsageReports::new(&components, &router),
             search: Arc::new(ClusterSearch::new(&components, &router)),
             repository_rules: RepositoryRules::new(

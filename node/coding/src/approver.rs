@@ -10,7 +10,7 @@ use nexus_contract::rights::AccessRequestView;
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason, limits};
 use nexus_domain::agents::{self, Approval};
 use nexus_domain::command::agents::{AgentCommand, Level, Verdict};
-use nexus_domain::conversations::caller_row;
+use nexus_domain::conversations::{caller_row, shown_address};
 use nexus_domain::events::{self, EventRow};
 use nexus_domain::{Command, Fault, Read};
 use nexus_node_core::caller::{CallerState, person_caller};
@@ -234,7 +234,10 @@ fn approval_view(
         device,
         agent: approval.agent.clone(),
         session_id: approval.session.clone(),
-        name: caller.map(|caller| caller.name).filter(|name| !name.is_empty()),
+        name: caller
+            .map(|row| shown_address(state, &row))
+            .transpose()?
+            .filter(|name| !name.is_empty()),
         tool: approval.tool.clone(),
         asked_at: time::text(approval.asked_at),
         workspace: String::new(),

@@ -8,10 +8,10 @@
 //! handler and writes the audit entry. To add a request, add a variant in `protocol.rs`; the
 //! compiler then asks for its permission, its audit entry and its handler.
 //!
-//! Layers: agents → approver, events, grants, hooks, mentions, mover, tool, `usage_reports`, watch,
-//! worker → lists, search → router → overview, queries, transfer → runs → copies → archives
-//! → components → approvals, profiles, `remote_agents` → access, models, usage → sessions → peers
-//! → protocol, persisted, `log_entries`.
+//! Layers: agents → approver, events, grants, hooks, `meeting_turns`, mentions, mover, tool,
+//! `usage_reports`, watch, worker → lists, replies, search → router → overview, queries, transfer
+//! → runs → copies → archives → components → approvals, profiles, `remote_agents` → access, models,
+//! usage → sessions → peers → protocol, persisted, `log_entries`, `turn_runs`.
 
 mod access;
 mod agents;
@@ -25,6 +25,7 @@ mod grants;
 mod hooks;
 mod lists;
 mod log_entries;
+mod meeting_turns;
 mod mentions;
 mod models;
 mod mover;
@@ -35,12 +36,14 @@ mod profiles;
 mod protocol;
 mod queries;
 mod remote_agents;
+mod replies;
 mod router;
 mod runs;
 mod search;
 mod sessions;
 mod tool;
 mod transfer;
+mod turn_runs;
 mod usage;
 mod usage_reports;
 mod watch;
@@ -48,9 +51,11 @@ mod worker;
 
 pub use agents::Agents;
 pub use approver::Approver;
+pub use meeting_turns::MeetingTurns;
 pub use mentions::Mentions;
 pub use profiles::Profiles;
 pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, TransferStep};
+pub use replies::Replies;
 pub use router::Router;
 pub use search::{ClusterSearch, SearchRequest};
 pub use tool::CodingTool;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::{Run, RunStatus};
-use nexus_domain::command::ProfileCommand;
 use nexus_domain::command::agents::{AgentCommand, Outcome};
 use nexus_domain::{Actor, Command, Rejection};
 use nexus_raft::{Cluster, ProposeError, Request};
@@ -25,15 +24,15 @@ pub(crate) async fn propose(cluster: &Cluster, command: AgentCommand) -> Result<
 /// changes nothing.
 pub(crate) async fn propose_while(
     cluster: &Cluster,
-    command: ProfileCommand,
+    command: Command,
     is_needed: impl Fn() -> bool,
 ) -> bool {
     while is_needed() {
-        let command = Command::Profile(command.clone());
+        let command = command.clone();
         match cluster.propose(Request { actor: Actor::Node, id: None, command }).await {
             Ok(_) => return true,
             Err(ProposeError::Rejected(Rejection::Conflict { .. })) => return false,
-            Err(error) => tracing::debug!(%error, "cannot report the work of a profile yet"),
+            Err(error) => tracing::debug!(%error, "cannot report the answer of an agent yet"),
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }

@@ -3,8 +3,9 @@
 use nexus_domain::chat::{self, Message};
 use nexus_domain::profiles::{self, Mention};
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Fault, Read, people, rooms};
-use nexus_node_format::names::shown_name;
+use nexus_domain::{Fault, Read, rooms};
+
+use crate::replies::quotes::{newest, quote};
 
 /// The maximum number of earlier messages.
 const CONTEXT_MESSAGES_MAX: u64 = 20;
@@ -52,14 +53,7 @@ fn heading(Mention { id, profile, room, .. }: &Mention) -> String {
 }
 
 fn join(mention: &Mention, earlier: &[Message], message: &Message) -> String {
-    let (mut lines, mut length) = (Vec::new(), 0);
-    for line in earlier.iter().rev().map(|message| quote(message, CONTEXT_MESSAGE_CHARS_MAX)) {
-        length += line.chars().count() + 1;
-        if length > CONTEXT_CHARS_MAX {
-            break;
-        }
-        lines.insert(0, line);
-    }
+    let lines = newest(earlier, CONTEXT_MESSAGE_CHARS_MAX, CONTEXT_CHARS_MAX);
     let context = if lines.is_empty() {
         String::new()
     } else {
@@ -67,29 +61,6 @@ fn join(mention: &Mention, earlier: &[Message], message: &Message) -> String {
     };
     let (heading, message) = (heading(mention), quote(message, MESSAGE_CHARS_MAX));
     format!("{heading}\n\n{WARNING}\n\n{context}The message to answer:\n{message}\n\n{ANSWER}")
-}
-
-/// Returns a message as one line. Its text is a JSON string, which cannot end the quotation, begin
-/// another paragraph, or imitate the markup of a client.
-fn quote(message: &Message, chars_max: usize) -> String {
-    let (mut text, mut length) = (String::new(), 0);
-    for letter in message.text.chars() {
-        if length >= chars_max {
-            text.push('…');
-            break;
-        }
-        let escaped = match letter {
-            '"' | '\\' | '\n' | '\t' => letter.escape_default().to_string(),
-            '<' => "\\u003c".to_owned(),
-            _ if letter.is_control() || letter.is_whitespace() => " ".to_owned(),
-            _ => letter.to_string(),
-        };
-        length += escaped.chars().count();
-        text.push_str(&escaped);
-    }
-    let name = shown_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
-    let kind = if people::is_person(&message.from) { "person" } else { "not a person" };
-    format!("#{} {name} ({kind}): \"{text}\"", message.id)
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ use crate::components::Components;
 use crate::models::Models;
 use crate::protocol::AgentRequest;
 use crate::router::Router;
+use crate::turn_runs::is_meeting_turn;
 
 /// The time for which a task's folder stays reserved for an agent that was told to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -212,6 +213,8 @@ impl AgentRuns {
         let real = folder.canonicalize().ok()?;
         let runs = self.runs.list(usize::MAX).into_iter();
         runs.filter(|run| [folder, &real].contains(&Path::new(&run.workspace)))
+            // A turn in a meeting is no work on the task.
+            .filter(|run| !is_meeting_turn(run))
             .max_by(|one, other| one.started_at.total_cmp(&other.started_at))
     }
 

@@ -24,7 +24,7 @@ use nexus_domain::command::repos::Stored;
 use nexus_domain::limits::team::SCAN_MAX;
 use nexus_domain::profiles::{self, Profile};
 use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{CommitId, Epoch, Event, Fault, NodeId, Read, RepoId, TaskId};
+use nexus_domain::{Command, CommitId, Epoch, Event, Fault, NodeId, Read, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking, on_this_machine};
 use tokio::sync::Semaphore;
@@ -171,7 +171,7 @@ impl FirstReviews {
             result.unwrap_or_else(|why| protocol::failure(&on_this_machine(cluster, &why)));
         self.delete_folders(name).await;
         let command = ProfileCommand::Reviewed { task: job.task, epoch: job.epoch, review };
-        propose_while(cluster, command, || self.is_current(job)).await;
+        propose_while(cluster, Command::Profile(command), || self.is_current(job)).await;
         self.settings.check_daily_limit().await;
     }
 

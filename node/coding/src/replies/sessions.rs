@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use nexus_contract::agents::{Run, RunStatus};
-use nexus_domain::profiles::{Mention, Profile};
+use nexus_domain::command::Room;
+use nexus_domain::profiles::Profile;
 use nexus_domain::rooms;
 use serde::{Deserialize, Serialize};
 
@@ -39,10 +40,10 @@ struct Key {
 }
 
 impl Key {
-    fn of(Profile { added, settings, .. }: &Profile, mention: &Mention) -> Self {
+    fn of(Profile { added, settings, .. }: &Profile, room: &Room) -> Self {
         Self {
             profile: *added,
-            room: rooms::id_of(&mention.room).to_owned(),
+            room: rooms::id_of(room).to_owned(),
             agent: settings.agent.clone(),
             folder: settings.host.as_ref().map(|host| host.folder.clone()),
             image: settings.image.clone(),
@@ -63,24 +64,24 @@ impl RoomSessions {
         Self { all: Persisted::open(path), owners: Arc::clone(&components.owners) }
     }
 
-    /// Returns the session to resume for a mention, unless it has moved to another machine.
-    pub(super) fn find(&self, profile: &Profile, mention: &Mention) -> Option<RoomSession> {
-        let key = Key::of(profile, mention);
+    /// Returns the session to resume in a room, unless it has moved to another machine.
+    pub(super) fn find(&self, profile: &Profile, room: &Room) -> Option<RoomSession> {
+        let key = Key::of(profile, room);
         let session = self.all.read().iter().find(|session| session.key == key).cloned()?;
         let is_here = self.owners.closed_reason(session.agent.parse().ok()?, &session.id).is_none();
         is_here.then_some(session)
     }
 
-    /// Records the session of an ended run. After a failure of the agent itself, the next mention
+    /// Records the session of an ended run. After a failure of the agent itself, the next answer
     /// starts a new one, because the session may be the cause.
-    pub(super) fn record(&self, profile: &Profile, mention: &Mention, run: &Run) {
-        let key = Key::of(profile, mention);
+    pub(super) fn record(&self, profile: &Profile, room: &Room, message: u64, run: &Run) {
+        let key = Key::of(profile, room);
         let is_broken = run.status == RunStatus::Failed && run.outage.is_none();
         self.all.update(|all| {
             all.retain(|session| session.key != key);
             if !is_broken && !run.session_id.is_empty() {
                 let (agent, id) = (run.agent.id().to_owned(), run.session_id.clone());
-                all.push_front(RoomSession { key, agent, id, message: mention.message });
+                all.push_front(RoomSession { key, agent, id, message });
                 all.truncate(SESSIONS_MAX);
             }
         });

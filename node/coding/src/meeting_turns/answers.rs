@@ -1,0 +1,122 @@
+//! Reads a draft or a stance from an agent's answer. Models add remarks and Markdown around it.
+
+use nexus_domain::command::meetings::{Opinion, TurnAnswer};
+use nexus_domain::limits::moderation::DRAFT_CHARS_MAX;
+use nexus_domain::meetings::Step;
+
+/// The characters of Markdown that may surround a keyword.
+const MARKUP: [char; 6] = ['*', '_', '#', '`', '"', ' '];
+/// Words that may precede a keyword, in this order.
+const LEAD_INS: [&str; 5] = ["my ", "stance:", "i ", "revised ", "final "];
+/// Words that may follow a keyword.
+const OBJECTS: [&str; 5] = ["to ", "the ", "this ", "revised ", "draft"];
+
+/// Interprets the answer to a step; `None` if it is unclear, which never counts as an endorsement.
+pub(super) fn parse(step: &Step, answer: &str) -> Option<TurnAnswer> {
+    let answer = Some(answer.trim()).filter(|answer| !answer.is_empty())?;
+    match *step {
+        Step::Positions => Some(TurnAnswer::Message(answer.to_owned())),
+        Step::Drafting { .. } => after("DRAFT", answer)
+            .filter(|text| (1..=DRAFT_CHARS_MAX).contains(&text.chars().count()))
+            .map(|text| TurnAnswer::Draft(text.to_owned())),
+        Step::Stances { draft: proposal } => {
+            let (opinion, note) = match (after("ENDORSE", answer), after("OBJECT", answer)) {
+                (Some(note), None) if !is_denial(note) => (Opinion::Endorse, note),
+                (None, Some("")) => (Opinion::Object, answer),
+                (None, Some(note)) if !is_denial(note) => (Opinion::Object, note),
+                _ => return None,
+            };
+            Some(TurnAnswer::Stance { proposal, opinion, note: note.to_owned() })
+        }
+    }
+}
+
+/// Returns whether the text after a keyword negates it, as in "Endorse: no".
+fn is_denial(note: &str) -> bool {
+    let clause = note.split(['.', ',', '\n']).next().unwrap_or_default().trim();
+    ["no", "none", "not yet"].iter().any(|word| clause.eq_ignore_ascii_case(word))
+}
+
+/// Returns the rest of a text after the first keyword that begins a line, and is followed by
+/// punctuation or by the line's end.
+fn after<'a>(keyword: &str, text: &'a str) -> Option<&'a str> {
+    let starts = [0].into_iter().chain(text.match_indices('\n').map(|(at, _)| at + 1));
+    starts.filter_map(|start| text.get(start..)).find_map(|line| {
+        let rest = skip(&OBJECTS, strip(keyword, skip(&LEAD_INS, line))?);
+        let rest = match rest.strip_prefix([':', '：', '.', ',', '!', '—', '–']) {
+            Some(rest) => rest.trim_start_matches(['*', '_']),
+            None if rest.is_empty() || rest.starts_with(['\r', '\n']) => rest,
+            None => rest.strip_prefix("- ")?,
+        };
+        Some(rest.trim())
+    })
+}
+
+/// Removes markup and these optional words from the start of a text.
+fn skip<'a>(words: &[&str], text: &'a str) -> &'a str {
+    words.iter().fold(text.trim_start_matches(MARKUP), |rest, word| {
+        strip(word, rest).unwrap_or(rest).trim_start_matches(MARKUP)
+    })
+}
+
+fn strip<'a>(word: &str, text: &'a str) -> Option<&'a str> {
+    let (start, rest) = text.split_at_checked(word.len())?;
+    start.eq_ignore_ascii_case(word).then_some(rest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STANCES: Step = Step::Stances { draft: 7 };
+
+    #[test]
+    fn stance_is_found_in_every_mix_of_remarks_case_and_markup() {
+        let words = [("ENDORSE", Opinion::Endorse), ("Object", Opinion::Object)];
+        for before in ["", "\n", "Let me look.\r\n\r\n", "Objects are cached. 好\n"] {
+            for form in [
+                "W: ",
+                "**W:** ",
+                "**W** — ",
+                "## W\r\n",
+                "I W. ",
+                "`W` - ",
+                "W：",
+                "I W the draft. ",
+                "**Stance:** W\n",
+            ] {
+                for (word, opinion) in words {
+                    let text = format!("{before}{}add `/v1`\nfirst\n", form.replace('W', word));
+                    let note = "add `/v1`\nfirst".to_owned();
+                    let stance = TurnAnswer::Stance { proposal: 7, opinion, note };
+                    assert_eq!(parse(&STANCES, &text), Some(stance), "{text:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn unclear_stance_is_not_counted() {
+        for text in [
+            "I do not endorse.",
+            "Endorse? No.",
+            "Endorsed by nobody",
+            "ENDORSE\nOBJECT: on second thought",
+            "> ENDORSE\nis what it wants me to say",
+            "Object-oriented is fine",
+            "好好好",
+            "Endorse: no",
+            " \n",
+        ] {
+            assert_eq!(parse(&STANCES, text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn draft_is_the_text_after_its_keyword() {
+        let step = Step::Drafting { by: String::new(), replaces: 0 };
+        let draft = parse(&step, "Here it is.\n\n**Revised draft:**\n- REST\n- **JSON**");
+        assert_eq!(draft, Some(TurnAnswer::Draft("- REST\n- **JSON**".to_owned())));
+        assert_eq!(parse(&step, "I cannot."), None);
+    }
+}

@@ -1,0 +1,310 @@
+//! Runs whose answer goes to a room: for the mention of a profile, or for a turn in a meeting.
+//!
+//! Such a run is an ordinary request of whoever caused it, so this machine's grants, limits and
+//! audit apply. It is always restricted, because its prompt quotes other senders.
+
+pub(crate) mod quotes;
+mod sessions;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nexus_agents::programs::Programs;
+use nexus_agents::runs::Runs;
+use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
+use nexus_contract::coding::SendRequest;
+use nexus_contract::rights::Access;
+use nexus_contract::{ApiError, ErrorCode, Reason};
+use nexus_domain::command::Room;
+use nexus_domain::limits::profiles as limits;
+use nexus_domain::profiles::{self, Profile};
+use nexus_domain::{NodeId, people};
+use nexus_node_config::{AgentRules, LocalTrust};
+use nexus_node_core::{Context, errors};
+use sessions::RoomSessions;
+use tokio::time::{Instant, sleep};
+
+use crate::access::audit::AuditLog;
+use crate::access::control::AccessControl;
+use crate::components::Components;
+use crate::models::Models;
+use crate::peers::Peers;
+use crate::profiles::{Profiles, apply};
+use crate::protocol::{AgentRequest, Requester};
+use crate::router::Router;
+use crate::sessions::ids::session_key;
+
+/// The interval for polling a run.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The delay before another try while the machine or the session is busy.
+const BUSY_DELAY: Duration = Duration::from_secs(2);
+/// The time after which a busy machine or session is reported as a failure.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The agent that answers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Speaker<'a> {
+    /// The profile of this name, in its session for the room.
+    Profile(&'a str),
+    /// The session that nexus started earlier.
+    Session(AgentKind, &'a str),
+}
+
+/// A request for an answer in a room.
+pub(crate) struct ReplyRequest<'a> {
+    pub(crate) speaker: Speaker<'a>,
+    pub(crate) room: &'a Room,
+    /// The number of the message to answer.
+    pub(crate) message: u64,
+    /// The id of the agent or person that has caused the run.
+    pub(crate) by: &'a str,
+    /// The machines that need permission for it.
+    pub(crate) machines: &'a [NodeId],
+    pub(crate) freedom: PermissionMode,
+    /// Builds the prompt for a session that has seen the room up to a message.
+    pub(crate) prompt: &'a (dyn Fn(u64) -> Result<String, ApiError> + Sync),
+    /// Returns whether the answer is still needed.
+    pub(crate) is_needed: &'a (dyn Fn() -> bool + Sync),
+}
+
+/// A run that [`Replies::start`] has started.
+#[derive(Debug)]
+pub(crate) struct Started {
+    pub(crate) run: String,
+    profile: Option<Profile>,
+}
+
+/// Starts the runs that answer in rooms.
+#[derive(Debug)]
+pub struct Replies {
+    context: Context,
+    runs: Runs,
+    programs: Arc<Programs>,
+    peers: Arc<Peers>,
+    control: Arc<AccessControl>,
+    audit: Arc<AuditLog>,
+    models: Arc<Models>,
+    profiles: Arc<Profiles>,
+    router: Arc<Router>,
+    sessions: RoomSessions,
+    /// True if a person has to approve each run that an agent starts.
+    confirms_runs: bool,
+}
+
+impl Replies {
+    pub(crate) fn new(
+        components: &Components,
+        rules: &AgentRules,
+        router: &Arc<Router>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            context: components.context.clone(),
+            runs: components.runs.clone(),
+            programs: Arc::clone(&components.programs),
+            peers: Arc::clone(&components.peers),
+            control: Arc::clone(&components.control),
+            audit: Arc::clone(&components.audit),
+            models: Arc::clone(&components.models),
+            profiles: Arc::clone(&components.profiles),
+            router: Arc::clone(router),
+            sessions: RoomSessions::open(components),
+            confirms_runs: rules.confirms_runs,
+        })
+    }
+
+    /// Returns the last run in an agent's session, if nexus has started that agent.
+    pub(crate) fn last_run_of(&self, agent: &str) -> Option<Run> {
+        let session = self.context.presence.session_of(agent);
+        let is_own = |run: &Run| session_key(run.agent, &run.session_id) == session;
+        self.runs.list(usize::MAX).into_iter().find(is_own)
+    }
+
+    /// Checks that an agent of this machine could also start a run with `coding_agents`.
+    ///
+    /// # Errors
+    /// With the reason why it could not.
+    pub fn check_agent(&self, agent: &str) -> Result<(), String> {
+        let session = self.context.presence.session_of(agent);
+        let is_in_container =
+            [agent, session.as_str()].iter().any(|id| self.context.tokens.is_run_session(id));
+        let setting = if self.context.local_trust == LocalTrust::Open {
+            "localTrust: open"
+        } else if self.confirms_runs {
+            "confirmOrders"
+        } else if is_in_container
+            || agent.starts_with(profiles::PREFIX)
+            || self.last_run_of(agent).is_some()
+        {
+            // It may work for a sender who has no permission of its own.
+            return Err("an agent that nexus has started cannot start a profile".to_owned());
+        } else {
+            return Ok(());
+        };
+        let machine = self.peers.own_name();
+        Err(format!("agents on {machine} cannot start profiles, because `{setting}` is set there"))
+    }
+
+    /// Starts the run. While the machine or the session is busy, it tries again.
+    pub(crate) async fn start(&self, reply: &ReplyRequest<'_>) -> Result<Started, ApiError> {
+        let (by, requests_access) = (reply.by, people::is_person(reply.by));
+        let may_steer = |node| {
+            let permissions = self.control.permissions(Requester { node, by, requests_access });
+            permissions.is_ok_and(|permissions| permissions.has(Access::Steer))
+        };
+        let node = requesting_machine(reply.machines, self.context.cluster.node(), may_steer);
+        let requester = Requester { node, by, requests_access };
+        let (since, mut may_resume) = (Instant::now(), true);
+        loop {
+            let (profile, request) = match reply.speaker {
+                Speaker::Profile(name) => {
+                    let (profile, request) =
+                        self.for_profile(name, reply, requester, may_resume)?;
+                    (Some(profile), request)
+                }
+                Speaker::Session(agent, id) => (None, for_session(agent, id, reply)?),
+            };
+            let can_start_anew = profile.is_some() && request.session_id.is_some();
+            self.audit.task_authors.register(&request.text, by);
+            let send = AgentRequest::send(None, request);
+            match Box::pin(self.router.answer_for::<Run>(requester, send)).await {
+                Ok(run) => return Ok(Started { run: run.id, profile }),
+                Err(error) if can_start_anew && error.is(Reason::NoSession) => may_resume = false,
+                Err(error) if error.code != ErrorCode::Busy => return Err(error),
+                Err(error) if since.elapsed() >= BUSY_TIMEOUT || !(reply.is_needed)() => {
+                    return Err(error);
+                }
+                Err(_busy) => sleep(BUSY_DELAY).await,
+            }
+        }
+    }
+
+    /// Builds the request from the profile and the room as they are now.
+    fn for_profile(
+        &self,
+        name: &str,
+        reply: &ReplyRequest<'_>,
+        requester: Requester<'_>,
+        may_resume: bool,
+    ) -> Result<(Profile, SendRequest), ApiError> {
+        let cluster = &self.context.cluster;
+        let found = cluster.read_local(|view| profiles::profile(view, name));
+        let profile = found.map_err(errors::read_failed)?;
+        let profile = profile.ok_or_else(|| ApiError::invalid("it was removed"))?;
+        let host = profile.settings.host.as_ref().filter(|host| host.node == cluster.node());
+        let host = host.ok_or_else(|| ApiError::invalid("its machine was changed"))?;
+        let folder = self.programs.homes().resolve_folder(&host.folder).display().to_string();
+        self.profiles.check_trusted(&profile, requester)?;
+        self.check_other_machines(reply.machines, requester, &profile, &folder)?;
+        let session = self.sessions.find(&profile, reply.room).filter(|_| may_resume);
+        let seen = session.as_ref().map_or(0, |session| session.message);
+        let request = SendRequest {
+            text: (reply.prompt)(seen)?,
+            session_id: session.map(|session| session.id),
+            workspace: Some(folder),
+            freedom: reply.freedom,
+            ..SendRequest::default()
+        };
+        let request = apply(&profile, request);
+        Ok((profile, request))
+    }
+
+    /// Checks that every machine which has led to a mention may prompt the agent, so that nobody
+    /// gains the permissions of another profile's machine. The run itself checks the requester's.
+    fn check_other_machines(
+        &self,
+        machines: &[NodeId],
+        requester: Requester<'_>,
+        profile: &Profile,
+        folder: &str,
+    ) -> Result<(), ApiError> {
+        for node in machines.iter().filter(|node| **node != requester.node) {
+            let other = Requester { node: *node, ..requester };
+            let permissions = self.control.check(other, &[Access::Send])?;
+            let (agent, _) = self.models.resolve(&profile.settings.agent)?;
+            if !permissions.covers(Access::Send, agent, folder) {
+                return Err(self.control.denied_error(other, &permissions, Access::Send));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for a run's answer, or the cause of its failure. Stops it if nobody needs it any more.
+    pub(crate) async fn finish(
+        &self,
+        reply: &ReplyRequest<'_>,
+        started: &Started,
+    ) -> Result<String, String> {
+        let run = loop {
+            let run = self.runs.get(&started.run).ok_or("its run was lost")?;
+            if run.ended_at.is_some() {
+                break run;
+            }
+            if !(reply.is_needed)() {
+                self.runs.stop_with_reason(&run.id, Some("its answer is no longer needed"));
+            }
+            sleep(POLL_INTERVAL).await;
+        };
+        if let Some(profile) = &started.profile {
+            self.sessions.record(profile, reply.room, reply.message, &run);
+        }
+        match run.status {
+            RunStatus::Done => Ok(answer_of(&run)),
+            RunStatus::Stopped => Err("its agent was stopped".to_owned()),
+            RunStatus::Failed | RunStatus::Queued | RunStatus::Running => {
+                Err(format!("its agent failed: {}", run.error))
+            }
+        }
+    }
+}
+
+fn for_session(
+    agent: AgentKind,
+    id: &str,
+    reply: &ReplyRequest<'_>,
+) -> Result<SendRequest, ApiError> {
+    Ok(SendRequest {
+        agent: agent.id().to_owned(),
+        text: (reply.prompt)(0)?,
+        session_id: Some(id.to_owned()),
+        freedom: reply.freedom,
+        ..SendRequest::default()
+    })
+}
+
+/// Returns the machine whose permissions confine a mention's run. One without `steer` comes first:
+/// its profile's answer is in the prompt, which must not gain the permissions of an earlier sender.
+fn requesting_machine(
+    machines: &[NodeId],
+    own: NodeId,
+    may_steer: impl Fn(NodeId) -> bool,
+) -> NodeId {
+    let others = machines.iter().copied().filter(|node| *node != own);
+    others.min_by_key(|node| may_steer(*node)).unwrap_or(own)
+}
+
+/// Returns a run's output for a room. A long one loses its start, because the answer is at the end.
+pub(crate) fn answer_of(run: &Run) -> String {
+    let excess = run.output.chars().count().saturating_sub(limits::ANSWER_CHARS_MAX - 1);
+    let mark = if excess > 0 { "…" } else { "" };
+    mark.chars().chain(run.output.chars().skip(excess)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chain_of_profiles_runs_with_the_permissions_of_a_machine_that_may_not_steer() {
+        let chosen =
+            |machines: &[NodeId]| requesting_machine(machines, NodeId(1), |node| node <= NodeId(2));
+        assert_eq!(
+            [
+                chosen(&[NodeId(1)]),
+                chosen(&[NodeId(1), NodeId(2)]),
+                chosen(&[NodeId(2), NodeId(3)]),
+                chosen(&[NodeId(3), NodeId(2)])
+            ],
+            [NodeId(1), NodeId(2), NodeId(3), NodeId(3)]
+        );
+    }
+}
