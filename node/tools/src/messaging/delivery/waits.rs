@@ -1,13 +1,14 @@
 //! Long polling for a conversation's news. A request is held until there is news or it times out.
 //! The waiter then asks again, so a wait survives a restart of the node.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_contract::hook::{WAIT_SECONDS, WaitAnswer, WaitCall, WaitKind};
 use nexus_contract::{ApiError, ErrorCode, ids};
-use nexus_domain::Event;
 use nexus_domain::command::{Room, Status};
+use nexus_domain::{Event, meetings};
 use nexus_node_core::{caller, clients, hook};
 use nexus_raft::Hint;
 use nexus_rt::boxed;
@@ -219,14 +220,14 @@ impl Delivery {
 
     /// Wakes the waiters that these events may concern.
     fn wake_for_events(&self, events: &[Event]) {
+        let mut rooms = BTreeSet::new();
         for event in events {
             match event {
                 Event::Inbox { conversation } => self.wake(conversation),
-                // Each waiter checks for itself whether the meeting or the move concerns it.
-                Event::Agents { .. }
-                | Event::Meeting { .. }
-                | Event::Posted { room: Room::Meeting(_), .. } => {
-                    return self.wake_all();
+                // Each waiter checks for itself whether its session has moved.
+                Event::Agents { .. } => return self.wake_all(),
+                Event::Meeting { id } | Event::Posted { room: Room::Meeting(id), .. } => {
+                    rooms.insert(id);
                 }
                 Event::Posted { room: Room::Global, .. }
                 | Event::Conversation { .. }
@@ -240,6 +241,12 @@ impl Delivery {
                 | Event::Team
                 | Event::Repo { .. }
                 | Event::Task { .. } => {}
+            }
+        }
+        for room in rooms {
+            match self.cluster.read_local(|view| meetings::listeners(view, room)) {
+                Ok(listeners) => listeners.iter().for_each(|id| self.wake(id)),
+                Err(_unreadable) => return self.wake_all(),
             }
         }
     }
