@@ -105,7 +105,8 @@ impl Page {
             Self::Projects(_) => ToolRequest::new::<GetGlobalTopology>(json!({})),
             Self::Meetings(before) => {
                 let limit = limits::MEETINGS_MAX;
-                let input = ListMeetingsInput { limit, before: before.clone(), status: None };
+                let input =
+                    ListMeetingsInput { limit, before: before.clone(), ..Default::default() };
                 ToolRequest::new::<ListMeetings>(json!(input))
             }
         }

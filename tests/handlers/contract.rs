@@ -285,6 +285,7 @@ async fn meeting(scenario: &mut Scenario<'_>) {
         fields
     };
     scenario.call(&b, "join_meeting", with(json!({"since": "beginning"}))).await;
+    scenario.call(&a, "invite_to_meeting", with(json!({"with": [a.id()]}))).await;
     scenario.call(&a, "send_message", json!({"message": "so?", "draft": true})).await;
     scenario.call(&b, "read_messages", with(json!({}))).await;
     let object = with(json!({"messageId": 1, "stance": "object", "note": "why?"}));

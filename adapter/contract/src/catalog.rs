@@ -48,7 +48,7 @@ enum Kind {
 
 /// The tools that let agents exchange messages and work on tasks, for clients that want a short
 /// list.
-const CORE: [&str; 12] = [
+const CORE: [&str; 13] = [
     "peers",
     "send",
     "read",
@@ -57,6 +57,7 @@ const CORE: [&str; 12] = [
     "set_profile",
     "send_message",
     "read_messages",
+    "stance",
     "list_tasks",
     "update_task",
     "board",
@@ -65,14 +66,13 @@ const CORE: [&str; 12] = [
 
 /// The tools that an agent token may use besides [`CORE`]. `node/tools/src/token_rules.rs` limits
 /// their actions.
-const MORE_FOR_TOKENS: [&str; 11] = [
+const MORE_FOR_TOKENS: [&str; 10] = [
     "broadcast",
     "receipts",
     "room",
     "list_meetings",
     "join_meeting",
     "leave_meeting",
-    "stance",
     "decide",
     "create_task",
     "get_task",

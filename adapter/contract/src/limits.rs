@@ -40,6 +40,12 @@ pub const ACTION_CHARS_MAX: u32 = 64;
 
 /// Characters of a meeting's topic: it fits on one line of a notice (`TOPIC_CHARS_MAX`).
 pub const TOPIC_CHARS_MAX: u32 = 200;
+
+/// Characters of a meeting's question, which is part of every prompt.
+pub const QUESTION_CHARS_MAX: u32 = 4_000;
+
+/// Members that one call invites or removes, so that its log entry stays small.
+pub const INVITEES_MAX: u32 = 16;
 /// Characters of a meeting's summary: a list shows up to 200 of them, and longer minutes belong in
 /// a document (`SUMMARY_CHARS_MAX`).
 pub const SUMMARY_CHARS_MAX: u32 = 8_000;

@@ -2,12 +2,18 @@
 //!
 //! The messages of a meeting are sent and read with the tools of the chat.
 
+mod moderation;
 mod seat;
+mod stance;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::moderation::{
+    Agenda, Briefing, Contribution, Delay, Invite, InviteInput, InviteOutput, Limit, Waiting,
+};
 pub use self::seat::{Seat, SeatStance};
+pub use self::stance::{Opinion, Stance, StanceInput, StanceOutput};
 use crate::chat::Identity;
 use crate::conversations::Status;
 use crate::limits;
@@ -27,6 +33,7 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
     ToolSpec::of::<JoinMeeting>,
     ToolSpec::of::<LeaveMeeting>,
     ToolSpec::of::<Stance>,
+    ToolSpec::of::<Invite>,
 ];
 
 /// The state of a meeting.
@@ -68,7 +75,7 @@ pub enum Approver {
 pub enum EndReason {
     /// All required approvers endorsed the draft.
     Consensus,
-    /// A caller ended the meeting with `end_meeting`.
+    /// A caller ended the meeting with `end_meeting`, or it reached a limit.
     Manual,
 }
 
@@ -181,6 +188,12 @@ pub struct Meeting {
     pub seat: Option<String>,
     /// The current draft; null if there is none.
     pub proposal: Option<Proposal>,
+    /// The question and the limits, if the meeting is moderated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agenda: Option<Agenda>,
+    /// The members that it waits for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting_for: Vec<Waiting>,
 }
 
 /// Arguments of `list_meetings`.
@@ -199,11 +212,15 @@ pub struct ListMeetingsInput {
     #[schemars(transform = no_description, with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
+    /// Only this meeting.
+    #[schemars(transform = no_description, with = "Option<KnownId>")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub meeting_id: Option<String>,
 }
 
 impl Default for ListMeetingsInput {
     fn default() -> Self {
-        Self { status: None, limit: limit_default(), before: None }
+        Self { status: None, limit: limit_default(), before: None, meeting_id: None }
     }
 }
 
@@ -241,7 +258,7 @@ impl Tool for ListMeetings {
 }
 
 /// Arguments of `start_meeting`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StartMeetingInput {
     /// The topic, on one line.
@@ -254,6 +271,27 @@ pub struct StartMeetingInput {
     /// Decide drafts for your user, if asked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seat: Option<Seat>,
+    /// Names to invite.
+    #[schemars(length(max = limits::INVITEES_MAX), inner(length(max = limits::ID_CHARS_MAX)))]
+    #[schemars(transform = brief)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub with: Vec<String>,
+    /// The question to decide.
+    #[schemars(length(max = limits::QUESTION_CHARS_MAX))]
+    #[schemars(transform = no_description, transform = brief)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub question: Option<String>,
+    /// Default: 30m.
+    #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub within: Option<String>,
+}
+
+impl StartMeetingInput {
+    /// Returns whether the arguments ask for a moderated meeting.
+    pub fn is_moderated(&self) -> bool {
+        !self.with.is_empty() || self.question.is_some() || self.within.is_some()
+    }
 }
 
 /// Result of `start_meeting`.
@@ -268,6 +306,9 @@ pub struct StartMeetingOutput {
     pub topic: String,
     /// Always active.
     pub status: MeetingStatus,
+    /// The caller's next step, if the meeting is moderated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_step: Option<String>,
 }
 
 /// The tool `start_meeting`.
@@ -277,7 +318,7 @@ pub struct StartMeeting;
 impl Tool for StartMeeting {
     const NAME: &'static str = "start_meeting";
     const TITLE: &'static str = "Start Meeting";
-    const DESCRIPTION: &'static str = "Starts and joins a meeting. Members post there by default.";
+    const DESCRIPTION: &'static str = "Starts and joins a meeting, your default room.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = StartMeetingInput;
@@ -324,7 +365,7 @@ pub struct EndMeeting;
 impl Tool for EndMeeting {
     const NAME: &'static str = "end_meeting";
     const TITLE: &'static str = "End Meeting";
-    const DESCRIPTION: &'static str = "Ends a meeting without consensus.";
+    const DESCRIPTION: &'static str = "Ends a meeting undecided.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = EndMeetingInput;
@@ -455,6 +496,9 @@ pub struct JoinMeetingOutput {
     /// The reason why the caller's endorsement does not count, and the fix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uncounted: Option<String>,
+    /// The state of the discussion. It is missing if this machine is behind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub meeting: Option<Briefing>,
 }
 
 /// The tool `join_meeting`.
@@ -464,7 +508,7 @@ pub struct JoinMeeting;
 impl Tool for JoinMeeting {
     const NAME: &'static str = "join_meeting";
     const TITLE: &'static str = "Join Meeting";
-    const DESCRIPTION: &'static str = "Joins a meeting, or changes your role.";
+    const DESCRIPTION: &'static str = "Joins a meeting, or sets your role.";
     const HINTS: Hints = Hints::ADDS_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = JoinMeetingInput;
@@ -493,90 +537,4 @@ impl Tool for LeaveMeeting {
     const PUBLISHES_OUTPUT: bool = false;
     type Input = MeetingInput;
     type Output = LeaveMeetingOutput;
-}
-
-/// A conversation's opinion of a proposal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Opinion {
-    /// Agree. A note is a reservation.
-    Endorse,
-    /// Disagree. The note gives the reason.
-    Object,
-    /// Withdraw the previous stance.
-    Withdraw,
-}
-
-/// Arguments of `stance`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct StanceInput {
-    /// The meeting.
-    #[schemars(transform = no_description, with = "KnownId")]
-    pub meeting_id: String,
-    /// The proposal's number.
-    #[schemars(transform = no_description, range(min = 1))]
-    pub message_id: u64,
-    /// The opinion.
-    #[schemars(transform = no_description)]
-    pub stance: Opinion,
-    /// Required to object.
-    #[schemars(length(max = limits::STANCE_NOTE_CHARS_MAX))]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub note: Option<String>,
-}
-
-/// Result of `stance`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct StanceOutput {
-    /// Always true. A refusal is an error, not a result.
-    pub ok: bool,
-    /// The meeting.
-    pub meeting_id: String,
-    /// The proposal's number.
-    pub message_id: u64,
-    /// The stance that was taken.
-    pub stance: Opinion,
-    /// The number of the current draft; null if there is none.
-    pub current_proposal_id: Option<u64>,
-    /// True if the stance counts for consensus. The stance of an instance never does.
-    pub counted: bool,
-    /// The reason why the stance does not count, and the fix.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub uncounted: Option<String>,
-    /// The stances on the proposal, including this one.
-    pub approvals: Approvals,
-    /// True if this was the last stance needed, so that the meeting is closed.
-    pub decided: bool,
-    /// The number of the message that records the decision, if this stance adopted the draft.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub decision_id: Option<u64>,
-}
-
-/// The tool `stance`.
-#[derive(Debug)]
-pub struct Stance;
-
-impl Tool for Stance {
-    const NAME: &'static str = "stance";
-    const TITLE: &'static str = "Take Stance";
-    const DESCRIPTION: &'static str = "Endorses or objects to a proposal. A draft needs all \
-        required approvers, including its author.";
-    // Like a vote, a stance changes only the caller's own answer. Clients ask their user before a
-    // destructive tool, which would stall the meeting.
-    const HINTS: Hints = Hints::ADDS;
-    const PUBLISHES_OUTPUT: bool = true;
-    type Input = StanceInput;
-    type Output = StanceOutput;
-
-    fn check(input: &StanceInput) -> Result<(), Violation> {
-        let note = input.note.as_deref().unwrap_or_default();
-        if input.stance == Opinion::Object && note.is_empty() {
-            let problem = if input.note.is_none() { "is missing" } else { "is empty" };
-            let message = format!("{problem}; give the reason when the stance is object");
-            return Err(Violation::new("note", message));
-        }
-        Ok(())
-    }
 }

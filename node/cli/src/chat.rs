@@ -118,6 +118,11 @@ pub(crate) fn latest(room: &str, count: u32) -> ReadMessagesInput {
     ReadMessagesInput { count, latest: Some(true), meeting_id, ..ReadMessagesInput::default() }
 }
 
+/// Returns the arguments that read the messages after a number.
+pub(crate) fn after(room: &str, number: u64, count: u32) -> ReadMessagesInput {
+    ReadMessagesInput { latest: None, after_id: Some(number), ..latest(room, count) }
+}
+
 /// Prints messages with their senders and times.
 pub(crate) fn show_messages(messages: &[Message], out: &mut Out) {
     if messages.is_empty() {

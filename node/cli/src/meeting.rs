@@ -1,41 +1,42 @@
 //! `nexus meeting`: starts, shows, takes part in and ends meetings.
 
+mod follow;
 pub(crate) mod lookup;
 mod show;
+mod start;
 
 use nexus_contract::chat::{SendMessage, SendMessageInput};
-use nexus_contract::limits;
 use nexus_contract::meetings::{
     Approver, ArchiveMeeting, EndMeeting, EndMeetingInput, JoinMeeting, JoinMeetingInput,
     LeaveMeeting, ListMeetings, ListMeetingsInput, MeetingInput, MeetingStatus, Mode, Opinion,
-    ReopenMeeting, Seat, Stance, StanceInput, StartMeeting, StartMeetingInput,
+    ReopenMeeting, Seat, Stance, StanceInput,
 };
+use nexus_contract::tasks::{CreateTask, CreateTaskOutput};
 use nexus_contract::tool::Tool;
+use nexus_contract::{ApiError, ErrorCode, limits};
+use nexus_node_format::meetings::task_for;
 use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, send};
+use crate::{Exit, Failure, send, task};
 
 const AFTER_HELP: &str = "\
-A meeting is a chat about one topic. It ends with a decision when all required
-members endorse a draft. Members are required unless they join with --optional,
-and at least two must join before the draft is posted.
-
-With --seat, you take the user's seat and decide alone: your endorsement adopts
-a draft, and your objection drops it. The meeting continues until you end it.
+A meeting brings agents and people on any machine to one decision. Each invited
+agent states its position, the first one drafts the decision, and all endorse it
+or object. The outcome goes to your Inbox.
 
 Name a meeting by its id or its topic.
 
 Examples:
-  nexus meeting start \"Release plan\"
+  nexus meeting start \"Cart API\" --with claude@shop,codex@api,critic \\
+      --question \"REST or RPC?\" --wait
   nexus meeting                        list the active meetings
-  nexus meeting join 000k --as anna    join it as a second member
-  nexus meeting say 000k \"can we ship on Friday?\"
-  nexus meeting say 000k --draft \"We ship on Friday.\"
-  nexus meeting show \"release plan\"    show its members, draft and messages
+  nexus meeting follow 000k            watch it until it ends
+  nexus meeting invite 000k anna       add a member
+  nexus meeting say 000k \"Browsers must be able to call it.\"
   nexus meeting endorse 000k 12        endorse draft 12
-  nexus meeting end 000k \"postponed\"   end it without a decision";
+  nexus meeting task 000k              turn the decision into a task";
 
 /// Arguments of `nexus meeting`.
 #[derive(Debug, clap::Args)]
@@ -64,14 +65,21 @@ enum Verb {
         #[arg(long, short = 'n', default_value_t = 20)]
         count: u32,
     },
-    /// Start a meeting and join it
-    Start {
-        /// The topic, on one line
-        #[arg(required = true)]
-        topic: Vec<String>,
-        /// Take the user's seat, and decide drafts yourself
-        #[arg(long)]
-        seat: bool,
+    /// Start a meeting, and invite its members
+    Start(start::StartArgs),
+    /// Invite agents, people, tasks or profiles, or ask a member again
+    Invite(Members),
+    /// Remove members, so that the meeting no longer waits for them
+    Remove(Members),
+    /// Show a meeting's messages until it ends; fail if it has no decision
+    Follow(MeetingRef),
+    /// Create a task from a meeting's decision
+    Task {
+        #[command(flatten)]
+        meeting: MeetingRef,
+        /// Work in this repository [default: that of this clone; without one, add a to-do]
+        #[arg(long, value_name = "NAME")]
+        project: Option<String>,
     },
     /// Join a meeting
     Join {
@@ -138,6 +146,15 @@ impl MeetingRef {
 }
 
 #[derive(Debug, clap::Args)]
+struct Members {
+    #[command(flatten)]
+    meeting: MeetingRef,
+    /// Their names, as `nexus peers` and `nexus profile` list them
+    #[arg(required = true, value_name = "NAME", value_delimiter = ',')]
+    names: Vec<String>,
+}
+
+#[derive(Debug, clap::Args)]
 struct DraftRef {
     #[command(flatten)]
     meeting: MeetingRef,
@@ -157,17 +174,18 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb.unwrap_or(Verb::List { all: false }) {
         Verb::List { all } => {
             let status = (!all).then_some(MeetingStatus::Active);
-            let input = ListMeetingsInput { status, limit: limits::MEETINGS_MAX, before: None };
+            let input =
+                ListMeetingsInput { status, limit: limits::MEETINGS_MAX, ..Default::default() };
             caller
                 .call::<ListMeetings>(&input, out, |found, out| show::list(&found, all, out))
                 .await
         }
         Verb::Show { meeting, count } => show::meeting(caller, &meeting.meeting, count, out).await,
-        Verb::Start { topic, seat } => {
-            let input =
-                StartMeetingInput { topic: topic.join(" "), seat: seat.then_some(Seat::User) };
-            caller.call::<StartMeeting>(&input, out, show::started).await
-        }
+        Verb::Start(args) => start::start(caller, args, out).await,
+        Verb::Invite(members) => start::change_members(caller, members, true, out).await,
+        Verb::Remove(members) => start::change_members(caller, members, false, out).await,
+        Verb::Follow(meeting) => follow::follow(caller, &meeting.id(caller).await?, out).await,
+        Verb::Task { meeting, project } => create_task(caller, meeting, project, out).await,
         Verb::Join { meeting, optional, seat } => {
             let input = JoinMeetingInput {
                 meeting_id: meeting.id(caller).await?,
@@ -182,13 +200,19 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         Verb::Say { meeting, text, draft } => {
             let id = meeting.id(caller).await?;
+            let is_moderated =
+                draft && follow::load(caller, &id).await.is_ok_and(|it| it.0.agenda.is_some());
             let input = SendMessageInput {
                 meeting_id: Some(id.clone()),
                 message: send::text(text)?,
                 category: None,
                 draft: draft.then_some(true),
             };
-            caller.call::<SendMessage>(&input, out, |done, out| show::posted(&id, done, out)).await
+            caller
+                .call::<SendMessage>(&input, out, |done, out| {
+                    show::posted(&id, is_moderated, done, out);
+                })
+                .await
         }
         Verb::Endorse { draft, note } => stance(caller, draft, Opinion::Endorse, &note, out).await,
         Verb::Object { draft, reason } => {
@@ -205,6 +229,33 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Reopen(meeting) => change::<ReopenMeeting>(caller, meeting, "Reopened", out).await,
         Verb::Archive(meeting) => change::<ArchiveMeeting>(caller, meeting, "Archived", out).await,
     }
+}
+
+async fn create_task(
+    caller: &CallerArgs,
+    given: MeetingRef,
+    project: Option<String>,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let meeting = lookup::find(&caller.person, &caller.local, &given.meeting).await?;
+    let Some(decision) = show::decision(caller, &meeting).await? else {
+        let id = lookup::short_id(&meeting.id);
+        let text =
+            format!("meeting {id} has not ended in a decision: see `nexus meeting show {id}`");
+        return Err(ApiError::new(ErrorCode::Conflict, text).into());
+    };
+    let project = match project {
+        None => task::project::of_current_clone(&caller.local).await,
+        given => given,
+    };
+    let show = |done: CreateTaskOutput, out: &mut Out| {
+        if done.task.board.is_some() {
+            return task::show::created(done, out);
+        }
+        out.line(&format!("Added task {} as a to-do, which no agent gets.", done.task_id));
+        out.hint("for an agent, run this command in an added clone, or with --project NAME");
+    };
+    caller.call::<CreateTask>(&task_for(&meeting, &decision, project), out, show).await
 }
 
 /// Calls a tool that needs only a meeting. `did` is the verb of the confirmation.

@@ -7,6 +7,7 @@ use nexus_node_config::value;
 use nexus_node_format::time;
 use nexus_rt::boxed;
 
+use crate::meeting::lookup::short_id;
 use crate::out::{Out, age_cell};
 use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
@@ -100,7 +101,8 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Prints a hit under the id that the command of its kind accepts.
 fn print_hit(hit: &Hit, out: &mut Out) {
     let machine = hit.machine.as_deref().map(|name| format!("@{name}")).unwrap_or_default();
-    let label = format!("{} {}{machine}  ", hit.shown_kind().as_str(), hit.id);
+    let id = if hit.kind == Kind::Chat { short_id(&hit.id) } else { &hit.id };
+    let label = format!("{} {id}{machine}  ", hit.shown_kind().as_str(),);
     // The title of a room is its id.
     let title = Some(&hit.title).filter(|title| title.text != hit.id && !title.text.is_empty());
     let age = format!("{}({})", if title.is_some() { "  " } else { "" }, age_cell(&hit.at));

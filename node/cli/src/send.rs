@@ -6,6 +6,7 @@ use std::io::{IsTerminal as _, Read as _};
 use std::time::Duration;
 
 use nexus_contract::browsers::PERSON;
+use nexus_contract::conversations::Status;
 use nexus_contract::mail::{Receipt, Reply, ReplyInput, Send, SendInput, SentOutput};
 use nexus_node_config::value;
 use nexus_node_format::names::shown_name;
@@ -78,6 +79,9 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
         args.person.call::<Send>(&args.local, &input).await?
     };
     if args.wait {
+        if sent.to.status == Status::Offline {
+            out.note(&describe(&sent));
+        }
         let wait = Wait::new(&args.person, &args.local, &sent);
         let reply = wait.reply(Duration::from_secs(args.timeout), out).await?;
         if !out.is_json() {

@@ -7,7 +7,7 @@ mod offer;
 mod open;
 pub(crate) mod project;
 pub(crate) mod set_aside;
-mod show;
+pub(crate) mod show;
 
 use std::path::PathBuf;
 

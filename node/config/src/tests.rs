@@ -184,7 +184,7 @@ fn changing_settings_keeps_other_keys() {
     let settings = Settings::read(&path).unwrap();
     assert!(settings.lan && settings.http.is_some());
     assert_eq!(settings.cluster_id.as_deref(), Some("new"));
-    Settings::change(&path, &[("lan", serde_json::Value::Null)]).unwrap();
+    Settings::change(&path, &[("lan", Value::Null)]).unwrap();
     assert!(!Settings::read(&path).unwrap().lan);
 }
 

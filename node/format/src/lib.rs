@@ -4,6 +4,7 @@ pub mod approval;
 pub mod attachments;
 pub mod health;
 pub mod inbox;
+pub mod meetings;
 pub mod names;
 pub mod tasks;
 pub mod time;

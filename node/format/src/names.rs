@@ -1,7 +1,7 @@
 //! The names under which people and models see senders.
 
 use nexus_contract::browsers::PERSON;
-use nexus_domain::chat::CLUSTER;
+pub use nexus_domain::chat::CLUSTER;
 pub use nexus_domain::tokens::token_of;
 
 /// The name of the cluster as a sender.

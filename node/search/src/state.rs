@@ -150,7 +150,7 @@ impl State {
         Ok(revisions)
     }
 
-    /// Adds the messages of one block. A decision is also found by its meeting's topic.
+    /// Adds the messages of one block. A decision is also found by its meeting's topic or question.
     fn add_messages(
         &self,
         key: &str,
@@ -160,7 +160,9 @@ impl State {
     ) -> Result<(), Error> {
         let (room, end) = (items::room(id), (block + 1) * BLOCK_MESSAGES);
         let meeting = self.read(|view| items::load(view, Kind::Chat, id, None))?;
-        let topic = [meeting.as_ref().map_or("", |meeting| meeting.title.as_str())];
+        let agenda = self.read(|view| meetings::meeting(view, id))?.and_then(|it| it.agenda);
+        let question = agenda.map(|agenda| agenda.question).unwrap_or_default();
+        let topic = [meeting.as_ref().map_or("", |meeting| meeting.title.as_str()), &question];
         let mut after = end - BLOCK_MESSAGES;
         while after < end {
             let count = usize::try_from(end - after).unwrap_or(usize::MAX);

@@ -16,8 +16,8 @@ use nexus_contract::http::ToolCall;
 use nexus_contract::mail::{Broadcast, Read, Reply, Send};
 use nexus_contract::maintenance::HostMaintenance;
 use nexus_contract::meetings::{
-    ArchiveMeeting, EndMeeting, JoinMeeting, LeaveMeeting, ListMeetings, ReopenMeeting, Stance,
-    StartMeeting,
+    ArchiveMeeting, EndMeeting, Invite, JoinMeeting, LeaveMeeting, ListMeetings, ReopenMeeting,
+    Stance, StartMeeting,
 };
 use nexus_contract::principles::Principles;
 use nexus_contract::projects::{
@@ -32,7 +32,7 @@ use nexus_contract::tasks::{CancelTask, CreateTask, GetTask, ListTasks, UpdateTa
 use nexus_contract::tool::Tool;
 use nexus_contract::validate::{self, Checked};
 use nexus_contract::{ApiError, catalog, ids};
-use nexus_node_coding::{Agents, ClusterSearch, CodingTool, Worker};
+use nexus_node_coding::{Agents, ClusterSearch, CodingTool, Replies, Worker};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, with_note};
@@ -51,6 +51,7 @@ pub struct Tools {
     context: Context,
     coding: Arc<CodingTool>,
     worker: Arc<Worker>,
+    replies: Arc<Replies>,
     search: Arc<ClusterSearch>,
 }
 
@@ -61,6 +62,7 @@ impl Tools {
             context,
             coding: Arc::clone(&agents.tool),
             worker: Arc::clone(&agents.worker),
+            replies: Arc::clone(&agents.replies),
             search: Arc::clone(&agents.search),
         }
     }
@@ -113,7 +115,9 @@ impl Tools {
         let was_watched =
             call.known_caller().is_some_and(|caller| self.context.presence.is_watched(&caller.id));
         let names = GivenNames::of(&request.args);
-        let result = run(self, &call, request.args).await;
+        let mut args = request.args;
+        meetings::short_ids::expand_arguments(&self.context, &mut args).await;
+        let result = run(self, &call, args).await;
         let result = result.map_err(|error| names.suggest(&self.context, &call, error));
         // After the call, which may have registered its caller. A refused call is activity too.
         if let Some(caller) = call.known_caller() {
@@ -183,13 +187,14 @@ dispatch! {
     SendMessage => chat::send_message,
     ReadMessages => chat::read_messages,
     ListMeetings => meetings::list_meetings,
-    StartMeeting => meetings::start_meeting,
+    StartMeeting => meetings::start_meeting [context, replies],
     EndMeeting => meetings::end_meeting,
     ArchiveMeeting => meetings::archive_meeting,
     ReopenMeeting => meetings::reopen_meeting,
     JoinMeeting => meetings::join_meeting,
     LeaveMeeting => meetings::leave_meeting,
     Stance => meetings::stances::stance,
+    Invite => meetings::invitations::invite [context, replies],
     CreateTask => tasks::create_task,
     GetTask => tasks::get_task,
     ListTasks => tasks::list_tasks,

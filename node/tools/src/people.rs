@@ -12,11 +12,12 @@ use nexus_contract::mail::Receipt;
 use nexus_contract::meetings::Meeting;
 use nexus_contract::tasks::{ASSIGNEE, Task};
 use nexus_contract::{ApiError, ReadMarks};
+use nexus_domain::command::Room;
 use nexus_domain::command::tasks::TaskStatus;
 use nexus_domain::conversations::{by_name, caller_row};
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::meetings::{self, Phase};
-use nexus_domain::people::name_of;
+use nexus_domain::people::address_of;
 use nexus_domain::reply::IdRange;
 use nexus_domain::{Fault, chat, limits, tasks};
 use nexus_node_core::caller::CallerState;
@@ -207,7 +208,7 @@ fn load(view: &View<'_>, person: &str) -> Result<Vec<DirectMessageView>, Fault> 
         let expects_reply = kept.as_ref().is_some_and(|kept| kept.envelope.expects_reply);
         messages.push(DirectMessageView {
             id: message_id(receipt.id),
-            name: name_of(view, &receipt.to)?,
+            name: address_of(view, &receipt.to)?,
             at: time::text(receipt.at),
             text: kept.map(|kept| kept.text),
             is_answered: receipt.answered_by.is_some(),
@@ -268,10 +269,14 @@ fn received_view(
         && let Some(posted) = chat::after(view, room, id.saturating_sub(1), 1)?.pop()
         && posted.id == *id
     {
-        shown.name = name_of(view, &posted.from)?;
+        shown.name = address_of(view, &posted.from)?;
         (shown.with, shown.text) = (posted.from, Some(posted.text));
         shown.room = Some(nexus_domain::rooms::id_of(room).to_owned());
         shown.room_message = Some(*id);
+    }
+    if let Some(Subject::Meeting(id)) = envelope.subject {
+        shown.room_message = Some(chat::last_id(view, &Room::Meeting(id.clone()))?);
+        shown.room = Some(id);
     }
     Ok(shown)
 }

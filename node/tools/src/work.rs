@@ -1,6 +1,5 @@
 //! Tasks, votes, reminders and principles.
 
-mod deadlines;
 pub mod decisions;
 pub mod principles;
 pub mod reminders;

@@ -82,6 +82,11 @@ impl Form {
         self.0.get(name).map_or("", String::as_str)
     }
 
+    /// Returns the names of the fields.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
     /// Returns a field, unless it is blank.
     pub(crate) fn optional(&self, name: &str) -> Option<String> {
         Some(self.get(name)).filter(|value| !value.trim().is_empty()).map(str::to_owned)

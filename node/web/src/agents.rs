@@ -4,7 +4,7 @@
 //! machine, and a run that nexus has started. `nexus_node_tools::directory` merges them.
 
 mod actions;
-mod badges;
+pub(crate) mod badges;
 mod changes;
 mod controls;
 mod list;

@@ -4,6 +4,7 @@ mod direct;
 mod drafts;
 mod list;
 mod meetings;
+mod moderation;
 mod room;
 mod settings;
 mod stream;
@@ -13,6 +14,7 @@ mod votes;
 pub(crate) use direct::{direct_messages, reply_form};
 pub(crate) use drafts::draft_form;
 use list::ChatList;
+pub(crate) use moderation::inbox_task_form;
 use nexus_contract::chat::GLOBAL;
 use nexus_contract::{ApiError, ReadMarks};
 use nexus_domain::rooms::is_named;
@@ -52,9 +54,10 @@ pub(crate) async fn submit(
         ([], "pin" | "retire") => return Box::pin(documents::submit(visit, form, &[])).await,
         ([], _) if is_votes => Box::pin(votes::submit(visit, form)).await?,
         ([], "open") => Box::pin(room::create(visit, form)).await?,
-        ([], "start") => Box::pin(meetings::start(visit, form)).await?,
+        ([], "start") => Box::pin(moderation::start(visit, form)).await?,
         ([], "direct") => link(&["chat", "with", form.get("with")]),
         ([], _) => Box::pin(room::submit(visit, form, GLOBAL)).await?,
+        (["meetings", id], "task") => Box::pin(moderation::create_task(visit, form, id)).await?,
         ([id] | ["meetings", id], _) => Box::pin(room::submit(visit, form, id)).await?,
         (["with", id], _) => Box::pin(direct::submit(visit, form, id)).await?,
         _ => return Err(pages::not_found()),
@@ -68,13 +71,14 @@ pub(crate) fn field_label(rest: &[&str], field: &str) -> Option<&'static str> {
         (_, "message") | (["with", _], "text") => strings::message(),
         (_, "name") => strings::room_name(),
         (_, "topic") => strings::topic(),
+        (_, "with") => strings::meetings::invitees(),
         (_, "summary") => strings::outcome(),
         (_, "note") => strings::reason(),
         (_, "to") => strings::agent_or_person(),
         (_, "question") => strings::question(),
         (_, "options") => strings::options(),
         (_, "room") => strings::room(),
-        (_, "within") => strings::time_to_vote(),
+        (_, "within") => strings::meetings::limit_field(),
         (_, "percent") => strings::percent(),
         _ => return None,
     })

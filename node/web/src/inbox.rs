@@ -209,6 +209,7 @@ async fn contents(visit: &Visit<'_>, content: &Content<'_>) -> Result<Markup, Ap
         },
         Content::Message(message, earlier) => html! {
             (chat::reply_form(visit, message))
+            (Box::pin(chat::inbox_task_form(visit, message)).await?)
             form method="post" action="/" {
                 (ui::hidden("upto", &message.id))
                 button.quiet.small name="do" value="read" data-key="e" {

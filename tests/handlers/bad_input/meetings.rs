@@ -1,6 +1,7 @@
 //! Bad input for the meeting tools.
 
 use nexus_contract::ErrorCode::{Conflict, InvalidArguments, NotFound};
+use nexus_tests::api::codex;
 use nexus_tests::process::text;
 use serde_json::{Value, json};
 
@@ -16,6 +17,7 @@ pub(crate) const TOOLS: &[&str] = &[
     "join_meeting",
     "leave_meeting",
     "stance",
+    "invite_to_meeting",
 ];
 
 /// Ids that name no meeting.
@@ -54,6 +56,7 @@ pub(crate) async fn in_every_state(fixture: &Fixture) -> [String; 3] {
 #[tokio::test(flavor = "multi_thread")]
 async fn meeting_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
+    fixture.call_at(0, &codex("guest"), "set_profile", json!({"name": "guest"})).await;
     let [active, closed, archived] = in_every_state(&fixture).await;
     let (active, closed, archived) = (
         json!({"meetingId": active}),
@@ -62,13 +65,14 @@ async fn meeting_tools_reject_bad_input() {
     );
     let before = &["before: meeting ", "does not exist; list_meetings shows the existing meetings"];
     let own = [
-        Table::of("list_meetings").rows("before", UNKNOWN, &json!({}), NotFound, before),
+        unknown("list_meetings").rows("before", UNKNOWN, &json!({}), NotFound, before),
         Table::of("start_meeting").row(
             "a topic of two lines",
             json!({"topic": "a\nb"}),
             InvalidArguments,
             &["topic: contains a line break or tab; give a text of one line"],
         ),
+        invite(&active, &closed),
         unknown("end_meeting").row("a closed one", closed.clone(), Conflict, HAS_ENDED).row(
             "an archived one",
             archived.clone(),
@@ -106,6 +110,14 @@ async fn meeting_tools_reject_bad_input() {
 
 fn unknown(tool: &str) -> Table {
     Table::of(tool).rows("meetingId", UNKNOWN, &json!({}), NotFound, MISSING)
+}
+
+fn invite(active: &Value, closed: &Value) -> Table {
+    let guest = json!({"with": ["guest"]});
+    Table::of("invite_to_meeting")
+        .rows("meetingId", UNKNOWN, &guest, NotFound, MISSING)
+        .row("a closed one", with(closed, &guest), Conflict, HAS_ENDED)
+        .row("no names", active.clone(), InvalidArguments, &["with: is empty; give a name"])
 }
 
 fn stance(active: &Value, closed: &Value, archived: &Value) -> Table {

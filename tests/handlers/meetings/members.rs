@@ -83,6 +83,8 @@ async fn join_reports_the_delivery_mode() {
             assert!(text(&joined["uncounted"]).contains(fix), "{joined}");
             expected["uncounted"] = joined["uncounted"].clone();
         }
+        assert_eq!(joined["meeting"]["topic"], "plan");
+        expected["meeting"] = joined["meeting"].clone();
         assert_eq!(joined, expected, "{args}");
         let members = get_meeting(&node, &id).await["members"].clone();
         let mut own = members.as_array().unwrap().iter().filter(|one| one["id"] == by.id());

@@ -151,14 +151,10 @@ async fn form_input_survives_live_updates() {
     browser.wait_for("document.querySelector('#composer textarea')");
     // An online agent can be invited.
     call(&node, &codex("guest"), "set_profile", json!({"name": "guest"})).await;
-    browser.wait_for("document.querySelector('#guests option')?.value === 'guest'");
+    browser.wait_for("document.querySelector('#guests option')?.value === 'codex:guest'");
     browser.click("#page-actions [popovertarget=members]");
     submit(&mut browser, "#guests");
-    let asked = wait::until("the question", TIMEOUT, async || {
-        let read = call(&node, &codex("guest"), "read", json!({})).await;
-        if read["messages"][0].is_null() { Err(read) } else { Ok(read["messages"][0].clone()) }
-    });
-    assert!(text(&asked.await["text"]).contains(&format!("{meeting:?}")));
+    browser.wait_for_text("#waiting", "to state a position");
     // The response to that form replaces the notice.
     browser.wait_for("!document.querySelector('#members:popover-open')");
     fill(&mut browser, "#composer textarea", "half a thought");

@@ -34,8 +34,8 @@ const ADVICE: [(&str, &str); 12] = [
     ("search", "Use search to find earlier decisions, tasks and documents before you ask others."),
     (
         "start_meeting",
-        "Use start_meeting to agree on a proposal. Members endorse or object to one draft at a \
-         time (stance), and the agreed draft is recorded as a DECISION.",
+        "Use start_meeting, with the names to invite and a question, to agree on something. nexus \
+         tells each member when it is its turn, and records the endorsed draft as a DECISION.",
     ),
     (
         "decide",

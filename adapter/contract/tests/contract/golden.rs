@@ -10,7 +10,7 @@ use nexus_contract::{CONTRACT_VERSION, ErrorCode};
 use serde_json::{Map, Value, json};
 
 /// The maximum size of the response to `tools/list` with all tools.
-const ALL_BYTES_MAX: usize = 26_500;
+const ALL_BYTES_MAX: usize = 27_000;
 /// The maximum size with the set `core`: about 3,000 tokens.
 const CORE_BYTES_MAX: usize = 9_000;
 
@@ -99,7 +99,7 @@ fn every_code_has_one_name_everywhere() {
 
 /// All tools: name, title, the hints for read-only, destructive and idempotent, and whether the
 /// result's schema is listed.
-const TABLE: [(&str, &str, [bool; 3], bool); 45] = {
+const TABLE: [(&str, &str, [bool; 3], bool); 46] = {
     const READS: [bool; 3] = [true, false, true];
     const ADDS: [bool; 3] = [false, false, false];
     const ADDS_ONCE: [bool; 3] = [false, false, true];
@@ -123,6 +123,7 @@ const TABLE: [(&str, &str, [bool; 3], bool); 45] = {
         ("join_meeting", "Join Meeting", ADDS_ONCE, false),
         ("leave_meeting", "Leave Meeting", REPLACES, false),
         ("stance", "Take Stance", ADDS, true),
+        ("invite_to_meeting", "Invite", ADDS, false),
         ("create_task", "Create Task", ADDS, false),
         ("get_task", "Get Task", READS, true),
         ("list_tasks", "List Tasks", READS, true),
@@ -168,7 +169,7 @@ fn catalog_matches_the_table_of_tools() {
     assert_eq!(whole, TABLE);
     let count = |is: fn(&[bool; 3]) -> bool| whole.iter().filter(|(_, _, h, _)| is(h)).count();
     assert_eq!(count(|hints| hints[0]), 13, "tools that only read");
-    assert_eq!(count(|hints| !hints[0] && !hints[1]), 16, "tools that only add");
+    assert_eq!(count(|hints| !hints[0] && !hints[1]), 17, "tools that only add");
     assert_eq!(count(|hints| hints[1]), 16, "tools that replace or remove");
     assert_eq!(whole.iter().filter(|(_, _, _, listed)| *listed).count(), 15);
 }
@@ -244,6 +245,7 @@ fn sets_are_chosen_by_name() {
         "listen",
         "send_message",
         "read_messages",
+        "stance",
         "list_tasks",
         "update_task",
         "board",

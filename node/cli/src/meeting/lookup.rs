@@ -5,6 +5,7 @@
 
 use nexus_contract::meetings::{ListMeetings, ListMeetingsInput, Meeting};
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, limits, spelling};
+pub(crate) use nexus_node_format::meetings::short_id;
 use serde_json::Value;
 
 use crate::person::PersonArgs;
@@ -18,11 +19,6 @@ pub(crate) fn is_full_id(text: &str) -> bool {
     let is_time =
         |time: &str| time.len() == TIME_DIGITS && time.bytes().all(|byte| byte.is_ascii_digit());
     text.split_once('-').is_some_and(|(time, _)| is_time(time))
-}
-
-/// Returns the short id of a meeting, or the name of a room unchanged.
-pub(crate) fn short_id(id: &str) -> &str {
-    id.rsplit_once('-').filter(|_| is_full_id(id)).map_or(id, |(_, last)| last)
 }
 
 /// Returns the id that the tools take for a meeting.
@@ -43,13 +39,13 @@ pub(super) async fn find(
     local: &LocalArgs,
     given: &str,
 ) -> Result<Meeting, Failure> {
-    let mut input = ListMeetingsInput { status: None, limit: limits::MEETINGS_MAX, before: None };
+    let mut input = ListMeetingsInput { limit: limits::MEETINGS_MAX, ..Default::default() };
     let mut others = Vec::new();
     loop {
         let (page, result) = person.call::<ListMeetings>(local, &input).await?;
         input.before = page.meetings.last().filter(|_| page.more).map(|last| last.id.clone());
         for meeting in page.meetings {
-            if meeting.id == given || short_id(&meeting.id) == given {
+            if meeting.id == given || short_id(&meeting.id).eq_ignore_ascii_case(given) {
                 return Ok(meeting);
             }
             others.push(meeting);

@@ -2,8 +2,8 @@
 
 use nexus_contract::chat::{ReadMessages, SendMessageOutput};
 use nexus_contract::meetings::{
-    Approver, EndReason, JoinMeetingOutput, ListMeetingsOutput, Meeting, MeetingMember,
-    MeetingStatus, Opinion, Proposal, StanceOutput, StartMeetingOutput,
+    Approver, Contribution, Delay, EndReason, JoinMeetingOutput, ListMeetingsOutput, Meeting,
+    MeetingMember, MeetingStatus, Opinion, Proposal, StanceOutput, Waiting,
 };
 use nexus_node_format::join_names;
 use nexus_node_format::names::shown_name;
@@ -13,10 +13,10 @@ use serde_json::json;
 use super::lookup::{self, is_full_id, short_id};
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, call, chat, peers};
+use crate::{Exit, Failure, call, chat};
 
-const TOO_FEW_MEMBERS: &str = "a decision needs two required members: ask an agent or a person to \
-                               join the meeting, then post the draft again";
+const TOO_FEW_MEMBERS: &str =
+    "a decision needs two required members: add one with `nexus meeting invite`";
 
 pub(super) fn list(found: &ListMeetingsOutput, all: bool, out: &mut Out) {
     // The tool lists rooms too, which `nexus room` shows.
@@ -24,9 +24,9 @@ pub(super) fn list(found: &ListMeetingsOutput, all: bool, out: &mut Out) {
     let rows: Vec<_> = meetings.map(row).collect();
     if rows.is_empty() {
         out.line(if all { "No meetings yet." } else { "No active meetings." });
-        out.hint("start one with `nexus meeting start TOPIC`");
+        out.hint("start one with `nexus meeting start TOPIC --with NAME,NAME`");
     } else {
-        out.table(&["ID", "STATUS", "TOPIC", "MESSAGES", "MEMBERS"], rows);
+        out.table(&["ID", "STATUS", "TOPIC", "MESSAGES", "MEMBERS", "WAITING FOR"], rows);
     }
     if found.more {
         out.hint("older meetings are not listed, but `nexus meeting show TOPIC` finds them");
@@ -35,12 +35,14 @@ pub(super) fn list(found: &ListMeetingsOutput, all: bool, out: &mut Out) {
 
 fn row(meeting: &Meeting) -> Vec<String> {
     let members: Vec<_> = meeting.members.iter().map(member_name).collect();
+    let waiting: Vec<_> = meeting.waiting_for.iter().map(|member| member.name.as_str()).collect();
     vec![
         short_id(&meeting.id).to_owned(),
         status(meeting).to_owned(),
         meeting.topic.clone(),
         meeting.message_count.to_string(),
         members.join(", "),
+        waiting.join(", "),
     ]
 }
 
@@ -70,8 +72,8 @@ pub(super) async fn meeting(
     if let Some(holder) = &meeting.seat {
         out.line(&format!("User's seat: {}", name_in(&meeting, holder)));
     }
-    if let Some(summary) = &meeting.summary {
-        out.line(&format!("Summary: {summary}"));
+    if let Some(agenda) = meeting.agenda.as_ref().filter(|_| meeting.end_time.is_none()) {
+        out.line(&format!("Time limit: {}", local_text(&agenda.deadline)));
     }
     out.line("");
     chat::show_messages(&read.messages, out);
@@ -79,6 +81,14 @@ pub(super) async fn meeting(
         && (meeting.status == MeetingStatus::Active || is_decided(&meeting))
     {
         show_draft(caller, &meeting, draft, out).await?;
+    }
+    if let Some(summary) = &meeting.summary {
+        format!("\nSummary: {summary}").lines().for_each(|line| out.line(line));
+    }
+    meeting.waiting_for.iter().for_each(|member| out.line(&waiting(member)));
+    if is_decided(&meeting) {
+        let id = short_id(&meeting.id);
+        out.hint(&format!("turn it into a task with `nexus meeting task {id}`"));
     }
     call::show_marks(&result, out);
     Ok(Exit::Done)
@@ -93,20 +103,21 @@ async fn show_draft(
     out: &mut Out,
 ) -> Result<(), Failure> {
     let (id, number) = (short_id(&meeting.id), draft.message_id);
-    let mut input = chat::latest(&meeting.id, 1);
-    (input.latest, input.after_id) = (None, Some(number.saturating_sub(1)));
-    let (read, _) = caller.person.call::<ReadMessages>(&caller.local, &input).await?;
     let author = name_in(meeting, &draft.author);
     out.line(&if is_decided(meeting) {
         format!("\nDecision, drafted by {author}:")
     } else {
         format!("\nDraft {number}, by {author}:")
     });
-    for message in read.messages.iter().filter(|message| message.id == number) {
-        message.text.lines().for_each(|line| out.line(&format!("  {line}")));
+    let text = draft_text(caller, meeting).await?.unwrap_or_default();
+    text.lines().for_each(|line| out.line(&format!("  {line}")));
+    if is_decided(meeting) && meeting.summary.is_some() {
+        return Ok(());
     }
     let approvals = &draft.approvals;
-    let lists = [("Endorsed by", &approvals.endorsed), ("Waiting for", &approvals.waiting)];
+    // An older node gives no reasons for waiting.
+    let waiting = if meeting.waiting_for.is_empty() { approvals.waiting.as_slice() } else { &[] };
+    let lists = [("Endorsed by", approvals.endorsed.as_slice()), ("Waiting for", waiting)];
     for (label, ids) in lists.into_iter().filter(|(_, ids)| !ids.is_empty()) {
         let names: Vec<_> = ids.iter().map(|id| name_in(meeting, id)).collect();
         out.line(&format!("{label} {}.", join_names(&names, "and")));
@@ -121,12 +132,7 @@ async fn show_draft(
     if is_decided(meeting) {
         return Ok(());
     }
-    let node = caller.local.node()?;
-    for agent in peers::needing_approval(&node, &approvals.waiting).await? {
-        let name = name_in(meeting, agent);
-        out.hint(&format!("{name} needs approval to continue: see `nexus inbox`"));
-    }
-    if approvals.required.len() < 2 && approvals.seat.is_none() {
+    if approvals.required.len() < 2 && approvals.seat.is_none() && meeting.agenda.is_none() {
         out.warning(TOO_FEW_MEMBERS);
     } else if !approvals.endorsed.contains(&caller.person.id()) {
         out.hint(&format!(
@@ -136,12 +142,39 @@ async fn show_draft(
     Ok(())
 }
 
-pub(super) fn started(done: StartMeetingOutput, out: &mut Out) {
-    out.line(&format!("Started meeting {}: {}", short_id(&done.meeting_id), done.topic));
-    out.hint(&format!(
-        "to bring in an agent, give it the full id: join meeting {}",
-        done.meeting_id
-    ));
+/// Returns the text of the decision in which a meeting has ended.
+pub(super) async fn decision(
+    caller: &CallerArgs,
+    meeting: &Meeting,
+) -> Result<Option<String>, Failure> {
+    if is_decided(meeting) { draft_text(caller, meeting).await } else { Ok(None) }
+}
+
+async fn draft_text(caller: &CallerArgs, meeting: &Meeting) -> Result<Option<String>, Failure> {
+    let number = meeting.proposal.as_ref().map_or(0, |draft| draft.message_id);
+    let input = chat::after(&meeting.id, number.saturating_sub(1), 1);
+    let (read, _) = caller.person.call::<ReadMessages>(&caller.local, &input).await?;
+    Ok(read.messages.into_iter().find(|message| message.id == number).map(|message| message.text))
+}
+
+/// Says what a meeting needs from a member, and why it is missing.
+pub(super) fn waiting(member: &Waiting) -> String {
+    let what = match member.owes {
+        Contribution::Position => "to state a position",
+        Contribution::Draft => "to write the draft",
+        Contribution::Stance => "to endorse or object",
+    };
+    let why = match member.why {
+        Delay::Thinking => "working",
+        Delay::Approval => "it needs approval to continue; see `nexus inbox`",
+        Delay::NoAnswer => "no answer yet",
+        Delay::NextPrompt => "idle until its next prompt",
+        Delay::Asleep => "its machine is asleep",
+        Delay::Offline => "its machine is offline",
+        Delay::Ended => "it has ended; resume it, or use `nexus meeting remove`",
+        Delay::Failed => member.failure.as_deref().unwrap_or("it has failed"),
+    };
+    format!("Waiting for {} {what}: {}.", member.name, why.trim_end_matches('.'))
 }
 
 pub(super) fn joined(done: &JoinMeetingOutput, is_in_seat: bool, out: &mut Out) {
@@ -156,8 +189,9 @@ pub(super) fn joined(done: &JoinMeetingOutput, is_in_seat: bool, out: &mut Out) 
     }
 }
 
-pub(super) fn posted(meeting_id: &str, done: SendMessageOutput, out: &mut Out) {
+pub(super) fn posted(meeting_id: &str, is_moderated: bool, done: SendMessageOutput, out: &mut Out) {
     match done.current_proposal_id {
+        Some(number) if is_moderated => out.line(&format!("Posted draft {number}.")),
         Some(number) => {
             out.line(&format!("Posted draft {number}."));
             let id = short_id(meeting_id);

@@ -68,9 +68,9 @@ fn choose_tools(wizard: &mut Wizard<'_>) -> Result<Option<ToolSet>, Failure> {
     let [core, all] = [ToolSet::Core, ToolSet::All].map(|set| set.tools().count());
     wizard.say(&format!(
         "Agents get all {all} tools of nexus, unless you choose the core set: {core} tools for \
-         messages and tasks. It uses fewer tokens, but has no meetings, documents or control of \
-         other agents. If you are unsure, answer no. You can switch later with `nexus install \
-         --tools core`."
+         messages and tasks. It uses fewer tokens, but cannot start meetings, edit documents or \
+         control other agents. If you are unsure, answer no. You can switch later with `nexus \
+         install --tools core`."
     ));
     Ok(wizard.ask("Give the agents only the core set?", false)?.then_some(ToolSet::Core))
 }
@@ -122,8 +122,9 @@ fn allow_tools(
         introduction: format!(
             "{name} asks before it uses a tool, so it cannot answer a message while you are away.\n\
              With this change, it can read shared data, send messages, and create, approve and \
-             cancel tasks without asking. A worker may run those tasks. It still asks before it \
-             deletes or replaces other shared data, or controls another agent:"
+             cancel tasks without asking. A worker may run those tasks, and a meeting that it \
+             starts may run its invitees read-only. It still asks before it deletes or replaces \
+             other shared data, or gives another agent a prompt:"
         ),
         action: format!("let {name} use the everyday tools of nexus"),
         done: format!("{name} may use the everyday tools of nexus."),

@@ -29,7 +29,7 @@ pub(super) fn all(found: ListTasksOutput, out: &mut Out) {
     }
 }
 
-pub(super) fn created(done: CreateTaskOutput, out: &mut Out) {
+pub(crate) fn created(done: CreateTaskOutput, out: &mut Out) {
     out.line(&summary(&done.message, Some(&done.task)));
     if done.task.board.is_some() {
         return;

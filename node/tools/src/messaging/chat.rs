@@ -20,7 +20,8 @@ use nexus_domain::command::{self, ChatCommand};
 use nexus_domain::conversations::{self, caller_row};
 use nexus_domain::reply::IdRange;
 use nexus_domain::{
-    Command, Fault, MeetingCommand, Reply, VERSION_REVISIONS, chat, limits, meetings, system,
+    Command, Fault, MeetingCommand, Reply, VERSION_REVISIONS, chat, limits, meetings, people,
+    system,
 };
 use nexus_node_core::caller::{Caller, display_name};
 use nexus_node_core::errors::WriteError;
@@ -30,7 +31,7 @@ use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors, write_marks
 use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
-use super::meetings::{LISTING, reasons};
+use super::meetings::{LISTING, guidance, reasons};
 use super::unread::{self, Attempt};
 use super::{gates, rooms};
 use crate::pagination;
@@ -79,7 +80,11 @@ pub(crate) async fn send_message(
     } else {
         return Err(errors::unexpected_reply(call.tool));
     };
-    let mut message = describe_posted(context, id, &meeting, meeting_id.is_none(), is_draft)?;
+    let caller = &call.require_caller()?.id;
+    let mut message = match next_step(context, &meeting, caller)? {
+        Some(next) => format!("Message {id} is posted to meeting {meeting}. {next}"),
+        None => describe_posted(context, id, &meeting, meeting_id.is_none(), is_draft)?,
+    };
     message.extend(
         with_mentions.and_then(|text| rooms::unknown_mention_note(context, &committed, &text)),
     );
@@ -102,6 +107,15 @@ pub(crate) async fn send_message(
         undecided,
         message,
     })
+}
+
+/// Returns an agent's next step, if it has posted in a moderated meeting.
+fn next_step(context: &Context, room: &str, caller: &str) -> Result<Option<String>, ApiError> {
+    if room.is_empty() || nexus_domain::rooms::is_named(room) || people::is_person(caller) {
+        return Ok(None);
+    }
+    let next = context.cluster.read_local(|view| guidance::next_if_moderated(view, room, caller));
+    next.map_err(errors::read_failed)
 }
 
 /// Adds the field and the hint to an error about a room or meeting.

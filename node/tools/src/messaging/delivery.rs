@@ -19,9 +19,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use news::News;
 use nexus_adapter::hook as client;
 use nexus_contract::hook::{ConversationHookStatus, HookAnswer, HookStatus, WaitKind};
-use nexus_domain::agents;
 use nexus_domain::command::Status;
 use nexus_domain::conversations::caller_row;
+use nexus_domain::{agents, meetings};
 use nexus_node_core::hook::{self, Kind, ParsedHook};
 use nexus_node_core::outbox::Outbox;
 use nexus_node_core::presence::Presence;
@@ -32,6 +32,8 @@ use serde_json::{Map, Value};
 use state::DeliveryState;
 use text::FormatOptions;
 use tokio::sync::Notify;
+
+use super::meetings::guidance;
 
 /// The maximum number of attempts when a concurrent hook announces the same news.
 const ATTEMPTS_MAX: usize = 4;
@@ -64,6 +66,8 @@ struct Conversation {
     state: DeliveryState,
     client: clients::Client,
     news: Arc<Notify>,
+    /// The meeting turns that the conversation owed when it last tried to stop.
+    owed: Vec<(String, u64)>,
 }
 
 /// The result of a hook event.
@@ -203,9 +207,9 @@ impl Delivery {
             status: Some(status),
         };
         let has_monitor = self.with_state(id, |state| state.has_monitor(now));
-        if !has_monitor
-            && !event.is_unattended()
-            && let Some(text) = self.continuation_text(id)
+        let news = || if has_monitor { None } else { self.continuation_text(id) };
+        if !event.is_unattended()
+            && let Some(text) = news().or_else(|| self.forgotten_turns(id))
         {
             let answer = HookAnswer { output: Some(client::block(&text)), wait: None };
             return Reaction { answer, status: Some(Status::Working) };
@@ -244,6 +248,17 @@ impl Delivery {
             }
         }
         None
+    }
+
+    /// Repeats, once for each request, the turns that a stopping agent owes to meetings. It may
+    /// have been told of them in the middle of other work.
+    fn forgotten_turns(&self, id: &str) -> Option<String> {
+        let mut owed = self.cluster.read_local(|view| meetings::owed_by(view, id)).ok()?;
+        let now = owed.iter().map(|(meeting, turn)| (meeting.clone(), turn.asked)).collect();
+        let before = std::mem::replace(&mut self.lock().conversations.get_mut(id)?.owed, now);
+        owed.retain(|(meeting, turn)| !before.contains(&(meeting.clone(), turn.asked)));
+        let lines: Vec<_> = owed.iter().map(|(id, turn)| guidance::turn(id, &turn.step)).collect();
+        (!lines.is_empty()).then(|| format!("{} {}", client::NOTICE, lines.join("\n")))
     }
 
     /// Adds a conversation's news to a tool result, unless hooks have reported the turn and so

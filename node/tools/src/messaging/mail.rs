@@ -387,7 +387,7 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
         Status::Listening | Status::Idle | Status::Working if !clients::has_hooks(&reader.id) => {
             "with its next tool result from nexus: its client has no hooks"
         }
-        Status::Listening if wakes => "at once: the agent is listening",
+        Status::Listening if wakes => "at once: it wakes the agent",
         Status::Listening | Status::Idle if !wakes => {
             "at its next prompt: this message does not wake it"
         }

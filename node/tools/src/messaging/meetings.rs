@@ -1,7 +1,10 @@
 //! Tools that start, end, archive, reopen, join and leave meetings. The chat tools handle their
 //! messages.
 
+pub(crate) mod guidance;
+pub(crate) mod invitations;
 pub(crate) mod reasons;
+pub(crate) mod short_ids;
 pub(crate) mod stances;
 pub mod view;
 
@@ -13,15 +16,19 @@ use nexus_contract::meetings::{
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, Listing, ReadMarks};
 use nexus_domain::command::{Client, meetings as command};
+use nexus_domain::limits::moderation::DEFAULT_TICKS;
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, MeetingCommand, Reply};
+use nexus_node_coding::Replies;
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::errors::WriteError;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, ToolResult, clients, errors, write_marks};
 use nexus_raft::{Committed, View};
 use nexus_rt::boxed;
+
+use crate::deadlines::parse_duration;
 
 /// The hint for an id that does not exist.
 pub(crate) const LISTING: Listing = Listing::Meetings;
@@ -41,8 +48,11 @@ pub(crate) async fn list_meetings(
     let is_stale = fresh.stale.is_some();
     let (page, mut machines) = fresh.value;
     let page = page.as_ref().ok_or_else(|| {
-        let what = format!("meeting {}", input.before.as_deref().unwrap_or_default());
-        errors::not_found_as_of(&marks, "before", &what, LISTING)
+        let (field, id) = match &input.meeting_id {
+            Some(id) => ("meetingId", id.as_str()),
+            None => ("before", input.before.as_deref().unwrap_or_default()),
+        };
+        errors::not_found_as_of(&marks, field, &format!("meeting {id}"), LISTING)
     })?;
     if is_stale {
         machines.mark_down(&context.cluster.local_status().members);
@@ -79,8 +89,13 @@ struct Page {
     more: bool,
 }
 
-/// Loads a page. Returns `None` if the meeting that it should start after does not exist.
+/// Loads a page. Returns `None` if a meeting that the input names does not exist.
 fn page(view: &View<'_>, input: &ListMeetingsInput) -> Result<Option<Page>, Fault> {
+    let default = meetings::default_meeting(view)?;
+    if let Some(id) = &input.meeting_id {
+        let found = meetings::view(view, id)?;
+        return Ok(found.map(|only| Page { default, meetings: vec![only], more: false }));
+    }
     if let Some(id) = &input.before
         && meetings::meeting(view, id)?.is_none()
     {
@@ -104,24 +119,40 @@ fn page(view: &View<'_>, input: &ListMeetingsInput) -> Result<Option<Page>, Faul
         }
         found.push(next);
     }
-    let default = meetings::default_meeting(view)?;
     Ok(Some(Page { default, meetings: found, more }))
 }
 
 /// `start_meeting`.
 pub(crate) async fn start_meeting(
     context: &Context,
+    replies: &Replies,
     call: &Call<'_>,
     input: StartMeetingInput,
 ) -> ToolResult {
-    let topic = input.topic;
-    let start = match input.seat {
-        Some(Seat::User) => MeetingCommand::StartInSeat { topic: topic.clone() },
-        None => MeetingCommand::Start { topic: topic.clone() },
+    let (topic, in_seat) = (input.topic.clone(), input.seat.is_some());
+    let start = if input.is_moderated() {
+        let question = input.question.as_deref().unwrap_or_default().trim().to_owned();
+        let within = input.within.as_deref().map(|time| parse_duration(call, "within", time));
+        let ticks = within.transpose()?.unwrap_or(DEFAULT_TICKS);
+        let invitees = invitations::invitees(context, replies, call, "", &input.with).await?;
+        MeetingCommand::Convene { topic, question, ticks, invitees, in_seat }
+    } else if in_seat {
+        MeetingCommand::StartInSeat { topic }
+    } else {
+        MeetingCommand::Start { topic }
     };
     let (meeting_id, committed) = propose(context, call, "", start).await?;
-    let status = MeetingStatus::Active;
-    write_marks(&committed).stamp(&StartMeetingOutput { ok: true, meeting_id, topic, status })
+    let caller = &call.require_caller()?.id;
+    let next = |view: &View<'_>| guidance::next_if_moderated(view, &meeting_id, caller);
+    let next_step = context.cluster.read_local(next).map_err(errors::read_failed)?;
+    let (topic, status) = (input.topic, MeetingStatus::Active);
+    write_marks(&committed).stamp(&StartMeetingOutput {
+        ok: true,
+        meeting_id,
+        topic,
+        status,
+        next_step,
+    })
 }
 
 /// `end_meeting`: ends the given meeting, else the default one.
@@ -228,6 +259,8 @@ pub(crate) async fn join_meeting(
         }
         reason => reason,
     };
+    let briefing = |view: &View<'_>| guidance::briefing(view, &meeting_id, &who.id);
+    let meeting = context.cluster.read_local(briefing).map_err(errors::read_failed)?;
     write_marks(&committed).stamp(&JoinMeetingOutput {
         ok: true,
         meeting_id,
@@ -237,6 +270,7 @@ pub(crate) async fn join_meeting(
         delivery: delivery(&who.id, mode),
         decision_id: (decision != 0).then_some(decision),
         uncounted,
+        meeting,
     })
 }
 

@@ -21,6 +21,7 @@ use nexus_raft::View;
 use nexus_rt::boxed;
 
 use crate::messaging::chat::{room_of, to_messages};
+use crate::messaging::meetings::short_ids;
 use crate::work::decisions::to_decision;
 
 /// The maximum number of active meetings among the summaries.
@@ -132,7 +133,7 @@ pub async fn page(
     id: &str,
     window: Window,
 ) -> Result<(RoomPage, ReadMarks), ApiError> {
-    let room = room_of(id);
+    let room = room_of(short_ids::expand(context, id).await.as_deref().unwrap_or(id));
     let fresh = context.read(|view| load_page(view, person, &room, window)).await?;
     let marks = context.marks(&Call::new("read_messages", CallerState::Anonymous), &fresh);
     let found = fresh.value.ok_or_else(|| {

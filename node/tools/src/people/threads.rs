@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use nexus_contract::ApiError;
 use nexus_contract::browsers::PERSON;
 use nexus_domain::conversations::caller_row;
-use nexus_domain::people::name_of;
+use nexus_domain::people::address_of;
 use nexus_domain::tokens::token_of;
 use nexus_domain::{Fault, NodeId, agents, cluster, mail};
 use nexus_node_core::{Context, errors};
@@ -205,7 +205,7 @@ fn readable_thread(
     }
     let Some(last) = messages.last() else { return Ok(None) };
     let Some((_, envelope)) = mail::envelope(view, *last)? else { return Ok(None) };
-    let names = [name_of(view, one)?, name_of(view, other)?];
+    let names = [address_of(view, one)?, address_of(view, other)?];
     Ok(Some(Thread { ids: pair.clone(), names, at: time::text(envelope.at) }))
 }
 

@@ -14,7 +14,7 @@ use nexus_node_core::names::composed;
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_format::{time, to_u64};
 
-use super::deadlines::parse_duration;
+use crate::deadlines::parse_duration;
 use crate::messaging::chat::room_of;
 
 /// The maximum number of closed decisions to list after the open ones.

@@ -7,7 +7,7 @@ use nexus_node_core::caller::participant;
 use nexus_node_core::{Call, Context, ToolResult};
 use nexus_node_format::time;
 
-use super::deadlines::parse_at;
+use crate::deadlines::parse_at;
 
 /// `remind`.
 pub(crate) async fn remind(context: &Context, call: &Call<'_>, input: RemindInput) -> ToolResult {

@@ -27,7 +27,7 @@ pub(super) fn tone(state: State) -> Tone {
 }
 
 /// Renders a state as a badge.
-pub(super) fn state(state: State) -> Markup {
+pub(crate) fn state(state: State) -> Markup {
     ui::badge(tone(state), label(state))
 }
 

@@ -77,7 +77,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         @if let Some(last) = readable.last() { (ui::menu(&stream::read_form(&path, &last.id))) }
     };
     let view = View::new(title, body).symbol(ui::avatar(id, name)).actions(actions);
-    let view = View { status: peer.map(|peer| meetings::presence(peer.status)), ..view };
+    let view = View { status: peer.map(|peer| meetings::presence(&peer.id, peer.status)), ..view };
     Ok(list.beside(visit, &path, view))
 }
 

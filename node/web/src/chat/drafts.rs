@@ -13,7 +13,12 @@ use crate::visit::Visit;
 
 /// Renders a meeting's draft with its buttons, which return to the current page.
 pub(crate) async fn draft_form(visit: &Visit<'_>, meeting: &Meeting) -> Result<Markup, ApiError> {
-    let Some(draft) = &meeting.proposal else { return Ok(html! {}) };
+    Ok(card(visit, meeting, text(visit, meeting).await?.as_deref()))
+}
+
+/// Loads the text of a meeting's draft.
+pub(super) async fn text(visit: &Visit<'_>, meeting: &Meeting) -> Result<Option<String>, ApiError> {
+    let Some(draft) = &meeting.proposal else { return Ok(None) };
     let input = ReadMessagesInput {
         count: 1,
         meeting_id: Some(meeting.id.clone()),
@@ -21,8 +26,8 @@ pub(crate) async fn draft_form(visit: &Visit<'_>, meeting: &Meeting) -> Result<M
         ..ReadMessagesInput::default()
     };
     let found = visit.query::<ReadMessages>(&input).await?;
-    let message = found.messages.iter().find(|message| message.id == draft.message_id);
-    Ok(card(visit, meeting, message.map(|message| message.text.as_str())))
+    let message = found.messages.into_iter().find(|message| message.id == draft.message_id);
+    Ok(message.map(|message| message.text))
 }
 
 /// Renders a meeting's draft, whose text is `text`.
@@ -32,6 +37,10 @@ pub(super) fn card(visit: &Visit<'_>, meeting: &Meeting, text: Option<&str>) -> 
     let has_person = |ids: &[String]| is_open && ids.iter().any(|id| id == visit.person);
     let approvals = &draft.approvals;
     let is_in_seat = is_open && meeting.seat.as_deref() == Some(visit.person);
+    // The person who asked need not endorse, but can object.
+    let may_object = is_open && meeting.members.iter().any(|member| member.id == visit.person);
+    let is_asked = is_in_seat || has_person(&approvals.required);
+    let objects = approvals.objections.iter().any(|objection| objection.id == visit.person);
     let (tone, state) = if is_in_seat || has_person(&approvals.waiting) {
         (Tone::Attention, strings::waits_for_you())
     } else if is_open {
@@ -60,10 +69,10 @@ pub(super) fn card(visit: &Visit<'_>, meeting: &Meeting, text: Option<&str>) -> 
             }
             @if let Some(text) = text { (markdown::render(text)) }
             (stances(meeting, approvals))
-            @if is_in_seat || has_person(&approvals.required) {
+            @if may_object {
                 form.actions method="post" action=(to) {
                     (fields)
-                    @if !has_person(&approvals.endorsed) {
+                    @if (is_asked || objects) && !has_person(&approvals.endorsed) {
                         button.primary name="do" value="endorse" data-key="a" {
                             (strings::endorse()) (ui::key("a"))
                         }

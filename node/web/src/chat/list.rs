@@ -7,6 +7,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::chat::GLOBAL;
 use nexus_contract::conversations::{PeersOutput, Profile, Program, Status};
+use nexus_domain::profiles;
 use nexus_domain::rooms::is_named;
 use nexus_node_format::names::shown_name;
 use nexus_node_tools::messaging::conversations::list_for_people;
@@ -15,7 +16,7 @@ use nexus_node_tools::people::rooms::{self, RoomSummary};
 use nexus_node_tools::people::threads::Thread;
 use serde_json::Value;
 
-use super::{direct, room_path, threads};
+use super::{direct, moderation, room_path, threads};
 use crate::address::link;
 use crate::strings::{chat as strings, layout};
 use crate::ui::{self, lucide};
@@ -64,6 +65,13 @@ impl ChatList {
     /// Returns the agents that are online, and all people.
     pub(super) fn reachable(&self) -> impl Iterator<Item = &Profile> {
         self.peers.iter().filter(|it| it.status != Status::Offline || it.client == Program::Person)
+    }
+
+    /// Returns the ids and names of the agents, people and profiles that a meeting can invite.
+    pub(super) fn invitees(&self) -> impl Iterator<Item = (String, &str)> {
+        let peers = self.reachable().map(|peer| (peer.id.clone(), peer.shown_address()));
+        let profiles = self.profiles.iter().map(|name| (profiles::id_of(name), name.as_str()));
+        peers.filter(|(_, name)| !name.is_empty()).chain(profiles)
     }
 
     /// Returns the names that `@` completes.
@@ -175,13 +183,6 @@ impl ChatList {
                 div.actions.end { button.primary name="do" value="open" { (strings::create()) } }
             }
         };
-        let new_meeting = html! {
-            form.stack method="post" action="/chat?view=meetings" {
-                (ui::line_field("topic", strings::topic(), "", true))
-                p.muted.small { (strings::meetings_hint()) }
-                div.actions.end { button.primary name="do" value="start" { (strings::start()) } }
-            }
-        };
         let new_message = html! {
             @if peers.is_empty() {
                 div.stack {
@@ -199,7 +200,7 @@ impl ChatList {
         };
         html! {
             (ui::dialog("new-room", strings::new_room(), &new_room))
-            (ui::dialog("new-meeting", strings::start_meeting(), &new_meeting))
+            (ui::dialog("new-meeting", strings::start_meeting(), &moderation::start_form(self)))
             (ui::dialog("new-message", strings::new_message(), &new_message))
         }
     }

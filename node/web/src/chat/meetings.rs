@@ -3,19 +3,22 @@
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::conversations::Status;
+use nexus_contract::directory::State;
 use nexus_contract::mail::{self, SendInput};
 use nexus_contract::meetings::{
-    Approver, ArchiveMeeting, EndMeeting, EndMeetingInput, EndReason, JoinMeeting,
-    JoinMeetingInput, LeaveMeeting, ListMeetings, ListMeetingsInput, Meeting, MeetingInput,
-    MeetingStatus, Mode, Opinion, ReopenMeeting, Seat, Stance, StanceInput, StartMeeting,
-    StartMeetingInput,
+    Approver, ArchiveMeeting, EndMeeting, EndMeetingInput, EndReason, Invite, InviteInput,
+    JoinMeeting, JoinMeetingInput, LeaveMeeting, ListMeetings, ListMeetingsInput, Meeting,
+    MeetingInput, MeetingStatus, Mode, Opinion, ReopenMeeting, Seat, Stance, StanceInput,
 };
+use nexus_contract::profiles::PROFILE;
+use nexus_domain::people::is_person;
 use nexus_domain::rooms::is_named;
-use nexus_node_tools::messaging::meetings;
 
 use super::list::ChatList;
+use super::moderation::member_button;
 use super::room_path;
 use crate::address::{Form, query_link};
+use crate::agents::badges;
 use crate::pages;
 use crate::strings::chat as strings;
 use crate::ui::{self, Tone, lucide};
@@ -35,7 +38,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         _ => None,
     };
     let before = visit.address.get("before").map(str::to_owned);
-    let input = ListMeetingsInput { status, limit: PAGE, before };
+    let input = ListMeetingsInput { status, limit: PAGE, before, meeting_id: None };
     let (found, list) =
         tokio::try_join!(visit.query::<ListMeetings>(&input), Box::pin(ChatList::load(visit)))?;
     let filters = [
@@ -99,25 +102,32 @@ pub(super) fn badge(meeting: &Meeting) -> Markup {
         (MeetingStatus::Closed, _) if meeting.end_reason == Some(EndReason::Consensus) => {
             ui::badge(Tone::Success, strings::decided())
         }
+        (MeetingStatus::Closed, _) if meeting.agenda.is_some() => {
+            ui::badge(Tone::Neutral, strings::meetings::no_decision())
+        }
         (MeetingStatus::Closed, _) => ui::badge(Tone::Neutral, strings::ended()),
         (MeetingStatus::Archived, _) => ui::badge(Tone::Neutral, strings::archived()),
     }
 }
 
 /// Renders the presence of an agent or person.
-pub(super) fn presence(status: Status) -> Markup {
-    match status {
-        Status::Working => ui::badge(Tone::Active, strings::working()),
-        Status::Idle | Status::Listening => html! { span.chat-presence { (strings::online()) } },
-        Status::Asleep | Status::Offline => ui::badge(Tone::Neutral, strings::offline()),
+pub(super) fn presence(id: &str, status: Status) -> Markup {
+    match State::from(status) {
+        state if !is_person(id) => badges::state(state),
+        State::Asleep | State::Ended => ui::badge(Tone::Neutral, strings::offline()),
+        State::Waiting | State::Working | State::Idle => {
+            html! { span.chat-presence { (strings::online()) } }
+        }
     }
 }
 
 /// Renders the dialog that lists the members of a room or meeting, and invites others.
 pub(super) fn members_dialog(meeting: &Meeting, list: &ChatList) -> Markup {
     let is_member = |id: &str| meeting.members.iter().any(|member| member.id == id);
-    let guests = list.reachable().filter(|peer| !is_member(&peer.id) && !peer.name.is_empty());
-    let guests: Vec<_> = guests.map(|peer| (peer.name.as_str(), peer.name.as_str())).collect();
+    let is_room = is_named(&meeting.id);
+    let may_join = |id: &str| !(is_member(id) || is_room && id.starts_with(PROFILE));
+    let guests: Vec<_> = list.invitees().filter(|(id, _)| may_join(id)).collect();
+    let guests: Vec<_> = guests.iter().map(|(id, name)| (id.as_str(), *name)).collect();
     let body = html! {
         div.stack {
             @if meeting.members.is_empty() {
@@ -135,13 +145,17 @@ pub(super) fn members_dialog(meeting: &Meeting, list: &ChatList) -> Markup {
                                 } @else if member.approver == Approver::Required {
                                     (strings::must_approve())
                                 }
-                                @if let Some(status) = member.status { (presence(status)) }
+                                @if let Some(now) = member.status { (presence(&member.id, now)) }
+                            }
+                            @if meeting.status == MeetingStatus::Active && !is_room {
+                                @let label = strings::meetings::remove();
+                                (member_button(meeting, &member.id, "remove", label))
                             }
                         }
                     }
                 }
             }
-            @if !is_named(&meeting.id) {
+            @if !is_room {
                 p.muted.small { (strings::started()) " " (ui::time(&meeting.start_time)) }
             }
             @if meeting.status == MeetingStatus::Active && !guests.is_empty() {
@@ -205,13 +219,6 @@ pub(super) fn footer(meeting: &Meeting) -> Markup {
     }
 }
 
-/// Starts a meeting, and returns its path.
-pub(super) async fn start(visit: &Visit<'_>, form: &Form) -> Result<String, ApiError> {
-    let input = StartMeetingInput { topic: form.get("topic").trim().to_owned(), seat: None };
-    let started = visit.call::<StartMeeting>(form.request_id("start"), &input).await?;
-    Ok(room_path(&started.meeting_id))
-}
-
 /// Performs an action on a meeting, or invites to a room.
 pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     let meeting_id = id.to_owned();
@@ -226,9 +233,19 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
                 JoinMeetingInput { meeting_id, mode: Mode::Active, approver, since: None, seat };
             visit.call::<JoinMeeting>(request, &input).await.map(drop)
         }
+        "ask" | "remove" if !is_named(id) => {
+            let who = vec![form.get("who").to_owned()];
+            let (with, remove) =
+                if action == "ask" { (who, Vec::new()) } else { (Vec::new(), who) };
+            visit.call::<Invite>(request, &InviteInput { meeting_id, with, remove }).await.map(drop)
+        }
         "ask" => {
-            let (meeting, _marks) = meetings::meeting(&visit.node().context, id).await?;
-            let (to, text) = (form.get("who").trim().to_owned(), invitation(&meeting));
+            // Models read it, so it is in English.
+            let text = format!(
+                "Please join the room {id}.\nCall room with action join and name {id:?}, or open \
+                 it in the web UI."
+            );
+            let to = form.get("who").trim().to_owned();
             let input =
                 SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
             visit.call::<mail::Send>(request, &input).await.map(drop)
@@ -249,21 +266,5 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
             visit.call::<Stance>(request, &input).await.map(drop)
         }
         _ => Err(pages::unknown_action(action)),
-    }
-}
-
-/// Returns the text of an invitation. Models read it, so it is in English.
-fn invitation(meeting: &Meeting) -> String {
-    let Meeting { id, topic, .. } = meeting;
-    if is_named(id) {
-        format!(
-            "Please join the room {id}: call room with action join and name {id:?}, or open it in \
-             the web UI."
-        )
-    } else {
-        format!(
-            "Please join the meeting about \"{topic}\": call join_meeting with meetingId {id:?}, \
-             or open it in the web UI."
-        )
     }
 }

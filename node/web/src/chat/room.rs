@@ -16,7 +16,9 @@ use nexus_node_tools::people::rooms::{self, RoomPage, Window};
 
 use super::list::ChatList;
 use super::stream::{self, Post};
-use super::{direct, drafts, meetings, note_marks, room_label, room_path, settings, votes};
+use super::{
+    direct, drafts, meetings, moderation, note_marks, room_label, room_path, settings, votes,
+};
 use crate::address::Form;
 use crate::strings::chat as strings;
 use crate::ui::{self, Load, Tone, lucide};
@@ -261,6 +263,9 @@ async fn ending(visit: &Visit<'_>, page: &RoomPage) -> Result<Markup, ApiError> 
             section #outcome.card.chat-card {
                 h2 { (strings::outcome()) } (markdown::render(summary))
             }
+        }
+        @if let Some(meeting) = meeting {
+            (moderation::waiting(meeting)) (moderation::task_form(visit, meeting)?)
         }
         @for (index, text) in queued.iter().enumerate() {
             article.chat-message id={ "queued-" (index) } {

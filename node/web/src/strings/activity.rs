@@ -83,6 +83,8 @@ catalogue! {
     meeting_ended(name) = "“{name}” has ended", "“{name}”已结束";
     meeting_joined(name) = "A member joined “{name}”", "有成员加入“{name}”";
     meeting_left(name) = "A member left “{name}”", "有成员离开“{name}”";
+    meeting_invited(name) = "Members were invited to “{name}”", "已邀请成员加入“{name}”";
+    meeting_member_removed(name) = "A member was removed from “{name}”", "有成员被移出“{name}”";
     meeting_deleted(name) = "The meeting “{name}” was deleted", "会议“{name}”已删除";
     meeting_reopened(name) = "“{name}” was reopened", "“{name}”已重新开启";
     meeting_seat_taken(name) = "A member took the user’s seat in “{name}”",

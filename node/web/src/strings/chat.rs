@@ -1,6 +1,7 @@
 //! Texts of Chat and of rendered Markdown.
 
 pub(crate) mod documents;
+pub(crate) mod meetings;
 pub(crate) mod threads;
 
 catalogue! {
@@ -66,7 +67,6 @@ catalogue! {
     must_approve = "Must approve drafts", "须批准草案";
     invite = "Invite", "邀请";
     invite_whom = "Invite an agent or person", "邀请智能体或成员";
-    working = "Working", "工作中";
     online = "Online", "在线";
     offline = "Offline", "离线";
 
@@ -124,7 +124,7 @@ catalogue! {
     draft = "Draft", "草案";
     as_draft = "Post as a draft for approval", "作为草案提交批准";
     waits_for_you = "Waiting for you", "等你处理";
-    awaiting_approval = "Awaiting approval", "等待批准";
+    awaiting_approval = "In review", "待批";
     adopted = "Adopted", "已通过";
     not_adopted = "Not adopted", "未通过";
     draft_adopted = "The draft was endorsed and is adopted.", "草案已获赞成并通过。";

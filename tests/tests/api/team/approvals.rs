@@ -37,7 +37,7 @@ async fn agent_that_needs_approval_is_named_and_marked() {
         assert_has(&anna(&node, &["inbox"]).await, request);
         assert_has(&anna(&node, &["task", "show", "1"]).await, "Its agent needs approval");
         let shown = node.nexus(&["meeting", "show", "plan"]).await.success();
-        assert_has(&shown.stderr, "one needs approval to continue");
+        assert_has(&shown.stdout, "for one to endorse or object: it needs approval to continue");
         assert_has(&session.get("/").await.1, "the nexus tool end_meeting");
         assert_has(&session.get("/agents").await.1, "id=\"agents-waiting\"");
         anna(&node, &["agents", "answer", "a1", "no"]).await;

@@ -87,7 +87,7 @@ async fn setup_works_in_an_empty_home_and_is_safe_to_repeat() {
         "Started the node in the background.",
         "only the core set? no (default)",
         "Connected Claude Code.",
-        " of the 45 tools of nexus to permissions.allow",
+        " of the 46 tools of nexus to permissions.allow",
         "Connected Codex.",
         "next     start codex, and choose \"Trust all and continue\"",
         "Try this first",
@@ -185,12 +185,12 @@ async fn failed_handover_to_the_service_leaves_a_node_with_the_same_flags() {
     user.fake_service_manager("case \"$*\" in *is-active*|*start*|bootstrap*) exit 1;; esac");
     let _started = user.nexus(&["up", "--detach", "--cluster", "127.0.0.1:0"]).await.success();
     let before = user.read("data/endpoint.json");
-    for (flag, step) in [("--dry-run", "node planned"), ("--no-service", "node unchanged")] {
+    for (flag, step) in [("--no-open", "node skipped"), ("--no-service", "node unchanged")] {
         let report = user.nexus(&["setup", "--yes", "--json", flag]).await.success().json();
         assert_eq!(steps(&report)[0], step);
         assert_eq!(user.read("data/endpoint.json"), before);
     }
-    let ended = user.nexus(&["setup", "--yes", "--json"]).await;
+    let ended = user.nexus(&["setup", "--yes", "--json", "--service"]).await;
     assert_eq!(steps(&ended.json())[..2], ["node failed", "node done"], "{ended}");
     assert!(user.read("data/settings.json").contains("\"cluster\""));
     assert!(!user.path("home/.config/systemd/user/nexus.service").exists());

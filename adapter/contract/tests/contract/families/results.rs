@@ -172,7 +172,7 @@ fn profile() -> Profile {
         cwd: "/src/app".into(),
         note: String::new(),
         status: Status::Asleep,
-        address: None,
+        address: Some("codex@shop@lap".into()),
         last_active_at: TIME.into(),
         unread: None,
         listening: None,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use nexus_domain::Fault;
-use nexus_domain::conversations::caller_row;
+use nexus_domain::conversations::{caller_row, shown_address};
 use nexus_domain::mail::{self, Waiting};
 use nexus_domain::meetings::{self, News as MeetingNews};
 use nexus_domain::notices::{self, Fact, Pending};
@@ -41,19 +41,20 @@ impl News {
     ) -> Result<Self, Fault> {
         let mail = mail::waiting(view, id, announced.mail, LISTED_MAX)?;
         let notices = notices::pending(view, id, announced.notices, usize::MAX)?;
-        let meetings = meetings::news(view, id, &announced.meetings)?;
+        let mut meetings = meetings::news(view, id, &announced.meetings)?;
+        meetings.sort_by_key(|news| news.turn.is_none());
         let in_notices = notices.notices.iter().take(LISTED_MAX).map(|notice| match &notice.fact {
             Fact::Unread { to, .. } | Fact::Deleted { to, .. } => to,
             Fact::Turn { conversation, .. } => conversation,
         });
         let in_meetings = meetings.iter().take(LISTED_MAX).flat_map(|news| {
             let with_stance = news.stances.iter().map(|stance| &stance.id);
-            with_stance.chain(&news.missing).chain(&news.meeting.ended_by)
+            with_stance.chain(&news.missing).chain(&news.meeting.ended_by).chain(&news.invited_by)
         });
         let mut names = BTreeMap::new();
         for about in in_notices.chain(in_meetings) {
             if let Some(row) = caller_row(view, about)? {
-                names.insert(row.id, row.name);
+                names.insert(row.id.clone(), shown_address(view, &row)?);
             }
         }
         let repeats_unread = mail.announced > 0 && moved_at > announced.moved_at;

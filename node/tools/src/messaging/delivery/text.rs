@@ -14,6 +14,7 @@ use nexus_node_format::time;
 use super::news::{LISTED_MAX, News};
 use super::quoted::{plain, quoted};
 use crate::messaging::mail::message_id;
+use crate::messaging::meetings::guidance;
 use crate::messaging::receipts;
 
 /// Options for formatting an announcement.
@@ -180,7 +181,7 @@ fn about_meeting(news: &MeetingNews, name: &impl Fn(&str) -> String) -> Vec<Stri
     } else {
         format!("Meeting {} ({})", quoted(&meeting.topic), meeting.id)
     };
-    let mut lines = Vec::new();
+    let mut lines = Vec::from_iter(invitation(news, name).map(|text| format!("{title}: {text}")));
     let messages = &news.messages;
     if messages.count > 0 {
         let more = if messages.more { "more than " } else { "" };
@@ -220,10 +221,21 @@ fn about_meeting(news: &MeetingNews, name: &impl Fn(&str) -> String) -> Vec<Stri
             who.join(", ")
         ));
     }
+    lines.extend(news.turn.iter().map(|turn| guidance::turn(&meeting.id, &turn.step)));
     if news.ended {
         lines.push(format!("{title} {}", ending(news, name)));
     }
     lines
+}
+
+fn invitation(news: &MeetingNews, name: &impl Fn(&str) -> String) -> Option<String> {
+    let (by, question) = (name(news.invited_by.as_ref()?), &news.meeting.agenda.as_ref()?.question);
+    let asks = match first_line(question) {
+        "" => String::new(),
+        all if all == question => format!(" The question: {}", quoted(all)),
+        start => format!(" The question begins: {}", quoted(start)),
+    };
+    Some(format!("{by} has invited this agent, which is now a member.{asks}"))
 }
 
 fn about_stance(stance: &Stance, news: &MeetingNews, name: &impl Fn(&str) -> String) -> String {

@@ -42,7 +42,7 @@ pub(crate) fn joined_late(draft: u64) -> String {
 /// Returns the reason, if any, why a draft cannot be decided regardless of stances. `name_of`
 /// returns the name for an id.
 pub(crate) fn undecidable(found: &Approvals, name_of: impl Fn(&str) -> String) -> Option<String> {
-    if found.seat.is_some() {
+    if found.seat.is_some() || found.has_invitee {
         return None;
     }
     let missing = match found.required.as_slice() {
@@ -52,8 +52,8 @@ pub(crate) fn undecidable(found: &Approvals, name_of: impl Fn(&str) -> String) -
     };
     Some(format!(
         "A draft needs two approvers, {missing}: people or agents with hooks that joined as \
-         required approvers before it was posted. Let them join (join_meeting) and post it again, \
-         {END_ADVICE}."
+         required approvers before it was posted. Invite them (invite_to_meeting), or let them \
+         join (join_meeting) and post it again, {END_ADVICE}."
     ))
 }
 

@@ -1,12 +1,16 @@
 //! Converts meetings from the state's types to the contract's.
 
+use nexus_contract::conversations::Status;
 use nexus_contract::meetings::{
-    Approvals, Approver, EndReason, Meeting, MeetingMember, MeetingStatus, Mode, Opinion, Proposal,
-    Remark, SeatStance,
+    Agenda, Approvals, Approver, Contribution, Delay, EndReason, Limit, Meeting, MeetingMember,
+    MeetingStatus, Mode, Opinion, Proposal, Remark, SeatStance, Waiting,
 };
+use nexus_domain::command::Status as OwnStatus;
 use nexus_domain::command::meetings as command;
-use nexus_domain::meetings::{self, Ending, MemberView, Phase, StanceNote, View};
+use nexus_domain::meetings::{self, Ending, MemberView, Phase, StanceNote, Step, Turn, View};
+use nexus_domain::{people, profiles};
 use nexus_node_core::machines::Machines;
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
 
 use super::reasons;
@@ -20,7 +24,7 @@ const NOTE_LEFT_OUT: &str = "(not shown: the notes together are too long for one
 
 /// Converts a meeting with its members and proposal. `machines` gives the members' status.
 pub fn meeting(found: &View, machines: &Machines) -> Meeting {
-    let View { meeting, participants, members, messages, proposal, .. } = found;
+    let View { meeting, participants, members, messages, proposal, turns, .. } = found;
     Meeting {
         id: meeting.id.clone(),
         topic: meeting.topic.clone(),
@@ -50,6 +54,54 @@ pub fn meeting(found: &View, machines: &Machines) -> Meeting {
             approvers_version: found.approvers_version,
             approvals: approvals(found, undecided(meeting, members, found)),
         }),
+        agenda: meeting.agenda.as_ref().map(|agenda| Agenda {
+            question: agenda.question.clone(),
+            deadline: time::text(agenda.until_at),
+            limit: match agenda.limit {
+                meetings::Limit::None => None,
+                meetings::Limit::Time => Some(Limit::Time),
+                meetings::Limit::Turns => Some(Limit::Turns),
+                meetings::Limit::Drafts => Some(Limit::Drafts),
+            },
+        }),
+        waiting_for: turns.iter().filter_map(|turn| waiting(found, turn, machines)).collect(),
+    }
+}
+
+fn waiting(found: &View, turn: &Turn, machines: &Machines) -> Option<Waiting> {
+    let member = found.members.iter().find(|member| member.id == turn.member.id)?;
+    let why = match machines.status_of(OwnStatus::Idle, member.home) {
+        _ if people::is_person(&member.id) => Delay::NoAnswer,
+        Status::Asleep => Delay::Asleep,
+        Status::Offline => Delay::Offline,
+        _ if found.blocked.contains(&member.id) => Delay::Approval,
+        Status::Working | Status::Idle | Status::Listening => delay(turn, member.status?),
+    };
+    Some(Waiting {
+        id: member.id.clone(),
+        name: shown_name(&member.id, member.name.as_deref().unwrap_or_default()).to_owned(),
+        owes: match turn.step {
+            Step::Positions => Contribution::Position,
+            Step::Drafting { .. } => Contribution::Draft,
+            Step::Stances { .. } => Contribution::Stance,
+        },
+        why,
+        failure: turn.member.failure.clone().filter(|_| why == Delay::Failed),
+    })
+}
+
+/// Returns why an agent whose machine is online has not taken its turn.
+fn delay(Turn { member, asked, .. }: &Turn, status: OwnStatus) -> Delay {
+    let is_profile = member.id.starts_with(profiles::PREFIX);
+    match status {
+        OwnStatus::Working => Delay::Thinking,
+        _ if member.answered >= Some(*asked) && member.failure.is_some() => Delay::Failed,
+        _ if member.answered >= Some(*asked) => Delay::NoAnswer,
+        _ if member.session.is_some() && !is_profile => Delay::Thinking,
+        OwnStatus::Offline => Delay::Ended,
+        _ if member.delivered_messages >= *asked => Delay::NoAnswer,
+        OwnStatus::Listening => Delay::Thinking,
+        OwnStatus::Idle => Delay::NextPrompt,
     }
 }
 

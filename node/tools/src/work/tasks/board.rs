@@ -16,8 +16,8 @@ use super::{
     LISTING, checked_metadata, diffs, duplicate_note, edits, parse_task_id, task_with_text,
     to_task, view, waiting,
 };
+use crate::deadlines::{parse_at, parse_duration};
 use crate::messaging::rooms;
-use crate::work::deadlines::{parse_at, parse_duration};
 
 /// The maximum number of listed tasks for each stage, with criteria and again without.
 pub(super) const STAGE_MAX: usize = 50;

@@ -12,7 +12,7 @@ use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_raft::View;
 
 use super::to_task;
-use crate::work::deadlines::parse_duration;
+use crate::deadlines::parse_duration;
 
 /// Edits a task or comments on it, and returns the task.
 pub(super) async fn run(

@@ -271,6 +271,8 @@ fn about_content(action: &str, name: &str) -> Option<String> {
         "maintenance.retention" => strings::retention_changed().to_owned(),
         "maintenance.prune" => strings::messages_deleted().to_owned(),
         "meeting.archive" => strings::meeting_archived(name),
+        "meeting.dismiss" => strings::meeting_member_removed(name),
+        "meeting.invite" => strings::meeting_invited(name),
         "meeting.end" => strings::meeting_ended(name),
         "meeting.join" => strings::meeting_joined(name),
         "meeting.leave" => strings::meeting_left(name),

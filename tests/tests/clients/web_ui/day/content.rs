@@ -117,7 +117,7 @@ async fn add_meetings(node: &Node) -> String {
     call(node, &ben, "end_meeting", end).await;
 
     let meeting = meetings::start(node, &writer, "Refunds for orders with a coupon").await;
-    meetings::join(node, &ben, &meeting).await;
+    call(node, &writer, "invite_to_meeting", json!({"meetingId": meeting, "with": ["ben"]})).await;
     let approver = json!({"meetingId": meeting, "approver": "required"});
     call(node, &anna, "join_meeting", approver).await;
     say(node, &writer, &meeting, "The help page needs a rule: is a coupon refunded too?").await;

@@ -1,15 +1,42 @@
 //! Results of the tools for meetings.
 
-use nexus_contract::chat::Identity;
+use nexus_contract::chat::{Category, Identity, Message};
 use nexus_contract::conversations::Status;
 use nexus_contract::meetings::{
-    Approvals, Approver, ArchiveMeeting, Delivery, EndMeeting, EndReason, JoinMeeting,
-    JoinMeetingOutput, LeaveMeeting, LeaveMeetingOutput, ListMeetings, ListMeetingsOutput, Meeting,
-    MeetingChangedOutput, MeetingMember, MeetingStatus, Mode, Opinion, Proposal, Remark,
-    ReopenMeeting, SeatStance, Stance, StanceOutput, StartMeeting, StartMeetingOutput,
+    Agenda, Approvals, Approver, ArchiveMeeting, Briefing, Contribution, Delay, Delivery,
+    EndMeeting, EndReason, Invite, InviteOutput, JoinMeeting, JoinMeetingOutput, LeaveMeeting,
+    LeaveMeetingOutput, Limit, ListMeetings, ListMeetingsOutput, Meeting, MeetingChangedOutput,
+    MeetingMember, MeetingStatus, Mode, Opinion, Proposal, Remark, ReopenMeeting, SeatStance,
+    Stance, StanceOutput, StartMeeting, StartMeetingOutput, Waiting,
 };
 
 use super::{Coverage, TIME};
+
+fn waiting() -> Vec<Waiting> {
+    let (id, name, failure) = ("profile:bot".into(), "bot".into(), Some("no permission".into()));
+    vec![Waiting { id, name, owes: Contribution::Draft, why: Delay::Failed, failure }]
+}
+
+fn briefing() -> Briefing {
+    let message = Message {
+        id: 1,
+        from: "codex:1".into(),
+        sender_name: Some("ada".into()),
+        text: "REST".into(),
+        category: Some(Category::Proposal),
+        timestamp: TIME.into(),
+        again: true,
+    };
+    let (topic, question, next_step) = ("API".into(), Some("Which?".into()), "Wait.".into());
+    Briefing {
+        topic,
+        question,
+        members: vec!["bot".into()],
+        recent: vec![message.clone()],
+        draft: Some(message),
+        next_step,
+    }
+}
 
 fn approvals() -> Approvals {
     Approvals {
@@ -66,6 +93,12 @@ pub(super) fn lists(coverage: &mut Coverage) {
         end_reason: None,
         seat: None,
         proposal: None,
+        agenda: Some(Agenda {
+            question: "Which?".into(),
+            deadline: TIME.into(),
+            limit: Some(Limit::Time),
+        }),
+        waiting_for: waiting(),
     };
     let ended = Meeting {
         status: MeetingStatus::Archived,
@@ -97,6 +130,7 @@ pub(super) fn lists(coverage: &mut Coverage) {
 /// Changes of meetings.
 pub(super) fn changes(coverage: &mut Coverage) {
     coverage.fit::<StartMeeting>(vec![StartMeetingOutput {
+        next_step: Some("Wait.".into()),
         ok: true,
         meeting_id: "m".into(),
         topic: "t".into(),
@@ -115,6 +149,7 @@ pub(super) fn changes(coverage: &mut Coverage) {
         closed,
     ]);
     let joined = JoinMeetingOutput {
+        meeting: Some(briefing()),
         ok: true,
         meeting_id: "m".into(),
         mode: Mode::Active,
@@ -128,6 +163,12 @@ pub(super) fn changes(coverage: &mut Coverage) {
         JoinMeetingOutput { decision_id: Some(5), uncounted: None, ..joined.clone() },
         joined,
     ]);
+    coverage.fit::<Invite>(vec![InviteOutput {
+        ok: true,
+        meeting_id: "m".into(),
+        status: MeetingStatus::Active,
+        waiting_for: waiting(),
+    }]);
     coverage.fit::<LeaveMeeting>(vec![LeaveMeetingOutput { ok: true, meeting_id: "m".into() }]);
     let stance = StanceOutput {
         ok: true,

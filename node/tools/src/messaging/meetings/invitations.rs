@@ -1,0 +1,145 @@
+//! Resolves the names of invitees, and the tool `invite_to_meeting`.
+
+use nexus_contract::meetings::{InviteInput, InviteOutput};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
+use nexus_domain::command::Status;
+use nexus_domain::command::meetings::Invitees;
+use nexus_domain::limits::NAME_CHARS_MAX;
+use nexus_domain::limits::moderation::INVITEES_MAX;
+use nexus_domain::tasks::{self, Stage};
+use nexus_domain::{Fault, MeetingCommand, Read, conversations, meetings, people, profiles};
+use nexus_node_coding::Replies;
+use nexus_node_core::{Call, Context, ToolResult};
+use nexus_node_format::join_names;
+
+use crate::suggestions::offline_with_name;
+
+/// `invite_to_meeting`.
+pub(crate) async fn invite(
+    context: &Context,
+    replies: &Replies,
+    call: &Call<'_>,
+    InviteInput { meeting_id: id, with, remove }: InviteInput,
+) -> ToolResult {
+    let invitees = invitees(context, replies, call, &id, &with).await?;
+    let removed = resolve(context, &id, "remove", &remove).await?;
+    let change = MeetingCommand::ChangeMembers { meeting: id.clone(), invitees, removed };
+    super::propose(context, call, &id, change).await?;
+    let (meeting, marks) = super::meeting(context, &id).await?;
+    marks.stamp(&InviteOutput::from(meeting))
+}
+
+/// Resolves the names that a caller wants to invite. `meeting` is empty for a new one.
+pub(super) async fn invitees(
+    context: &Context,
+    replies: &Replies,
+    call: &Call<'_>,
+    meeting: &str,
+    names: &[String],
+) -> Result<Invitees, ApiError> {
+    let caller = &call.require_caller()?.id;
+    let ids = resolve(context, meeting, "with", names).await?;
+    let allowed = if people::is_person(caller) { Ok(()) } else { replies.check_agent(caller) };
+    match allowed {
+        Err(why) if ids.iter().any(|id| id.starts_with(profiles::PREFIX)) => {
+            Err(ApiError::because(Reason::NotAllowed, why).with_field("with"))
+        }
+        allowed => Ok(Invitees { ids, may_start: allowed.is_ok() }),
+    }
+}
+
+/// The ids that a name may mean, each with an address that means only that one.
+type Matches = Result<Vec<(String, String)>, Fault>;
+
+/// Returns the one id for each name, without duplicates.
+async fn resolve(
+    context: &Context,
+    meeting: &str,
+    field: &'static str,
+    given: &[String],
+) -> Result<Vec<String>, ApiError> {
+    let words = given.iter().flat_map(|list| list.split([',', '，', ' ']));
+    let names = words.map(|name| name.trim().trim_start_matches('@'));
+    let names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
+    if given.is_empty() {
+        return Ok(Vec::new());
+    }
+    if !(1..=INVITEES_MAX).contains(&names.len()) {
+        let text = format!("has {} names; give 1 to {INVITEES_MAX}", names.len());
+        return Err(ApiError::of_field(ErrorCode::InvalidArguments, field, text));
+    }
+    let query = |view: &nexus_raft::View<'_>| {
+        let mut ids = Vec::new();
+        for name in &names {
+            let task = conversations::task_number(name).map(|id| tasks::task(view, id));
+            if field == "with"
+                && let Some(task) = task.transpose()?.flatten()
+                && matches!(task.stage(), Stage::Done | Stage::Cancelled)
+            {
+                let text = format!("task {} has finished, and its workspace is gone", task.id);
+                return Ok(Err(ApiError::of_field(ErrorCode::Conflict, field, text)));
+            }
+            match find(view, meeting, name)?.as_slice() {
+                [(id, _)] if ids.contains(id) => {}
+                [(id, _)] => ids.push(id.clone()),
+                [] => return unknown(view, field, name).map(Err),
+                several => return Ok(Err(ambiguous(field, name, several))),
+            }
+        }
+        Ok(Ok(ids))
+    };
+    context.read(query).await?.value
+}
+
+fn find_invitee(state: &dyn Read, name: &str) -> Matches {
+    let mut found = Vec::new();
+    for row in conversations::candidates(state, name)? {
+        let is_person = people::is_person(&row.id);
+        let address =
+            if is_person { row.id.clone() } else { conversations::full_address(state, &row)? };
+        found.push((row.id, address));
+    }
+    let profile = profiles::profile(state, name.strip_prefix(profiles::PREFIX).unwrap_or(name))?;
+    found.extend(profile.map(|it| (profiles::id_of(&it.name), profiles::id_of(&it.name))));
+    Ok(found)
+}
+
+/// Finds a member, even one that has ended and so has lost its name, or else anyone.
+fn find(state: &dyn Read, meeting: &str, name: &str) -> Matches {
+    let anywhere = find_invitee(state, name)?;
+    let members = meetings::members(state, meeting)?.into_iter().filter(|member| {
+        member.id == name
+            || member.name.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(name))
+            || anywhere.iter().any(|(id, _)| *id == member.id)
+    });
+    let found: Vec<_> = members.map(|member| (member.id.clone(), member.id)).collect();
+    Ok(if found.is_empty() { anywhere } else { found })
+}
+
+fn ambiguous(field: &'static str, name: &str, matches: &[(String, String)]) -> ApiError {
+    let addresses: Vec<_> = matches.iter().map(|(_, address)| address.as_str()).collect();
+    ApiError::of_field(ErrorCode::Conflict, field, format!("{name:?} is ambiguous"))
+        .with_hint(Hint::text(format!("use {}", join_names(&addresses, "or"))))
+}
+
+fn unknown(state: &dyn Read, field: &'static str, name: &str) -> Result<ApiError, Fault> {
+    let name: String = name.chars().take(2 * NAME_CHARS_MAX).collect();
+    let error = |text: String| ApiError::of_field(ErrorCode::NotFound, field, text);
+    if let Some(task) = conversations::task_number(&name) {
+        let why =
+            if tasks::task(state, task)?.is_some() { "has no agent" } else { "does not exist" };
+        return Ok(error(format!("task {task} {why}")));
+    }
+    let ended = offline_with_name(state, &name)?;
+    if !ended.is_empty() {
+        let hint = format!("start it again, or name it by its id: {}", ended.join(" or "));
+        return Ok(error(format!("{name} has ended")).with_hint(Hint::text(hint)));
+    }
+    let mut peers = conversations::peers(state, Some(0), usize::MAX)?;
+    peers.retain(|row| row.status != Status::Offline || people::is_person(&row.id));
+    let profiles = profiles::all(state)?;
+    let known = peers.iter().map(|row| &*row.name).chain(profiles.iter().map(|it| &*it.name));
+    Ok(error(format!("no agent, person or profile is named {name:?}"))
+        .with_hint(Listing::Peers)
+        .with_suggestions(&name, known))
+}
