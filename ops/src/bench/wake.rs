@@ -3,6 +3,8 @@
 //!
 //! Hooks and waiting programs are processes of their own, as clients start them.
 
+mod meetings;
+
 use std::fmt;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -83,6 +85,9 @@ pub struct WakeReport {
     pub wake: Percentiles,
     /// The cost of idle conversations, if it was measured.
     pub idle: Option<IdleReport>,
+    /// Invitations and posts in meetings.
+    #[serde(default)]
+    pub meetings: meetings::MeetingReport,
 }
 
 /// Latency percentiles, in microseconds.
@@ -123,7 +128,7 @@ impl WakeReport {
         let (median, most) = WAKE_MICROS_MAX;
         let wake = self.wake.p50_micros <= median && self.wake.p99_micros <= most;
         let is_quiet = |idle: IdleReport| idle.told == 0 && idle.entries == 0;
-        hook && wake && self.idle.is_none_or(is_quiet)
+        hook && wake && self.meetings.meets_targets() && self.idle.is_none_or(is_quiet)
     }
 }
 
@@ -152,6 +157,8 @@ pub async fn run_wake(options: &WakeOptions) -> anyhow::Result<WakeReport> {
         (options.progress)("idle conversations");
         report.idle = Some(bench.idle(options.idle).await?);
     }
+    (options.progress)("meetings");
+    report.meetings = meetings::measure(options, &members).await?;
     for mut member in members {
         member.node.kill().await?;
     }
@@ -390,6 +397,9 @@ impl fmt::Display for WakeReport {
             ("/bin/true during writes", self.empty_busy),
             ("nexus hook during writes", self.hook_busy),
             ("from send to the wake", self.wake),
+            ("meeting start to invitation", self.meetings.invitation),
+            ("post in a meeting", self.meetings.post),
+            ("post while 300 agents wait", self.meetings.post_crowded),
         ] {
             let millis = |micros: u64| format!("{}.{:02} ms", micros / 1_000, micros % 1_000 / 10);
             let (median, most) = (millis(spread.p50_micros), millis(spread.p99_micros));
@@ -407,7 +417,7 @@ impl fmt::Display for WakeReport {
         writeln!(
             f,
             "Targets (hook: p50 of /bin/true + 2 ms, p99 15 ms during writes; wake: 9 and 20 ms; \
-             idle: nothing): {word}"
+             invitation: 100 ms; post while agents wait: 1.2 times; idle: nothing): {word}"
         )
     }
 }

@@ -93,6 +93,9 @@ async fn hooks_wakes_and_idle_conversations_are_measured() {
         assert!(report[name]["p50_micros"].as_u64() > Some(100), "{name}: {report}");
     }
     assert!(report["writes"].as_f64() > Some(1.0), "{report}");
+    for name in ["invitation", "post", "post_crowded"] {
+        assert!(report["meetings"][name]["p50_micros"].as_u64() > Some(10), "{name}: {report}");
+    }
     assert_eq!(report["idle"]["conversations"], 50, "{report}");
     assert_eq!(report["idle"]["told"], 0, "{report}");
 }
