@@ -20,6 +20,8 @@ Any step may also have
                            test can kill a node between two steps
   "touch": "PATH"          make this file when the step is reached: so a test knows how far it is
   "take": {"FIELD": "REGEX"}  put what matches in the newest result into that field of the input
+  "quote": {"FIELD": "REGEX"}  the same for the group of the last match in the whole conversation;
+                           digits without a leading zero become a number
   "after": "REGEX"         take the step only if what came since the model last spoke matches; till
                            then the model says "waiting", and its turn ends: so a test proves what
                            woke it. After an error it goes on to refuse instead
@@ -193,6 +195,11 @@ class Script:
             for field, pattern in step.get("take", {}).items():
                 found = re.search(pattern, result or "")
                 value = found.group(0) if found else None
+                step = dict(step, input=dict(step.get("input", {}), **{field: value}))
+            for field, pattern in step.get("quote", {}).items():
+                told = json.dumps(request.get("messages") or request.get("input"))
+                value = ["", *re.findall(pattern, told)][-1]
+                value = int(value) if re.fullmatch("[1-9][0-9]*", value) else value
                 step = dict(step, input=dict(step.get("input", {}), **{field: value}))
             return number, step, None
 

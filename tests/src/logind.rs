@@ -2,7 +2,7 @@
 #![expect(clippy::disallowed_types, reason = "zbus makes a map of interfaces")]
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command};
@@ -93,7 +93,10 @@ impl SystemBus {
     /// Waits until the node holds an inhibitor.
     pub async fn wait_for_inhibitor(&self) {
         wait::until("a node that wants notice", TIMEOUT, async || {
-            if self.held.lock().unwrap().is_empty() { Err("nobody") } else { Ok(()) }
+            let mut held = self.held.lock().unwrap();
+            // The inhibitor of a killed node is closed.
+            held.retain_mut(|inhibitor| inhibitor.write(&[]).is_ok());
+            if held.is_empty() { Err("nobody") } else { Ok(()) }
         })
         .await;
     }

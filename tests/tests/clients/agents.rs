@@ -14,6 +14,7 @@ mod custom_models;
 mod guest;
 mod interrupted;
 mod long_session;
+mod meeting_turns;
 mod moves;
 mod other_terminals;
 mod phone;

@@ -9,6 +9,7 @@ mod built_in_sandbox;
 mod containers;
 mod failover;
 mod landing;
+mod meetings;
 mod night;
 mod restricted;
 mod sandbox;
