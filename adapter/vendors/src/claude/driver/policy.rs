@@ -136,6 +136,13 @@ impl Policy {
         if (reads || writes) && hidden.as_deref().is_some_and(is_in) && !is_in_worktree {
             return Some(("deny", "this run has no access to the data folder of nexus"));
         }
+        // Read-only runs use plan mode, which tells the model to end by asking for an approval.
+        if tool == "ExitPlanMode" && self.freedom == PermissionMode::ReadOnly {
+            return Some((
+                "deny",
+                "this run stays read-only: give your answer as the final message",
+            ));
+        }
         if tool == "Bash" && self.confinement.built_in.is_some() {
             return Some(("allow", "commands run in the sandbox"));
         }
