@@ -90,7 +90,11 @@ impl Registry {
             repository.problems.retain(|logged| !logged.text.ends_with(&problem.why));
             repository.problems.push(Problem { text: problem.why, fix: None });
         }
-        if self.containers.rules().is_ok_and(|rules| !rules.logins.contains(&agent)) {
+        if self
+            .containers
+            .rules()
+            .is_ok_and(|rules| !rules.logins.contains(&agent) && rules.variables.is_empty())
+        {
             notes.push(format!(
                 "containers on this machine get no login for {agent}: add --pass-login {} or \
                  --pass-env NAME. Every task can then read what you pass",
