@@ -147,7 +147,7 @@ fn row(session: &Session, ids: &[&str], names: &AgentNames, here: &str) -> Vec<S
     let agent = if name.starts_with(kind) { name } else { format!("{name} ({kind})") };
     let state = match session.status {
         SessionStatus::Running => "working",
-        SessionStatus::Active => "recent",
+        SessionStatus::Active => "idle",
         SessionStatus::Idle => "",
     };
     vec![

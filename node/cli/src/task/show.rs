@@ -104,7 +104,7 @@ fn note(work: &Work) -> String {
     let after =
         (work.stage == Stage::Waiting).then(|| format!("after {}", work.depends_on.join(", ")));
     let reviewer = work.approver.as_ref().filter(|_| work.stage == Stage::Review);
-    let reviewer = reviewer.map(|who| format!("reviewer: {}", who.name));
+    let reviewer = reviewer.map(|who| format!("approver: {}", who.name));
     let waiting = work.waiting.as_deref().map(local_times);
     let reason = work.trouble.clone().or(after).or(reviewer).or(waiting);
     let has_warnings = work.stage == Stage::Review && !warning_lines(work).is_empty();
