@@ -44,7 +44,8 @@ impl<'a> Shell<'a> {
         let data = home.path().join(".local/share/n2n-nexus");
         std::fs::create_dir_all(&data).unwrap();
         std::fs::create_dir_all(home.path().join(".claude")).unwrap();
-        let settings = json!({"name": machine, "http": "127.0.0.1:0", "cluster": "127.0.0.1:0", "mdns": false});
+        let any = "127.0.0.1:0";
+        let settings = json!({"name": machine, "http": any, "cluster": any, "mdns": false});
         std::fs::write(data.join("settings.json"), settings.to_string()).unwrap();
         let identity = "[user]\nname = Tester\nemail = tester@localhost\n";
         std::fs::write(home.path().join(".gitconfig"), identity).unwrap();
@@ -107,9 +108,11 @@ impl Drop for Shell<'_> {
     }
 }
 
-/// Returns a text without its layout, and without ids, times and other words with digits.
+/// Returns a text without its layout, and without ids, times and commits.
 fn stable_words(text: &str) -> String {
-    let words = text.split_whitespace().filter(|word| !word.contains(|it: char| it.is_numeric()));
+    let is_commit = |word: &str| word.len() >= 7 && word.chars().all(|it| "abcdef.".contains(it));
+    let words =
+        text.split_whitespace().filter(|it| !it.contains(char::is_numeric) && !is_commit(it));
     words.collect::<Vec<_>>().join(" ")
 }
 
