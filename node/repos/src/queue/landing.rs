@@ -68,6 +68,11 @@ impl<'a> Lander<'a> {
                     self.last = None;
                     return Err(RepoError::Unavailable(why));
                 }
+                // A person may have fixed the command while it ran.
+                if self::target(cluster, repo)?.settings != target.settings {
+                    let why = "the repository's settings changed during the check";
+                    return Err(RepoError::Unavailable(why.to_owned()));
+                }
                 Report::MergeCheckFailed { head, check }
             }
             Trial::Passed { commit, check } => {
