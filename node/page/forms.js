@@ -51,7 +51,6 @@ function reset(form, sent) {
     const before = sent.get(it.name) ?? "";
     it.value = text.startsWith(before) ? text.slice(before.length) : text;
   }
-  /** @type {HTMLElement | null} */ (form.closest(":popover-open"))?.hidePopover();
   form.closest("details.menu")?.removeAttribute("open");
 }
 
@@ -63,6 +62,8 @@ async function send(form, button) {
   const body = fieldsOf(form, button);
   const keepalive = body.toString().length < KEEPALIVE_LENGTH_MAX;
   const to = button?.getAttribute("formaction") ?? form.getAttribute("action") ?? location.href;
+  // A live update may remove the form from its dialog before the response arrives.
+  const dialog = /** @type {HTMLElement | null} */ (form.closest(":popover-open"));
   const response = await fetch(session.url(to), { method: "POST", body, keepalive });
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   const next = page.getElementById("live");
@@ -70,6 +71,7 @@ async function send(form, button) {
   clearNotice();
   if (response.ok && next) {
     reset(form, body);
+    if (dialog?.matches(":popover-open")) dialog.hidePopover();
     const hasMoved = place(response.url) !== place(location.href);
     const url = session.plain(response.url);
     if (hasMoved) history.pushState(null, "", url);
