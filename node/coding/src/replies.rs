@@ -1,6 +1,6 @@
 //! Runs whose answer goes to a room: for the mention of a profile, or for a turn in a meeting.
 //!
-//! Such a run is an ordinary request of whoever caused it, so this machine's grants, limits and
+//! Such a run is an ordinary request of the sender or inviter, so this machine's grants, limits and
 //! audit apply. It is always restricted, because its prompt quotes other senders.
 
 pub(crate) mod quotes;
