@@ -119,11 +119,22 @@ build_base_image() {
 # that here saves each test the time.
 map_image() { rootless_podman run --rm --network none --userns keep-id "$1" true; }
 
-# Copies the base image to the rootless storage.
+# Succeeds if a test can build on the base image. Podman tries to pull an image that is damaged.
+can_build_on_base_image() {
+  CONTAINERS_CONF="$ROOTLESS/containers.conf" CONTAINERS_STORAGE_CONF="$ROOTLESS/storage.conf" \
+    ops/test-runner --as-user "$CARGO_TARGET_DIR" podman build --quiet --pull-never --network none \
+    - <<<"FROM $BASE_IMAGE"$'\nLABEL probe=1' >/dev/null
+}
+
+# Copies the base image to the rootless storage, which is emptied first if it is damaged.
 copy_base_image() {
   local id
   id=$(test_podman image inspect --format '{{.Id}}' "$BASE_IMAGE") || return
-  rootless_podman image exists "$id" && return 0
+  if rootless_podman image exists "$id"; then
+    can_build_on_base_image && return 0
+    say "Replacing the damaged images in $ROOTLESS"
+    rm -rf --one-file-system "$ROOTLESS/storage" && configure_rootless_podman || return
+  fi
   test_podman save --quiet "$BASE_IMAGE" | rootless_podman load --quiet >/dev/null
 }
 
