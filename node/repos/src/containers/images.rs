@@ -178,7 +178,10 @@ impl Containers {
         tracing::info!("building {reference}; the output is in {}", log.display());
         let built = engine.build(&build, &log).await;
         tokio::fs::remove_dir_all(&context).await.ok();
-        built.map_err(|output| RepoError::Invalid(format!("cannot build {path}:\n{output}")))
+        built.map_err(|end| {
+            let log = log.display();
+            RepoError::Invalid(format!("cannot build {path}; the output in {log} ends:\n{end}"))
+        })
     }
 }
 
