@@ -15,14 +15,18 @@ async fn propose(node: &Node, command: Command) {
     drop(answer.unwrap());
 }
 
+/// Waits until the leader has raised the version to the one that this program supports.
+async fn wait_for_upgrade(node: &Node) {
+    let version = || node.cluster.read_local(|view| nexus_domain::system::state_version(view));
+    let is_newest = |version: &u32| *version == nexus_domain::SUPPORTED;
+    wait_for("the newest version", || version().unwrap(), is_newest).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn outdated_node_names_the_required_version() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::found(&folder, Arc::new(SystemClock)).await;
-    // The leader first raises the version by itself to what this program supports.
-    let version = || node.cluster.read_local(|view| nexus_domain::system::state_version(view));
-    let is_newest = |version: &u32| *version == nexus_domain::SUPPORTED;
-    wait_for("the newest version", || version().unwrap(), is_newest).await;
+    wait_for_upgrade(&node).await;
     // The other members support a newer version. This one said so, too, and was downgraded since.
     let started = SystemCommand::Started {
         boot: node.cluster.boot(),
@@ -44,6 +48,7 @@ async fn outdated_node_names_the_required_version() {
 async fn state_of_a_newer_binary_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::found(&folder, Arc::new(SystemClock)).await;
+    wait_for_upgrade(&node).await;
     // The state version, a single row: the newer program has raised it.
     let newer = nexus_domain::codec::encode_value(&(nexus_domain::SUPPORTED + 1));
     node.cluster.core.state.current().put([0x02], newer).unwrap();
