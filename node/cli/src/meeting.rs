@@ -8,13 +8,15 @@ mod start;
 use nexus_contract::chat::{SendMessage, SendMessageInput};
 use nexus_contract::meetings::{
     Approver, ArchiveMeeting, EndMeeting, EndMeetingInput, JoinMeeting, JoinMeetingInput,
-    LeaveMeeting, ListMeetings, ListMeetingsInput, MeetingInput, MeetingStatus, Mode, Opinion,
-    ReopenMeeting, Seat, Stance, StanceInput,
+    LeaveMeeting, ListMeetings, ListMeetingsInput, Meeting, MeetingInput, MeetingStatus, Mode,
+    Opinion, ReopenMeeting, Seat, Stance, StanceInput,
 };
-use nexus_contract::tasks::{CreateTask, CreateTaskOutput};
+use nexus_contract::tasks::{
+    CreateTask, CreateTaskOutput, ListTasks, ListTasksInput, Task, TaskStatus,
+};
 use nexus_contract::tool::Tool;
 use nexus_contract::{ApiError, ErrorCode, limits};
-use nexus_node_format::meetings::task_for;
+use nexus_node_format::meetings::{is_task_for, task_for};
 use nexus_rt::boxed;
 
 use crate::out::Out;
@@ -248,6 +250,17 @@ async fn create_task(
         None => task::project::of_current_clone(&caller.local).await,
         given => given,
     };
+    if let Some(task) = existing_task(caller, &meeting, project.as_deref()).await? {
+        let message = format!("Task {} already exists for this decision.", task.id);
+        if out.is_json() {
+            let (task_id, status) = (task.id.clone(), task.status);
+            out.value(&CreateTaskOutput { task_id, status, message, task });
+        } else {
+            out.line(&message);
+            out.hint(&format!("see it with `nexus task show {}`", task.id));
+        }
+        return Ok(Exit::Done);
+    }
     let show = |done: CreateTaskOutput, out: &mut Out| {
         if done.task.board.is_some() {
             return task::show::created(done, out);
@@ -256,6 +269,32 @@ async fn create_task(
         out.hint("for an agent, run this command in an added clone, or with --project NAME");
     };
     caller.call::<CreateTask>(&task_for(&meeting, &decision, project), out, show).await
+}
+
+/// Returns the newest task for a meeting's decision that has neither failed nor been cancelled.
+/// With a project, only the tasks of that project count.
+async fn existing_task(
+    caller: &CallerArgs,
+    meeting: &Meeting,
+    project: Option<&str>,
+) -> Result<Option<Task>, Failure> {
+    let is_match = |task: &Task| {
+        let own = task.board.as_ref().and_then(|work| work.project.as_deref());
+        is_task_for(meeting, task)
+            && !matches!(task.status, TaskStatus::Failed | TaskStatus::Cancelled)
+            && project.is_none_or(|name| own.is_some_and(|own| own.eq_ignore_ascii_case(name)))
+    };
+    let mut input = ListTasksInput::default();
+    loop {
+        let (page, _) = caller.person.call::<ListTasks>(&caller.local, &input).await?;
+        // Tasks from before the meeting cannot match.
+        let last = page.tasks.last().filter(|it| page.more && it.created_at >= meeting.start_time);
+        input.before = last.map(|task| task.id.clone());
+        let found = page.tasks.into_iter().find(is_match);
+        if found.is_some() || input.before.is_none() {
+            return Ok(found);
+        }
+    }
 }
 
 /// Calls a tool that needs only a meeting. `did` is the verb of the confirmation.

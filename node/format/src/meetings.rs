@@ -1,8 +1,12 @@
 //! The task that carries out a meeting's decision, for the CLI and the web UI.
 
 use nexus_contract::meetings::Meeting;
-use nexus_contract::tasks::CreateTaskInput;
+use nexus_contract::tasks::{CreateTaskInput, Task};
 pub use nexus_domain::meetings::short_id;
+use serde_json::{Map, Value};
+
+/// The field of a task's metadata that names the decision which the task carries out.
+const DECISION: &str = "decision";
 
 /// Returns the task for a decision. It has no `source_meeting_id`, which would give the task to an
 /// agent in a member's terminal.
@@ -18,6 +22,18 @@ pub fn task_for(meeting: &Meeting, decision: &str, project: Option<String>) -> C
         // Without a project, no worker could take it, so it becomes a to-do.
         criteria: project.is_some().then(|| vec!["The decision is implemented".to_owned()]),
         project,
+        metadata: Some(Map::from_iter([(DECISION.to_owned(), decision_id(meeting))])),
         ..CreateTaskInput::default()
     }
+}
+
+/// Returns whether a task was created from the meeting's current decision.
+pub fn is_task_for(meeting: &Meeting, task: &Task) -> bool {
+    task.metadata.as_ref().and_then(|fields| fields.get(DECISION)) == Some(&decision_id(meeting))
+}
+
+/// Identifies a decision by its draft, because a reopened meeting can decide again.
+fn decision_id(meeting: &Meeting) -> Value {
+    let draft = meeting.proposal.as_ref().map_or(0, |draft| draft.message_id);
+    Value::String(format!("{}#{draft}", meeting.id))
 }

@@ -33,6 +33,12 @@ async fn person_and_agent_decide_on_a_draft() {
     let shown = anna(&node, &["meeting", "show", &id]).await;
     assert_has(&shown, "Release plan (decided)");
     assert_has(&shown, "Decision, drafted by anna:\n  On Friday.\nEndorsed by ");
+
+    let create = ["meeting", "task", short];
+    assert_has(&anna(&node, &create).await, "Added task 1 ");
+    assert_eq!(anna(&node, &create).await, "Task 1 already exists for this decision.\n");
+    anna(&node, &["task", "cancel", "1"]).await;
+    assert_has(&anna(&node, &create).await, "Added task 2 ");
 }
 
 #[tokio::test(flavor = "multi_thread")]
