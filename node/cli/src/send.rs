@@ -84,11 +84,16 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         let wait = Wait::new(&args.person, &args.local, &sent);
         let reply = wait.reply(Duration::from_secs(args.timeout), out).await?;
-        if !out.is_json() {
+        if out.is_json() {
+            result.insert("reply".to_owned(), json!(reply));
+            out.value(&result);
+        } else {
             reply.text.lines().for_each(|line| out.line(line));
-            return Ok(Exit::Done);
         }
-        result.insert("reply".to_owned(), json!(reply));
+        if wait::mark_read(&args.person, &args.local, &reply.message_id, out).await.is_err() {
+            out.warning("cannot mark the reply as read: `nexus inbox` may show it again");
+        }
+        return Ok(Exit::Done);
     }
     if out.is_json() {
         out.value(&result);

@@ -77,3 +77,16 @@ async fn wait_survives_a_queued_message_and_a_new_leader() {
     reply(&desk, "yes").await;
     assert_eq!(running.wait(TIMEOUT).await.success().stdout, "yes\n");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wait_marks_the_reply_as_read_if_nothing_else_is_unread() {
+    let node = Node::bootstrap("desk").await;
+    register(&node, &codex("shop"), "shop").await;
+    for text in ["yes", "still"] {
+        let running = ask(&node, &[], "Waiting for shop").await;
+        reply(&node, text).await;
+        assert_eq!(running.wait(TIMEOUT).await.success().stdout.trim_end(), text);
+    }
+    let inbox = node.nexus(&["inbox", "--as", "anna", "--json"]).await.json();
+    assert!(texts(&inbox).is_empty(), "{inbox}");
+}

@@ -1,8 +1,8 @@
 //! `nexus send --wait`: polls a message's receipt until the recipient replies.
 //!
 //! The node keeps no state for the wait, so a new leader or a restart only delays a poll. The reply
-//! is fetched by its id and stays unread: an inbox is marked as read in order, which could include
-//! other messages.
+//! is fetched by its id. An inbox is marked as read in order, so the reply is marked only if no
+//! other message is unread.
 
 use std::time::Duration;
 
@@ -179,6 +179,28 @@ impl<'a> Wait<'a> {
         }
         Ok(Delay::Agent { status, has_read: matches!(state, Receipt::Taken | Receipt::Seen) })
     }
+}
+
+/// Marks a reply as read, if it is the only unread message.
+pub(super) async fn mark_read(
+    person: &PersonArgs,
+    local: &LocalArgs,
+    reply_id: &str,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let by_id = ReadInput { message_id: Some(reply_id.to_owned()), ..ReadInput::default() };
+    if person.call::<Read>(local, &by_id).await?.0.remaining != 1 {
+        return Ok(());
+    }
+    let oldest = ReadInput { count: 1, ..ReadInput::default() };
+    let (read, _) = person.call::<Read>(local, &oldest).await?;
+    // If the reply was just read elsewhere, this took another message, which must not be lost.
+    for other in read.messages.iter().filter(|message| message.message_id != reply_id) {
+        let name = shown_name(&other.from.id, &other.from.name);
+        out.note(&format!("Message {} from {name}:", other.message_id));
+        other.text.lines().for_each(|line| out.note(&format!("  {line}")));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
