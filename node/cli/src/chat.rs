@@ -124,7 +124,7 @@ pub(crate) fn after(room: &str, number: u64, count: u32) -> ReadMessagesInput {
 }
 
 /// Prints messages with their senders and times.
-pub(crate) fn show_messages(messages: &[Message], out: &mut Out) {
+fn show_messages(messages: &[Message], out: &mut Out) {
     if messages.is_empty() {
         out.line("No messages yet.");
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_contract::ErrorCode;
 use nexus_contract::chat::{Category, Message, ReadMessages};
 use nexus_contract::meetings::{ListMeetings, ListMeetingsInput, Meeting, MeetingStatus};
-use nexus_node_format::names::{CLUSTER, shown_name};
+use nexus_node_format::names::CLUSTER;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -113,13 +113,11 @@ pub(super) async fn load(caller: &CallerArgs, id: &str) -> Result<(Meeting, bool
 }
 
 fn show_message(message: &Message, out: &mut Out) {
-    let name = shown_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
-    let label = match message.category {
-        // It repeats the draft, and is printed at the end.
-        Some(Category::Decision) if message.from == CLUSTER => return,
-        Some(Category::Proposal) => format!("{name}, draft #{}", message.id),
-        _ => name.to_owned(),
-    };
+    // The decision repeats the draft, and is printed at the end.
+    if message.category == Some(Category::Decision) && message.from == CLUSTER {
+        return;
+    }
+    let label = show::author_label(message);
     let mut lines = message.text.lines();
     out.note(&format!("{label}: {}", lines.next().unwrap_or_default()));
     lines.for_each(|line| out.note(&format!("  {line}")));

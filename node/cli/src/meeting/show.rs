@@ -1,12 +1,12 @@
 //! Prints meetings, and the results of changing them.
 
-use nexus_contract::chat::{ReadMessages, SendMessageOutput};
+use nexus_contract::chat::{Category, Message, ReadMessages, SendMessageOutput};
 use nexus_contract::meetings::{
     Approver, Contribution, Delay, EndReason, JoinMeetingOutput, ListMeetingsOutput, Meeting,
     MeetingMember, MeetingStatus, Opinion, Proposal, StanceOutput, Waiting,
 };
 use nexus_node_format::join_names;
-use nexus_node_format::names::shown_name;
+use nexus_node_format::names::{CLUSTER, shown_name};
 use nexus_node_format::time::local_text;
 use serde_json::json;
 
@@ -76,7 +76,7 @@ pub(super) async fn meeting(
         out.line(&format!("Time limit: {}", local_text(&agenda.deadline)));
     }
     out.line("");
-    chat::show_messages(&read.messages, out);
+    show_messages(&meeting, &read.messages, out);
     if let Some(draft) = meeting.proposal.as_ref()
         && (meeting.status == MeetingStatus::Active || is_decided(&meeting))
     {
@@ -92,6 +92,31 @@ pub(super) async fn meeting(
     }
     call::show_marks(&result, out);
     Ok(Exit::Done)
+}
+
+/// Shows messages with the numbers of drafts. Leaves out the announcement of the final decision,
+/// which [`show_draft`] prints.
+fn show_messages(meeting: &Meeting, messages: &[Message], out: &mut Out) {
+    if messages.is_empty() {
+        out.line("No messages yet.");
+    }
+    let announcement =
+        messages.iter().rfind(|it| it.from == CLUSTER && it.category == Some(Category::Decision));
+    let hidden = announcement.filter(|_| is_decided(meeting)).map(|message| message.id);
+    for message in messages.iter().filter(|message| Some(message.id) != hidden) {
+        out.line(&format!("{}, {}", author_label(message), local_text(&message.timestamp)));
+        message.text.lines().for_each(|line| out.line(&format!("  {line}")));
+    }
+}
+
+/// Returns the name of a message's author, followed by the message's number if it is a draft.
+pub(super) fn author_label(message: &Message) -> String {
+    let name = shown_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
+    if message.category == Some(Category::Proposal) {
+        format!("{name}, draft #{}", message.id)
+    } else {
+        name.to_owned()
+    }
 }
 
 /// Shows the text of a draft or decision, which may be older than the latest messages, and the

@@ -32,6 +32,8 @@ async fn person_and_agent_decide_on_a_draft() {
     assert_eq!(shown["meeting"]["endReason"], "consensus");
     let shown = anna(&node, &["meeting", "show", &id]).await;
     assert_has(&shown, "Release plan (decided)");
+    assert_has(&shown, &format!("anna, draft #{number}, "));
+    assert_eq!(shown.matches("  On Friday.").count(), 2, "the draft and the decision: {shown}");
     assert_has(&shown, "Decision, drafted by anna:\n  On Friday.\nEndorsed by ");
 
     let create = ["meeting", "task", short];
