@@ -12,8 +12,9 @@ use crate::node::{Node, three_voters};
 async fn agents_with_one_name_are_told_apart_by_machine() {
     let [desk, lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
     start(&desk, "a").await;
-    wait_for_field(&[&desk], "a", "name", "claude@app").await;
-    start(&lap, "b").await;
+    wait_for_field(&[&desk, &lap], "a", "name", "claude@app").await;
+    let introduction = hook(&lap, "b", "SessionStart", json!({"source": "startup"})).await;
+    assert!(introduction.to_string().contains("is called claude@app@lap "), "{introduction}");
     wait_for_field(&[&desk, &lap], "b", "address", "claude@app@lap").await;
     let sender = codex("sender");
     call(&desk, &sender, "send_message", json!({"message": "@claude@app@lap look"})).await;
@@ -28,6 +29,11 @@ async fn agents_with_one_name_are_told_apart_by_machine() {
         let sent = call(&desk, &sender, "send", json!({"to": to, "text": "hello"})).await;
         assert_eq!(sent["to"]["name"], shown, "{sent}");
     }
+    let mistyped = json!({"to": "claude@app@lpa", "text": "hello"});
+    let (_, error) = refused(&desk, &sender, "send", mistyped).await;
+    assert!(error.contains("did you mean claude@app@lap?"), "{error}");
+    let introduction = hook(&desk, "c", "SessionStart", json!({"source": "startup"})).await;
+    assert!(introduction.to_string().contains("claude@app@lap on lap"), "{introduction}");
     let elsewhere = json!({"to": "claude@app@mini", "text": "hello"});
     assert_eq!(refused(&desk, &sender, "send", elsewhere).await.0, "not_found");
 }

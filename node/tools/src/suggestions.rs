@@ -94,20 +94,31 @@ pub(crate) fn offline_with_name(state: &dyn Read, name: &str) -> Result<Vec<Stri
     Ok(ids)
 }
 
+/// Returns the addresses to suggest for agents and people, without those of the caller `except`.
+pub(crate) fn participants(state: &dyn Read, except: Option<&str>) -> Result<Vec<String>, Fault> {
+    let rows = conversations::peers(state, Some(0), usize::MAX)?.into_iter();
+    let mut known = Vec::new();
+    for row in rows.filter(|row| except != Some(row.id.as_str())) {
+        // A person can always be reached by name, but an agent only while it is online.
+        if let Some(person) = row.id.strip_prefix(PERSON) {
+            known.push(person.to_owned());
+        } else if row.status != Status::Offline {
+            let address = conversations::shown_address(state, &row)?;
+            // A mistyped name may be too far from `NAME@MACHINE` to match it.
+            if address != row.name && !row.name.contains('#') {
+                known.push(row.name);
+            }
+            known.push(address);
+        }
+    }
+    Ok(known)
+}
+
 /// Returns the names of a kind, without that of the caller `except`. Of meetings and documents it
 /// returns only the newest.
 fn names(state: &dyn Read, kind: Kind, except: Option<&str>) -> Result<Vec<String>, Fault> {
     Ok(match kind {
-        Kind::Participant => {
-            let rows = conversations::peers(state, Some(0), usize::MAX)?.into_iter();
-            let others = rows.filter(|row| except != Some(row.id.as_str()));
-            // A person can always be reached by name, but an agent only while it is online.
-            let reachable = others.filter_map(|row| match row.id.strip_prefix(PERSON) {
-                Some(person) => Some(person.to_owned()),
-                None => (row.status != Status::Offline).then_some(row.name),
-            });
-            reachable.collect()
-        }
+        Kind::Participant => participants(state, except)?,
         Kind::Meeting => {
             let newest = meetings::list(state, None, None, usize::MAX)?.into_iter();
             let all = rooms::list(state)?.into_iter().chain(newest.map(|found| found.meeting));

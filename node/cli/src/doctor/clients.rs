@@ -106,7 +106,7 @@ pub(super) fn conversations(status: &HookStatus, peers: &[Profile], setup: &Setu
 
 fn conversation(status: &ConversationHookStatus, peers: &[Profile], setup: &Setup) -> Finding {
     let peer = peers.iter().find(|peer| peer.id == status.id);
-    let name = peer.map_or(&status.id, |peer| &peer.name);
+    let name = peer.map_or(status.id.as_str(), Profile::shown_address);
     match status.waits {
         Some(WaitKind::Monitor) => {
             Finding::good(format!("messages wake {name} through its monitor"))

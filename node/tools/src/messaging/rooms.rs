@@ -6,12 +6,13 @@ use nexus_contract::spelling;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{Room, RoomCommand};
 use nexus_domain::rooms::{self, gates, mentions};
-use nexus_domain::{Command, Fault, MeetingCommand, Read, chat, conversations};
+use nexus_domain::{Command, Fault, MeetingCommand, Read, chat};
 use nexus_node_core::caller::participant;
 use nexus_node_core::{Call, Context, ToolResult};
 use nexus_raft::Committed;
 
 use super::chat::room_of;
+use crate::suggestions;
 
 /// `room`.
 pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) -> ToolResult {
@@ -69,9 +70,9 @@ pub(crate) fn unknown_mention_note(
 ) -> Option<String> {
     let unknown = context.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
     let name = unknown.filter(|_| posted.applied_here)?;
-    let online = context.cluster.read_local(|view| conversations::peers(view, None, usize::MAX));
-    let online = online.unwrap_or_default();
-    let nearest = spelling::nearest(name, online.iter().map(|peer| peer.name.as_str()));
+    let known = context.cluster.read_local(|view| suggestions::participants(view, None));
+    let known = known.unwrap_or_default();
+    let nearest = spelling::nearest(name, known.iter().map(String::as_str));
     let suggestion = nearest.map(|near| format!(" Did you mean @{near}?")).unwrap_or_default();
     Some(format!(" The name @{name:.60} is unknown, so the mention notified nobody.{suggestion}"))
 }

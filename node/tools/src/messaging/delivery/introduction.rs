@@ -33,9 +33,13 @@ pub(super) struct NewConversation<'a> {
 /// A fault if the state cannot be read.
 pub(super) fn text(view: &View<'_>, own: &NewConversation<'_>) -> Result<String, Fault> {
     let machines = Machines::load(view)?;
+    let all = conversations::peers(view, None, usize::MAX)?;
     let name = match caller_row(view, own.id)? {
-        Some(row) => row.name,
-        None => conversations::next_name(view, own.client, own.id, own.cwd)?,
+        Some(row) => conversations::shown_address(view, &row)?,
+        None => {
+            let name = conversations::next_name(view, own.client, own.id, own.cwd)?;
+            expected_address(&name, own.node, &all, &machines)
+        }
     };
     let mut lines = vec![format!(
         "{NOTICE} This agent is called {} ({}), on the machine {}.",
@@ -50,7 +54,7 @@ pub(super) fn text(view: &View<'_>, own: &NewConversation<'_>) -> Result<String,
                 .to_owned(),
         );
     }
-    lines.push(others(view, own, &machines)?);
+    lines.push(others(view, own, &all, &machines)?);
     if !own.is_known {
         lines.push(
             "Tools of the MCP server n2n-nexus: peers lists them, send writes to one by name, read \
@@ -71,18 +75,37 @@ pub(super) fn text(view: &View<'_>, own: &NewConversation<'_>) -> Result<String,
     Ok(lines.join("\n"))
 }
 
+/// Returns the address that a conversation will be shown with once the log knows it.
+fn expected_address(name: &str, home: NodeId, online: &[CallerRow], machines: &Machines) -> String {
+    let base = without_number(name);
+    let namesakes = || online.iter().filter(|row| without_number(&row.name) == base);
+    // The agents of tasks and tokens are not named `CLIENT@FOLDER`, and get no machine.
+    if !base.contains('@') || namesakes().all(|row| row.home == home) {
+        return name.to_owned();
+    }
+    let local_name = if namesakes().any(|row| row.home == home) { name } else { base };
+    format!("{local_name}@{}", machines.name(home))
+}
+
+fn without_number(name: &str) -> &str {
+    name.rsplit_once('#').map_or(name, |(base, _)| base)
+}
+
 /// Lists the other online conversations, most recently active first.
 fn others(
     view: &View<'_>,
     own: &NewConversation<'_>,
+    all: &[CallerRow],
     machines: &Machines,
 ) -> Result<String, Fault> {
-    let all = conversations::peers(view, None, usize::MAX)?;
     let mut online = all
         .iter()
         .filter(|row| row.id != own.id && !matches!(machines.status(row), Status::Offline));
-    let listed: Vec<String> =
-        online.by_ref().take(LISTED_MAX).map(|row| other(row, machines)).collect();
+    let listed: Vec<String> = online
+        .by_ref()
+        .take(LISTED_MAX)
+        .map(|row| other(view, row, machines))
+        .collect::<Result<_, _>>()?;
     if listed.is_empty() {
         return Ok("No other agent is online.".to_owned());
     }
@@ -93,7 +116,7 @@ fn others(
     Ok(format!("Also online: {}{more}.", listed.join("; ")))
 }
 
-fn other(row: &CallerRow, machines: &Machines) -> String {
+fn other(view: &View<'_>, row: &CallerRow, machines: &Machines) -> Result<String, Fault> {
     let status = match machines.status(row) {
         Status::Working => "working, sees a message at its next step",
         Status::Listening => "reacts to a message at once",
@@ -105,5 +128,6 @@ fn other(row: &CallerRow, machines: &Machines) -> String {
         "" => String::new(),
         title => format!(", {}", quoted(title)),
     };
-    format!("{} on {}{title} ({status})", plain(&row.name), machines.name(row.home))
+    let address = conversations::shown_address(view, row)?;
+    Ok(format!("{} on {}{title} ({status})", plain(&address), machines.name(row.home)))
 }

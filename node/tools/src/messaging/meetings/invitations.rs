@@ -2,7 +2,6 @@
 
 use nexus_contract::meetings::{InviteInput, InviteOutput};
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
-use nexus_domain::command::Status;
 use nexus_domain::command::meetings::Invitees;
 use nexus_domain::limits::NAME_CHARS_MAX;
 use nexus_domain::limits::moderation::INVITEES_MAX;
@@ -12,7 +11,7 @@ use nexus_node_coding::Replies;
 use nexus_node_core::{Call, Context, ToolResult};
 use nexus_node_format::join_names;
 
-use crate::suggestions::offline_with_name;
+use crate::suggestions::{offline_with_name, participants};
 
 /// `invite_to_meeting`.
 pub(crate) async fn invite(
@@ -135,10 +134,9 @@ fn unknown(state: &dyn Read, field: &'static str, name: &str) -> Result<ApiError
         let hint = format!("start it again, or name it by its id: {}", ended.join(" or "));
         return Ok(error(format!("{name} has ended")).with_hint(Hint::text(hint)));
     }
-    let mut peers = conversations::peers(state, Some(0), usize::MAX)?;
-    peers.retain(|row| row.status != Status::Offline || people::is_person(&row.id));
+    let peers = participants(state, None)?;
     let profiles = profiles::all(state)?;
-    let known = peers.iter().map(|row| &*row.name).chain(profiles.iter().map(|it| &*it.name));
+    let known = peers.iter().map(String::as_str).chain(profiles.iter().map(|it| &*it.name));
     Ok(error(format!("no agent, person or profile is named {name:?}"))
         .with_hint(Listing::Peers)
         .with_suggestions(&name, known))
