@@ -160,13 +160,19 @@ async fn grant(
     };
     if out.is_json() {
         out.value(&list);
-    } else if list.grants.is_empty() {
+        return Ok(Exit::Done);
+    }
+    let location = machine.on.as_ref().map(|name| format!("on {name}"));
+    let (who, location) = (request.who.trim(), location.as_deref().unwrap_or("here"));
+    let stays = list.grants.iter().any(|it| it.in_settings && it.who.eq_ignore_ascii_case(who));
+    if request.rights.is_empty() && !stays {
+        out.line(&format!("Revoked the permissions granted to {who} {location}."));
+    }
+    if list.grants.is_empty() {
         out.line("No permissions are granted. Other machines cannot see or control these agents.");
     } else {
-        let location = machine.on.as_ref().map(|name| format!("on {name}"));
-        show(&list, location.as_deref().unwrap_or("here"), out);
-        let stays = |it: &Grant| it.in_settings && it.who.eq_ignore_ascii_case(request.who.trim());
-        if list.grants.iter().any(stays) {
+        show(&list, location, out);
+        if stays {
             out.warning(
                 "permissions from agentRights still apply: edit settings.json, then run `nexus \
                  restart`",
