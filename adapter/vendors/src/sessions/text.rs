@@ -1,7 +1,7 @@
 //! Separates the user's text from the context that agents add to a message.
 
 /// Prefix of the notices that nexus gives a model.
-pub(crate) const NOTICE: &str = "[nexus]";
+pub const NOTICE: &str = "[nexus]";
 /// Tags of the context that agents add to a user's message.
 const CONTEXT_TAGS: [&str; 9] = [
     "timestamp",

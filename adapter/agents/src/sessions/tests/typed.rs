@@ -51,6 +51,17 @@ fn typed_words_are_shown_found_and_give_the_title() {
 }
 
 #[test]
+fn notice_from_nexus_is_no_title() {
+    let notice = || claude("user", "[nexus] 1 new direct message");
+    let woken = Home::new();
+    woken.write(CLAUDE, lines(&[notice()]), 0);
+    assert!(!woken.only().title.contains("[nexus]"));
+    let prompted = Home::new();
+    prompted.write(CLAUDE, lines(&[notice(), claude("user", "fix the lid")]), 0);
+    assert_eq!(prompted.only().title, "fix the lid");
+}
+
+#[test]
 fn context_that_codex_injects_is_no_title() {
     let home = Home::new();
     let markup = "<task>count</task>";
