@@ -67,6 +67,14 @@ pub(crate) fn mark_active<'a>(
     if !offline && !is_stale(before, context.now) {
         return Ok(Cow::Borrowed(before));
     }
+    if offline && context.version >= VERSION_INVITATIONS {
+        // An earlier step of this command may have brought the caller online. Doing that again
+        // would give the caller a second name.
+        let current = tables::CALLERS.require(context.state, &before.id)?;
+        if current.status != Status::Offline {
+            return Ok(Cow::Owned(current));
+        }
+    }
     let mut after = before.clone();
     if offline {
         bring_online(context.state, &mut after, Status::Working)?;
