@@ -127,7 +127,7 @@ emit "\"type\":\"system\",\"subtype\":\"init\",\"model\":\"$model\",\"permission
 
 answer="Done. All tests pass."
 # shellcheck disable=SC1090 # The test writes the script.
-. "$shared/scripts/$title"
+. "$shared/scripts/${title#"[untrusted issue title] "}"
 
 words="[{\"type\":\"text\",\"text\":\"$answer\"}]"
 said="\"type\":\"assistant\",\"message\":{\"id\":\"m$$\",\"role\":\"assistant\",\"content\":$words}"

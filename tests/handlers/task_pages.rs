@@ -240,3 +240,32 @@ async fn edit_does_not_undo_that_of_another_person() {
     assert_refused(post(&anna, "/tasks/1", &edit("A trolley")).await, 409, "was edited while");
     assert_eq!(board(&node, "show").await["task"]["title"], "A basket");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn inbox_approves_the_selected_tasks_unless_they_have_changed() {
+    let (node, _anna) = in_review().await;
+    let pat = sign_in(&node, "pat").await;
+    assert!(!pat.get("/").await.1.contains("Approve several"));
+    let owner = nexus_tests::api::codex("owner");
+    for id in ["2", "3"] {
+        add(&node, json!({})).await;
+        for action in ["claim", "hand_in"] {
+            let args = json!({"action": action, "taskId": id, "output": "12 pass", "diff": DIFF});
+            nexus_tests::api::call(&node, &owner, "board", args).await;
+        }
+    }
+    page_with(&pat, "/", &["Approve several", "approve-1-1", "approve-3-1"]).await;
+    let action = ("do", "approve_tasks");
+    assert_refused(post(&pat, "/", &[action]).await, 400, "at least one task");
+    let stale = [action, ("approve-1-0", "on"), ("approve-2-1", "on")];
+    assert_refused(post(&pat, "/", &stale).await, 409, "but not these: #1");
+    let stage = async |id: &str| {
+        text(&person_call(&node, "get_task", json!({"taskId": id})).await["stage"])
+    };
+    for (id, expected) in [("1", "review"), ("2", "done"), ("3", "review")] {
+        assert_eq!(stage(id).await, expected, "task {id}");
+    }
+    let rest = [action, ("approve-1-1", "on"), ("approve-3-1", "on")];
+    assert_eq!(post(&pat, "/", &rest).await.0, 303);
+    assert_eq!([stage("1").await, stage("3").await], ["done", "done"]);
+}

@@ -5,6 +5,7 @@
 
 use std::ops::RangeInclusive;
 
+use nexus_domain::command::repos::LandMode;
 use nexus_raft::Timing;
 use nexus_rt::KnownBug;
 use rand::RngExt as _;
@@ -66,6 +67,15 @@ impl Scenario {
             has_receipts: random.random_bool(0.3),
             has_outbox: random.random_bool(0.3),
             has_tasks: random.random_bool(0.3),
+        }
+    }
+
+    /// Returns the way in which tasks land. A further draw would change the runs of kept seeds.
+    pub(crate) fn land(&self) -> LandMode {
+        match self.fault_count % 3 {
+            0 => LandMode::Merge,
+            1 => LandMode::Push,
+            _ => LandMode::PullRequest,
         }
     }
 

@@ -22,7 +22,7 @@ pub(crate) fn of(scenario: &Scenario) -> Vec<Box<dyn Workload>> {
         workloads.push(Box::new(outbox::QueuedMessages::default()));
     }
     if scenario.has_tasks {
-        workloads.push(Box::new(tasks::Tasks::default()));
+        workloads.push(Box::new(tasks::Tasks::new(scenario.land())));
     }
     workloads
 }

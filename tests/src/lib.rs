@@ -17,6 +17,8 @@ pub mod containers;
 #[cfg(target_os = "linux")]
 pub mod desktop;
 pub mod disk;
+pub mod forge_server;
+pub mod gitea;
 #[cfg(target_os = "linux")]
 mod logind;
 pub mod network;

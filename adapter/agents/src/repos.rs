@@ -16,10 +16,10 @@ pub use crate::runs::command::{CommandOutput, run_command};
 pub use owner_clone::{OwnerClone, PushOutcome};
 pub use project_file::ProjectFile;
 pub use replica::{
-    Changes, Incoming, LargeFile, LoggedRefs, Replica, TaskRefs, Wanted, is_object_id,
+    Changes, Garbage, Incoming, LargeFile, LoggedRefs, Replica, TaskRefs, Wanted, is_object_id,
 };
 pub use workspace::{
-    Committed, Isolation, Merged, Message, MissingSubmodule, Snapshot, Visits, Workspace,
+    Committed, Isolation, Merged, Message, MissingSubmodule, Moved, Snapshot, Visits, Workspace,
     workspace_isolation,
 };
 pub(crate) use workspace::{borrowed_folder, is_state_folder};

@@ -2,7 +2,9 @@
 
 mod code;
 
-pub use code::{Check, Code, Outcome, Overlap, PATH_TASKS, Placement};
+pub use code::{
+    Check, Code, Hold, HoldKind, Outcome, Overlap, PATH_TASKS, Placement, PullRequestState,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -112,6 +114,18 @@ pub struct Work {
     /// The agent, model and machine that the task requires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<Placement>,
+    /// The target branch, if the task names one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub branch: Option<String>,
+    /// True if the task starts on the checked results of its dependencies, before they land.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub stack: bool,
+    /// The URL of the issue that the task's pull request closes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issue: Option<String>,
+    /// The landed task that this one undoes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reverts: Option<String>,
     /// The task's commits, once work in a repository has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<Code>,

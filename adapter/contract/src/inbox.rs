@@ -36,6 +36,26 @@ pub struct Pending {
     /// The workers that cannot start tasks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paused_workers: Vec<PausedWorker>,
+    /// The problems of repositories.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repository_alerts: Vec<RepositoryAlert>,
+}
+
+/// A problem of a repository that needs a person.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RepositoryAlert {
+    /// The repository's name.
+    pub repository: String,
+    /// The id, which stays the same for as long as the problem lasts.
+    pub key: String,
+    /// The task that it is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task: Option<String>,
+    /// True if work cannot land until the problem is fixed.
+    pub is_stuck: bool,
+    /// The problem, and its fix.
+    pub text: String,
 }
 
 /// A worker that takes no tasks until a problem of its machine is fixed.
@@ -100,4 +120,7 @@ pub struct Item {
     /// For an escalation: true if it is about the worker `from`, and not about a task.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_worker: bool,
+    /// For an escalation: true if it is about the repository `from`.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_repository: bool,
 }

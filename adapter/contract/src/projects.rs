@@ -492,7 +492,7 @@ pub struct HostDeleteProject;
 impl Tool for HostDeleteProject {
     const NAME: &'static str = "host_delete_project";
     const TITLE: &'static str = "Delete Project";
-    const DESCRIPTION: &'static str = "Permanently deletes a project with its notes and assets.";
+    const DESCRIPTION: &'static str = "Permanently deletes a whole project.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = HostDeleteProjectInput;

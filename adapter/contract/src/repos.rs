@@ -89,6 +89,12 @@ pub struct AddRequest {
     /// The timeout of each of these commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_timeout_seconds: Option<u32>,
+    /// The `.gitignore` patterns of the ignored files that checks may reuse; empty for none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caches: Option<Vec<String>>,
+    /// True if each machine runs one check at a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serial_checks: Option<bool>,
     /// The way in which approved work lands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub land: Option<LandMode>,
@@ -170,6 +176,12 @@ pub struct RepoView {
     /// The timeout of each of these commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_timeout_seconds: Option<u64>,
+    /// The patterns of the ignored files that checks may reuse; absent for the default caches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caches: Option<Vec<String>>,
+    /// True if each machine runs one check at a time.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub serial_checks: bool,
     /// True if this machine cannot read `.nexus.toml`, which may set further commands.
     #[serde(default, skip_serializing_if = "is_false")]
     pub commands_incomplete: bool,
@@ -184,8 +196,22 @@ pub struct RepoView {
     pub environment: Option<EnvironmentView>,
     /// The ids of the tasks in the merge queue, in order.
     pub queue: Vec<String>,
+    /// The other branches that tasks have targeted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub branches: Vec<BranchView>,
     /// The problems of the repository, and of this machine's clone.
     pub problems: Vec<Problem>,
+}
+
+/// A further target branch of a repository.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BranchView {
+    /// The branch's name.
+    pub branch: String,
+    /// Its tip.
+    pub head: String,
+    /// The ids of the tasks in its merge queue, in order.
+    pub queue: Vec<String>,
 }
 
 /// The repositories of the cluster.
@@ -211,6 +237,27 @@ pub struct Added {
     /// Suggestions for the commands that nobody has chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposal: Option<Proposal>,
+}
+
+/// The result of reverting a task.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reverted {
+    /// The id of the new task, which is in the merge queue.
+    pub task: String,
+    /// The id of the task that it undoes.
+    pub reverts: String,
+}
+
+/// The result of purging a task. Each machine then erases its copies in the background.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Purged {
+    /// The task's id.
+    pub task: String,
+    /// The machines that erase their copies when they return.
+    pub offline: Vec<String>,
+    /// The places that may still have the task's work.
+    pub not_erased: Vec<String>,
 }
 
 /// The result of removing a repository from this machine.

@@ -213,14 +213,14 @@ pub struct CreateTaskInput {
     #[schemars(transform = no_description, with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_meeting_id: Option<String>,
-    /// Any JSON; a duplicate target is reported.
+    /// A duplicate target is reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Map<String, Value>>,
     /// Milliseconds until it fails.
     #[schemars(range(min = 1, max = limits::TASK_TTL_MILLIS_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<u64>,
-    /// Acceptance criteria; enables auto-assignment.
+    /// Enables auto-assignment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::CRITERIA_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     pub criteria: Option<Vec<String>>,
@@ -271,24 +271,38 @@ pub struct CreateTaskInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1), transform = brief, transform = no_description)]
     pub max_tokens: Option<u64>,
+    /// The target branch. Default: the repository's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = limits::ID_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub branch: Option<String>,
+    /// Start before dependencies land.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<bool>,
+    /// The URL of an issue, whose text is added. Title and criteria are then optional.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = limits::LINE_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub issue: Option<String>,
 }
 
 impl CreateTaskInput {
     /// Returns whether the input has a field that only a task with criteria has.
     #[must_use]
     pub fn needs_criteria(&self) -> bool {
-        let named = [&self.owner, &self.approver, &self.project, &self.lease];
+        let named = [&self.owner, &self.approver, &self.project, &self.lease, &self.branch];
         let placement = [&self.agent, &self.model, &self.machine, &self.profile];
         named.iter().chain(&placement).any(|name| name.is_some())
             || !self.depends_on.is_empty()
             || self.risk.is_some()
+            || self.stack == Some(true)
             || self.max_tokens.is_some()
     }
 
     /// Assigns the task: with criteria as its owner, and without in its metadata.
     pub fn assign_to(&mut self, name: &str) {
         let name = name.trim().trim_start_matches('@').to_owned();
-        if self.criteria.is_some() {
+        if self.criteria.is_some() || self.issue.is_some() {
             self.owner = Some(name);
         } else {
             self.metadata.get_or_insert_default().insert(ASSIGNEE.to_owned(), name.into());
@@ -324,7 +338,7 @@ impl Tool for CreateTask {
 
     fn check(input: &CreateTaskInput) -> Result<(), Violation> {
         check_title(input.title.as_deref())?;
-        if input.criteria.is_some() && input.ttl.is_some() {
+        if (input.criteria.is_some() || input.issue.is_some()) && input.ttl.is_some() {
             return Err(Violation::new("ttl", "cannot be combined with criteria; give a lease"));
         }
         check_metadata(input.metadata.as_ref())

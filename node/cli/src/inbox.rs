@@ -111,6 +111,10 @@ fn show_pending(entries: &[(Item, Subject<'_>)], out: &mut Out) {
                 out.line(&format!("{} cannot start tasks: {}", worker.machine, worker.why));
                 out.hint("it resumes by itself once that is fixed");
             }
+            Subject::Repository(alert) => {
+                out.line(&format!("{}:", inbox::headline(item)));
+                alert.text.lines().for_each(|line| out.line(&format!("  {line}")));
+            }
             Subject::Task(task) => show_task(task, out),
             Subject::Vote(decision) => {
                 let (id, options) = (decision.id, decision.options.join(" | "));
@@ -136,7 +140,9 @@ fn show_task(task: &Task, out: &mut Out) {
     if let Some(why) = task.board.as_ref().and_then(|work| work.trouble.as_ref()) {
         out.line(&format!("  {why}"));
     }
-    let next = if task.allows(Action::Accept) {
+    let next = if stage == Stage::Escalated && task.allows(Action::Accept) {
+        format!(", then nexus task approve {id} to queue it again, or nexus task reassign {id}")
+    } else if task.allows(Action::Accept) {
         format!(", then nexus task approve {id} or nexus task request-changes {id}")
     } else if task.allows(Action::Claim) && task.board.is_none() {
         format!(", then nexus task claim {id}")

@@ -101,7 +101,7 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
         out.hint("run `nexus repo add` in a git repository");
     } else {
         let header = ["NAME", "BRANCH", "HEAD", "MACHINES", "LAND", "QUEUE", "CHECK"];
-        out.table(&header, list.repositories.iter().map(row).collect());
+        out.table(&header, list.repositories.iter().flat_map(rows).collect());
     }
     for RepoView { name, container, environment, .. } in &list.repositories {
         if environment.as_ref().is_some_and(|environment| environment.sandbox) {
@@ -122,6 +122,15 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
         out.warning(&format!("no majority of the machines is reachable: {notice}"));
     }
     Ok(())
+}
+
+/// Returns a row for each target branch. Another branch's `.nexus.toml` may name another check.
+fn rows(repository: &RepoView) -> Vec<Vec<String>> {
+    let others = repository.branches.iter().cloned().map(|other| {
+        let (branch, head, queue) = (other.branch, other.head, other.queue);
+        row(&RepoView { branch, head, queue, check: Some(String::new()), ..repository.clone() })
+    });
+    std::iter::once(row(repository)).chain(others).collect()
 }
 
 fn row(repository: &RepoView) -> Vec<String> {
@@ -174,24 +183,6 @@ async fn remove(name: &str, caller: &CallerArgs, out: &mut Out) -> Result<(), Fa
     }
     for note in notes {
         out.warning(&note);
-    }
-    Ok(())
-}
-
-/// Waits until origin has a repository's head, if it lands tasks with `--land push`.
-pub(crate) async fn wait_for_push(
-    name: &str,
-    caller: &CallerArgs,
-    out: &mut Out,
-) -> Result<(), Failure> {
-    let node = transfer::patient(&caller.local.node()?);
-    let path = format!("{}/wait-for-origin", path_of(name));
-    let (body, mut is_announced) = (serde_json::json!({}), false);
-    while !node.post::<_, bool>(&path, &body).await.map_err(hint_restart_if_outdated)? {
-        if !is_announced {
-            out.note("Waiting for a worker to push to origin …");
-            is_announced = true;
-        }
     }
     Ok(())
 }

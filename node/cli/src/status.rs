@@ -12,6 +12,7 @@ use nexus_node_format::health::{self, HealthLevel};
 use nexus_node_format::time::local_time;
 use nexus_rt::boxed;
 use report::Report;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::out::Out;
@@ -23,6 +24,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time to wait for an election to finish.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1_500);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The time to wait for the Inbox, which has the problems of workers and repositories.
+const INBOX_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of `--wait`.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -105,29 +108,40 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
         tokio::time::sleep(POLL_INTERVAL).await;
         view = node.get(PATH_CLUSTER).await?;
     }
+    let mut report = Report::new(&view, args.verbose);
+    let is_available = report.level != HealthLevel::Bad;
+    let pending = if is_available { inbox(&args.local).await } else { None };
+    let Pending { paused_workers, repository_alerts: alerts, .. } = pending.unwrap_or_default();
     if out.is_json() {
         // Scripts read the cluster's health from the JSON, not from the exit code.
-        out.value(&view);
+        if !alerts.is_empty()
+            && let Value::Object(mut fields) = json!(view)
+        {
+            fields.insert("repositoryAlerts".to_owned(), json!(alerts));
+            out.value(&fields);
+        } else {
+            out.value(&view);
+        }
         return Ok(Exit::Done);
     }
-    let report = Report::new(&view, args.verbose);
-    let exit = if report.level == HealthLevel::Bad { Exit::Unavailable } else { Exit::Done };
+    report.add_alerts(&alerts);
     report.print(out);
-    // An agent token, an older node or a cluster without a majority gives no Inbox.
-    let inbox = format!("{PATH_INBOX}?by={}", percent_encoded(&PersonArgs::default().id()));
-    if matches!(exit, Exit::Done)
-        && let Ok(pending) = node.get::<Pending>(&inbox).await
-    {
-        for PausedWorker { machine, why } in pending.paused_workers {
-            out.warning(&format!("{machine} cannot start tasks: {why}"));
-        }
+    for PausedWorker { machine, why } in paused_workers {
+        out.warning(&format!("{machine} cannot start tasks: {why}"));
     }
     if args.local.given_endpoint().is_none()
         && let Some(line) = crate::task::set_aside::summary(args.local.folder()?.path())
     {
         out.line(&line);
     }
-    Ok(exit)
+    Ok(if is_available { Exit::Done } else { Exit::Unavailable })
+}
+
+/// Returns the Inbox. An agent token or an older node gives none.
+async fn inbox(local: &LocalArgs) -> Option<Pending> {
+    let path = format!("{PATH_INBOX}?by={}", percent_encoded(&PersonArgs::default().id()));
+    let node = local.node().ok()?;
+    tokio::time::timeout(INBOX_TIMEOUT, node.get::<Pending>(&path)).await.ok()?.ok()
 }
 
 fn digest_table(view: &DigestView, out: &mut Out) {

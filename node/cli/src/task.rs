@@ -8,6 +8,7 @@ mod open;
 pub(crate) mod project;
 pub(crate) mod set_aside;
 pub(crate) mod show;
+mod undo;
 
 use std::path::PathBuf;
 
@@ -65,6 +66,9 @@ enum Verb {
         /// Print only the diff, at any size, for `git apply`
         #[arg(long)]
         diff: bool,
+        /// Print only what has changed since the task's approval, such as a resolved conflict
+        #[arg(long, conflicts_with = "diff")]
+        resolution: bool,
     },
     /// Open a shell in a task's workspace, to try the result or take over
     Open(open::OpenArgs),
@@ -158,6 +162,10 @@ enum Verb {
     Cancel(TaskRef),
     /// Reopen a finished task
     Reopen(TaskRef),
+    /// Undo a task that has landed, through the merge queue
+    Revert(undo::RevertArgs),
+    /// Cancel a task that has not landed, and erase its work on all machines
+    Purge(undo::PurgeArgs),
     /// Make this machine a worker, which starts agents for tasks but does not merge their results
     Offer(offer::OfferArgs),
     /// Set this machine's daily token budget for tasks
@@ -192,53 +200,64 @@ impl TaskRef {
 }
 
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("work").args(["criterion", "issue"]).multiple(true))]
 struct AddArgs {
-    /// The title, on one line
-    title: String,
+    /// The title, on one line; optional with --issue
+    #[arg(required_unless_present = "issue")]
+    title: Option<String>,
     /// Add an acceptance criterion (repeatable). An agent then gets the task, and it is reviewed
     #[arg(long, short, alias = "accept", short_alias = 'a', value_name = "TEXT")]
     criterion: Vec<String>,
     /// Add a description; `-` reads standard input
     #[arg(long)]
     text: Option<String>,
+    /// Have an agent resolve this issue of the repository; its pull request closes the issue
+    #[arg(long, value_name = "URL")]
+    issue: Option<String>,
     /// Give the agent this file or image, of up to 3 MiB (repeatable)
-    #[arg(long, value_name = "FILE", requires = "criterion")]
+    #[arg(long, value_name = "FILE", requires = "work")]
     attach: Vec<PathBuf>,
     /// Assign it to this agent or person, who is notified only if it has criteria
     #[arg(long = "assignee", alias = "owner", value_name = "NAME")]
     owner: Option<String>,
     /// Have this agent or person review it [default: you]
-    #[arg(long, value_name = "NAME", requires = "criterion")]
+    #[arg(long, value_name = "NAME", requires = "work")]
     approver: Option<String>,
     /// Wait until these tasks are done
-    #[arg(long, value_name = "ID", value_delimiter = ',', requires = "criterion")]
+    #[arg(long, value_name = "ID", value_delimiter = ',', requires = "work")]
     after: Vec<String>,
+    /// Start once those tasks have passed their check, and land after them
+    #[arg(long, requires = "after")]
+    stack: bool,
+    /// Start from this branch and land on it [default: the repository's target branch]
+    #[arg(long, requires = "work")]
+    branch: Option<String>,
     /// Work in this repository, or in a folder of this name [default: the repository of this clone]
-    #[arg(long, value_name = "NAME", requires = "criterion")]
+    #[arg(long, value_name = "NAME", requires = "work")]
     project: Option<String>,
     /// Start the agent of this profile for it, with its model, instructions and image
-    #[arg(long, value_name = "NAME", requires = "criterion", conflicts_with = "agent")]
+    #[arg(long, value_name = "NAME", requires = "work", conflicts_with = "agent")]
     profile: Option<String>,
     /// Start this agent for it, such as codex [default: the worker's agent]
-    #[arg(long, requires = "criterion")]
+    #[arg(long, requires = "work")]
     agent: Option<String>,
     /// Have the agent use this model
-    #[arg(long, requires = "criterion")]
+    #[arg(long, requires = "work")]
     model: Option<String>,
     /// Run it only on this machine
-    #[arg(long, value_name = "MACHINE", requires = "criterion")]
+    #[arg(long, value_name = "MACHINE", requires = "work")]
     on: Option<String>,
     /// Assign it to a free member of this room, or else to a new agent on a worker
-    #[arg(long, requires = "criterion")]
+    #[arg(long, requires = "work")]
     room: Option<String>,
     /// Wait for `nexus task approve-start` before work begins
-    #[arg(long, requires = "criterion")]
+    #[arg(long, requires = "work")]
     high_risk: bool,
     /// Reassign it after this time without progress [default: 30m]
-    #[arg(long, alias = "lease", value_name = "TIME", requires = "criterion")]
+    #[arg(long, alias = "lease", value_name = "TIME", requires = "work")]
     idle_timeout: Option<String>,
     /// Stop and ask a person after this many tokens
-    #[arg(long, value_name = "N", requires = "criterion")]
+    #[arg(long, value_name = "N", requires = "work")]
     max_tokens: Option<u64>,
 }
 
@@ -299,13 +318,13 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
             let input = ListTasksInput { limit: limits::TASKS_MAX, ..ListTasksInput::default() };
             return caller.call::<ListTasks>(&input, out, show::all).await;
         }
-        Verb::Show { id, diff: true } if !out.is_json() => {
-            return diff::print(&caller.local, &id, out).await;
+        Verb::Show { id, diff, resolution } if (diff || resolution) && !out.is_json() => {
+            return diff::print(&caller.local, &id, resolution, out).await;
         }
-        Verb::Show { id, .. } => {
-            return caller.call::<Board>(&of(Action::Show, id), out, show::task).await;
-        }
+        Verb::Show { id, .. } => return show::task(caller, &of(Action::Show, id), out).await,
         Verb::Approve(approval) => return approve::run(caller, approval, out).await,
+        Verb::Revert(wanted) => return undo::revert(caller, wanted, out).await,
+        Verb::Purge(wanted) => return undo::purge(caller, wanted, out).await,
         Verb::Open(wanted) => return open::run(caller, wanted, out).await,
         Verb::SetAside(wanted) => return set_aside::run(&caller.local, &wanted, out),
         Verb::Add(new) => return add(caller, *new, out).await,
@@ -387,16 +406,25 @@ fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
 }
 
 async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let is_work = !new.criterion.is_empty() || new.issue.is_some();
     // A task of a repository would not go to the members of a room.
-    let takes_default = !new.criterion.is_empty() && new.project.is_none() && new.room.is_none();
-    let default = if takes_default { project::of_current_clone(&caller.local).await } else { None };
+    let reads_clone = is_work && (new.project.is_some() || new.room.is_none());
+    let clone = if reads_clone { project::current_clone(&caller.local).await } else { None };
+    let clone = clone.filter(|(repo, _)| {
+        new.project.as_ref().is_none_or(|name| name.eq_ignore_ascii_case(&repo.name))
+    });
+    let hint = clone.as_ref().filter(|_| new.branch.is_none());
+    let hint = hint.and_then(|(repo, current)| project::branch_hint(repo, current.as_deref()?));
     let mut input = CreateTaskInput {
-        title: Some(new.title.trim().to_owned()),
+        title: new.title.map(|title| title.trim().to_owned()),
         text: attachments::add_to(text_or_stdin(new.text)?, &new.attach, caller).await?,
         criteria: Some(new.criterion).filter(|criteria| !criteria.is_empty()),
         approver: new.approver,
         depends_on: new.after,
-        project: new.project.or(default),
+        project: new.project.or(clone.map(|(repo, _)| repo.name)),
+        branch: new.branch,
+        stack: new.stack.then_some(true),
+        issue: new.issue,
         profile: new.profile,
         agent: new.agent,
         model: new.model,
@@ -410,7 +438,11 @@ async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, F
     if let Some(owner) = &new.owner {
         input.assign_to(owner);
     }
-    caller.call::<CreateTask>(&input, out, show::created).await
+    let exit = caller.call::<CreateTask>(&input, out, show::created).await?;
+    if let Some(hint) = hint.filter(|_| !out.is_json()) {
+        out.hint(&hint);
+    }
+    Ok(exit)
 }
 
 /// Returns the given text, or reads standard input for `-`. Trailing whitespace is kept, because a

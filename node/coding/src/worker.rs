@@ -30,6 +30,7 @@ mod offers;
 mod pauses;
 mod progress;
 mod prompt;
+mod purges;
 mod repository_task;
 mod runner;
 mod settings;

@@ -4,7 +4,7 @@
 use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
 use nexus_contract::board::{Outcome, Participant, Risk, Stage, Work};
 use nexus_contract::decisions::{Decision, State};
-use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending};
+use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
 use nexus_contract::meetings::Meeting;
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
@@ -36,6 +36,8 @@ pub enum Subject<'a> {
     Vote(&'a Decision),
     /// A worker that cannot start tasks.
     Worker(&'a PausedWorker),
+    /// A problem of a repository.
+    Repository(&'a RepositoryAlert),
 }
 
 /// Returns the items that wait for `person`, worst first.
@@ -50,6 +52,8 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     let workers = pending.paused_workers.iter().map(|it| (worker_item(it), Subject::Worker(it)));
     let mut all: Vec<_> =
         approvals.chain(requests).chain(drafts).chain(tasks).chain(votes).chain(workers).collect();
+    let alerts = pending.repository_alerts.iter();
+    all.extend(alerts.map(|it| (alert_item(it), Subject::Repository(it))));
     all.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
     all
 }
@@ -66,6 +70,7 @@ pub fn headline(item: &Item) -> String {
         ItemKind::Approval => format!("{from} needs approval"),
         ItemKind::Question => format!("{from} has a question"),
         ItemKind::Escalation if item.is_worker => format!("{from} cannot start tasks"),
+        ItemKind::Escalation if item.is_repository => format!("Repository {from} needs attention"),
         ItemKind::Escalation => "A task needs a person".to_owned(),
         ItemKind::Confirmation => "A task needs approval to start".to_owned(),
         ItemKind::AccessRequest => format!("{from} requests access"),
@@ -98,6 +103,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         link,
         outcome: None,
         is_worker: false,
+        is_repository: false,
     }
 }
 
@@ -196,6 +202,14 @@ fn worker_item(PausedWorker { machine, why }: &PausedWorker) -> Item {
     Item { from: one_line(machine), is_worker: true, ..item(ItemKind::Escalation, key, why) }
 }
 
+/// Returns the item of an alert. Its key ignores the text, which may differ with each retry.
+fn alert_item(alert: &RepositoryAlert) -> Item {
+    let task = alert.task.as_deref().unwrap_or_default();
+    let key = key("repository", &hash(&format!("{} {} {task}", alert.repository, alert.key)));
+    let base = item(ItemKind::Escalation, key, &alert.text);
+    Item { from: one_line(&alert.repository), is_repository: true, ..base }
+}
+
 fn vote_item(decision: &Decision) -> Item {
     let prefix = if decision.state == State::Voting { "vote" } else { "settle" };
     let key = key(prefix, &format!("{}-{}", decision.id, decision.round));
@@ -257,6 +271,18 @@ mod tests {
         );
         assert_eq!(headline(&items[0]), "High risk: A task needs approval to start");
         assert_eq!(items[0].title, "A b");
+    }
+
+    #[test]
+    fn repository_alert_keeps_its_key_when_its_text_changes() {
+        let item = |parts: [&str; 3]| {
+            let [repository, key, text] = parts.map(str::to_owned);
+            alert_item(&RepositoryAlert { repository, key, text, ..RepositoryAlert::default() })
+        };
+        let first = item(["shop", "origin/main", "timeout after 30 s"]);
+        assert_eq!(first.key, item(["shop", "origin/main", "timeout after 31 s"]).key);
+        assert_ne!(first.key, item(["blog", "origin/main", "timeout after 30 s"]).key);
+        assert_eq!(headline(&first), "Repository shop needs attention");
     }
 
     #[test]

@@ -26,6 +26,8 @@ pub fn check_view(check: repos::Check) -> Check {
         timed_out: check.timed_out,
         output: check.output,
         duration_ms: check.millis,
+        flake: check.flake,
+        red_base: check.red_base.map(String::from),
     }
 }
 
@@ -65,7 +67,12 @@ pub fn check_text(check: &Check) -> String {
         None => "was killed".to_owned(),
     };
     let (seconds, tenths) = (check.duration_ms / 1_000, check.duration_ms % 1_000 / 100);
-    format!("{outcome} on commit {} in {seconds}.{tenths} s", short_commit(&check.commit))
+    let remark = match (&check.red_base, &check.flake) {
+        (Some(base), _) => format!("; it also fails without this task, on {}", short_commit(base)),
+        (None, Some(_)) => "; it is flaky: the first run failed".to_owned(),
+        (None, None) => String::new(),
+    };
+    format!("{outcome} on commit {} in {seconds}.{tenths} s{remark}", short_commit(&check.commit))
 }
 
 /// Returns a warning for the reviewer if no node has checked the submitted commit.
@@ -161,6 +168,14 @@ mod tests {
         assert!(
             check_text(&Check { timed_out: true, ..check("1a", None) }).starts_with("timed out")
         );
+    }
+
+    #[test]
+    fn check_text_reports_a_flake_and_a_failing_base() {
+        let flaky = Check { flake: Some(String::new()), ..check("bb", Some(0)) };
+        assert!(check_text(&flaky).ends_with("it is flaky: the first run failed"));
+        let red = Check { red_base: Some("aa".to_owned()), ..check("bb", Some(1)) };
+        assert!(check_text(&red).ends_with("it also fails without this task, on aa"));
     }
 
     #[test]

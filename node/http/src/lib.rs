@@ -32,6 +32,7 @@ pub mod route_table;
 mod search;
 pub mod socket;
 mod spool;
+mod task_undo;
 pub mod tasks;
 pub mod tls;
 mod tokenless;
@@ -208,6 +209,11 @@ fn content_routes() -> Routes<Arc<Shared>> {
         .get(PATH_RETENTION, retention::view, INTERNAL)
         .put(PATH_RETENTION, retention::set, INTERNAL)
         .get(&format!("{PATH_TASKS}/{{id}}/diff"), tasks::diff, "Download the whole diff of a task")
+        .get(
+            &format!("{PATH_TASKS}/{{id}}/resolution"),
+            tasks::resolution,
+            "Download the changes to a task since its approval",
+        )
 }
 
 fn token_routes() -> Routes<Arc<Shared>> {
@@ -235,5 +241,15 @@ fn repo_routes() -> Routes<Arc<Shared>> {
         .post(&format!("{PATH_REPOS}/{{name}}/wait-for-origin"), repos::wait_for_origin, INTERNAL)
         .post(&format!("{PATH_REPOS}/{{name}}/push"), repos::push, INTERNAL)
         .post(&format!("{PATH_REPOS}/{{name}}/clone"), repos::prepare_clone, INTERNAL)
+        .post(
+            &format!("{PATH_TASKS}/{{id}}/revert"),
+            task_undo::revert,
+            "Queue a task that undoes a landed one (`by=person:NAME`)",
+        )
+        .post(
+            &format!("{PATH_TASKS}/{{id}}/purge"),
+            task_undo::purge,
+            "Erase the work of a task that has not landed, on all machines (`by=person:NAME`)",
+        )
         .get(PATH_REPO_PROGRESS, repos::progress, INTERNAL)
 }

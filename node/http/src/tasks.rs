@@ -1,4 +1,4 @@
-//! The route that streams the diff of a task.
+//! The routes that stream the diffs of a task.
 
 use std::sync::Arc;
 
@@ -26,10 +26,28 @@ pub async fn diff(
 ) -> Result<Response, ErrorResponse> {
     let id = path_segment(id, "the task's id")?;
     let diff = diffs::open(&shared.node.context, &shared.node.agents, &id).await?;
+    Ok(stream(id, diff))
+}
+
+/// `GET /api/tasks/{id}/resolution`.
+///
+/// # Errors
+/// If the task is not in review after an approval, or no machine with its commits is reachable.
+#[boxed]
+pub async fn resolution(
+    State(shared): State<Arc<Shared>>,
+    id: Result<Path<String>, PathRejection>,
+) -> Result<Response, ErrorResponse> {
+    let id = path_segment(id, "the task's id")?;
+    let diff = diffs::resolution(&shared.node.context, &shared.node.agents, &id).await?;
+    Ok(stream(id, diff))
+}
+
+fn stream(id: String, diff: diffs::Diff) -> Response {
     let parts = diff.parts.inspect_err(move |error| {
         tracing::warn!(task = %id, %error, "the transfer of a diff broke off");
     });
     let headers =
         [(CONTENT_TYPE, "text/plain; charset=utf-8"), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
-    Ok((headers, Body::from_stream(parts)).into_response())
+    (headers, Body::from_stream(parts)).into_response()
 }

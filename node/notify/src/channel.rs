@@ -108,7 +108,7 @@ impl<'a> Channel<'a> {
                 self.is_sender || *node == self.notifier.context.cluster.node()
             }
             Event::Inbox { conversation } => self.is_sender && conversation == self.person,
-            Event::Task { .. } | Event::Meeting { .. } => self.is_sender,
+            Event::Task { .. } | Event::Meeting { .. } | Event::Repo { .. } => self.is_sender,
             Event::Conversation { .. }
             | Event::Posted { .. }
             | Event::Due
@@ -116,8 +116,7 @@ impl<'a> Channel<'a> {
             | Event::Version
             | Event::Project { .. }
             | Event::Document { .. }
-            | Event::Strategy
-            | Event::Repo { .. } => false,
+            | Event::Strategy => false,
         }
     }
 
@@ -277,6 +276,7 @@ fn own_items(state: &dyn Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault>
             Subject::Approval(_)
             | Subject::AccessRequest(_)
             | Subject::Draft(_)
+            | Subject::Repository(_)
             | Subject::Worker(_) => false,
         };
         if is_own {

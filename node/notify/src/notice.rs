@@ -44,6 +44,7 @@ impl Notice {
     pub(crate) fn of(items: &[Item], style: Style<'_>) -> Self {
         let is_urgent = |item: &Item| matches!(item.kind, ItemKind::Approval | ItemKind::Question);
         let (kind, title) = match items {
+            [item] if item.is_repository => ("escalation", "A repository needs attention"),
             [item] => describe(item.kind),
             _ => ("summary", ""),
         };
@@ -142,6 +143,7 @@ pub(crate) mod tests {
     pub(crate) fn item(key: &str, title: &str) -> Item {
         Item {
             is_worker: false,
+            is_repository: false,
             outcome: None,
             key: key.to_owned(),
             kind: ItemKind::Message,

@@ -4,7 +4,6 @@
 //! history, so that a restore depends on no clone and no origin. An offer's repository is left out:
 //! its results are branches of the owner's clone.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,7 +17,7 @@ use nexus_raft::{Backup, BackupError, ReadError};
 use nexus_rt::{boxed, error_chain};
 
 use crate::error::{RepoError, blocking};
-use crate::replicas::Replicas;
+use crate::replicas::{Replicas, logged_code};
 
 /// The parent of the replicas, relative to the data folder.
 const FOLDER: &str = "repos";
@@ -27,7 +26,7 @@ const FOLDER: &str = "repos";
 struct Recorded {
     repo: Repository,
     head: CommitId,
-    /// The head, and the commits of all tasks except their sessions.
+    /// The commits of all target branches and tasks, without the sessions.
     commits: Vec<CommitId>,
 }
 
@@ -93,13 +92,7 @@ fn recorded(state: &dyn Read) -> Result<Vec<Recorded>, Fault> {
     let mut all = Vec::new();
     for repo in repos::all(state)? {
         let Some(head) = repo.target.as_ref().map(|it| it.head.commit.clone()) else { continue };
-        let mut commits = BTreeSet::from([head.clone()]);
-        for task in repos::tasks_of(state, &repo.id) {
-            let Some(code) = task?.work.and_then(|work| work.code) else { continue };
-            let own = [code.base, code.checkpoint.map(|it| it.files), code.result];
-            let rescued = code.rescued.into_iter().map(|(_, stored)| stored);
-            commits.extend(own.into_iter().flatten().chain(rescued).map(|stored| stored.commit));
-        }
+        let commits = logged_code(state, &repo)?;
         all.push(Recorded { repo, head, commits: Vec::from_iter(commits) });
     }
     Ok(all)

@@ -1,14 +1,20 @@
-//! Runs a repository's setup and check commands, and merges, in workspaces where no agent works.
+//! Runs a repository's setup and check commands, and applies changes, where no agent works.
 //!
 //! The commands come from the settings or from the head, never from the commit under test, though
-//! a task can change the scripts that they run. `commands` resolves them, `baseline` tries them on
-//! the head, `broken_setups` pauses a worker that cannot set up, `pool` bounds the workspaces, and
-//! `workspace` works in one of them.
+//! a task can change the scripts that they run. `commands` resolves them, and `baseline` tries them
+//! on the head. `runner` finds the cause of a failure, with `faults` and its `memory`, and `pauses`
+//! keeps work away from a machine that is the cause. `pool` bounds the workspaces, and `workspace`
+//! works in one of them. `red_bases` resumes tasks once a failing head passes again.
 
 mod baseline;
-mod broken_setups;
 mod commands;
+mod faults;
+mod leftovers;
+mod memory;
+mod pauses;
 mod pool;
+mod red_bases;
+mod runner;
 mod workspace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,40 +22,32 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use broken_setups::BrokenSetup;
 pub use commands::Commands;
 use futures::FutureExt as _;
+use memory::Memory;
 use nexus_agents::repos::{Merged, Workspace};
 use nexus_agents::runs::Fence;
 use nexus_agents::sandbox::{NetworkLog, remove_folder};
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::repos::NOTES_MAX;
 use nexus_domain::repos::{self, Target};
+use nexus_domain::tasks::Commits;
 use nexus_domain::{CommitId, Event, Fault, NodeId, Read, RepoId};
 use nexus_node_core::Context;
-use nexus_node_format::tasks::check_view;
 use nexus_rt::{boxed, lock};
+use pauses::Pause;
 use pool::Pool;
 pub(crate) use pool::Slot;
+use runner::{Mode, Runner};
+use tokio::sync::Notify;
 use workspace::CheckWorkspace;
 
 use crate::containers::Containers;
 use crate::environments::Environments;
 use crate::error::{RepoError, blocking};
-use crate::log::{mergers, repository, target, wait_for_event};
+use crate::log::{mergers, repository, target, target_of, wait_for_event};
 use crate::replicas::Replicas;
 use crate::workspace_folders::WorkspaceFolders;
-
-/// The outcome of merging a commit onto the head and checking the result.
-#[derive(Debug, Clone)]
-pub(crate) enum Trial {
-    /// This commit may become the head.
-    Passed { commit: CommitId, check: Option<Check> },
-    /// These files conflict.
-    Conflict(Vec<String>),
-    /// The check of the merged commit failed.
-    Failed(Check),
-}
 
 /// Runs checks and merges in a bounded pool of reused workspaces.
 #[derive(Debug)]
@@ -61,7 +59,10 @@ pub struct Checks {
     /// The parent of all check workspaces.
     folder: PathBuf,
     pools: Mutex<BTreeMap<RepoId, Arc<Pool>>>,
-    broken_setups: Mutex<BTreeMap<RepoId, BrokenSetup>>,
+    memories: Mutex<BTreeMap<RepoId, Memory>>,
+    pauses: Mutex<BTreeMap<RepoId, Pause>>,
+    /// Wakes [`Self::end_pauses`].
+    paused: Notify,
 }
 
 impl Checks {
@@ -80,7 +81,9 @@ impl Checks {
             environments: Arc::clone(environments),
             folder: folders.checks.clone(),
             pools: Mutex::default(),
-            broken_setups: Mutex::default(),
+            memories: Mutex::default(),
+            pauses: Mutex::default(),
+            paused: Notify::new(),
         })
     }
 
@@ -90,50 +93,152 @@ impl Checks {
     /// # Errors
     /// [`RepoError::Invalid`] if that file is invalid. The text says how to fix it.
     #[boxed]
-    pub async fn commands(&self, repo: &RepoId) -> Result<Commands, RepoError> {
-        match repository(&self.context.cluster, repo)?.target {
-            Some(target) => self.commands_at(repo, &target).await,
-            None => Ok(Commands::default()),
+    pub async fn commands(
+        &self,
+        repo: &RepoId,
+        branch: Option<&str>,
+    ) -> Result<Commands, RepoError> {
+        if repository(&self.context.cluster, repo)?.target.is_none() {
+            return Ok(Commands::default());
         }
+        self.commands_at(repo, &target_of(&self.context.cluster, repo, branch)?).await
     }
 
-    /// Runs setup and then the check on a commit of the replica; `None` if there is no check.
+    /// Checks a task's result, and finds the cause of a failure; `None` if there is no check.
+    /// `commits` are the base and the result, which the replica must have.
     ///
     /// A failed setup is a failed check, and so is a commit that breaks `.nexus.toml`.
     ///
     /// # Errors
     /// If the commands are unknown, or the workspace cannot be prepared.
+    /// [`RepoError::Unavailable`] if this machine has caused the failure.
     #[boxed]
     pub async fn run(
         &self,
         repo: &RepoId,
-        commit: &CommitId,
+        branch: Option<&str>,
+        commits: [&CommitId; 2],
         fence: &Fence,
     ) -> Result<Option<Check>, RepoError> {
-        let Some(target) = repository(&self.context.cluster, repo)?.target else { return Ok(None) };
-        let commands = self.commands_at(repo, &target).await?;
-        let slot = async { self.pool(repo).for_task().await };
-        self.check(repo, [&target.head.commit, commit], &commands, slot, Some(fence)).await
+        if repository(&self.context.cluster, repo)?.target.is_none() {
+            return Ok(None);
+        }
+        let ([base, commit], fence) = (commits, Some(fence));
+        let slot = self.pool(repo).for_task().await;
+        let target = target_of(&self.context.cluster, repo, branch)?;
+        match self.once(repo, &target, &slot, commit, fence).boxed().await? {
+            Some(failed) if !failed.passed() => {
+                self.confirm(repo, &target, &slot, base, failed, fence).boxed().await.map(Some)
+            }
+            passed => Ok(passed),
+        }
     }
 
-    /// Merges two commits of the replica. The merge commit is stored there too.
+    /// Returns whether the setup passes on the head, after it has failed in a task's workspace.
+    /// Replaces damaged caches.
+    ///
+    /// # Errors
+    /// As [`Self::run`].
+    #[boxed]
+    pub async fn setup_passes_on_head(
+        &self,
+        repo: &RepoId,
+        branch: Option<&str>,
+        fence: &Fence,
+    ) -> Result<bool, RepoError> {
+        let slot = self.pool(repo).for_task().await;
+        let target = target_of(&self.context.cluster, repo, branch)?;
+        let mut runner = self.runner(repo, &target, &slot, Some(fence)).await?;
+        runner.commands.check = None;
+        runner.passes_on_head().boxed().await
+    }
+
+    /// Runs the check once, unless the same files have passed it in the same environment.
+    pub(crate) async fn once(
+        &self,
+        repo: &RepoId,
+        target: &Target,
+        slot: &Slot,
+        commit: &CommitId,
+        fence: Option<&Fence>,
+    ) -> Result<Option<Check>, RepoError> {
+        let runner = self.runner(repo, target, slot, fence).await?;
+        let replica = self.replicas.open(repo).await?;
+        let commits = (target.head.commit.clone(), commit.to_owned());
+        let validate = move || commands::validate_file(&replica, &commits.0, &commits.1);
+        let invalid = blocking(&self.context.jobs, validate).await?;
+        if invalid.is_some() || runner.commands.check.is_none() {
+            return Ok(invalid);
+        }
+        runner.run(commit, Mode::Reuse).boxed().await.map(Some)
+    }
+
+    /// Finds the cause of a failure of [`Self::once`]. The result has passed if that was a flake.
+    #[expect(clippy::too_many_arguments, reason = "those of `once`, and the failure")]
+    pub(crate) async fn confirm(
+        &self,
+        repo: &RepoId,
+        target: &Target,
+        slot: &Slot,
+        base: &CommitId,
+        failed: Check,
+        fence: Option<&Fence>,
+    ) -> Result<Check, RepoError> {
+        let runner = self.runner(repo, target, slot, fence).await?;
+        if failed.command == commands::BUILT_IN_CHECK || runner.commands.check.is_none() {
+            return Ok(failed);
+        }
+        runner.confirm(base, &failed).boxed().await
+    }
+
+    /// Runs the clone's `pre-push` hook for a push to a branch of origin that is at `old`, and
+    /// returns its failure.
+    #[expect(clippy::too_many_arguments, reason = "those of `once`, and the branch")]
+    pub(crate) async fn pre_push(
+        &self,
+        repo: &RepoId,
+        target: &Target,
+        slot: &Slot,
+        remote_branch: &str,
+        old: Option<&CommitId>,
+        commit: &CommitId,
+        fence: Option<&Fence>,
+    ) -> Result<Option<Check>, RepoError> {
+        let runner = self.runner(repo, target, slot, fence).await?;
+        runner.pre_push((remote_branch, old), commit).boxed().await
+    }
+
+    /// Applies a change to a commit of the replica. The new commit is stored there too.
     ///
     /// # Errors
     /// If git fails. A conflict is not an error.
     #[boxed]
-    pub async fn merge(
+    pub async fn stack(
         &self,
         repo: &RepoId,
         onto: &CommitId,
-        commit: &CommitId,
-        message: &str,
+        change: &Commits,
     ) -> Result<Merged, RepoError> {
-        let slot = self.pool(repo).for_task().await;
-        self.workspace(repo, slot).await?.merge(onto, commit, message).await
+        self.apply(repo, None, onto, change, None).await
     }
 
-    /// Waits for the queue's workspace. The caller keeps it until it has moved the head, so that
-    /// the merges of this machine do not invalidate each other's checks.
+    /// Like [`Self::stack`], in this slot or else in a task's, and with this message.
+    pub(crate) async fn apply(
+        &self,
+        repo: &RepoId,
+        slot: Option<&Slot>,
+        onto: &CommitId,
+        change: &Commits,
+        message: Option<&str>,
+    ) -> Result<Merged, RepoError> {
+        let slot = match slot {
+            Some(slot) => slot.clone(),
+            None => self.pool(repo).for_task().await,
+        };
+        self.workspace(repo, slot).await?.apply(onto, change, message).boxed().await
+    }
+
+    /// Waits for the queue's workspace. All target branches share it.
     pub(crate) async fn queue_slot(&self, repo: &RepoId) -> Slot {
         self.pool(repo).for_queue().await
     }
@@ -155,30 +260,6 @@ impl Checks {
         Ok(commands)
     }
 
-    /// Fast-forwards `head` to `commit` or merges the two, and checks the result. Moves no ref.
-    pub(crate) async fn try_merge(
-        &self,
-        repo: &RepoId,
-        slot: &Slot,
-        [head, commit]: [&CommitId; 2],
-        message: &str,
-        (commands, fence): (&Commands, Option<&Fence>),
-    ) -> Result<Trial, RepoError> {
-        let commit = if self.is_ancestor(repo, head, commit).await? {
-            commit.to_owned()
-        } else {
-            match self.workspace(repo, slot.clone()).await?.merge(head, commit, message).await? {
-                Merged::Commit(merged) => merged,
-                Merged::Conflict(files) => return Ok(Trial::Conflict(files)),
-            }
-        };
-        let slot = std::future::ready(slot.clone());
-        Ok(match self.check(repo, [head, &commit], commands, slot, fence).await? {
-            Some(check) if !check.passed() => Trial::Failed(check),
-            check => Trial::Passed { commit, check },
-        })
-    }
-
     /// Returns whether a commit of the replica is `of` or one of its ancestors.
     pub(crate) async fn is_ancestor(
         &self,
@@ -191,39 +272,20 @@ impl Checks {
         blocking(&self.context.jobs, move || replica.is_ancestor(&ancestor, &of)).await
     }
 
-    /// Checks a commit. Waits for `slot` only if there is a command to run.
-    async fn check(
-        &self,
-        repo: &RepoId,
-        [head, commit]: [&CommitId; 2],
-        commands: &Commands,
-        slot: impl Future<Output = Slot>,
-        fence: Option<&Fence>,
-    ) -> Result<Option<Check>, RepoError> {
-        let replica = self.replicas.open(repo).await?;
-        let commits = (head.to_owned(), commit.to_owned());
-        let validate = move || commands::validate_file(&replica, &commits.0, &commits.1);
-        if let Some(failed) = blocking(&self.context.jobs, validate).await? {
-            return Ok(Some(failed));
-        }
-        let Some(check) = &commands.check else { return Ok(None) };
-        let workspace = self.workspace(repo, slot.await).await?;
-        let run = |commit| {
-            let (workspace, setup) = (workspace.clone(), commands.setup.as_deref());
-            async move {
-                let executor = self.executor(repo, None, true).await?;
-                let workspace = workspace.with_executor(executor);
-                let ran = workspace.check(commit, setup, check, commands.timeout, fence).await?;
-                self.explain(repo, &workspace, ran)
-            }
-            .boxed()
-        };
-        let ran = run(commit).await?;
-        let check_head = async { Ok(run(head).await?.passed()) };
-        if !ran.passed() && self.repair(repo, &check_view(ran.clone()), check_head).boxed().await? {
-            return run(commit).await.map(Some);
-        }
-        Ok(Some(ran))
+    async fn runner<'a>(
+        &'a self,
+        repo: &'a RepoId,
+        target: &'a Target,
+        slot: &Slot,
+        fence: Option<&'a Fence>,
+    ) -> Result<Runner<'a>, RepoError> {
+        let commands = self.commands_at(repo, target).boxed().await?;
+        let workspace = self.workspace(repo, slot.clone()).await?;
+        Ok(Runner { checks: self, repo, target, commands, workspace, fence })
+    }
+
+    fn memory<T>(&self, repo: &RepoId, access: impl FnOnce(&mut Memory) -> T) -> T {
+        access(lock(&self.memories).entry(repo.to_owned()).or_default())
     }
 
     /// Names refused hosts in a failed check, or returns an error if the network has caused it.
@@ -292,7 +354,7 @@ impl Checks {
         }
         let head = target(&self.context.cluster, repo)?.head;
         self.replicas.fetch_stored(repo, &head).await?;
-        self.workspace(repo, slot).await?.reset(&head.commit).await.map(drop)
+        self.workspace(repo, slot).await?.reset(&head.commit).await
     }
 
     async fn delete_all_but(&self, kept: &BTreeSet<RepoId>) {
@@ -301,6 +363,7 @@ impl Checks {
             entries.flat_map(|it| it.file_name().into_string()).map(RepoId).collect();
         unused.retain(|repo| !kept.contains(repo));
         for repo in unused {
+            self.forget_results(&repo);
             let (slots, folder) = (self.pool(&repo).all().await, self.folder.join(repo.as_str()));
             let caches =
                 ["caches", "caches.old"].map(|it| self.environments.folder(&repo).join(it));

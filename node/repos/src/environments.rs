@@ -209,6 +209,7 @@ impl Environments {
         let cluster = &self.context.cluster;
         let row = repository(cluster, repo)?;
         let clone = row.holder(cluster.node()).map(|holder| Path::new(&holder.folder));
+        let clone = clone.filter(|folder| !folder.as_os_str().is_empty());
         let given = self.read(repo)?.path.unwrap_or_default();
         Ok(rules::search_path([given.into(), nexus_node_config::search_path()], clone))
     }

@@ -6,7 +6,8 @@
 //! [`Repos`] only wires the components together. Start with [`Replicas`], which moves objects
 //! between machines and makes the replicas follow the log.
 //!
-//! Layers: repos → backups, queue, registry → origins → reviews → checks → environments →
+//! Layers: repos → backups, queue, registry → `pull_requests` → forges, origins →
+//! reviews → checks → environments →
 //! containers → jobs, lease, replicas → log → error, text, fixture, `workspace_folders`.
 
 pub mod backups;
@@ -16,10 +17,12 @@ mod environments;
 mod error;
 #[cfg(test)]
 mod fixture;
+mod forges;
 mod jobs;
 mod lease;
 mod log;
 mod origins;
+mod pull_requests;
 mod queue;
 mod registry;
 mod replicas;
@@ -32,11 +35,13 @@ pub use checks::{Checks, Commands, refused_hosts_note};
 pub use containers::{ContainerPlan, Containers};
 pub use environments::Environments;
 pub use error::{RepoError, blocking};
+pub use forges::Issue;
 pub use lease::hold_lease;
-pub use log::{on_this_machine, propose, repository, wait_for_event};
+pub use log::{lands_changes, on_this_machine, propose, repository, target_of, wait_for_event};
 pub use origins::Origins;
+pub use pull_requests::PullRequests;
 pub use queue::MergeQueue;
 pub use registry::{AgentCheck, Registry};
-pub use replicas::Replicas;
+pub use replicas::{Replicas, with_withheld_note};
 pub use repos::Repos;
 pub use workspace_folders::WorkspaceFolders;

@@ -2,7 +2,9 @@
 
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::repos::{self, Repository, Target};
-use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read, RepoId};
+use nexus_domain::{
+    Actor, Command, Event, Fault, NodeId, Read, RepoId, TaskId, VERSION_CHANGES, system,
+};
 use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, Hint, Request, View};
 use nexus_rt::boxed;
@@ -18,18 +20,63 @@ use crate::error::RepoError;
 /// no quorum or the outcome is unknown.
 #[boxed]
 pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), RepoError> {
-    let step = if let RepoCommand::Report { task, report, .. } = &command {
-        step_of(report).zip(Some(*task))
+    let mut command = command;
+    let step = if let RepoCommand::Report { task, report, .. } = &mut command {
+        if !lands_changes(cluster) {
+            strip_new_fields(report);
+        }
+        step_of(report).map(|step| (step, subjects(*task, report)))
     } else {
         None
     };
     let command = Command::Repo(command.truncated());
     let request = Request { actor: Actor::Node, id: None, command };
     cluster.propose(request).await?;
-    if let Some((step, task)) = step {
-        tracing::info!(task = task.0, "{step}");
+    if let Some((step, tasks)) = step {
+        for task in tasks {
+            tracing::info!(task = task.0, "{step}");
+        }
     }
     Ok(())
+}
+
+/// Returns the tasks that a report is about. A queue sends all of its reports to its first task.
+fn subjects(recipient: TaskId, report: &Report) -> Vec<TaskId> {
+    if let Report::Passed(batch) = report {
+        return batch.candidates.iter().map(|candidate| candidate.task).collect();
+    }
+    vec![if let Report::Decided { task, .. } = report { *task } else { recipient }]
+}
+
+/// Returns whether all machines can land tasks as changes, which needs state version 15.
+pub fn lands_changes(cluster: &Cluster) -> bool {
+    let version = cluster.read_local(|view| system::state_version(view));
+    version.is_ok_and(|version| version >= VERSION_CHANGES)
+}
+
+/// Removes the fields of state version 15 from a report that older machines know.
+fn strip_new_fields(report: &mut Report) {
+    let check = match report {
+        Report::Submitted(submission) => {
+            submission.change = None;
+            submission.check.as_mut()
+        }
+        Report::Landed { check, .. } | Report::Checked { check } => check.as_mut(),
+        Report::MergeCheckFailed { check, .. } => Some(check),
+        Report::Prepared { .. }
+        | Report::Checkpoint(_)
+        | Report::NotCommitted { .. }
+        | Report::Blocked { .. }
+        | Report::Interrupted { .. }
+        | Report::NeedsPerson { .. }
+        | Report::Conflict { .. }
+        | Report::FollowedUp { .. }
+        | Report::Passed(_)
+        | Report::Decided { .. } => None,
+    };
+    if let Some(check) = check {
+        (check.flake, check.red_base) = (None, None);
+    }
 }
 
 /// Names a report for the diagnostic log, without its text, which may quote a person or an agent.
@@ -47,6 +94,8 @@ fn step_of(report: &Report) -> Option<&'static str> {
         Report::MergeCheckFailed { .. } => "check of the merge failed",
         Report::Checked { .. } => "result checked",
         Report::FollowedUp { .. } => "work resumed in the workspace",
+        Report::Passed(_) => "batch passed",
+        Report::Decided { .. } => "merge ended",
     })
 }
 
@@ -85,17 +134,37 @@ pub async fn wait_for_event(hints: &mut Receiver<Hint>, is_relevant: impl Fn(&Ev
 
 /// Returns a repository's target branch from the local state.
 pub(crate) fn target(cluster: &Cluster, repo: &RepoId) -> Result<Target, RepoError> {
-    let Repository { name, target, .. } = repository(cluster, repo)?;
-    target.ok_or_else(|| {
-        RepoError::Invalid(format!("{name} has no target branch: add it with `nexus repo add`"))
+    target_of(cluster, repo, None)
+}
+
+/// Returns a target branch from the local state; for `None`, the repository's own.
+///
+/// # Errors
+/// [`RepoError::Invalid`] if the branch is no target. It becomes one when it is first followed.
+pub fn target_of(
+    cluster: &Cluster,
+    repo: &RepoId,
+    branch: Option<&str>,
+) -> Result<Target, RepoError> {
+    let found = repository(cluster, repo)?;
+    let name = &found.name;
+    found.target_for(branch).ok_or_else(|| {
+        RepoError::Invalid(match branch {
+            Some(branch) => format!(
+                "{name} has no branch {branch}: push it to origin, or add the task again with \
+                 another --branch"
+            ),
+            None => format!("{name} has no target branch: add it with `nexus repo add`"),
+        })
     })
 }
 
-/// Waits until a repository's head or settings differ from `before`.
+/// Waits until the head or the settings of a target branch differ from `before`.
 pub(crate) async fn wait_for_new_target(cluster: &Cluster, repo: &RepoId, before: Option<&Target>) {
     let mut hints = cluster.background_hints();
+    let branch = before.map(|it| it.branch.as_str());
     let before = before.map(|it| (it.head.commit.clone(), it.settings.clone()));
-    while target(cluster, repo).ok().map(|it| (it.head.commit, it.settings)) == before {
+    while target_of(cluster, repo, branch).ok().map(|it| (it.head.commit, it.settings)) == before {
         wait_for_event(&mut hints, |event| matches!(event, Event::Repo { .. })).await;
     }
 }

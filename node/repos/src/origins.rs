@@ -1,42 +1,53 @@
-//! Keeps the cluster's branch in step with origin, the remote of the owner's clone.
+//! Makes the cluster's branches follow origin, the remote of the owner's clone.
 //!
-//! The head only ever moves forward: it fast-forwards to origin's tip, or merges it and passes the
-//! check. Anything else is recorded as the repository's problem, and changes nothing. `fetches`
-//! reads origin, `relation` compares it with the head, and `upkeep` pushes to it.
+//! With `--land push` and `pr`, a head is a copy of origin's branch, through rewrites too.
+//! Otherwise it is that branch plus the cluster's own changes. A commit that origin once had is
+//! never the cluster's own, so nexus does not publish it again.
+//!
+//! `fetches` reads origin, `relation` compares it with the head, and `advance` moves the head, with
+//! a `replay` of own changes. `problems` records what is stuck, and `upkeep` polls. `abandoned`
+//! ends the pushes of cancelled tasks.
 
+mod abandoned;
+mod advance;
 mod fetches;
+mod problems;
 mod relation;
+mod replay;
 mod upkeep;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use abandoned::{Abandoned, PUSH_MILLIS_MAX};
+pub(crate) use advance::dropped_heads;
+use advance::{Advance, Followed};
 use fetches::{Fetched, Fetches};
-use nexus_domain::command::repos::{LandMode, RepoCommand};
+use nexus_agents::repos::PushOutcome;
+use nexus_domain::command::landing::Follow;
+use nexus_domain::command::repos::{LandMode, RepoCommand, Stored};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::Target;
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
-use nexus_node_format::tasks::short_commit;
 use nexus_rt::{boxed, lock};
-use relation::Relation;
+use replay::FailedReplay;
+use tokio::time::Instant;
 pub(crate) use upkeep::is_push_due;
 
-use crate::checks::{Checks, Commands, Trial};
+use crate::checks::Checks;
 use crate::error::{RepoError, blocking};
-use crate::log::{mergers, propose, repository, target};
+use crate::log::{lands_changes, propose, repository, target_of};
 use crate::replicas::Replicas;
-use crate::text::{clipped, git_command};
+use crate::text::clipped;
 
-/// The time for which a new workspace waits for origin.
+/// The time for which an agent's turn waits for origin.
 const WORKSPACE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time for which a merge waits for origin. Commits that it misses are merged before the push.
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The maximum number of attempts while other machines keep moving the head.
-const ATTEMPTS_MAX: u32 = 3;
-/// The maximum number of conflicting files that a problem names.
-const FILES_SHOWN_MAX: usize = 5;
+/// The time for which everything else waits for origin. It exceeds the timeout of `git fetch`.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(150);
+/// The maximum number of attempts while the head or origin keeps moving.
+const ATTEMPTS_MAX: u32 = 4;
 
 /// Follows the origins of repositories, and pushes to them.
 #[derive(Debug)]
@@ -44,25 +55,20 @@ pub struct Origins {
     context: Context,
     replicas: Arc<Replicas>,
     checks: Arc<Checks>,
-    origins: Mutex<BTreeMap<RepoId, Arc<Origin>>>,
+    branches: Mutex<BTreeMap<(RepoId, String), Arc<Branch>>>,
 }
 
-/// This machine's knowledge of one repository's origin.
+/// This machine's knowledge of one branch of an origin.
 #[derive(Debug, Default)]
-struct Origin {
+struct Branch {
     fetches: Fetches,
-    /// The last merge that failed. Locked while the head is being moved.
-    failed_merge: tokio::sync::Mutex<Option<FailedMerge>>,
+    abandoned: Mutex<Abandoned>,
+    /// The last replay that failed. Locked while the head is being moved.
+    failed_replay: tokio::sync::Mutex<Option<FailedReplay>>,
+    /// The start of the first failed attempt since the last success.
+    failing_since: Mutex<Option<Instant>>,
     /// The last problem that this machine recorded.
     recorded: Mutex<Option<String>>,
-}
-
-/// A merge of origin that is not repeated until one of its inputs changes.
-#[derive(Debug)]
-struct FailedMerge {
-    /// The head, origin's tip and the commands.
-    inputs: (CommitId, CommitId, Commands),
-    problem: String,
 }
 
 impl Origins {
@@ -75,200 +81,283 @@ impl Origins {
             context: context.clone(),
             replicas: Arc::clone(replicas),
             checks: Arc::clone(checks),
-            origins: Mutex::default(),
+            branches: Mutex::default(),
         })
     }
 
-    /// Brings origin's new commits into the head. If the head may lack some, returns a note that
-    /// says why. Does nothing without a target branch or an origin.
+    /// Brings a branch up to date with origin, and makes it a target if it is none. If the head may
+    /// lack commits, returns a note that says why. Does nothing in a repository that is not added.
     #[boxed]
-    pub async fn follow(&self, repo: &RepoId) -> Option<String> {
+    pub async fn follow(&self, repo: &RepoId, branch: Option<&str>) -> Option<String> {
         if repository(&self.context.cluster, repo).is_ok_and(|repo| repo.target.is_none()) {
             return None;
         }
-        let note = match Box::pin(self.try_follow(repo, WORKSPACE_TIMEOUT)).await {
+        let attempt = async {
+            let target = self.ensure_target(repo, branch).await?;
+            self.try_follow(repo, &target.branch, WORKSPACE_TIMEOUT).await
+        };
+        let note = match attempt.await {
             Ok(problem) => problem?,
             Err(error) => format!("origin's latest commits may be missing: {error}"),
         };
         Some(clipped(&note, NOTE_CHARS_MAX))
     }
 
-    /// Like [`Self::follow`], but hardly waits for a slow origin.
-    pub(crate) async fn follow_briefly(&self, repo: &RepoId) {
-        if let Err(error) = self.try_follow(repo, QUEUE_TIMEOUT).await {
-            tracing::debug!(%repo, %error, "merging without origin's latest commits");
+    /// Returns a target for a landing, with its head in the replica. With `--land push` and `pr`,
+    /// it first makes that head origin's tip, or fails.
+    ///
+    /// The caller must not hold the queue's slot.
+    #[boxed]
+    pub(crate) async fn sync(
+        &self,
+        repo: &RepoId,
+        branch: Option<&str>,
+    ) -> Result<Target, RepoError> {
+        let before = self.ensure_target(repo, branch).await?;
+        if origin_decides(before.settings.land) {
+            self.follow_strictly(repo, &before.branch).await?;
+        }
+        let now = self.target(repo, &before.branch)?;
+        if now.settings.land != before.settings.land {
+            return Err(moved(&now.branch));
+        }
+        self.replicas.fetch_stored(repo, &now.head).await?;
+        Ok(now)
+    }
+
+    /// Fetches any branch of origin into the replica; `None` without an origin or such a branch.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] if the fetch fails.
+    #[boxed]
+    pub async fn fetch_branch(
+        &self,
+        repo: &RepoId,
+        name: &str,
+    ) -> Result<Option<CommitId>, RepoError> {
+        Ok(self.fetch(repo, name, FETCH_TIMEOUT).await?.tip)
+    }
+
+    /// Pushes a descendant of `expected` to a branch of origin that is still at that commit, or for
+    /// `None`, does not exist. After an error, the outcome is unknown.
+    #[boxed]
+    pub(crate) async fn push(
+        &self,
+        repo: &RepoId,
+        name: &str,
+        commit: &CommitId,
+        expected: Option<&CommitId>,
+    ) -> Result<PushOutcome, RepoError> {
+        self.push_since(self.context.clock.boot_millis(), repo, name, commit, expected).await
+    }
+
+    /// Like [`Self::push`], with a timeout that has begun at an earlier boot time.
+    #[boxed]
+    pub(crate) async fn push_since(
+        &self,
+        began: u64,
+        repo: &RepoId,
+        name: &str,
+        commit: &CommitId,
+        expected: Option<&CommitId>,
+    ) -> Result<PushOutcome, RepoError> {
+        let (clock, end) = (Arc::clone(&self.context.clock), began.saturating_add(PUSH_MILLIS_MAX));
+        let left = move || Duration::from_millis(end.saturating_sub(clock.boot_millis()));
+        let replica = self.replicas.open(repo).await?;
+        let owner = self.replicas.owner_clone(repo).await?;
+        let (name, commit, expected) = (name.to_owned(), commit.clone(), expected.cloned());
+        let push = move || owner.push_origin(&replica, &commit, &name, expected.as_ref(), left);
+        blocking(&self.context.jobs, push).await.map_err(|error| unavailable(&error))
+    }
+
+    /// Records the outcome of a pending push, unless another machine has done so.
+    #[boxed]
+    pub(crate) async fn settle(
+        &self,
+        repo: &RepoId,
+        target: &Target,
+        tip: &Stored,
+        is_accepted: bool,
+    ) -> Result<(), RepoError> {
+        let mut attempts = 1;
+        loop {
+            let now = self.target(repo, &target.branch)?;
+            let pending = now.pushes.iter().flatten().find(|it| it.tip.commit == tip.commit);
+            let Some(batch) = pending else { return Ok(()) };
+            let mut follow = staying(repo, &now);
+            let outcomes = if is_accepted { &mut follow.accepted } else { &mut follow.lost };
+            outcomes.push(tip.commit.clone());
+            if is_accepted && batch.onto == now.head.commit {
+                (follow.to, follow.origin_tip) = (tip.clone(), Some(tip.commit.clone()));
+            }
+            match self.record_move(follow).await {
+                Err(RepoError::Conflict(_)) if attempts < ATTEMPTS_MAX => attempts += 1,
+                result => return result,
+            }
+        }
+    }
+
+    /// Returns a target. A new one starts at origin's branch, or if origin does not decide, at the
+    /// clone's.
+    #[boxed]
+    pub(crate) async fn ensure_target(
+        &self,
+        repo: &RepoId,
+        branch: Option<&str>,
+    ) -> Result<Target, RepoError> {
+        let cluster = &self.context.cluster;
+        let (name, missing) = match (branch, target_of(cluster, repo, branch)) {
+            (Some(name), Err(missing)) if lands_changes(cluster) => (name, missing),
+            (_, found) => return found,
+        };
+        let origin_tip = self.fetch_branch(repo, name).await?;
+        let mut start = origin_tip.clone();
+        if start.is_none() && !origin_decides(target_of(cluster, repo, None)?.settings.land) {
+            let replica = self.replicas.open(repo).await?;
+            let (owner, name) = (self.replicas.owner_clone(repo).await?, name.to_owned());
+            let import = move || {
+                let Some(tip) = owner.tip(&name)? else { return Ok(None) };
+                replica.import(owner.root(), &tip).map(|()| Some(tip))
+            };
+            start = blocking(&self.context.jobs, import).await?;
+        }
+        let start = start.ok_or(missing)?;
+        let follow = Follow {
+            to: self.replicas.publish(repo, &start, None).await?,
+            repo: repo.clone(),
+            branch: name.to_owned(),
+            origin_tip,
+            ..Follow::default()
+        };
+        let created = self.record_move(follow).await;
+        // Another machine may have been faster.
+        self.target(repo, name).map_err(|missing| created.err().unwrap_or(missing))
+    }
+
+    /// Moves a head by compare-and-set. Below state version 15, it uses the older commands.
+    #[boxed]
+    pub(crate) async fn record_move(&self, follow: Follow) -> Result<(), RepoError> {
+        let cluster = &self.context.cluster;
+        if lands_changes(cluster) {
+            return propose(cluster, RepoCommand::Follow(Box::new(follow))).await;
+        }
+        let Follow { repo, from: Some(from), to, origin_tip, rescue: None, .. } = follow else {
+            let why = "this would drop commits, and older machines cannot keep them under a \
+                       branch: upgrade nexus on all machines";
+            return Err(RepoError::Invalid(why.to_owned()));
+        };
+        propose(cluster, RepoCommand::MoveHead { repo: repo.clone(), from, to }).await?;
+        if origin_tip.is_none() {
+            return Ok(());
+        }
+        let problem = target_of(cluster, &repo, None)?.problem;
+        propose(cluster, RepoCommand::SetOrigin { repo, tip: origin_tip, problem }).await
+    }
+
+    /// Follows even a slow origin, or fails. A failure that lasts becomes the target's problem.
+    async fn follow_strictly(&self, repo: &RepoId, name: &str) -> Result<(), RepoError> {
+        let began = Instant::now();
+        match self.try_follow(repo, name, FETCH_TIMEOUT).await {
+            Ok(problem) => problem.map_or(Ok(()), |problem| Err(RepoError::Unavailable(problem))),
+            Err(error) => {
+                Box::pin(self.record_failure(repo, name, began, &error)).await.ok();
+                Err(error)
+            }
         }
     }
 
     /// Follows origin, and returns the problem that prevents it, if any.
+    #[boxed]
     async fn try_follow(
         &self,
         repo: &RepoId,
+        name: &str,
         timeout: Duration,
     ) -> Result<Option<String>, RepoError> {
-        let origin = self.origin(repo);
-        let Fetched { recorded_tip, tip } = self.fetch(repo, &origin, timeout).await?;
-        let Some(tip) = tip else { return self.forget_problem(repo, &origin).await.map(|()| None) };
-        let mut failed_merge = origin.failed_merge.lock().await;
-        let mut attempts = 1;
-        let problem = loop {
-            let advance = self.advance(repo, &tip, recorded_tip.as_ref(), &mut failed_merge);
-            match Box::pin(advance).await {
-                Err(RepoError::Conflict(_)) if attempts < ATTEMPTS_MAX => attempts += 1,
-                result => break result?,
-            }
-        };
-        let now = target(&self.context.cluster, repo)?;
-        if now.origin_tip != recorded_tip && now.origin_tip.as_ref() != Some(&tip) {
-            // Another machine has seen origin since this fetch began.
-            return Ok(problem);
+        let (branch, mut attempts) = (self.branch(repo, name), 1);
+        loop {
+            let fetched = self.fetch(repo, name, timeout).await?;
+            let mut failed_replay = branch.failed_replay.lock().await;
+            let target = self.target(repo, name)?;
+            let advance = Advance { origins: self, repo, target: &target, fetched: &fetched };
+            let followed = match Box::pin(advance.run(&mut failed_replay)).await {
+                Err(RepoError::Conflict(_)) if attempts < ATTEMPTS_MAX => {
+                    attempts += 1;
+                    continue;
+                }
+                result => result?,
+            };
+            *lock(&branch.failing_since) = None;
+            self.record_outcome(repo, name, &followed).await?;
+            return Ok(match followed {
+                Followed::Done | Followed::NoOrigin => None,
+                Followed::Stuck(problem) | Followed::NoBranch(problem) => Some(problem),
+            });
         }
-        if problem.is_some() {
-            self.record(repo, None, problem.clone()).await?;
-        } else {
-            // While a push is due, only that push can show that a problem is over.
-            let is_push_due = now.settings.land == LandMode::Push && now.head.commit != tip;
-            self.record(repo, Some(tip), now.problem.filter(|_| is_push_due)).await?;
-        }
-        Ok(problem)
     }
 
-    /// Fetches origin's branch into the replica.
+    /// Fetches a branch of origin into the replica.
     async fn fetch(
         &self,
         repo: &RepoId,
-        origin: &Origin,
+        name: &str,
         timeout: Duration,
     ) -> Result<Fetched, RepoError> {
         let replica = self.replicas.open(repo).await?.until(self.context.jobs.token());
-        let owner = self.replicas.owner_clone(repo).await?;
-        let (cluster, repo) = (self.context.cluster.clone(), repo.to_owned());
+        let (owner, branch) = (self.replicas.owner_clone(repo).await?, self.branch(repo, name));
+        let (cluster, repo, name) = (self.context.cluster.clone(), repo.clone(), name.to_owned());
+        let began = self.context.clock.boot_millis();
         let fetch = move || {
-            let Target { branch, origin_tip, .. } = target(&cluster, &repo)?;
-            Ok(Fetched { recorded_tip: origin_tip, tip: owner.fetch_origin(&replica, &branch)? })
-        };
-        origin.fetches.fetch(&self.context.jobs, timeout, fetch).await
-    }
-
-    /// Makes the head contain origin's tip, or returns the problem that prevents it.
-    async fn advance(
-        &self,
-        repo: &RepoId,
-        tip: &CommitId,
-        recorded_tip: Option<&CommitId>,
-        failed_merge: &mut Option<FailedMerge>,
-    ) -> Result<Option<String>, RepoError> {
-        let Target { branch, head, .. } = target(&self.context.cluster, repo)?;
-        if head.commit == *tip {
-            return Ok(None);
-        }
-        self.replicas.fetch_stored(repo, &head).await?;
-        let replica = self.replicas.open(repo).await?;
-        let (ours, theirs) = (head.commit.clone(), tip.to_owned());
-        let recorded_tip = recorded_tip.cloned();
-        let compare = move || Relation::of(&replica, &ours, &theirs, recorded_tip.as_ref());
-        match blocking(&self.context.jobs, compare).await? {
-            Relation::Contained => Ok(None),
-            Relation::Ahead => self.move_head(repo, head.commit, tip).await.map(|()| None),
-            Relation::Diverged => self.merge(repo, tip, failed_merge).await,
-            Relation::Rewritten => Ok(Some(format!(
-                "the history of origin/{branch} was rewritten (it is at {}), and nexus never \
-                 forces a branch. To keep both histories, run {}, merge origin/{branch}, and push \
-                 to nexus and to origin. To keep only origin's, run `nexus repo remove` on every \
-                 machine, and add the repository again",
-                short_commit(tip),
-                git_command("pull", &branch)
-            ))),
-        }
-    }
-
-    async fn merge(
-        &self,
-        repo: &RepoId,
-        tip: &CommitId,
-        failed_merge: &mut Option<FailedMerge>,
-    ) -> Result<Option<String>, RepoError> {
-        let slot = self.checks.queue_slot(repo).await;
-        let target = target(&self.context.cluster, repo)?;
-        let commands = self.checks.commands_at(repo, &target).await?;
-        let (branch, head) = (&target.branch, &target.head.commit);
-        let inputs = (head.to_owned(), tip.to_owned(), commands);
-        if let Some(failed) = failed_merge.as_ref().filter(|failed| failed.inputs == inputs) {
-            return Ok(Some(failed.problem.clone()));
-        }
-        if self.checks.is_ancestor(repo, tip, head).await? {
-            return Ok(None);
-        }
-        let message = format!("Merge origin/{branch} into {branch}");
-        let trial =
-            self.checks.try_merge(repo, &slot, [head, tip], &message, (&inputs.2, None)).await?;
-        let cause = match trial {
-            Trial::Passed { commit, .. } => {
-                return self.move_head(repo, head.to_owned(), &commit).await.map(|()| None);
+            if !owner.has_origin()? {
+                return Ok(Fetched::default());
             }
-            Trial::Conflict(files) => {
-                let shown = files.get(..FILES_SHOWN_MAX).unwrap_or(&files).join(", ");
-                let more = if files.len() > FILES_SHOWN_MAX { " and more" } else { "" };
-                format!("it conflicts with the cluster's branch in {shown}{more}")
-            }
-            Trial::Failed(check) => format!("`{}` fails on the result", check.command),
+            // If these were read after the fetch, a newer commit would look like a dropped one.
+            let before = target_of(&cluster, &repo, Some(&name)).ok().map(Box::new);
+            let mut seen = owner.seen_on_origin(&name)?;
+            seen.extend(before.as_ref().and_then(|target| target.origin_tip.clone()));
+            Ok(Fetched {
+                has_origin: true,
+                began,
+                before,
+                seen,
+                tip: owner.fetch_origin(&replica, &name)?,
+            })
         };
-        let problem = format!(
-            "cannot merge origin/{branch} (at {}), because {cause}: in a clone, run {}, merge \
-             origin/{branch}, fix the result, and run {}",
-            short_commit(tip),
-            git_command("pull", branch),
-            git_command("push", branch)
-        );
-        *failed_merge = Some(FailedMerge { inputs, problem: problem.clone() });
-        Ok(Some(problem))
+        let fetched = branch.fetches.fetch(&self.context.jobs, timeout, fetch).await;
+        fetched.map_err(|error| unavailable(&error))
     }
 
-    async fn move_head(
-        &self,
-        repo: &RepoId,
-        from: CommitId,
-        commit: &CommitId,
-    ) -> Result<(), RepoError> {
-        let to = self.replicas.publish(repo, commit, None).await?;
-        propose(&self.context.cluster, RepoCommand::MoveHead { repo: repo.clone(), from, to }).await
+    fn target(&self, repo: &RepoId, name: &str) -> Result<Target, RepoError> {
+        target_of(&self.context.cluster, repo, Some(name))
     }
 
-    /// Clears the problem of an origin that is gone. Another machine's clone may still have that
-    /// origin, so the problem must be this machine's own.
-    async fn forget_problem(&self, repo: &RepoId, origin: &Origin) -> Result<(), RepoError> {
-        let cluster = &self.context.cluster;
-        let now = target(cluster, repo)?;
-        if now.problem.is_none() || now.settings.land == LandMode::Push {
-            return Ok(());
-        }
-        let is_own = *lock(&origin.recorded) == now.problem;
-        if is_own || cluster.read_local(|view| mergers(view, repo))? == [cluster.node()] {
-            self.record(repo, None, None).await?;
-        }
-        Ok(())
+    fn branch(&self, repo: &RepoId, name: &str) -> Arc<Branch> {
+        Arc::clone(lock(&self.branches).entry((repo.clone(), name.to_owned())).or_default())
     }
+}
 
-    /// Writes origin's state to the log, unless the log already has it.
-    async fn record(
-        &self,
-        repo: &RepoId,
-        tip: Option<CommitId>,
-        problem: Option<String>,
-    ) -> Result<(), RepoError> {
-        let now = target(&self.context.cluster, repo)?;
-        let problem = problem.map(|problem| clipped(&problem, NOTE_CHARS_MAX));
-        let tip = tip.filter(|tip| now.origin_tip.as_ref() != Some(tip));
-        if now.problem != problem {
-            lock(&self.origin(repo).recorded).clone_from(&problem);
-        } else if tip.is_none() {
-            return Ok(());
-        }
-        let command = RepoCommand::SetOrigin { repo: repo.to_owned(), tip, problem };
-        propose(&self.context.cluster, command).await
-    }
+/// Returns whether a head is only a copy of origin's branch.
+pub(crate) fn origin_decides(land: LandMode) -> bool {
+    matches!(land, LandMode::Push | LandMode::PullRequest)
+}
 
-    fn origin(&self, repo: &RepoId) -> Arc<Origin> {
-        Arc::clone(lock(&self.origins).entry(repo.to_owned()).or_default())
+/// Returns the move that leaves a target as it is, for the caller to amend.
+pub(crate) fn staying(repo: &RepoId, target: &Target) -> Follow {
+    Follow {
+        repo: repo.clone(),
+        branch: target.branch.clone(),
+        from: Some(target.head.commit.clone()),
+        to: target.head.clone(),
+        ..Follow::default()
     }
+}
+
+/// Returns the error for a lost race, after which origin has to be read again.
+fn moved(branch: &str) -> RepoError {
+    RepoError::Conflict(format!("{branch} has changed in the meantime: try again"))
+}
+
+/// Makes an error transient: git does not tell a broken connection from a lasting failure.
+fn unavailable(error: &RepoError) -> RepoError {
+    RepoError::Unavailable(error.to_string())
 }

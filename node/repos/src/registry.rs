@@ -35,6 +35,7 @@ use crate::checks::Checks;
 use crate::containers::Containers;
 use crate::environments::Environments;
 use crate::error::{RepoError, blocking};
+use crate::origins::Origins;
 use crate::replicas::Replicas;
 
 /// The command's name in errors.
@@ -48,6 +49,7 @@ pub struct Registry {
     checks: Arc<Checks>,
     containers: Arc<Containers>,
     environments: Arc<Environments>,
+    origins: Arc<Origins>,
     /// This process's binary, found at the start: Linux reports a replaced one as deleted.
     program: PathBuf,
     /// Serializes adding, cloning and removing.
@@ -71,6 +73,8 @@ struct Entry {
     id: RepoId,
     name: String,
     target: Target,
+    /// All target branches, including its own.
+    targets: Vec<Target>,
     container: Option<repos::Container>,
     /// The holders on which a person has added it.
     holders: Vec<Holder>,
@@ -81,8 +85,9 @@ impl Entry {
     fn all(state: &dyn Read) -> Result<Vec<Self>, Fault> {
         let entry = |mut repo: repos::Repository| {
             repo.holders.retain(|holder| holder.is_added);
-            let repos::Repository { id, name, target, holders, container } = repo;
-            Some(Self { id, name, target: target?, container, holders })
+            let targets = repo.targets();
+            let repos::Repository { id, name, target, holders, container, .. } = repo;
+            Some(Self { id, name, target: target?, targets, container, holders })
         };
         let mut all: Vec<Self> = repos::all(state)?.into_iter().filter_map(entry).collect();
         all.sort_by(|one, other| one.name.cmp(&other.name));
@@ -105,6 +110,7 @@ impl Registry {
         checks: &Arc<Checks>,
         containers: &Arc<Containers>,
         environments: &Arc<Environments>,
+        origins: &Arc<Origins>,
     ) -> Arc<Self> {
         Arc::new(Self {
             context: context.clone(),
@@ -112,6 +118,7 @@ impl Registry {
             checks: Arc::clone(checks),
             containers: Arc::clone(containers),
             environments: Arc::clone(environments),
+            origins: Arc::clone(origins),
             // Without a path, the launcher searches the `PATH`.
             program: nexus_rt::platform::own_executable().unwrap_or_default(),
             changes: tokio::sync::Mutex::default(),
@@ -245,7 +252,7 @@ impl Registry {
 }
 
 /// Refuses a requester that is not a person, before any work is done.
-fn check_person(by: &str) -> Result<(), ApiError> {
+pub(crate) fn check_person(by: &str) -> Result<(), ApiError> {
     if people::is_person(by) {
         return Ok(());
     }

@@ -7,12 +7,16 @@
 
 mod access;
 mod channel;
+mod check_requests;
 mod diffs;
 mod failures;
 mod plan;
 mod protocol;
+mod purges;
 mod server;
 mod sync;
+mod withheld;
+mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -20,17 +24,23 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use channel::{BlockingChannel, Channel, Pacer, WORK_TIMEOUT};
+use check_requests::CheckRequests;
+pub(crate) use check_requests::IncomingCheck;
 use failures::{OFFLINE, all_failed};
 use nexus_agents::repos::{OwnerClone, Replica, Wanted, is_object_id};
 use nexus_domain::command::repos::Stored;
-use nexus_domain::{CommitId, NodeId, RepoId};
+use nexus_domain::{CommitId, NodeId, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_node_core::replica_peers::{Peer, Peers};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::{boxed, lock};
+pub(crate) use plan::logged_code;
+pub(crate) use protocol::CheckRequest;
 use protocol::Request;
+use serde::Serialize;
 use server::Server;
-use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, Semaphore};
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, RwLock, Semaphore};
+pub use withheld::with_withheld_note;
 
 use crate::error::{RepoError, blocking};
 use crate::log::repository;
@@ -59,6 +69,7 @@ pub struct Replicas {
     locks: Mutex<BTreeMap<RepoId, Locks>>,
     /// Held while a replica is repacked.
     maintenance: AsyncMutex<()>,
+    check_requests: CheckRequests,
 }
 
 /// The locks of one repository.
@@ -68,6 +79,10 @@ struct Locks {
     sync: Arc<AsyncMutex<()>>,
     /// Held while an empty replica is filled, so that the history is transferred once.
     first_copy: Arc<AsyncMutex<()>>,
+    /// Shared while commits that the log does not name yet are copied. A purge waits for them.
+    publishing: Arc<RwLock<()>>,
+    /// Shared while such commits arrive. With one lock for both, two machines could deadlock.
+    receiving: Arc<RwLock<()>>,
 }
 
 impl Replicas {
@@ -82,6 +97,7 @@ impl Replicas {
             unresponsive: Mutex::default(),
             locks: Mutex::default(),
             maintenance: AsyncMutex::default(),
+            check_requests: CheckRequests::new(),
         });
         context.cluster.set_stream_handler(Arc::new(Server(Arc::downgrade(&replicas))));
         replicas
@@ -117,7 +133,8 @@ impl Replicas {
         let cluster = &self.context.cluster;
         let row = repository(cluster, repo)?;
         let fix = "run `nexus repo add` in a clone of it";
-        let holder = row.holder(cluster.node()).ok_or_else(|| {
+        let holder = row.holder(cluster.node()).filter(|holder| !holder.folder.is_empty());
+        let holder = holder.ok_or_else(|| {
             RepoError::Invalid(format!("this machine does not have {}: {fix}", row.name))
         })?;
         let (folder, root) = (holder.folder.clone(), repo.to_owned());
@@ -198,7 +215,23 @@ impl Replicas {
         commit: &CommitId,
         session: Option<&CommitId>,
     ) -> Result<Stored, RepoError> {
+        self.publish_for(None, repo, commit, session).await
+    }
+
+    /// Like [`Self::publish`], but sends nothing once the task has been purged.
+    ///
+    /// # Errors
+    /// As for [`Self::publish`]. With a task, each copy also needs a quorum.
+    #[boxed]
+    pub async fn publish_for(
+        &self,
+        task: Option<TaskId>,
+        repo: &RepoId,
+        commit: &CommitId,
+        session: Option<&CommitId>,
+    ) -> Result<Stored, RepoError> {
         let replica = self.open(repo).await?;
+        let _publishing = self.locks(repo).publishing.read_owned().await;
         let files = vec![commit.to_owned()];
         let both = [files.clone(), Vec::from_iter(session.cloned())].concat();
         let (own, commits) = (replica.clone(), both.clone());
@@ -209,7 +242,12 @@ impl Replicas {
         let send = |peer: Peer| {
             let commits = if peer.is_worker { both.clone() } else { files.clone() };
             let (request, replica) = (Request::Copy { repo: repo.to_owned(), commits }, &replica);
-            async move { self.call(&peer, replica, request, protocol::send_copy).await }
+            async move {
+                if let Some(task) = task {
+                    self.check_not_purged(task).await?;
+                }
+                self.call(&peer, replica, request, protocol::send_copy).await
+            }
         };
         let peers = self.peers(repo, &[])?;
         let (asked, errors): (Vec<Peer>, Vec<RepoError>) =
@@ -254,7 +292,11 @@ impl Replicas {
     }
 
     /// Opens a stream to a machine, and sends the request.
-    async fn connect(&self, peer: &Peer, request: &Request) -> Result<Channel, RepoError> {
+    async fn connect(
+        &self,
+        peer: &Peer,
+        request: &(impl Serialize + Sync),
+    ) -> Result<Channel, RepoError> {
         let opened = self.context.cluster.open_stream(peer.node, OPEN_TIMEOUT).await;
         if opened.is_ok() {
             lock(&self.unresponsive).remove(&peer.node);

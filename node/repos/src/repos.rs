@@ -1,16 +1,29 @@
 //! Wiring: builds the components of this crate, and runs their background jobs.
+//! `purges` and `reverts` have the two commands that need several components.
+
+mod purges;
+mod reverts;
 
 use std::sync::Arc;
 
-use nexus_node_core::Context;
+use nexus_contract::ApiError;
+use nexus_domain::command::repos::RepoCommand;
+use nexus_domain::{Command, Reply};
+use nexus_node_core::caller::{CallerState, person_caller};
+use nexus_node_core::{Call, Context};
 use nexus_rt::boxed;
 use nexus_vendors::Homes;
 use tokio_util::sync::CancellationToken;
 
+use crate::registry::check_person;
 use crate::reviews::ReviewChecks;
 use crate::{
-    Checks, Containers, Environments, MergeQueue, Origins, Registry, Replicas, WorkspaceFolders,
+    Checks, Containers, Environments, MergeQueue, Origins, PullRequests, Registry, Replicas,
+    WorkspaceFolders,
 };
+
+/// The command's name in errors.
+const COMMAND: &str = "nexus task";
 
 /// The components for repositories that other crates call.
 #[derive(Debug)]
@@ -27,6 +40,8 @@ pub struct Repos {
     pub checks: Arc<Checks>,
     /// Follows each repository's origin, and pushes to it.
     pub origins: Arc<Origins>,
+    /// Opens and follows pull requests, and reads issues.
+    pub pull_requests: Arc<PullRequests>,
     /// Lands accepted tasks.
     pub queue: Arc<MergeQueue>,
     /// Adds, lists and removes repositories, and accepts pushes.
@@ -43,8 +58,10 @@ impl Repos {
         let folders = WorkspaceFolders::prepare(&context.data, &homes.user);
         let checks = Checks::new(context, &replicas, &containers, &environments, &folders);
         let origins = Origins::new(context, &replicas, &checks);
-        let queue = MergeQueue::new(context, &replicas, &checks, &origins);
-        let registry = Registry::new(context, &replicas, &checks, &containers, &environments);
+        let pull_requests = PullRequests::new(context, &replicas, &origins);
+        let queue = MergeQueue::new(context, &replicas, &checks, &origins, &pull_requests);
+        let registry =
+            Registry::new(context, &replicas, &checks, &containers, &environments, &origins);
         Arc::new(Self {
             replicas,
             containers,
@@ -52,10 +69,17 @@ impl Repos {
             folders,
             checks,
             origins,
+            pull_requests,
             queue,
             registry,
             context: context.clone(),
         })
+    }
+
+    async fn propose_as(&self, person: &str, command: RepoCommand) -> Result<Reply, ApiError> {
+        check_person(person)?;
+        let call = Call::new(COMMAND, CallerState::Known(person_caller(person)));
+        Ok(self.context.propose(&call, Command::Repo(command.truncated())).await?.reply)
     }
 
     /// Runs the background jobs until the token is cancelled.
@@ -70,9 +94,14 @@ impl Repos {
             Box::pin(self.origins.run()),
             Box::pin(self.queue.run()),
         );
-        let jobs = futures::future::join3(
+        let jobs = futures::future::join4(
             jobs,
-            Box::pin(self.checks.keep_baselines()),
+            Box::pin(self.pull_requests.run()),
+            Box::pin(futures::future::join3(
+                self.checks.keep_baselines(),
+                self.checks.end_pauses(),
+                self.checks.retry_red_bases(),
+            )),
             Box::pin(self.containers.remove_leftovers()),
         );
         token.run_until_cancelled(jobs).await;

@@ -19,7 +19,7 @@ use crate::checks::Checks;
 use crate::error::RepoError;
 use crate::jobs::run_due;
 use crate::lease::hold_lease;
-use crate::log::{on_this_machine, propose};
+use crate::log::{on_this_machine, propose, target_of};
 use crate::replicas::Replicas;
 
 /// The first and the longest delay before a failed step is repeated.
@@ -40,6 +40,8 @@ struct Job {
     repo: RepoId,
     task: TaskId,
     epoch: Epoch,
+    branch: Option<String>,
+    base: Option<Stored>,
     result: Stored,
 }
 
@@ -59,8 +61,10 @@ impl Job {
         if tasks::checker(state, &work)? != Some(node) {
             return Ok(None);
         }
-        let (task, epoch) = (task.id, work.epoch);
-        Ok(work.code.and_then(|it| Some(Self { repo: it.repo, task, epoch, result: it.result? })))
+        let (task, epoch, branch) = (task.id, work.epoch, work.branch().map(str::to_owned));
+        Ok(work.code.and_then(|it| {
+            Some(Self { repo: it.repo, task, epoch, branch, base: it.base, result: it.result? })
+        }))
     }
 
     fn is_current(&self, state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
@@ -136,7 +140,14 @@ impl ReviewChecks<'_> {
 
     async fn check(&self, job: &Job, fence: &Fence) -> Result<Report, RepoError> {
         self.replicas.fetch_stored(&job.repo, &job.result).await?;
-        let check = self.checks.run(&job.repo, &job.result.commit, fence).await?;
+        let branch = job.branch.as_deref();
+        let base = match &job.base {
+            Some(base) => base.clone(),
+            None => target_of(&self.context.cluster, &job.repo, branch)?.head,
+        };
+        self.replicas.fetch_stored(&job.repo, &base).await?;
+        let commits = [&base.commit, &job.result.commit];
+        let check = self.checks.run(&job.repo, branch, commits, fence).await?;
         Ok(Report::Checked { check })
     }
 }

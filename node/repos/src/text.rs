@@ -1,5 +1,8 @@
 //! Formats texts and git commands for messages and for the log.
 
+/// The start of each problem that the merge queue records. Reaching origin does not end those.
+pub(crate) const QUEUE_PROBLEM: &str = "the merge queue ";
+
 /// Returns a text in at most `chars_max` characters. A longer one loses its middle, because errors
 /// start with the cause and end with the fix.
 pub(crate) fn clipped(text: &str, chars_max: usize) -> String {

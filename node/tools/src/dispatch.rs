@@ -36,6 +36,7 @@ use nexus_node_coding::{Agents, ClusterSearch, CodingTool, Replies, Worker};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, with_note};
+use nexus_node_repos::PullRequests;
 use nexus_rt::boxed;
 use serde_json::{Map, Value};
 
@@ -53,6 +54,7 @@ pub struct Tools {
     worker: Arc<Worker>,
     replies: Arc<Replies>,
     search: Arc<ClusterSearch>,
+    pull_requests: Arc<PullRequests>,
 }
 
 impl Tools {
@@ -64,6 +66,7 @@ impl Tools {
             worker: Arc::clone(&agents.worker),
             replies: Arc::clone(&agents.replies),
             search: Arc::clone(&agents.search),
+            pull_requests: Arc::clone(&agents.repos.pull_requests),
         }
     }
 
@@ -195,7 +198,7 @@ dispatch! {
     LeaveMeeting => meetings::leave_meeting,
     Stance => meetings::stances::stance,
     Invite => meetings::invitations::invite [context, replies],
-    CreateTask => tasks::create_task,
+    CreateTask => tasks::create_task [context, pull_requests],
     GetTask => tasks::get_task,
     ListTasks => tasks::list_tasks,
     UpdateTask => tasks::update_task,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use nexus_contract::ApiError;
 use nexus_contract::chat::GLOBAL;
-use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending};
+use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
 use nexus_domain::command::Room;
 use nexus_domain::{Fault, Read, chat, repos, rooms};
 use nexus_node_coding::Approver;
@@ -63,6 +63,10 @@ impl Inbox {
                 .cluster
                 .read_local(|view| paused_workers(view))
                 .map_err(errors::read_failed)?,
+            repository_alerts: context
+                .cluster
+                .read_local(|view| repository_alerts(view))
+                .map_err(errors::read_failed)?,
         };
         let times = context.cluster.read_local(|view| load_times(view, &pending, person));
         let times = times.map_err(errors::read_failed)?;
@@ -86,6 +90,17 @@ impl Inbox {
     pub fn count(&self) -> usize {
         inbox::entries(&self.pending, &self.person).len() + self.messages.len()
     }
+}
+
+fn repository_alerts(state: &dyn Read) -> Result<Vec<RepositoryAlert>, Fault> {
+    let alerts = repos::alerts(state)?.into_iter().map(|alert| RepositoryAlert {
+        repository: alert.name,
+        key: alert.key,
+        task: alert.task.map(|task| task.to_string()),
+        is_stuck: alert.is_stuck,
+        text: alert.text,
+    });
+    Ok(alerts.collect())
 }
 
 /// Returns each problem of a worker once, however many repositories it affects.
@@ -132,6 +147,7 @@ fn load_times(
             Subject::Approval(_)
             | Subject::AccessRequest(_)
             | Subject::Task(_)
+            | Subject::Repository(_)
             | Subject::Worker(_) => None,
         };
         if let Some(at) = at {

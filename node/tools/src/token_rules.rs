@@ -58,8 +58,10 @@ pub(crate) async fn check(
             allow(seat.is_none(), "take the user's seat: leave out seat")
         }
         CreateTask::NAME => {
-            let approver = validate::input::<CreateTask>(args)?.input.approver;
-            allow(approver.is_none(), "choose who reviews a task: leave out approver")
+            let input = validate::input::<CreateTask>(args)?.input;
+            // The node would read the issue with its owner's login.
+            allow(input.issue.is_none(), "read an issue: leave out issue, and give text")?;
+            allow(input.approver.is_none(), "choose who reviews a task: leave out approver")
         }
         CancelTask::NAME => {
             let id = validate::input::<CancelTask>(args)?.input.task_id;

@@ -1,6 +1,7 @@
 //! The Inbox: one list of everything that waits for the person, worst first.
 
 mod approval;
+mod batch;
 mod empty;
 
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ use nexus_node_format::time;
 use nexus_node_tools::inbox::message_item;
 use nexus_node_tools::people::{self, DirectMessageView};
 
-use crate::address::{Form, query_link};
+use crate::address::{Form, link, query_link};
 use crate::pages::{self, Outcome};
 use crate::strings::inbox as strings;
 use crate::ui::{self, Load, Tone, lucide};
@@ -72,15 +73,18 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         };
         list.push(row(item, content, &body, at == 0));
     }
+    let reviews = batch::candidates(&pending.tasks, visit.person);
     let body = html! {
         @if list.is_empty() { (empty::render(visit)?) }
         @else { ul.rows #inbox { @for row in list { (row) } } }
         (recently_answered(visit)?)
+        @if reviews.len() > 1 { (batch::dialog(&reviews)) }
     };
     let actions = html! {
         button.quiet.desktop-only type="button" data-enable-alerts data-alerts="default" hidden {
             (ui::icon(lucide::LuBell)) (strings::enable_alerts())
         }
+        @if reviews.len() > 1 { (batch::button()) }
         @if let [_, .., last] = inbox.messages.as_slice() {
             form method="post" action="/" {
                 (ui::hidden("upto", &last.id))
@@ -93,12 +97,13 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     Ok(View::new(strings::title(), body).actions(actions).full_width())
 }
 
-/// Answers an approval, or marks messages as read.
+/// Answers an approval, approves tasks, or marks messages as read.
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     match form.get("do") {
         "allow" | "allow_session" | "allow_repository" | "deny" => {
             approval::answer(visit, form).await?;
         }
+        "approve_tasks" => Box::pin(batch::approve(visit, form)).await?,
         "read" => read_upto(visit, form).await?,
         action => return Err(pages::unknown_action(action)),
     }
@@ -112,6 +117,7 @@ pub(crate) fn headline(item: &Item) -> String {
         ItemKind::Approval => strings::approval(from),
         ItemKind::Question => strings::question(from),
         ItemKind::Escalation if item.is_worker => strings::worker_paused(from),
+        ItemKind::Escalation if item.is_repository => strings::repository_alert(from),
         ItemKind::Escalation => strings::escalation().to_owned(),
         ItemKind::Confirmation => strings::confirmation().to_owned(),
         ItemKind::AccessRequest => strings::access_request(from),
@@ -159,7 +165,12 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
     };
     let body_repeats_preview = match content {
         Content::Pending(Subject::Approval(request)) => !request.input.is_null(),
-        Content::Pending(Subject::AccessRequest(_) | Subject::Vote(_) | Subject::Worker(_))
+        Content::Pending(
+            Subject::AccessRequest(_)
+            | Subject::Vote(_)
+            | Subject::Worker(_)
+            | Subject::Repository(_),
+        )
         | Content::Message(..) => true,
         Content::Pending(Subject::Draft(_) | Subject::Task(_)) => false,
     };
@@ -206,6 +217,16 @@ async fn contents(visit: &Visit<'_>, content: &Content<'_>) -> Result<Markup, Ap
         Content::Pending(Subject::Worker(worker)) => html! {
             p { (tasks::code::sentence(&worker.why)) }
             p.muted.small { (strings::worker_resumes()) }
+        },
+        Content::Pending(Subject::Repository(alert)) => html! {
+            p { (tasks::code::sentence(&alert.text)) }
+            @if let Some(id) = &alert.task {
+                a.small.inbox-link href=(link(&["tasks", id])) {
+                    (crate::strings::tasks::open_other(id))
+                }
+            } @else {
+                a.small.inbox-link href="/repositories" { (strings::open_repositories()) }
+            }
         },
         Content::Message(message, earlier) => html! {
             (chat::reply_form(visit, message))

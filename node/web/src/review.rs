@@ -43,15 +43,19 @@ use crate::{error, tasks};
 /// The time for which a page waits for its diff. After that, it loads the diff as a part.
 const PAGE_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Returns the URL of the latest submission, if a request for a review names none.
+/// Returns the URL of the latest submission, if a request for a review names none. A task that
+/// was approved before opens with its resolution.
 pub(crate) async fn pinned_url(visit: &Visit<'_>) -> Option<String> {
     let parts = visit.address.parts();
     let ["tasks", id, "review"] = parts.as_slice() else { return None };
     if page::number(visit.address).is_some() {
         return None;
     }
-    let latest = reviews::load(&visit.node().context, id, None).await.ok()?.value.latest;
-    Some(visit.address.with(&[(SUBMISSION, &latest.to_string())]))
+    let review = reviews::load(&visit.node().context, id, None).await.ok()?.value;
+    let latest = review.latest.to_string();
+    let mut query = vec![(SUBMISSION, latest.as_str())];
+    query.extend(review.resolution.map(|_| ("since", "review")));
+    Some(visit.address.with(&query))
 }
 
 /// `/tasks/{id}/review`. With `file`, the view is one chunk, and with `view=files` all files.
@@ -84,7 +88,7 @@ pub(crate) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     };
     Ok(View::new(title, body)
         .parent(format!("#{}", task.id), link(&["tasks", &task.id]))
-        .status(html! { span.desktop-only { (tasks::stage_badge(task.stage())) } })
+        .status(html! { span.desktop-only { (tasks::stage_badge(task)) } })
         .actions(forms::verdict_buttons(&page))
         .toolbar(summary::toolbar(&page))
         .full_width())

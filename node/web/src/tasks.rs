@@ -62,6 +62,8 @@ pub(crate) fn field_label(rest: &[&str], field: &str) -> Option<&'static str> {
         "owner" => strings::assignee(),
         "approver" => strings::approver(),
         "project" => strings::project(),
+        "branch" => strings::target_branch(),
+        "issue" => strings::issue(),
         "agent" => strings::agent(),
         "model" => strings::model(),
         "machine" => strings::machine(),

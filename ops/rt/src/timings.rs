@@ -16,6 +16,9 @@ pub struct Timings {
     pub lease_renewal: Duration,
     /// The longest time between two checkpoints of a run.
     pub checkpoint_interval: Duration,
+    /// The shortest pause between two polls of a forge. Tests wait for many polls, so with any test
+    /// speed it starts from one second.
+    pub forge_poll: Duration,
 }
 
 impl Timings {
@@ -24,19 +27,20 @@ impl Timings {
 
     /// Returns the timers of this process.
     pub fn get() -> Self {
-        let seconds = |count| Duration::from_secs(count) / speed();
+        let seconds = |count| Duration::from_secs(count) / test_speed().unwrap_or(1);
         Self {
             down_after: seconds(10),
             lease: seconds(7),
             lease_renewal: seconds(1),
             checkpoint_interval: seconds(30),
+            forge_poll: seconds(if test_speed().is_some() { 1 } else { 30 }),
         }
     }
 }
 
 #[expect(clippy::disallowed_methods, reason = "only tests set this variable")]
-fn speed() -> u32 {
+fn test_speed() -> Option<u32> {
     static SPEED: LazyLock<Option<NonZeroU32>> =
         LazyLock::new(|| std::env::var(Timings::SPEED_VARIABLE).ok()?.parse().ok());
-    SPEED.filter(|_| cfg!(feature = "testing")).map_or(1, NonZeroU32::get)
+    SPEED.filter(|_| cfg!(feature = "testing")).map(NonZeroU32::get)
 }

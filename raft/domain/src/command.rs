@@ -12,6 +12,7 @@ mod cluster;
 mod conversations;
 pub mod decisions;
 pub mod documents;
+pub mod landing;
 pub mod mail;
 pub mod meetings;
 pub mod notifications;
@@ -224,6 +225,8 @@ impl Command {
                 | MeetingCommand::ChangeMembers { .. }
                 | MeetingCommand::TakeTurn { .. },
             ) => crate::VERSION_INVITATIONS,
+            Self::Board(BoardCommand::Create(it)) if it.change.is_some() => crate::VERSION_CHANGES,
+            Self::Repo(command) if command.needs_changes_version() => crate::VERSION_CHANGES,
             Self::Board(command) if command.names_profile() => crate::VERSION_CONTAINERS,
             Self::Token(_)
             | Self::Retention(_)

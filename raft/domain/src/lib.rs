@@ -194,5 +194,9 @@ pub const VERSION_OUTCOMES: u32 = 13;
 /// task or machine.
 pub const VERSION_INVITATIONS: u32 = 14;
 
+/// The state version in which tasks land as changes and in batches, origin decides what has landed,
+/// and pull requests are followed.
+pub const VERSION_CHANGES: u32 = 15;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_INVITATIONS;
+pub const SUPPORTED: u32 = VERSION_CHANGES;

@@ -6,11 +6,13 @@
 //! `holders` adds and removes repositories, `containers` sets their containers, `refs` moves the
 //! head and checks commits and branch names, and `truncation` makes every command fit an entry. The
 //! refs of a task are part of the task, so [`crate::tasks`] applies the commands that change them,
-//! and runs the merge queue.
+//! and runs the merge queue. `targets` makes branches follow origin, and `alerts` lists problems.
 
+mod alerts;
 mod containers;
 mod holders;
 mod refs;
+mod targets;
 mod truncation;
 
 use alloc::string::String;
@@ -19,17 +21,20 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::command::RepoCommand;
+use crate::command::landing::Batch;
 pub use crate::command::repos::{Container, NetworkAccess};
 use crate::command::repos::{RepoSettings, Stored, WorkerProblem};
 use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
+pub use crate::repos::alerts::{Alert, alerts};
 pub use crate::repos::containers::is_image_name;
 pub(crate) use crate::repos::holders::{detach_offer, forget_member, release_unused};
 pub(crate) use crate::repos::refs::{
     check_branch, check_commit, check_holder, check_stored, move_head,
 };
+pub(crate) use crate::repos::targets::check_target_branch;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{REPO_TASKS, REPOS, TASKS};
 use crate::tasks::{self, Task};
@@ -59,6 +64,18 @@ pub struct Repository {
     /// The container of its agents and commands. State version 11.
     #[n(4)]
     pub container: Option<Container>,
+    /// The other target branches, without settings or a reviewer. State version 15.
+    #[n(5)]
+    pub branches: Option<Vec<Target>>,
+    /// The reason why pull requests cannot be followed. State version 15.
+    #[n(6)]
+    pub forge_problem: Option<String>,
+    /// The log index of the last change of its settings or container. State version 15.
+    #[n(7)]
+    pub settings_revision: Option<u64>,
+    /// The log index at which the forge's latest problem began. State version 15.
+    #[n(8)]
+    pub forge_problem_index: Option<u64>,
 }
 
 impl Repository {
@@ -66,6 +83,12 @@ impl Repository {
     #[must_use]
     pub fn holder(&self, node: NodeId) -> Option<&Holder> {
         self.holders.iter().find(|holder| holder.node == node)
+    }
+
+    /// Returns the reason why a machine can neither prepare workspaces nor run checks.
+    pub(crate) fn workspace_problem(&self, node: NodeId) -> Option<&str> {
+        let problem = self.holder(node)?.problem.as_ref()?;
+        problem.agent.is_none().then_some(problem.why.as_str())
     }
 }
 
@@ -93,6 +116,29 @@ pub struct Target {
     /// The profile that reviews each submission before its approver. State version 11.
     #[n(6)]
     pub reviewer: Option<String>,
+    /// The batches whose push has begun, and has no known outcome. State version 15.
+    #[n(7)]
+    pub pushes: Option<Vec<Batch>>,
+    /// The earlier heads with work that this branch lacks. State version 15.
+    #[n(8)]
+    pub rescued: Option<Vec<RescuedHead>>,
+    /// The log index at which its latest problem began. State version 15.
+    #[n(9)]
+    pub problem_index: Option<u64>,
+}
+
+/// An earlier head, which is kept until a person deletes its branch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RescuedHead {
+    /// The branch, such as `rescued/head-1a2b3c4`.
+    #[n(0)]
+    pub branch: String,
+    /// The commit.
+    #[n(1)]
+    pub head: Stored,
+    /// The reason why the target branch has left it.
+    #[n(2)]
+    pub why: String,
 }
 
 /// A machine that keeps a replica of a repository.
@@ -117,6 +163,9 @@ pub struct Holder {
     /// machine can change this. State version 11.
     #[n(5)]
     pub needs_container: Option<bool>,
+    /// True if the machine only keeps a copy, without a clone. State version 15.
+    #[n(6)]
+    pub is_copy: Option<bool>,
 }
 
 /// Returns a repository.
@@ -188,7 +237,7 @@ pub(crate) fn save(context: &mut Context<'_>, repo: &Repository) -> Result<(), F
         None => REPOS.delete(context.state, &repo.id)?,
     }
     context.events.push(Event::Repo { id: repo.id.clone() });
-    Ok(())
+    tasks::schedule_release(context)
 }
 
 pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Reply, CommandError> {
@@ -201,7 +250,7 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
         RepoCommand::SetAgents { repo, other_agents } => {
             tasks::set_other_agents(context, &repo, other_agents)
         }
-        RepoCommand::MoveHead { repo, from, to } => move_head(context, &repo, &from, &to),
+        RepoCommand::MoveHead { repo, from, to } => move_head(context, &repo, None, &from, &to),
         RepoCommand::PushResult { task, from, base, result } => {
             tasks::push_result(context, task, from.as_ref(), &base, &result)
         }
@@ -217,5 +266,18 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
         RepoCommand::Pause(pause) => tasks::pause(context, pause),
         RepoCommand::Unpause { agent } => tasks::unpause(context, &agent),
         RepoCommand::SetProblem { repo, problem } => holders::set_problem(context, &repo, problem),
+        RepoCommand::Follow(follow) => targets::follow(context, &follow),
+        RepoCommand::SetStuck { repo, branch, problem } => {
+            targets::set_stuck(context, &repo, branch.as_deref(), problem)
+        }
+        RepoCommand::DropRescued { repo, branch } => targets::drop_rescued(context, &repo, &branch),
+        RepoCommand::PullRequest { task, number, news } => {
+            tasks::observe_pull_request(context, task, number, &news)
+        }
+        RepoCommand::Revert { task, base, result, change } => {
+            tasks::revert(context, task, (&base, &result), change)
+        }
+        RepoCommand::Purge { task } => tasks::purge(context, task),
+        RepoCommand::KeepCopy { repo } => holders::keep_copy(context, &repo),
     }
 }

@@ -196,6 +196,10 @@ fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
     if to == VERSION_CALLER_INDEXES {
         meetings::begin_index(context.state)?;
     }
+    if to == crate::VERSION_CHANGES {
+        // The rule for choosing a merger changes.
+        tasks::schedule_failover(context)?;
+    }
     let detail = format!("state version {has} to {to}");
     events::record(context, "cluster.upgrade", None, Some(detail))?;
     context.events.push(Event::Version);
@@ -227,7 +231,7 @@ fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
         DueKind::AssignTasks => tasks::assign_ready(context, due),
         DueKind::Decision => decisions::expire(context, due),
         DueKind::Alarm => alarms::fire(context),
-        DueKind::Failover => tasks::fail_over(context),
+        DueKind::Failover => tasks::fail_over(context, due),
         DueKind::Retention => retention::step(context),
         DueKind::Mention => profiles::expire(context, due),
         DueKind::Agenda => meetings::check_time(context, due),

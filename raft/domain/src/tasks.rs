@@ -27,6 +27,9 @@
 //! `failover` moves it when that machine is away, `result_checks` handles its check, and `queue`
 //! lands it. `machines` chooses a worker for any task, and `waiting` explains why there is none.
 //! `profile_choice` applies the profile that a task names, and `first_review` that of a repository.
+//! `change` has the state of a change on its way to the branch, `landing` the outcomes of a merge,
+//! `stacks` and `holds` the reasons to wait, `pull_requests` the forge's news, and `undo` reverts
+//! and purges.
 //!
 //! # Rationale (decision 152)
 //!
@@ -38,6 +41,7 @@
 
 mod activity;
 mod card;
+mod change;
 mod code;
 mod commands;
 mod edits;
@@ -45,6 +49,8 @@ mod evidence;
 mod expiry;
 mod failover;
 mod first_review;
+mod holds;
+mod landing;
 mod leases;
 mod machines;
 mod migration;
@@ -52,6 +58,7 @@ mod notifications;
 mod plans;
 mod profile_choice;
 mod promises;
+mod pull_requests;
 mod queue;
 mod remarks;
 mod reports;
@@ -59,8 +66,10 @@ mod result_checks;
 mod review;
 mod rows;
 mod scheduler;
+mod stacks;
 mod stages;
 mod transitions;
+mod undo;
 mod waiting;
 mod workers;
 
@@ -79,6 +88,7 @@ use crate::{TaskId, limits, tables};
 
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::card::index_keys;
+pub use crate::tasks::change::{Approved, Hold, PullRequest, PullRequestState, Tracking};
 pub use crate::tasks::code::{Code, last_check, overlaps};
 pub(crate) use crate::tasks::code::{keep_rescued, push_result};
 pub(crate) use crate::tasks::commands::{NewTask, answer, new, next_updated_at, run};
@@ -91,6 +101,11 @@ pub(crate) use crate::tasks::failover::stranded;
 pub(crate) use crate::tasks::failover::{fail_over, schedule_failover};
 pub use crate::tasks::first_review::first_review_machine;
 pub(crate) use crate::tasks::first_review::report_first_review;
+pub use crate::tasks::holds::held;
+#[cfg(feature = "testing")]
+pub(crate) use crate::tasks::holds::release_of;
+pub(crate) use crate::tasks::holds::schedule_release;
+pub(crate) use crate::tasks::landing::finish_batch;
 pub(crate) use crate::tasks::migration::follow_session;
 pub use crate::tasks::migration::{moved_to, started_for};
 pub use crate::tasks::notifications::brief;
@@ -98,6 +113,10 @@ pub(crate) use crate::tasks::plans::project_name;
 pub(crate) use crate::tasks::profile_choice::follow_profile;
 pub use crate::tasks::profile_choice::with_profile;
 pub(crate) use crate::tasks::promises::fire_promise_alarm;
+pub use crate::tasks::pull_requests::followed_pull_requests;
+pub(crate) use crate::tasks::pull_requests::{awaits_pull_request, observe_pull_request};
+pub(crate) use crate::tasks::queue::mergers;
+pub use crate::tasks::queue::{first_in_queue, mergeable};
 pub use crate::tasks::remarks::{Outcome, Remarks};
 pub(crate) use crate::tasks::reports::report;
 pub use crate::tasks::result_checks::checker;
@@ -105,7 +124,11 @@ pub(crate) use crate::tasks::rows::History;
 pub use crate::tasks::rows::{Commits, Promise, PromiseStatus, Started, Step, StepKind, Work};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};
 pub(crate) use crate::tasks::scheduler::{assign_ready, on_status_change, schedule_assignment};
+pub use crate::tasks::stacks::unlanded_below;
+#[cfg(feature = "testing")]
+pub(crate) use crate::tasks::stacks::unmet_needs;
 pub use crate::tasks::stages::{Action, Stage};
+pub(crate) use crate::tasks::undo::{purge, revert};
 pub use crate::tasks::waiting::{Waiting, waiting_for};
 pub use crate::tasks::workers::{WorkerConfig, worker_configs};
 pub(crate) use crate::tasks::workers::{
@@ -183,7 +206,9 @@ impl Task {
     /// Returns the actions that the task's stage allows, except those that no caller can take.
     pub fn actions(&self) -> impl Iterator<Item = Action> {
         Action::ALL.into_iter().filter(move |action| {
-            action.stages(self.work.is_some()).contains(&self.stage())
+            let requeues =
+                *action == Action::Accept && self.work.as_ref().is_some_and(Work::can_be_requeued);
+            (requeues || action.stages(self.work.is_some()).contains(&self.stage()))
                 && self.work.as_ref().is_none_or(|work| work.can_take(*action))
         })
     }

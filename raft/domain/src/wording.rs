@@ -6,6 +6,7 @@
 //! To add a text, add a variant and its wording to its family's file. In `legacy`, add the variant
 //! to the arm that returns `None`.
 
+mod changes;
 mod legacy;
 mod repos;
 mod rooms;
@@ -14,6 +15,7 @@ mod tasks;
 use alloc::string::String;
 
 use crate::VERSION_REPOSITORIES;
+pub(crate) use crate::wording::changes::ChangeText;
 use crate::wording::legacy::Legacy;
 pub(crate) use crate::wording::repos::{Absence, RepoText};
 pub(crate) use crate::wording::rooms::{

@@ -3,12 +3,17 @@
 //! Every machine is a holder and a worker, and has a person. `person`, `worker` and `merger` send
 //! the commands that their real counterparts send. git cannot run here, so `commits` models the
 //! history and the disks, and `replica` copies commits between machines by the product's rules.
+//! In most runs, a `colleague` changes `origin`, which is the authority, and `follower` reads it.
+//! People act only on Inbox items, so a task that is stuck without one never finishes.
 //! `invariants` checks every state that a node shows, and every report that the log accepts.
 
+mod colleague;
 mod commits;
+mod follower;
 mod invariants;
 mod machine;
 mod merger;
+mod origin;
 mod person;
 mod replica;
 mod worker;
@@ -16,7 +21,8 @@ mod worker;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use nexus_domain::tasks::Stage;
+use nexus_domain::command::repos::LandMode;
+use nexus_domain::tasks::{PullRequestState, Stage, Work};
 use nexus_domain::{CommitId, Event};
 use nexus_raft::Hint;
 use nexus_rt::lock;
@@ -28,8 +34,13 @@ use super::host::{Host, read};
 use crate::workload::{Node, Violation, Workload};
 
 /// The workload of tasks and merges.
-#[derive(Default)]
 pub(crate) struct Tasks(Arc<Mutex<World>>);
+
+impl Tasks {
+    pub(crate) fn new(mode: LandMode) -> Self {
+        Self(Arc::new(Mutex::new(World { mode, ..World::default() })))
+    }
+}
 
 impl Workload for Tasks {
     fn boot(&self, node: &Node, seed: u64) {
@@ -38,6 +49,7 @@ impl Workload for Tasks {
         replica::serve(&machine);
         machine.host.spawn("task assignments", follow_board(machine.clone()));
         machine.host.spawn("task reviews", person::run(machine.clone()));
+        machine.host.spawn("origin", follower::run(machine.clone()));
     }
 
     fn check(&self, _node: &Node) -> Result<(), Violation> {
@@ -55,7 +67,7 @@ impl Workload for Tasks {
 
     fn unfinished(&self, nodes: &[Node]) -> Option<String> {
         let boards = nodes.iter().filter_map(|node| read(node, |view| Board::read(view)));
-        let (id, work) = boards.flat_map(|it| it.tasks).find(|(_, it)| it.stage != Stage::Done)?;
+        let (id, work) = boards.flat_map(|it| it.tasks).find(|(_, it)| is_unfinished(it))?;
         Some(format!("task {id} {}: {work:?}", work.stage.words()))
     }
 
@@ -64,11 +76,18 @@ impl Workload for Tasks {
         let world = &mut *guard;
         for node in nodes {
             let board = node.cluster.read_local(|view| Board::read(view))?;
-            world.invariants.check_state(&world.commits, &board);
+            world.check(&board);
             world.invariants.check_final_head(&board);
         }
         world.invariants.result()
     }
+}
+
+fn is_unfinished(work: &Work) -> bool {
+    let pull = work.code.as_ref().and_then(|code| code.pull.as_ref());
+    let is_proposed = pull.is_some_and(|pull| pull.state != PullRequestState::Merged)
+        && work.code.as_ref().is_some_and(|code| code.landed.is_none());
+    work.stage != Stage::Cancelled && (work.stage != Stage::Done || is_proposed)
 }
 
 /// Checks each new state of a node, and starts the work that the log gives to the node.
@@ -92,8 +111,8 @@ async fn follow_board(machine: Machine) {
 fn check_board(machine: &Machine, board: &Board, previous_head: &mut Option<CommitId>) {
     let mut guard = machine.world();
     let world = &mut *guard;
-    world.invariants.check_state(&world.commits, board);
-    let Some(head) = board.head() else { return };
+    world.check(board);
+    let Some(head) = board.head().filter(|_| world.mode == LandMode::Merge) else { return };
     if let Some(previous) = previous_head.replace(head.commit.clone()) {
         world.invariants.check_advance(&world.commits, &previous, &head.commit);
     }

@@ -143,6 +143,13 @@ impl Machine {
         self.git(&["rev-parse", "FETCH_HEAD"]).await
     }
 
+    /// Returns the file names and the changed lines between two commits, without their positions.
+    pub async fn changed_lines(&self, from: &str, to: &str) -> Vec<String> {
+        let diff = self.git(&["diff", from, to]).await;
+        let is_change = |line: &&str| line.starts_with(['+', '-']) || line.starts_with("diff ");
+        diff.lines().filter(is_change).map(str::to_owned).collect()
+    }
+
     /// Returns the content of a file in the clone, or `None` if it is missing.
     pub fn read(&self, path: &str) -> Option<String> {
         std::fs::read_to_string(self.clone_folder().join(path)).ok()

@@ -106,11 +106,18 @@ fn add_copy(machine: &Machine) -> Command {
     machine.command(&["repo", "add", PROJECT, "--max-agents", "0"])
 }
 
+/// Keeps a voter from copying the repository as a witness, which would disturb the measurement.
+async fn decline_copy(desk: &Machine, voter: &Machine) {
+    let id = text(&desk.repository().await["id"]);
+    write_file(&voter.node.data().join(format!("repos/{id}.declined")), "");
+}
+
 /// Starts a team in which the desk is the worker, and the laptop has the second copy.
 async fn start_with_two_copies() -> Team {
     let team = Box::pin(start_team()).await;
-    let [desk, lap, _] = machines(&team);
+    let [desk, lap, mini] = machines(&team);
     add_on_desk(desk).await;
+    decline_copy(desk, mini).await;
     run(add_copy(lap)).await;
     team
 }
@@ -311,6 +318,7 @@ async fn measure_a_transfer_of_one_gigabyte() {
     let nodes = [&desk.node, &lap.node, &mini.node];
     history::add_large_files(desk);
     add_on_desk(desk).await;
+    decline_copy(desk, mini).await;
     desk.git_in(team.folder(), &["init", "--bare", "origin.git"]).await;
     let source = file_url(&desk.clone_folder());
     let fetch = lap.git_command(&team.origin(), &["fetch", &source, "main:main"]);

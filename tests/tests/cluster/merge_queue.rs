@@ -1,5 +1,7 @@
 //! The merge queue and origin, with results that a person pushes.
 
+mod origins;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -8,13 +10,6 @@ use nexus_tests::agent::{Home, git, repository};
 use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::Value;
-
-/// Prints a pull request's URL once it was created, and records each creation.
-const FAKE_GH: &str = r#"#!/bin/sh
-created=$(dirname "$0")/../created
-if [ "$2" = create ]; then cat > /dev/null; echo "$4" >> "$created"; fi
-if [ -e "$created" ]; then echo https://forge.invalid/shop/pull/1; fi
-"#;
 
 /// A cluster of one machine, with the repository `shop`, which has an origin.
 pub(crate) struct Shop {
@@ -136,7 +131,8 @@ async fn queue_lands_only_what_merges_and_passes_the_check() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pushed_result_is_checked_during_its_review() {
-    let shop = Shop::new(&["--check", "cat a; grep -q good a || exit 3"]).await;
+    let shop =
+        Shop::new(&["--check", "test -e a || exit 0; cat a; grep -q good a || exit 3"]).await;
     let bad = shop.submit("1", "a", "bad").await;
     let returned = shop.wait_for_stage("1", "in_progress").await;
     let check = &returned["task"]["board"]["code"]["check"];
@@ -157,17 +153,17 @@ async fn pushed_result_is_checked_during_its_review() {
 async fn cancelled_merge_never_lands_and_an_interrupted_one_lands_once() {
     let gate = tempfile::tempdir_in(nexus_tests::command::scratch()).unwrap();
     let path = gate.path().display();
-    // The checks during the reviews pass at once.
+    // The checks during the reviews never end, so that the queue has no pass to reuse.
     let check = format!(
-        "case $(pwd) in */queue) ;; *) exit 0 ;; esac
-         cp a b '{path}'; while [ -d '{path}' -a ! -e '{path}/go' ]; do sleep 0.05; done"
+        "case $(pwd) in */queue) ;; *) sleep 600 ;; esac
+         cp [ab] '{path}'; while [ -d '{path}' -a ! -e '{path}/go' ]; do sleep 0.05; done"
     );
     let mut shop = Shop::new(&["--check", &check]).await;
     shop.submit("1", "a", "").await;
     let second = shop.submit("2", "b", "").await;
     shop.approve("1", "merging").await;
-    shop.approve("2", "merging").await;
     wait::file(&gate.path().join("a"), TIMEOUT).await;
+    shop.approve("2", "merging").await;
     shop.task(&["cancel", "1", "nobody needs it"], "anna").await;
     wait::file(&gate.path().join("b"), TIMEOUT).await;
     shop.node.kill();
@@ -179,49 +175,20 @@ async fn cancelled_merge_never_lands_and_an_interrupted_one_lands_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn push_mode_merges_origin_retries_a_rejected_push_and_never_forces() {
+async fn refused_task_lands_after_a_second_approval() {
     let shop = Shop::new(&["--land", "push"]).await;
     shop.submit("1", "a", "").await;
-    shop.commit("theirs", "").await;
+    let theirs = shop.commit("theirs", "").await;
     git(&shop.clone, &["push", "origin", "HEAD:main"]).await;
     let hook = shop.origin.join("hooks/pre-receive");
     write_script(&hook, "#!/bin/sh\necho frozen for the release\nexit 1\n");
-    shop.approve("1", "done").await;
-    shop.wait_for_problem("frozen for the release").await;
+    let refused = shop.approve("1", "escalated").await.to_string();
+    assert!(refused.contains("frozen for the release"), "{refused}");
     fs::remove_file(hook).unwrap();
-    shop.wait_for_problem("[]").await;
+    shop.approve("1", "done").await;
     assert_eq!(shop.files().await, "a\ntheirs\n");
     assert_eq!(tip(&shop.origin, "main").await, tip(&shop.clone, "nexus/main").await);
-
-    let rewritten = shop.commit("rewritten", "").await;
-    git(&shop.clone, &["push", "--force", "origin", "HEAD:main"]).await;
-    shop.submit("2", "b", "").await;
-    shop.approve("2", "done").await;
-    shop.wait_for_problem("was rewritten").await;
-    assert_eq!(tip(&shop.origin, "main").await, rewritten);
-    assert_eq!(shop.files().await, "a\nb\ntheirs\n");
-    git(&shop.clone, &["checkout", "--quiet", "--detach", "nexus/main"]).await;
-    git(&shop.clone, &["merge", "--no-edit", &rewritten]).await;
-    git(&shop.clone, &["push", "nexus", "HEAD:main"]).await;
-    shop.wait_for_problem("[]").await;
-    let merged = tip(&shop.clone, "HEAD").await;
-    assert_eq!(tip(&shop.origin, "main").await, merged);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn pull_request_gets_a_new_branch_if_the_usual_one_has_other_work() {
-    let shop = Shop::new(&["--land", "pr"]).await;
-    write_script(&shop.home.path().join("bin/gh"), FAKE_GH);
-    let other = shop.commit("other", "").await;
-    git(&shop.clone, &["push", "origin", "HEAD:refs/heads/nexus/task-1"]).await;
-    let result = shop.submit("1", "a", "").await;
-    let done = shop.approve("1", "done").await;
-    assert!(text(&done["task"]["board"]["code"]["pull_request"]).ends_with("/pull/1"), "{done}");
-    let branch = format!("nexus/task-1-{}", &result[..7]);
-    assert_eq!(fs::read_to_string(shop.home.path().join("created")).unwrap().trim(), branch);
-    assert_eq!(tip(&shop.origin, &branch).await, result);
-    assert_eq!(tip(&shop.origin, "nexus/task-1").await, other);
-    assert_eq!(shop.files().await, "");
+    assert_eq!(tip(&shop.origin, "main^@").await, theirs);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -234,8 +201,8 @@ async fn approve_waits_for_the_push_and_fails_with_its_problem() {
     write_script(&shop.origin.join("hooks/pre-receive"), "#!/bin/sh\necho frozen\nexit 1\n");
     shop.submit("2", "b", "").await;
     let failed = shop.node.nexus(&["task", "approve", "2", "--wait", "--as", "bob"]).await;
-    assert!(!failed.status.success() && failed.stderr.contains("frozen"), "{failed}");
-    assert_eq!(shop.files().await, "a\nb\n");
+    assert!(!failed.status.success() && failed.to_string().contains("frozen"), "{failed}");
+    assert_eq!(shop.files().await, "a\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -133,6 +133,8 @@ async fn rolling_upgrade_keeps_writes_and_tasks_in_every_stage() {
     team.wait_for_stage(&in_review, "review").await;
     team.wait_for_stage(&merging, "review").await;
     team.agent.signal("hold");
+    // With another command, the queue cannot reuse the pass of the review.
+    team.available().add_repository(&["--check", &format!("{check} # again")]).await;
     team.approve(&merging).await;
     let script = "[ $turn != 1 ] || tool sh -c 'echo kept > running.txt'; await upgraded";
     let running = team.add_task("Running", script, &[]).await;

@@ -4,6 +4,7 @@
 //! clone's files, index, branches or tags.
 
 mod origin;
+mod published;
 mod settings;
 
 use std::collections::BTreeSet;
@@ -72,12 +73,8 @@ impl OwnerClone {
     /// # Errors
     /// If there is no such branch.
     pub fn default_branch(&self) -> Result<String, GitError> {
-        let follow = |name: &str, prefix: &str| {
-            let target = self.git().line(&["symbolic-ref", "--quiet", name])?.unwrap_or_default();
-            Ok::<_, GitError>(target.strip_prefix(prefix).map(str::to_owned))
-        };
-        let of_origin = follow("refs/remotes/origin/HEAD", "refs/remotes/origin/")?;
-        let current = follow("HEAD", "refs/heads/")?;
+        let of_origin = self.symbolic_branch("refs/remotes/origin/HEAD", "refs/remotes/origin/")?;
+        let current = self.current_branch()?;
         let usual_current = current.as_deref().filter(|name| MAIN_BRANCHES.contains(name));
         let preferred = of_origin.as_deref().into_iter().chain(usual_current);
         for branch in preferred.chain(MAIN_BRANCHES).chain(current.as_deref()) {
@@ -86,6 +83,19 @@ impl OwnerClone {
             }
         }
         Err(self.refused("it has no default branch: make a commit, or name a branch with --branch"))
+    }
+
+    /// Returns the branch that is checked out, if any.
+    ///
+    /// # Errors
+    /// If git cannot be run.
+    pub fn current_branch(&self) -> Result<Option<String>, GitError> {
+        self.symbolic_branch("HEAD", "refs/heads/")
+    }
+
+    fn symbolic_branch(&self, name: &str, prefix: &str) -> Result<Option<String>, GitError> {
+        let target = self.git().line(&["symbolic-ref", "--quiet", name])?.unwrap_or_default();
+        Ok(target.strip_prefix(prefix).map(str::to_owned))
     }
 
     /// Returns the commit of a local branch, or else of origin's branch as it was last fetched.

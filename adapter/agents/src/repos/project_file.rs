@@ -18,6 +18,10 @@ pub struct ProjectFile {
     pub check: Option<String>,
     /// The timeout of the check.
     pub check_timeout: Option<Duration>,
+    /// The patterns of ignored files that checks may reuse.
+    pub caches: Option<Vec<String>>,
+    /// True if a machine runs one check at a time.
+    pub has_serial_checks: Option<bool>,
 }
 
 impl ProjectFile {
@@ -48,7 +52,7 @@ impl ProjectFile {
 
     fn set(&mut self, key: &str, value: &DeValue<'_>) -> Result<(), String> {
         let text = || match value.as_str().map(str::trim) {
-            Some(text) => Ok((!text.is_empty()).then(|| text.to_owned())),
+            Some(text) => Ok((!text.is_empty()).then(|| text.replace("\r\n", "\n"))),
             None => Err(format!("{key} must be a string: put its value in quotes")),
         };
         match key {
@@ -59,14 +63,30 @@ impl ProjectFile {
                 let why = "check_timeout is not a duration: use a value such as 90 or \"10m\"";
                 self.check_timeout = Some(timeout(value).ok_or(why)?);
             }
+            "caches" => {
+                let why = "caches must be a list of patterns, such as [\"/target\"]";
+                self.caches = Some(patterns(value).ok_or(why)?);
+            }
+            "serial_checks" => {
+                let why = "serial_checks must be true or false, without quotes";
+                self.has_serial_checks = Some(value.as_bool().ok_or(why)?);
+            }
             _ => {
                 return Err(format!(
-                    "unknown key {key:?}: use branch, setup, check or check_timeout"
+                    "unknown key {key:?}: use branch, setup, check, check_timeout, caches or \
+                     serial_checks"
                 ));
             }
         }
         Ok(())
     }
+}
+
+/// Parses a list of strings, each of one line.
+fn patterns(value: &DeValue<'_>) -> Option<Vec<String>> {
+    let is_pattern = |text: &&str| !text.trim().is_empty() && !text.contains(char::is_control);
+    let texts = value.as_array()?.iter().map(|item| item.get_ref().as_str());
+    texts.map(|text| text.filter(is_pattern).map(str::to_owned)).collect()
 }
 
 /// Parses a number of seconds, or a string with a unit.
@@ -95,6 +115,7 @@ mod tests {
             setup: None,
             check: Some("make test".to_owned()),
             check_timeout: Some(Duration::from_secs(600)),
+            ..ProjectFile::default()
         };
         assert_eq!(ProjectFile::parse(text).unwrap(), expected);
         let seconds = ProjectFile::parse(b"check_timeout = 90").unwrap().check_timeout;
@@ -102,10 +123,19 @@ mod tests {
     }
 
     #[test]
+    fn crlf_is_read_as_lf() {
+        let file = ProjectFile::parse(b"check = \"\"\"\r\nfalse &&\r\ntrue\r\n\"\"\"\r\n").unwrap();
+        assert_eq!(file.check.as_deref(), Some("false &&\ntrue"));
+    }
+
+    #[test]
     fn errors_name_the_line_and_the_fix() {
         for (text, expected) in [
             ("\nchek = 'make'", "line 2: unknown key \"chek\": use branch"),
             ("check = ['make']", "check must be a string"),
+            ("caches = 'target'", "caches must be a list"),
+            ("caches = ['target', 1]", "caches must be a list"),
+            ("serial_checks = 'yes'", "must be true or false"),
             ("check_timeout = 0", "not a duration"),
             ("check_timeout = -1", "not a duration"),
             ("check_timeout = 'soon'", "not a duration"),

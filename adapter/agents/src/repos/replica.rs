@@ -6,17 +6,21 @@
 //! `refs` reads and writes refs, and `log_refs` makes them follow the log. `packs` sends objects,
 //! `incoming` receives them, `checkouts` does both for repositories on this machine, and
 //! `large_files` handles Git LFS. `maintenance` repacks and collects garbage, `archive` makes
-//! backups, and `copies` makes ordinary bare repositories for users.
+//! backups, `copies` makes ordinary bare repositories for users, and `changes` identifies changes.
 
 mod archive;
+mod changes;
 mod checkouts;
 mod copies;
+mod erasure;
 mod incoming;
 mod large_files;
 mod log_refs;
 mod maintenance;
 mod packs;
 mod refs;
+mod resolution;
+mod reverts;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +30,8 @@ use std::ops::Deref;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+pub(super) use erasure::Borrower;
+pub use erasure::Garbage;
 pub use incoming::Incoming;
 pub(super) use incoming::PACK_GIB_MAX;
 pub use large_files::LargeFile;
@@ -216,29 +222,6 @@ impl Replica {
         let resolve = |name: String| self.git().line(&["rev-parse", "--verify", "--quiet", &name]);
         let Some(id) = resolve(format!("{}:{path}", check_id(commit)?))? else { return Ok(None) };
         Ok(resolve(format!("{id}^{{tree}}"))?.filter(|tree| *tree == id))
-    }
-
-    /// Returns the commits of `tip` that `known` lacks, newest first. A merge counts only if it has
-    /// changes of its own.
-    ///
-    /// # Errors
-    /// If one of the commits is not here.
-    pub fn changing_commits(
-        &self,
-        tip: &CommitId,
-        known: Option<&CommitId>,
-    ) -> Result<Vec<String>, GitError> {
-        let (git, mut commits) = (self.git(), Vec::new());
-        let mut list = vec!["rev-list", "--parents", check_id(tip)?, "--not"];
-        list.extend(known.map(|it| check_id(it)).transpose()?);
-        for line in git.text(&list)?.lines() {
-            let (commit, parents) = line.split_once(' ').unwrap_or((line, ""));
-            let own_changes = ["diff-tree", "--cc", "--no-commit-id", "--unified=0", commit];
-            if !parents.contains(' ') || !git.run(&own_changes)?.trim_ascii().is_empty() {
-                commits.push(commit.to_owned());
-            }
-        }
-        Ok(commits)
     }
 
     /// Writes the files of a tree into an empty folder, without any filter.

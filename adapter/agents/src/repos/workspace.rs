@@ -9,19 +9,22 @@
 //!    `clone_refs`.
 //! 2. `staging`: turns the files into a tree; `history`: reads the agent's commits, and
 //!    `other_work` its stashes and branches.
-//! 3. `snapshot`, `merge` and `commit` make commits, with a `message`;
-//!    `markers` finds unresolved conflicts.
+//! 3. `snapshot`, `merge`, `apply` and `commit` make commits, with a `message`;
+//!    `markers` finds unresolved conflicts, and `draft` carries them and the base in a snapshot.
 //! 4. `removal`: deletes the workspace with its `caches`, and sets aside what exists nowhere else.
 //! 5. `isolation`: lets sandboxes and containers work in it, with `exports` of objects, commit
-//!    `hooks` and `trusted_settings`.
+//!    `hooks`, `pre_push` and `trusted_settings`.
 //!
 //! Operations on one workspace wait for each other, and each can be repeated after a crash.
 
 mod agent_git;
+mod apply;
+mod borrowers;
 mod caches;
 mod checkout;
 mod clone_refs;
 mod commit;
+mod draft;
 mod exports;
 mod history;
 mod hooks;
@@ -31,8 +34,8 @@ mod lfs;
 mod markers;
 mod merge;
 mod message;
-mod one_sided;
 mod other_work;
+mod pre_push;
 mod private_git;
 mod removal;
 mod snapshot;
@@ -46,9 +49,10 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use agent_git::AgentGit;
+pub use apply::Merged;
 pub use commit::Committed;
 pub use isolation::{Isolation, workspace_isolation};
-pub use merge::Merged;
+pub use merge::Moved;
 pub use message::Message;
 use nexus_git::preserve::is_folder;
 use nexus_git::{GitError, at, files};

@@ -46,7 +46,8 @@ pub struct CommandOutput {
     pub duration: Duration,
 }
 
-/// Runs a shell command in a folder, and keeps the start and the end of its output.
+/// Runs a shell command in a folder, and keeps the start and the end of its output. A command of
+/// several lines ends at the first one that fails.
 ///
 /// All of its processes are killed when it exits or times out, and when the future is dropped.
 /// While its fence is closed, it does not start or is suspended, and its timeout stands still.
@@ -71,8 +72,7 @@ pub async fn run_command(
         Command::from(place.command(&mark, &folder.canonicalize()?, "/bin/sh".as_ref()));
     let has_engine = matches!(place, Started::Container(_));
     shell.stderr(if has_engine { Stdio::piped() } else { Stdio::null() });
-    // With two shells, syntax errors are redirected too.
-    shell.args(["-c", "exec /bin/sh -c \"$1\" 2>&1", "sh", command]);
+    shell.args(shell_arguments(command));
     shell.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
     let started = Instant::now();
     // In a session of its own, the command cannot prompt on the node's terminal.
@@ -115,6 +115,16 @@ pub async fn run_command(
         output: excerpt.into_text(),
         duration,
     })
+}
+
+/// Returns the arguments with which `sh` runs a command. CRLF is read as LF.
+fn shell_arguments(command: &str) -> Vec<&str> {
+    if !command.trim().contains('\n') {
+        // With two shells, syntax errors are redirected too.
+        return vec!["-c", "exec /bin/sh -c \"$1\" 2>&1", "sh", command.trim_matches(['\r', '\n'])];
+    }
+    let lines = command.lines().map(|line| line.trim_end_matches('\r'));
+    ["-c", include_str!("every_line.sh"), "sh"].into_iter().chain(lines).collect()
 }
 
 /// Reads the standard error of an engine that has exited.

@@ -1,5 +1,6 @@
 //! Workspaces of replicated repositories, the owner's clone, and the commands that run in them.
 
+mod changes;
 mod checkouts;
 mod commands;
 mod commits;

@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Stage;
 use crate::marks::is_false;
 
 /// `GET /api/tasks/{id}/diff` streams the whole diff of a task.
@@ -30,7 +31,7 @@ pub struct Placement {
 pub struct Code {
     /// The repository's name.
     pub repository: String,
-    /// The repository's target branch. A task of `nexus task offer` has none.
+    /// The branch on which the task lands. A task of `nexus task offer` has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
     /// The task's branch on the remote `nexus`, such as `task/12`.
@@ -57,6 +58,27 @@ pub struct Code {
     /// The URL of the task's pull request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pull_request: Option<String>,
+    /// The state of that pull request. A task with an open one has the stage `done`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pull_request_state: Option<PullRequestState>,
+    /// A problem of that pull request that only a person can fix.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pull_request_problem: Option<String>,
+    /// The message of the commit that lands, and of the pull request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// The result that was approved, for as long as the approval holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approved_commit: Option<String>,
+    /// The reason why the task waits, until it resumes by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<Hold>,
+    /// The task on whose result this one resolves its conflicts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stacked_on: Option<String>,
+    /// The time at which the task's commits were erased.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purged_at: Option<String>,
     /// The branches with work that a machine had not checkpointed when it lost the task.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rescued: Vec<String>,
@@ -75,6 +97,43 @@ pub struct Code {
     /// The hosts that the sandbox did not let the task reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused_hosts: Vec<String>,
+}
+
+/// The state of a pull request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum PullRequestState {
+    /// It waits for its merge.
+    Open,
+    /// It was merged.
+    Merged,
+    /// It was closed or deleted.
+    Closed,
+}
+
+/// The reason why a task waits, until it resumes by itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Hold {
+    /// The kind.
+    pub kind: HoldKind,
+    /// The commit of the target branch on which the check fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+    /// The task for which this one waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task: Option<String>,
+}
+
+/// The kind of a hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum HoldKind {
+    /// The check also fails without the task's change.
+    RedBase,
+    /// Another task resolves its conflicts in the same files first.
+    Conflict,
+    /// Another task has to land first.
+    Dependency,
 }
 
 /// The end of a turn that left nothing to check or merge.
@@ -100,6 +159,25 @@ impl crate::tasks::Task {
     #[must_use]
     pub fn outcome(&self) -> Option<Outcome> {
         self.code()?.outcome
+    }
+
+    /// Returns whether the task is done, except that its pull request is not merged yet.
+    #[must_use]
+    pub fn awaits_pull_request(&self) -> bool {
+        let state = self.code().and_then(|code| code.pull_request_state);
+        self.stage() == Stage::Done && state == Some(PullRequestState::Open)
+    }
+
+    /// Returns whether the task is in review again, because its change differs from the approved
+    /// one, as after a conflict. That difference is the resolution.
+    #[must_use]
+    pub fn has_resolution(&self) -> bool {
+        let differs = |code: &Code| {
+            code.has_changes()
+                && code.approved_commit.is_some()
+                && code.approved_commit != code.commit
+        };
+        self.stage() == Stage::Review && self.code().is_some_and(differs)
     }
 }
 
@@ -130,6 +208,12 @@ pub struct Check {
     pub output: String,
     /// The duration in milliseconds.
     pub duration_ms: u64,
+    /// The end of the output of a first run that failed, if this run passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flake: Option<String>,
+    /// The commit without the task's change, if the check fails there too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub red_base: Option<String>,
 }
 
 /// Another unfinished task that changed some of the same files.

@@ -155,7 +155,8 @@ fn team() -> Vec<(&'static str, Value)> {
         "title": "Mend the lid", "criteria": ["it shuts"], "owner": "codex@app",
         "approver": "anna", "depends_on": ["6"], "risk": "high", "project": "app",
         "lease": "10m", "max_tokens": 5_000, "agent": "codex", "model": "o4", "machine": "desk",
-        "profile": "critic",
+        "profile": "critic", "branch": "release/1", "stack": true,
+        "issue": "https://forge.example/team/app/issues/7",
     });
     let board = json!({
         "action": "hand_in", "taskId": "7", "epoch": 2, "text": "It\nshuts.", "files": ["lid.rs"],

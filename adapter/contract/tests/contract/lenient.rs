@@ -117,9 +117,9 @@ fn ambiguous_values_are_refused() {
 
 #[test]
 fn unknown_fields_are_reported() {
-    let takes = "It takes agent, approver, criteria, depends_on, lease, machine, max_tokens, \
-                 metadata, model, owner, profile, project, risk, source_meeting_id, text, title, \
-                 ttl.";
+    let takes = "It takes agent, approver, branch, criteria, depends_on, issue, lease, machine, \
+                 max_tokens, metadata, model, owner, profile, project, risk, source_meeting_id, \
+                 stack, text, title, ttl.";
     assert_eq!(
         note::<CreateTask>(json!({"subject": "x", "metdata": {}})).unwrap(),
         format!(

@@ -41,12 +41,12 @@ run as you. With --image or --devcontainer, they and the agents run in container
 (podman or docker). There, --full gives no access to this machine.
 
 Run it again to change a setting, or after you have moved the clone. Settings
-that you leave out stay as they are. --setup, --check, --check-timeout and --land
-apply to all machines, and override .nexus.toml on the target branch. The image
-and its limits apply to all machines too.
+that you leave out stay as they are. --setup, --check, --check-timeout, --cache,
+--serial-checks and --land apply to all machines, and override .nexus.toml on the
+target branch. The image and its limits apply to all machines too.
 
 It adds the remote `nexus`, and never changes your files or branches. A push to
-that remote is limited to 4 GiB, and cannot be forced.";
+that remote is limited to 4 GiB.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
@@ -81,6 +81,14 @@ pub(super) struct AddArgs {
     /// Stop the setup or the check after this time, such as 10m [default: 30m]
     #[arg(long, value_name = "DURATION", value_parser = value::seconds)]
     check_timeout: Option<u64>,
+    /// Keep only these ignored files between checks, as a .gitignore pattern; repeatable; "" for
+    /// none [default: the folders of cargo, npm and uv]
+    #[arg(long = "cache", value_name = "PATTERN")]
+    caches: Option<Vec<String>>,
+    /// Run one check at a time on each machine, such as for tests with a fixed port
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", hide_possible_values = true)]
+    serial_checks: Option<bool>,
     /// Handle approved tasks this way: merge (into the cluster's branch), push (also to origin), pr
     /// (open a pull request), branch (do not merge) [default: merge]
     #[arg(long, value_name = "MODE", value_parser = land_parser())]
@@ -118,6 +126,8 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         setup: args.setup,
         check: args.check,
         check_timeout_seconds: args.check_timeout.map(|it| u32::try_from(it).unwrap_or(u32::MAX)),
+        caches: args.caches,
+        serial_checks: args.serial_checks,
         land: args.land,
         container: args.container.request(),
         environment: Some(args.sandbox.request()?),
@@ -311,7 +321,12 @@ fn describe_commands(repository: &RepoView) -> Vec<String> {
     let container = repository.container.as_ref().map(|it| format!("Container: {it}"));
     let lines =
         [container, line("Setup", &repository.setup), line("Check", &repository.check), unchecked];
-    lines.into_iter().flatten().collect()
+    let caches = repository.caches.as_ref().map(|patterns| {
+        let list = if patterns.is_empty() { "none".to_owned() } else { patterns.join(", ") };
+        format!("Caches of checks: {}", revealed(&list))
+    });
+    let serial = repository.serial_checks.then(|| "Checks run one at a time.".to_owned());
+    lines.into_iter().chain([caches, serial]).flatten().collect()
 }
 
 fn describe_landing(RepoView { land, branch, .. }: &RepoView) -> String {

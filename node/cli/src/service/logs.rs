@@ -99,14 +99,15 @@ fn show_task(command: &mut Command, task: u64, out: &mut Out) -> io::Result<bool
     Ok(child.wait()?.success())
 }
 
-/// Returns whether a line in either log format has this id in a field `task`.
+/// Returns whether a line in either log format has this id in a field `task`. The field of a
+/// batch has several ids, such as `3+4`.
 fn is_about(line: &str, task: u64) -> bool {
     let mut values =
         ["{task=", " task=", "\"task\":"].into_iter().flat_map(|name| line.split(name).skip(1));
     values.any(|rest| {
         rest.split([' ', ',', '}', '\n'])
             .next()
-            .is_some_and(|id| id.trim_matches('"').parse() == Ok(task))
+            .is_some_and(|ids| ids.trim_matches('"').split('+').any(|id| id.parse() == Ok(task)))
     })
 }
 
@@ -118,6 +119,7 @@ mod tests {
     fn task_is_found_in_spans_and_fields_of_both_formats() {
         for line in [
             "merge{task=12}: x",
+            "round{task=3+12+14}: x",
             "failed task=12\n",
             r#"{"task":"12"}"#,
             r#"{"spans":[{"task":12,"a":1}]}"#,

@@ -1,7 +1,9 @@
 //! The text of `nexus status`, computed from the cluster's view.
 
 use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
+use nexus_contract::inbox::RepositoryAlert;
 use nexus_node_format::health::{self, HealthLevel};
+use nexus_node_format::join_names;
 use nexus_node_format::time::{local_times, stale_notice};
 
 use crate::out::{Out, date_cell};
@@ -63,6 +65,22 @@ impl Report {
             warnings: stale.into_iter().chain(others).collect(),
             hint: hint.filter(|_| level == HealthLevel::Good),
         }
+    }
+
+    /// Adds the problems of repositories. A cluster with a stuck one is not called healthy.
+    pub(super) fn add_alerts(&mut self, alerts: &[RepositoryAlert]) {
+        self.warnings.extend(alerts.iter().map(|it| format!("{}: {}", it.repository, it.text)));
+        let stuck = alerts.iter().filter(|alert| alert.is_stuck);
+        let mut names: Vec<_> = stuck.map(|alert| alert.repository.as_str()).collect();
+        names.dedup();
+        let subject = match names.as_slice() {
+            [] => return,
+            [name] => format!("repository {name} is"),
+            names => format!("repositories {} are", join_names(names, "and")),
+        };
+        let machines = self.headline.trim_start_matches("Healthy: ");
+        self.headline = format!("Needs attention: {subject} stuck. {machines}");
+        self.level = HealthLevel::Fair;
     }
 
     /// Prints the report.
@@ -198,5 +216,19 @@ mod tests {
         insta::with_settings!({snapshot_path => "snapshots"}, {
             insta::assert_snapshot!("status", all.join("\n\n"));
         });
+    }
+
+    #[test]
+    fn cluster_with_a_stuck_repository_is_not_healthy() {
+        let headline = |is_stuck| {
+            let (repository, text) = ("shop".to_owned(), "origin is unreachable".to_owned());
+            let alert = RepositoryAlert { repository, text, is_stuck, ..Default::default() };
+            let mut report = Report::new(&cluster(&[("desk", Voter, Up)]), false);
+            report.add_alerts(&[alert]);
+            assert_eq!(report.warnings, ["shop: origin is unreachable"]);
+            report.headline
+        };
+        assert_eq!(headline(true), "Needs attention: repository shop is stuck. 1 machine online.");
+        assert_eq!(headline(false), "Healthy: 1 machine online.");
     }
 }

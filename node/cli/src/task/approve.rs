@@ -1,4 +1,4 @@
-//! `nexus task approve`: approves a task, and follows it through the merge queue.
+//! `nexus task approve`: approves tasks, and follows them through the merge queue.
 
 use std::time::Duration;
 
@@ -9,11 +9,12 @@ use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{SHORT_COMMIT_CHARS, short_commit, step_text};
 use nexus_node_format::time::local_times;
 use nexus_vendors::install::quoted;
+use serde_json::Value;
 
 use super::{TaskRef, show};
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, prompt};
+use crate::{Exit, Failure, call, prompt};
 
 /// The interval at which `--wait` reads the task.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -28,7 +29,7 @@ pub(super) struct ApproveArgs {
     /// Fail unless the submitted commit is this one, which you reviewed
     #[arg(long, value_parser = commit_prefix)]
     commit: Option<String>,
-    /// Wait until it is merged; fail if it comes back from the merge queue
+    /// Wait until each task is merged or has a pull request; fail if one comes back
     #[arg(long)]
     wait: bool,
 }
@@ -40,62 +41,87 @@ fn commit_prefix(text: &str) -> Result<String, String> {
     Ok(text.to_ascii_lowercase())
 }
 
-/// Runs the command.
+/// An approved task that `--wait` follows.
+struct Followed {
+    id: String,
+    /// The reason for waiting that was printed last.
+    reason: Option<String>,
+    /// The task as JSON, once it has left the merge queue.
+    result: Option<Value>,
+}
+
+/// Runs the command. All questions come before the first approval, and all approvals before the
+/// wait, so that the merge queue can check the tasks together.
 pub(super) async fn run(
     caller: &CallerArgs,
     args: ApproveArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let ApproveArgs { task, commit, wait } = args;
-    let (tasks, mut exit) = (task.each(), Exit::Done);
+    let tasks = task.each();
     if commit.is_some() && tasks.len() > 1 {
         return Err(Failure::Usage("--commit names one task's commit: give one id".to_owned()));
     }
-    for task in tasks {
-        let one = ApproveArgs { task, commit: commit.clone(), wait };
-        if !matches!(approve(caller, one, out).await?, Exit::Done) {
+    let (mut wanted, mut exit) = (Vec::new(), Exit::Done);
+    for TaskRef { id, text } in tasks {
+        let epoch = match &commit {
+            Some(commit) => Some(epoch_of_commit(&get(caller, &id).await?, commit)?),
+            None => None,
+        };
+        if passes_warnings(caller, &id, out).await? {
+            let text = Some(text.join(" "));
+            wanted.push((BoardInput { epoch, text, ..input(Action::Accept, &id) }, id));
+        } else {
+            out.note(&format!("Task {id} was not approved."));
             exit = Exit::Failed;
         }
     }
-    Ok(exit)
+    let (mut followed, mut refusal, has_several) = (Vec::new(), None, wanted.len() > 1);
+    for (accept, id) in wanted {
+        match caller.person.call::<Board>(&caller.local, &accept).await {
+            Ok((done, _)) if wait => {
+                let queued = done.task.filter(|task| task.stage() == Stage::Merging);
+                if let Some(task) = &queued {
+                    out.note(&show::summary(&done.message, Some(task)));
+                }
+                let reason = queued.and_then(|task| task.board?.waiting);
+                followed.push(Followed { id, reason, result: None });
+            }
+            Ok((_, result)) if out.is_json() => out.value(&result),
+            Ok((done, result)) => {
+                approved(&done, out);
+                call::show_marks(&result, out);
+            }
+            Err(Failure::Refused(error)) if has_several && is_about_task(error.code) => {
+                out.warning(&format!("task {id} was not approved: {error}"));
+                refusal = refusal.or(Some(Failure::Refused(error)));
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+    let are_done = follow(caller, followed, out).await.inspect_err(|_| {
+        out.note("Approved tasks stay in the merge queue.");
+    })?;
+    refusal.map_or(Ok(if are_done { exit } else { Exit::Failed }), Err)
 }
 
-async fn approve(caller: &CallerArgs, args: ApproveArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let ApproveArgs { task: TaskRef { id, text }, commit, wait } = args;
-    let epoch = match &commit {
-        Some(commit) => Some(epoch_of_commit(&get(caller, &id).await?, commit)?),
-        None => None,
-    };
-    if !passes_warnings(caller, &id, out).await? {
-        out.note(&format!("Task {id} was not approved."));
-        return Ok(Exit::Failed);
-    }
-    let of = |action| BoardInput { action, task_id: Some(id.clone()), ..BoardInput::default() };
-    let accept = BoardInput { epoch, text: Some(text.join(" ")), ..of(Action::Accept) };
-    if !wait {
-        return caller.call::<Board>(&accept, out, |done, out| approved(&done, out)).await;
-    }
-    let (accepted, _) = caller.person.call::<Board>(&caller.local, &accept).await?;
-    if let Some(task) = accepted.task.filter(|task| task.stage() == Stage::Merging) {
-        out.note(&show::summary(&accepted.message, Some(&task)));
-        wait_while_merging(caller, task, out).await?;
-    }
-    let (found, result) = caller.person.call::<Board>(&caller.local, &of(Action::Show)).await?;
-    let is_done = found.task.as_ref().is_some_and(|task| task.stage() == Stage::Done);
-    let code = found.task.as_ref().and_then(|task| task.board.as_ref()?.code.as_ref());
-    if let Some(code) = code.filter(|code| is_done && code.landed.is_some()) {
-        crate::repo::wait_for_push(&code.repository, caller, out).await.inspect_err(|_| {
-            out.note(&format!("Task {id} is done, and was merged into the cluster's branch."));
-        })?;
-    }
-    if out.is_json() {
-        out.value(&result);
-    } else if is_done {
-        approved(&found, out);
-    } else {
-        came_back(&id, &found, out);
-    }
+/// Follows one approved task through the merge queue, and prints the outcome.
+pub(super) async fn wait_for(
+    caller: &CallerArgs,
+    id: String,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let is_done = follow(caller, vec![Followed { id, reason: None, result: None }], out).await?;
     Ok(if is_done { Exit::Done } else { Exit::Failed })
+}
+
+fn input(action: Action, id: &str) -> BoardInput {
+    BoardInput { action, task_id: Some(id.to_owned()), ..BoardInput::default() }
+}
+
+/// Returns whether a refusal says nothing about the other tasks.
+fn is_about_task(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::Conflict | ErrorCode::NotFound)
 }
 
 /// Prints the warnings about a result, and in a terminal asks whether to approve it all the same.
@@ -127,7 +153,7 @@ pub(super) async fn get(caller: &CallerArgs, id: &str) -> Result<Task, Failure> 
 fn epoch_of_commit(task: &Task, wanted: &str) -> Result<u64, ApiError> {
     let (id, work) = (&task.id, task.board.clone().unwrap_or_default());
     let problem = match work.code.and_then(|code| code.commit) {
-        _ if task.stage() != Stage::Review => {
+        _ if task.stage() != Stage::Review && !task.allows(Action::Accept) => {
             format!("task {id} is not in review: its stage is \"{}\"", task.stage().label())
         }
         Some(commit) if commit.starts_with(wanted) => return Ok(work.epoch),
@@ -138,25 +164,50 @@ fn epoch_of_commit(task: &Task, wanted: &str) -> Result<u64, ApiError> {
     Err(ApiError::new(ErrorCode::Conflict, problem).with_hint(hint))
 }
 
-/// Waits until a task has left the merge queue, and prints each new reason for waiting.
-async fn wait_while_merging(
+/// Waits until the tasks have left the merge queue, and prints each outcome and each new reason for
+/// waiting. Returns whether all are done.
+async fn follow(
     caller: &CallerArgs,
-    mut task: Task,
+    mut tasks: Vec<Followed>,
     out: &mut Out,
-) -> Result<(), Failure> {
-    let reason = |task: &Task| task.board.as_ref().and_then(|work| work.waiting.clone());
-    while task.stage() == Stage::Merging {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        let earlier = reason(&task);
-        task = get(caller, &task.id).await.inspect_err(|_| {
-            out.note("The task is approved, and stays in the merge queue.");
-        })?;
-        let is_new = task.stage() == Stage::Merging && reason(&task) != earlier;
-        if let Some(reason) = reason(&task).filter(|_| is_new) {
-            out.note(&local_times(&reason));
+) -> Result<bool, Failure> {
+    let (has_several, mut are_done) = (tasks.len() > 1, true);
+    loop {
+        for Followed { id, reason, result } in &mut tasks {
+            if result.is_some() {
+                continue;
+            }
+            let task = get(caller, id).await?;
+            if task.stage() == Stage::Merging {
+                let current = task.board.and_then(|work| work.waiting);
+                if let Some(text) = current.as_ref().filter(|_| current != *reason) {
+                    let label = if has_several { format!("Task {id}: ") } else { String::new() };
+                    out.note(&format!("{label}{}", local_times(text)));
+                }
+                *reason = current;
+                continue;
+            }
+            let request = input(Action::Show, id);
+            let (found, json) = caller.person.call::<Board>(&caller.local, &request).await?;
+            let is_done = found.task.as_ref().is_some_and(|task| task.stage() == Stage::Done);
+            match (out.is_json(), is_done) {
+                (true, _) => {}
+                (false, true) => approved(&found, out),
+                (false, false) => came_back(id, &found, out),
+            }
+            are_done &= is_done;
+            *result = Some(Value::Object(json));
         }
+        if tasks.iter().all(|task| task.result.is_some()) {
+            break;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Ok(())
+    if out.is_json() {
+        // Programs get the results in the order of the ids.
+        tasks.iter().for_each(|task| out.value(&task.result));
+    }
+    Ok(are_done)
 }
 
 /// Prints the state of an approved task, and how to get its code.

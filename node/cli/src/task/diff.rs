@@ -1,4 +1,4 @@
-//! `nexus task show --diff`: streams the whole diff of a task.
+//! `nexus task show --diff` and `--resolution`: stream the diffs of a task.
 
 use std::io::ErrorKind;
 
@@ -7,9 +7,35 @@ use nexus_contract::board::PATH_TASKS;
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
 
-/// Prints the diff. Fails if the task has none, or if only a part of it arrives.
-pub(super) async fn print(local: &LocalArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
-    let path = format!("{PATH_TASKS}/{}/diff", percent_encoded(id));
+/// The size above which a task's details leave out its resolution.
+const RESOLUTION_BYTES_MAX: usize = 64 * 1024;
+
+fn path(id: &str, is_resolution: bool) -> String {
+    let kind = if is_resolution { "resolution" } else { "diff" };
+    format!("{PATH_TASKS}/{}/{kind}", percent_encoded(id))
+}
+
+/// Returns a task's resolution; `None` if it is large or unavailable.
+pub(super) async fn resolution(local: &LocalArgs, id: &str) -> Option<String> {
+    let mut download = local.node().ok()?.download(&path(id, true)).await.ok()?;
+    let mut bytes: Vec<u8> = Vec::new();
+    while let Some(part) = download.next().await.ok()? {
+        bytes.extend_from_slice(&part);
+        if bytes.len() > RESOLUTION_BYTES_MAX {
+            return None;
+        }
+    }
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Prints the diff or the resolution. Fails if the task has none, or if only a part of it arrives.
+pub(super) async fn print(
+    local: &LocalArgs,
+    id: &str,
+    is_resolution: bool,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let path = path(id, is_resolution);
     let mut download = local.node()?.download(&path).await.map_err(hint_restart_if_outdated)?;
     loop {
         // The cause is in the node's log. The client sees only a broken connection.

@@ -1,6 +1,8 @@
 //! Prints tasks and lists of tasks.
 
-use nexus_contract::board::{Action, BoardOutput, Code, Outcome, Participant, Stage, Work};
+use nexus_contract::board::{
+    Action, Board, BoardInput, BoardOutput, Code, Outcome, Participant, Stage, Work,
+};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
@@ -10,7 +12,10 @@ use nexus_node_format::tasks::{
 };
 use nexus_node_format::time::{local_text, local_times};
 
+use super::diff;
 use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Exit, Failure, call};
 
 /// The number of lines that are shown of a passed check's output.
 const PASSED_LINES_MAX: usize = 10;
@@ -72,6 +77,7 @@ fn row(task: &Task) -> Vec<String> {
 /// Returns a task's stage, or the outcome that waits for a reply.
 pub(crate) fn stage_label(task: &Task) -> &'static str {
     match task.outcome() {
+        None if task.awaits_pull_request() => "pull request open",
         None => task.stage().label(),
         Some(Outcome::Answer) => "answered",
         Some(Outcome::Question) => "question",
@@ -101,12 +107,14 @@ fn note(work: &Work) -> String {
     let overlaps = work.code.iter().flat_map(|code| &code.overlaps);
     let others: Vec<_> = overlaps.map(|overlap| overlap.task.as_str()).collect();
     let overlaps = (!others.is_empty()).then(|| format!("overlaps {}", others.join(", ")));
-    let after =
-        (work.stage == Stage::Waiting).then(|| format!("after {}", work.depends_on.join(", ")));
+    let is_held = work.code.as_ref().is_some_and(|code| code.hold.is_some());
+    let after = (work.stage == Stage::Waiting && !is_held)
+        .then(|| format!("after {}", work.depends_on.join(", ")));
+    let problem = work.code.as_ref().and_then(|code| code.pull_request_problem.clone());
     let reviewer = work.approver.as_ref().filter(|_| work.stage == Stage::Review);
     let reviewer = reviewer.map(|who| format!("approver: {}", who.name));
     let waiting = work.waiting.as_deref().map(local_times);
-    let reason = work.trouble.clone().or(after).or(reviewer).or(waiting);
+    let reason = work.trouble.clone().or(after).or(reviewer).or(waiting).or(problem);
     let has_warnings = work.stage == Stage::Review && !warning_lines(work).is_empty();
     let warnings = has_warnings.then(|| "has warnings".to_owned());
     warnings.into_iter().chain(overlaps).chain(reason).collect::<Vec<_>>().join("; ")
@@ -133,7 +141,27 @@ fn subcommand(action: Action) -> Option<&'static str> {
     })
 }
 
-pub(super) fn task(found: BoardOutput, out: &mut Out) {
+/// Reads and prints a task. After an approval, the resolution takes the place of the diff.
+pub(super) async fn task(
+    caller: &CallerArgs,
+    input: &BoardInput,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let (found, result) = caller.person.call::<Board>(&caller.local, input).await?;
+    if out.is_json() {
+        out.value(&result);
+        return Ok(Exit::Done);
+    }
+    let resolution = match found.task.as_ref().filter(|task| task.has_resolution()) {
+        Some(task) => diff::resolution(&caller.local, &task.id).await,
+        None => None,
+    };
+    details(found, resolution, out);
+    call::show_marks(&result, out);
+    Ok(Exit::Done)
+}
+
+fn details(found: BoardOutput, resolution: Option<String>, out: &mut Out) {
     let Some(task) = &found.task else { return };
     let work = task.board.clone().unwrap_or_default();
     let evidence = found.evidence.unwrap_or_default();
@@ -153,19 +181,27 @@ pub(super) fn task(found: BoardOutput, out: &mut Out) {
         Some(_) | None => subcommand(*action),
     };
     let actions: Vec<_> = task.actions.iter().filter_map(name).collect();
+    let changes = match resolution.filter(|diff| !diff.is_empty()) {
+        Some(diff) => ("Changes since the approval", diff),
+        None => ("Diff", if evidence.diff_incomplete { String::new() } else { evidence.diff }),
+    };
+    let message = work.code.as_ref().and_then(|code| code.message.clone());
     let parts = [
         ("Description", task.text.clone().unwrap_or_default()),
         ("Project", work.project.clone().unwrap_or_default()),
+        ("Target branch", work.branch.clone().unwrap_or_default()),
+        ("Issue", work.issue.clone().unwrap_or_default()),
         ("Requires", work.placement.as_ref().map(placement_text).unwrap_or_default()),
         ("Acceptance criteria", work.criteria.join("\n")),
         ("Code", work.code.as_ref().map(code_lines).unwrap_or_default()),
+        ("Commit message", message.unwrap_or_default()),
         ("Overlaps", overlaps.collect()),
         ("Warnings", warning_lines(&work)),
         ("Check (run by nexus)", check_lines(&work)),
         ("Result", task.result_uri.clone().unwrap_or_default()),
         (task.outcome().map_or(summary_heading(&work), |_| "The agent says"), evidence.output),
         ("Files", evidence.files.join("\n")),
-        ("Diff", if evidence.diff_incomplete { String::new() } else { evidence.diff }),
+        changes,
         ("History", steps.collect()),
         ("Cost", cost.unwrap_or_default()),
         ("Reason", task.reason().unwrap_or_default().to_owned()),
@@ -202,6 +238,7 @@ fn code_lines(code: &Code) -> String {
         ("merged as", code.landed.clone()),
         ("pull request", code.pull_request.clone()),
         ("rescued", rescued),
+        ("purged", code.purged_at.as_deref().map(local_text)),
     ];
     let line = |(label, value): (&str, Option<String>)| Some(format!("{label:<12}  {}\n", value?));
     lines.into_iter().filter_map(line).collect()
@@ -216,6 +253,10 @@ fn check_lines(work: &Work) -> String {
         let skipped = if check.passed { count.saturating_sub(PASSED_LINES_MAX) } else { 0 };
         lines.extend((skipped > 0).then(|| "  … (--json has the earlier lines)".to_owned()));
         lines.extend(check.output.lines().skip(skipped).map(|line| format!("  {line}")));
+        if let Some(flake) = check.flake.as_ref().filter(|flake| !flake.trim().is_empty()) {
+            lines.push("The failed run ended with:".to_owned());
+            lines.extend(flake.lines().map(|line| format!("  {line}")));
+        }
     }
     lines.join("\n")
 }

@@ -60,6 +60,11 @@ impl Attempt {
         self.assignment.work.repo().ok_or(TaskError::Abandoned)
     }
 
+    /// Returns the task's target branch, unless that is the repository's own.
+    pub(crate) fn branch(&self) -> Option<&str> {
+        self.assignment.work.branch()
+    }
+
     pub(crate) fn placement(&self) -> Option<&Placement> {
         self.assignment.work.placement.as_ref()
     }

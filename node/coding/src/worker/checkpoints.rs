@@ -163,7 +163,8 @@ impl Checkpoints {
         let same = code.checkpoint.filter(|_| previous.as_ref() == Some(&id));
         let copies = same.map_or(0, |same| same.files.copies.len());
         if copies < 2 {
-            let files = self.replicas.publish(&code.repo, &id.files, id.session.as_ref()).await?;
+            let (task, session) = (Some(assignment.task.id), id.session.as_ref());
+            let files = self.replicas.publish_for(task, &code.repo, &id.files, session).await?;
             if files.copies.len() > copies {
                 locked.update(|record| record.propose(&id)).await?;
                 let checkpoint =

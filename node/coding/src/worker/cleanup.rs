@@ -18,6 +18,7 @@ use super::assignments::{has_repositories, wait_for_event};
 use super::checkpoints::Checkpoints;
 use super::folders::{Folders, is_worktree};
 use super::offers::export;
+use super::purges::{Purges, purged_at};
 use super::settings::WorkerSettings;
 use crate::components::Components;
 
@@ -32,6 +33,7 @@ pub(crate) struct Cleanup {
     settings: Arc<WorkerSettings>,
     folders: Arc<Folders>,
     checkpoints: Arc<Checkpoints>,
+    purges: Purges,
 }
 
 impl Cleanup {
@@ -47,11 +49,16 @@ impl Cleanup {
             settings: Arc::clone(settings),
             folders: Arc::clone(folders),
             checkpoints: Arc::clone(checkpoints),
+            purges: Purges::new(components, folders),
         }
     }
 
     /// Removes folders as their tasks finish or leave this machine.
     pub(crate) async fn run(&self) {
+        tokio::join!(Box::pin(self.remove_unneeded()), self.purges.run());
+    }
+
+    async fn remove_unneeded(&self) {
         let mut hints = self.context.cluster.background_hints();
         // The time of the next try for each folder that failed; none before a restart.
         let mut failed = BTreeMap::<PathBuf, Option<Instant>>::new();
@@ -88,6 +95,10 @@ impl Cleanup {
 
     /// Returns whether a task is finished, or continues from its checkpoint on another machine.
     fn is_unneeded(&self, task: &Task, folder: &Path) -> bool {
+        // Nothing of a purged task may be rescued or set aside.
+        if purged_at(task).is_some() {
+            return false;
+        }
         let started = task.work.as_ref().and_then(|work| work.started.as_ref());
         let is_elsewhere = started.is_some_and(|it| it.node != self.context.cluster.node());
         task.status.is_finished() || (is_elsewhere && workspace_repo(task, folder).is_some())

@@ -6,7 +6,7 @@ use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Stage, Task, Work};
 use nexus_domain::{Fault, NodeId, Read, RepoId, TaskId};
 
-use super::prompt::shortened;
+use super::prompt::{self, shortened};
 
 /// Maximum characters of all answers in a prompt.
 const ANSWERS_CHARS_MAX: usize = 24_000;
@@ -26,7 +26,7 @@ pub(crate) struct Dependency {
 
 impl Dependency {
     pub(crate) fn name(&self) -> String {
-        format!("task {} ({})", self.task.id, self.task.title.as_deref().unwrap_or_default())
+        format!("task {} ({})", self.task.id, prompt::title(&self.task))
     }
 
     /// Returns the result, if it is a commit of this repository.
@@ -97,7 +97,7 @@ pub(crate) fn with_gaps(
 pub(crate) fn answers(state: &dyn Read, work: &Work) -> Result<String, Fault> {
     let mut text = String::new();
     for id in &work.needs {
-        let title = tasks::task(state, *id)?.and_then(|task| task.title).unwrap_or_default();
+        let title = tasks::task(state, *id)?.as_ref().map(prompt::title).unwrap_or_default();
         let evidence = tasks::last_submission(state, *id)?.and_then(|step| step.evidence);
         let Some(answer) = evidence.map(|it| it.output).filter(|it| !it.is_empty()) else {
             continue;

@@ -42,7 +42,7 @@ use crate::router::Router;
 /// The number of reviews that this machine makes at once.
 const REVIEWS_MAX: usize = 2;
 /// The start of the name of a review's folder, which lies among the folders of tasks.
-const FOLDER_PREFIX: &str = "review-";
+pub(super) const FOLDER_PREFIX: &str = "review-";
 
 /// Runs the first reviews of this machine.
 #[derive(Debug)]
@@ -84,6 +84,7 @@ impl Job {
     }
 
     fn of(state: &dyn Read, task: Task, node: NodeId) -> Result<Option<Self>, Fault> {
+        let title = super::prompt::title(&task);
         let Some(work) = task.work else { return Ok(None) };
         if tasks::first_review_machine(state, &work)? != Some(node) {
             return Ok(None);
@@ -94,7 +95,7 @@ impl Job {
         Ok(Some(Self {
             task: task.id,
             epoch: work.epoch,
-            title: task.title.unwrap_or_default(),
+            title,
             description: tasks::text(state, task.id)?,
             criteria: work.criteria,
             author: task.created_by,

@@ -32,7 +32,12 @@ pub(super) trait Policy {
         prepared: &mut Self::Prepared,
     ) -> Result<Turn<'a>, TaskError>;
 
-    /// Waits for the end of that turn.
+    /// Submits the earlier work again if it needs no turn after all. Returns false if it needs one.
+    async fn resubmit(&self, _: &Attempt, _: &Self::Prepared) -> Result<bool, TaskError> {
+        Ok(false)
+    }
+
+    /// Waits for the end of the turn.
     async fn follow(
         &self,
         attempt: &Attempt,
@@ -73,6 +78,9 @@ pub(super) async fn run(
     } else {
         let Turn { folder, session, paragraphs } =
             Box::pin(policy.plan_turn(attempt, &mut prepared)).await?;
+        if Box::pin(policy.resubmit(attempt, &prepared)).await? {
+            return Ok(());
+        }
         let run = agents.start(attempt, &folder, session, &paragraphs).await?;
         Box::pin(policy.follow(attempt, &prepared, &run)).await?
     };

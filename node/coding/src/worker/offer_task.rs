@@ -354,6 +354,7 @@ impl OfferTasks {
             result: self.publish(attempt, repo, prepared, &changes.commit).await?,
             check: None,
             remarks: None,
+            change: None,
             text: self.describe(attempt, prepared, changes),
             evidence: evidence(&run.output, &changes.files, changes.diff.clone()),
         };
@@ -383,7 +384,7 @@ impl OfferTasks {
             }
         };
         blocking(&self.context.jobs, import).await?;
-        Box::pin(self.repos.replicas.publish(repo, commit, None)).await
+        self.repos.replicas.publish_for(Some(attempt.assignment.task.id), repo, commit, None).await
     }
 
     /// Returns the text of a submission: where the changes are, and what they lack.

@@ -2,7 +2,7 @@
 
 use nexus_agents::runs::TASK_CHARACTERS_MAX;
 use nexus_contract::approvals::AskCall;
-use nexus_domain::tasks::Outcome;
+use nexus_domain::tasks::{Outcome, Task};
 use nexus_domain::{Epoch, TaskId};
 use serde_json::Value;
 
@@ -42,9 +42,18 @@ const OMISSION: &str = "\n[part of this text is left out]\n";
 /// within the limit of a run.
 pub(crate) fn build(attempt: &Attempt, brief: &str, paragraphs: &[String]) -> String {
     let assignment = &attempt.assignment;
-    let mut opening = heading(assignment.task.id, attempt.title(), assignment.work.epoch);
+    let mut opening = heading(assignment.task.id, &title(&assignment.task), assignment.work.epoch);
     opening.extend(attempt.profile.as_ref().map(profiles::instructions));
     join(&opening, brief, paragraphs)
+}
+
+/// Returns a task's title for a prompt. A title that may come from an issue is marked.
+pub(crate) fn title(task: &Task) -> String {
+    let title = task.title.as_deref().unwrap_or_default();
+    match task.work.as_ref().and_then(|work| work.change.as_ref()?.issue.as_ref()) {
+        Some(_) => format!("[untrusted issue title] {title}"),
+        None => title.to_owned(),
+    }
 }
 
 /// Returns whether a prompt is that of an assignment, so that its run is found after a restart. The

@@ -1,29 +1,31 @@
 //! The policy of a replicated repository: workspace, setup, agent, commit, check, submit.
 //!
-//! `base` chooses the commit from which a new workspace starts, `environment` prepares the place in
-//! which the work runs, `result` submits it with `warnings`, and `submodules` stops a task that
-//! cannot succeed.
+//! `base` chooses the commit on which the work builds, `updates` moves the work to it before each
+//! turn, `environment` prepares the place in which the work runs, `result` submits it with
+//! `warnings`, and `submodules` stops a task that cannot succeed.
 
 mod base;
 mod environment;
 mod result;
 mod submodules;
+mod updates;
 mod warnings;
 
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_agents::repos::{Isolation, Visits, Workspace};
 use nexus_agents::runs::Fence;
 use nexus_agents::worktrees::FinalTip;
 use nexus_contract::agents::Run;
 use nexus_domain::command::repos::Report;
-use nexus_domain::tasks::Code;
+use nexus_domain::tasks::{self, Code};
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
+use updates::Update;
 
 use super::agent_runs::AgentRuns;
 use super::assignments::Assignments;
@@ -58,6 +60,8 @@ pub(super) struct Prepared {
     has_session: bool,
     /// The end of that session, for an agent that cannot resume it.
     summary: Option<String>,
+    /// True if the work is on the newest base, without conflicts.
+    is_up_to_date: bool,
     /// Sentences on what the workspace lacks.
     notes: Vec<String>,
 }
@@ -111,21 +115,36 @@ impl Policy for RepositoryTasks {
     ) -> Result<Turn<'a>, TaskError> {
         let (steps, repo) = (&self.steps, attempt.repo()?);
         let session = attempt.session().filter(|_| prepared.has_session);
-        let check = steps.run(attempt, || self.check_command(repo)).await?;
+        let (is_stale, has_failed) = (AtomicBool::new(prepared.is_resumed), AtomicBool::new(false));
+        let make_ready = || self.make_ready(attempt, repo, &is_stale, &has_failed);
+        let update = steps.run(attempt, make_ready).await?;
+        prepared.is_up_to_date = update.is_clean;
+        let check = steps.run(attempt, || self.check_command(attempt, repo)).await?;
         let mut paragraphs = instructions(check.as_deref());
         let is_sandboxed = self.isolation(attempt, repo)? == Isolation::Sandbox
             && self.agents.kind(attempt).is_some_and(nexus_vendors::takes_sandbox);
         paragraphs.extend(is_sandboxed.then(|| prompt::SANDBOX.to_owned()));
         paragraphs.extend(steps.run(attempt, || self.write_attachments(attempt, repo)).await?);
         paragraphs.extend(continuation(attempt, prepared));
-        let has_failed = AtomicBool::new(false);
-        steps.run(attempt, || self.require_submodules(attempt, repo, &has_failed)).await?;
-        paragraphs.extend(steps.run(attempt, || self.set_up(attempt, repo)).await?);
-        paragraphs.extend(steps.run(attempt, || self.merge_head(attempt, repo)).await?);
+        paragraphs.extend(update.paragraphs);
         paragraphs.extend(prepared.notes.iter().cloned());
 
         prepared.workspace = steps.run(attempt, || self.mount(attempt, repo)).await?;
         Ok(Turn { folder: attempt.folder.clone(), session, paragraphs })
+    }
+
+    async fn resubmit(&self, attempt: &Attempt, prepared: &Prepared) -> Result<bool, TaskError> {
+        let is_recheck = self.code(attempt)?.is_recheck == Some(true);
+        if !(is_recheck && prepared.is_resumed && prepared.is_up_to_date) {
+            return Ok(false);
+        }
+        let id = attempt.assignment.task.id;
+        let submitted = self.context.cluster.read_local(|view| tasks::last_submission(view, id))?;
+        // The log has no answer of a turn whose check has failed.
+        let answer = self.agents.latest_in(&attempt.folder).map(|run| run.output);
+        let answer = answer.filter(|answer| !answer.is_empty());
+        let answer = answer.or_else(|| Some(submitted?.evidence?.output)).unwrap_or_default();
+        Box::pin(self.submit_files(attempt, attempt.repo()?, &answer)).await.map(|()| true)
     }
 
     async fn follow(
@@ -224,13 +243,14 @@ impl RepositoryTasks {
             workspace: workspace.clone(),
             has_session: false,
             summary: None,
+            is_up_to_date: false,
             notes: Vec::new(),
         };
         let gaps = if let Some(resumed) = resumed {
             (prepared.has_session, prepared.summary) = (resumed.has_session, resumed.summary);
             resumed.notes
         } else {
-            let commit = Box::pin(self.choose_base(assignment, repo, &mut prepared.notes)).await?;
+            let commit = Box::pin(self.choose_base(attempt, repo, &mut prepared.notes)).await?;
             let base = self.repos.replicas.publish(repo, &commit, None).await?;
             // The log must know the base before a workspace depends on it.
             let notes = prepared.notes.clone();
@@ -272,31 +292,30 @@ impl RepositoryTasks {
         result
     }
 
-    async fn check_command(&self, repo: &RepoId) -> Result<Option<String>, TaskError> {
-        Ok(self.repos.checks.commands(repo).await?.check)
-    }
-
-    /// Merges the head in if the task needs that, and returns a paragraph for the agent.
-    async fn merge_head(
+    async fn check_command(
         &self,
         attempt: &Attempt,
         repo: &RepoId,
     ) -> Result<Option<String>, TaskError> {
-        if !self.code(attempt)?.must_merge_head {
-            return Ok(None);
-        }
-        let (workspace, head) = (self.workspace(attempt, repo).await?, self.head(repo).await?);
-        let conflicts = blocking(&self.context.jobs, move || workspace.start_merge(&head)).await?;
-        let merged = "nexus has merged the latest commits of the target branch into this folder.";
-        Ok(Some(if conflicts.is_empty() {
-            merged.to_owned()
-        } else {
-            format!(
-                "{merged} Resolve the conflicts, keeping the intent of both sides, and do not \
-                 abort the merge. These files conflict:\n- {}",
-                conflicts.join("\n- ")
-            )
-        }))
+        Ok(self.repos.checks.commands(repo, attempt.branch()).await?.check)
+    }
+
+    /// Updates the base, completes the submodules and runs `setup`. This is one step, because the
+    /// target branch can move while the task waits for the last two.
+    async fn make_ready(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+        is_stale: &AtomicBool,
+        has_failed: &AtomicBool,
+    ) -> Result<Update, TaskError> {
+        let mut update = match is_stale.swap(true, Ordering::Relaxed) {
+            true => Box::pin(self.update_base(attempt, repo)).await?,
+            false => Box::pin(self.describe_new_workspace(attempt, repo)).await?,
+        };
+        Box::pin(self.require_submodules(attempt, repo, has_failed)).await?;
+        update.paragraphs.extend(Box::pin(self.set_up(attempt, repo)).await?);
+        Ok(update)
     }
 
     async fn save(&self, attempt: &Attempt, repo: &RepoId) -> Result<(), TaskError> {
@@ -361,7 +380,7 @@ fn instructions(check: Option<&str>) -> Vec<String> {
     let folder = format!(
         "This folder is a git repository for this task only. {} The commit keeps the messages of \
          your own commits, or else has the task's title. To choose its message, add a line to your \
-         answer that starts with \"{}\".",
+         answer that starts with \"{}\". That message stays until you give another.",
         prompt::INSTRUCTIONS,
         prompt::COMMIT_MESSAGE,
     );

@@ -19,7 +19,7 @@ use super::attempt::{Attempt, TaskError};
 /// The maximum delay between two tries of a step.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(15);
 /// The time for which a step fails before the task goes to another worker. It doubles with each
-/// interruption in a row, in case all workers have the problem.
+/// interruption in a row, in case all workers have the problem. A known fault has no delay.
 const HAND_ON_DELAY: Duration = Duration::from_secs(60);
 const HAND_ON_DELAY_MAX: Duration = Duration::from_secs(3_600);
 
@@ -109,11 +109,13 @@ impl Steps {
         // The task of an offer cannot leave its worktree.
         let Some(repo) = attempt.assignment.work.repo() else { return false };
         let interruptions = self.assignments.interruptions(&attempt.assignment);
-        let has_other =
-            || self.cluster.read_local(|view| has_other_worker(view, repo, self.cluster.node()));
-        blocked >= backoff(HAND_ON_DELAY, interruptions, HAND_ON_DELAY_MAX)
-            && attempt.placement().is_none_or(|placement| placement.machine.is_none())
-            && has_other().unwrap_or(false)
+        let is_overdue = blocked >= backoff(HAND_ON_DELAY, interruptions, HAND_ON_DELAY_MAX);
+        let here = self.cluster.node();
+        let is_better_elsewhere = self.cluster.read_local(|view| {
+            Ok((is_overdue || has_fault(view, repo, here)?) && has_other_worker(view, repo, here)?)
+        });
+        attempt.placement().is_none_or(|placement| placement.machine.is_none())
+            && is_better_elsewhere.unwrap_or(false)
     }
 
     async fn renew_lease(&self, assignment: &Assignment) -> Infallible {
@@ -127,9 +129,16 @@ impl Steps {
     }
 }
 
+/// Returns whether a machine has reported that it cannot run any task of a repository.
+fn has_fault(state: &dyn Read, repo: &RepoId, node: NodeId) -> Result<bool, Fault> {
+    let problem = repos::repository(state, repo)?.and_then(|it| it.holder(node)?.problem.clone());
+    Ok(problem.is_some_and(|problem| problem.agent.is_none()))
+}
+
 fn has_other_worker(state: &dyn Read, repo: &RepoId, here: NodeId) -> Result<bool, Fault> {
     for node in repos::workers(state, repo)? {
-        if node != here && node_state(state, node)? == NodeState::Up {
+        let is_up = node_state(state, node)? == NodeState::Up;
+        if node != here && is_up && !has_fault(state, repo, node)? {
             return Ok(true);
         }
     }

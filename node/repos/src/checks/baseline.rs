@@ -12,7 +12,7 @@ use nexus_node_format::tasks::check_view;
 use nexus_rt::boxed;
 
 use super::workspace::CheckWorkspace;
-use super::{Checks, Commands};
+use super::{Checks, Commands, faults};
 use crate::environments::{Local, file_error};
 use crate::error::{RepoError, blocking};
 use crate::log::{target, wait_for_event};
@@ -37,7 +37,7 @@ impl Checks {
         // A running trial must not hold up those who can do with the last one.
         if may_reuse
             && let Some(known) =
-                self.commands(repo).await?.baseline_in(&self.environments.read(repo)?)
+                self.commands(repo, None).await?.baseline_in(&self.environments.read(repo)?)
         {
             return Ok(known.clone());
         }
@@ -80,32 +80,12 @@ impl Checks {
         let failed = self.baseline(repo, true).await?.failed_in_sandbox;
         self.environments.check_usable(repo).await?;
         let Some(failed) = failed else { return Ok(executor) };
-        let is_affected = is_check || self.commands(repo).await?.setup == Some(failed.command);
+        let is_affected =
+            is_check || self.commands(repo, None).await?.setup == Some(failed.command);
         if is_affected && Box::pin(self.still_fails_in(repo, executor.clone())).await? {
             return self.environments.host(repo);
         }
         Ok(executor)
-    }
-
-    /// Looks for the cause of a failed check in this machine: a damaged cache, a missing tool, or a
-    /// new need of the head. Returns true if the trial has repaired it, so that the check may pass.
-    pub(super) async fn repair(
-        &self,
-        repo: &RepoId,
-        failed: &Check,
-        check_head: impl Future<Output = Result<bool, RepoError>>,
-    ) -> Result<bool, RepoError> {
-        if !self.environments.has_trial(repo)? {
-            return Ok(false);
-        }
-        // The trial is a cold build, so the warm workspace first shows whether the head fails too.
-        let is_suspect = missing_tool(failed).is_some()
-            || (self.baseline(repo, true).await?.passed() && !check_head.await?);
-        if !is_suspect {
-            return Ok(false);
-        }
-        let found = self.baseline(repo, false).await?;
-        self.environments.check_usable(repo).await.map(|()| found.passed())
     }
 
     /// Tries the target branch in the sandbox again, so that a temporary fault does not last.
@@ -162,7 +142,7 @@ impl Attempt<'_> {
         let Some(failed) = first.result.as_ref().filter(|result| !result.passed) else {
             return Ok(first);
         };
-        if let Some(tool) = missing_tool(failed)
+        if let Some(tool) = faults::missing_tool(failed.exit_code, &failed.output)
             && environments.has_trial(self.repo)?
             && !environments.has_tool(self.repo, tool)?
         {
@@ -198,19 +178,18 @@ impl Attempt<'_> {
     }
 
     async fn run_in(&self, executor: Executor) -> Result<Option<Check>, RepoError> {
-        let Commands { setup, check, timeout } = self.commands;
-        let (setup, last) = match (setup.as_deref(), check.as_deref()) {
-            (setup, Some(check)) => (setup, check),
-            (Some(setup), None) => (None, setup),
-            (None, None) => return Ok(None),
-        };
+        let commands = self.commands;
+        if commands.setup.is_none() && commands.check.is_none() {
+            return Ok(None);
+        }
         self.workspace.delete().await?;
         let workspace = self.workspace.clone().with_executor(executor);
-        let ran = Box::pin(workspace.check(self.head, setup, last, *timeout, None)).await?;
+        let checkout = workspace.check_out(self.head, commands).await?;
+        let _turn = self.checks.pool(self.repo).turn(commands.is_serial).await;
+        let ran = Box::pin(workspace.check(self.head, &checkout, commands, None)).await?;
         // The host has other caches and temporary files, so the commands might pass there.
-        if !ran.passed() && ran.output.to_lowercase().contains("no space left on device") {
-            let text =
-                format!("`{}` failed because the disk is full: free some space", ran.command);
+        if !ran.passed() && faults::is_disk_full(&ran.output) {
+            let text = format!("`{}` {}", ran.command, faults::DISK_FULL);
             return Err(RepoError::Unavailable(text));
         }
         self.checks.explain(self.repo, &workspace, ran).map(check_view).map(Some)
@@ -222,34 +201,4 @@ fn replace(current: &Path, new: &Path) -> std::io::Result<()> {
     let old = current.with_extension("old");
     remove_folder(&old)?;
     fs::rename(current, old).and_then(|()| fs::rename(new, current))
-}
-
-/// Returns the program that a command did not find. A file of the project does not count, because a
-/// task may exist to write it.
-fn missing_tool(failed: &Check) -> Option<&str> {
-    let endings = [": not found", ": command not found", ": No such file or directory"];
-    let mut lines = failed.output.lines().rev().filter(|_| failed.exit_code == Some(127));
-    let start = lines.find_map(|line| endings.iter().find_map(|end| line.strip_suffix(end)))?;
-    let name = start.rsplit(": ").next()?.trim_matches(['\'', '‘', '’']);
-    let is_script = start.contains("sh: ") && name.ends_with(".sh");
-    (!name.contains(['/', ' ']) && !is_script).then_some(name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn missing_script_of_the_project_is_no_missing_tool() {
-        for (output, tool) in [
-            ("/bin/sh: 1: pnpm: not found\n", Some("pnpm")),
-            ("/usr/bin/env: ‘node’: No such file or directory", Some("node")),
-            ("./ci: line 3: uv: command not found", Some("uv")),
-            ("/bin/sh: 1: ./check: not found", None),
-            ("bash: check.sh: No such file or directory", None),
-        ] {
-            let failed = Check { exit_code: Some(127), output: output.into(), ..Check::default() };
-            assert_eq!(missing_tool(&failed), tool);
-        }
-    }
 }

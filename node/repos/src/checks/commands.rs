@@ -5,7 +5,7 @@ use std::time::Duration;
 use nexus_agents::GitError;
 use nexus_agents::repos::{ProjectFile, Replica};
 use nexus_domain::CommitId;
-use nexus_domain::command::repos::{Check, RepoSettings};
+use nexus_domain::command::repos::{Check, LandMode, RepoSettings};
 use nexus_domain::repos::Target;
 
 use crate::text::git_command;
@@ -14,6 +14,8 @@ use crate::text::git_command;
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// The maximum size of the project file.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
+/// The command that the check of the project file is shown with.
+pub(super) const BUILT_IN_CHECK: &str = "nexus's built-in check of .nexus.toml";
 
 /// The shell commands of a repository.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,11 +26,15 @@ pub struct Commands {
     pub check: Option<String>,
     /// The timeout of each command.
     pub timeout: Duration,
+    /// The patterns of ignored files that checks may reuse; `None` for the default caches.
+    pub caches: Option<Vec<String>>,
+    /// True if a machine runs one check at a time.
+    pub is_serial: bool,
 }
 
 impl Default for Commands {
     fn default() -> Self {
-        Self { setup: None, check: None, timeout: TIMEOUT }
+        Self { setup: None, check: None, timeout: TIMEOUT, caches: None, is_serial: false }
     }
 }
 
@@ -40,10 +46,13 @@ impl Commands {
     ) -> Result<Result<Self, String>, GitError> {
         let (file, branch) = (read_file(replica, &target.head.commit)?, &target.branch);
         Ok(Self::resolve(&target.settings, file).map_err(|why| {
-            format!(
-                "{why}; fix the file on branch {branch}, and run {}",
-                git_command("push", branch)
-            )
+            let share = match target.settings.land {
+                LandMode::Push | LandMode::PullRequest => "push it to origin".to_owned(),
+                LandMode::Merge | LandMode::Branch => {
+                    format!("run {}", git_command("push", branch))
+                }
+            };
+            format!("{why}; fix the file on branch {branch}, and {share}")
         }))
     }
 
@@ -57,7 +66,14 @@ impl Commands {
             setup: settings.setup.clone().or(file.setup).filter(is_command),
             check: settings.check.clone().or(file.check).filter(is_command),
             timeout: seconds.map(Duration::from_secs).or(file.check_timeout).unwrap_or(TIMEOUT),
+            caches: settings.caches.clone().or(file.caches),
+            is_serial: settings.has_serial_checks.or(file.has_serial_checks).unwrap_or(false),
         })
+    }
+
+    /// Returns whether a run of these commands has failed in the setup.
+    pub(super) fn is_failed_setup(&self, ran: &Check) -> bool {
+        !ran.passed() && self.setup.as_ref() == Some(&ran.command)
     }
 }
 
@@ -72,7 +88,7 @@ pub(super) fn validate_file(
         return Ok(None);
     }
     Ok(Some(Check {
-        command: format!("nexus's built-in check of {}", ProjectFile::NAME),
+        command: BUILT_IN_CHECK.to_owned(),
         commit: commit.to_owned(),
         exit_code: Some(1),
         output: why,
@@ -114,8 +130,21 @@ mod tests {
             setup: Some("make deps".into()),
             check: Some("true".into()),
             timeout: Duration::from_secs(5),
+            ..Commands::default()
         };
         assert_eq!(Commands::resolve(&given, ProjectFile::parse(FILE)), Ok(expected));
+    }
+
+    #[test]
+    fn settings_turn_off_the_caches_and_serial_checks_of_the_file() {
+        let resolve = |given: &RepoSettings| {
+            let file = ProjectFile::parse(b"caches = ['out']\nserial_checks = true");
+            Commands::resolve(given, file).map(|it| (it.caches, it.is_serial)).unwrap()
+        };
+        let mut given = RepoSettings::default();
+        assert_eq!(resolve(&given), (Some(vec!["out".to_owned()]), true));
+        (given.caches, given.has_serial_checks) = (Some(Vec::new()), Some(false));
+        assert_eq!(resolve(&given), (Some(Vec::new()), false));
     }
 
     #[test]

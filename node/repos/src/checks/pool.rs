@@ -1,16 +1,18 @@
 //! The check workspaces of one repository: one for the merge queue, and a few for tasks.
 //!
 //! Unreviewed code never runs in the queue's workspace, so it cannot leave files in that build
-//! cache, and a long check of a task never delays a merge.
+//! cache, and a long check of a task delays a merge only if one of the two has to run alone.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::select_all;
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 
 /// The maximum number of tasks of one repository that a machine checks at once.
 const TASK_SLOTS: usize = 2;
+/// The number of turns: more than there are workspaces. A command that runs alone takes all.
+const TURNS: u16 = 64;
 
 /// The exclusive use of a workspace's folder, until the last clone is dropped.
 #[derive(Debug, Clone)]
@@ -20,6 +22,11 @@ impl Slot {
     pub(super) fn folder(&self) -> &Path {
         self.0.as_path()
     }
+
+    /// Returns whether this is the queue's workspace, in which only approved code runs.
+    pub(super) fn is_for_queue(&self) -> bool {
+        self.0.ends_with("queue")
+    }
 }
 
 /// The folders of one repository's workspaces.
@@ -28,13 +35,22 @@ pub(super) struct Pool {
     queue: Arc<Mutex<PathBuf>>,
     baseline: Arc<Mutex<PathBuf>>,
     tasks: [Arc<Mutex<PathBuf>>; TASK_SLOTS],
+    turns: Arc<Semaphore>,
 }
 
 impl Pool {
     pub(super) fn new(parent: PathBuf) -> Self {
         let folder = |name: &str| Arc::new(Mutex::new(parent.join(name)));
         let tasks = std::array::from_fn(|number| folder(&format!("task-{number}")));
-        Self { queue: folder("queue"), baseline: folder("baseline"), tasks }
+        let turns = Arc::new(Semaphore::new(TURNS.into()));
+        Self { queue: folder("queue"), baseline: folder("baseline"), tasks, turns }
+    }
+
+    /// Waits until commands may run. The holder of a turn must not wait for a slot.
+    pub(super) async fn turn(&self, is_alone: bool) -> OwnedSemaphorePermit {
+        let count = if is_alone { u32::from(TURNS) } else { 1 };
+        let turn = Arc::clone(&self.turns).acquire_many_owned(count).await;
+        turn.expect("the semaphore is never closed")
     }
 
     pub(super) async fn for_queue(&self) -> Slot {

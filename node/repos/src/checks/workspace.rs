@@ -1,8 +1,9 @@
-//! Merges and checks in one workspace of the pool.
+//! Applies changes and runs checks in one workspace of the pool.
 //!
 //! Every operation starts with a reset, so it does not matter where the previous one was cut off.
 
-use std::fs;
+use std::hash::{DefaultHasher, Hasher as _};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -13,15 +14,29 @@ use nexus_agents::{Executor, GitError};
 use nexus_domain::CommitId;
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::team::{NOTE_CHARS_MAX, OUTPUT_CHARS_MAX};
+use nexus_domain::tasks::Commits;
+use nexus_rt::disk::Space;
 use nexus_rt::{Jobs, error_chain};
 
 use super::pool::Slot;
+use super::{Commands, faults};
 use crate::environments::file_error;
 use crate::error::{RepoError, blocking};
 use crate::text::clipped;
 
 /// The start of the output of a failed setup command.
 const SETUP_FAILED: &str = "The setup command failed, so the check did not run.\n";
+
+/// The differences between a clean checkout and its commit.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Checkout {
+    /// Lines on the content that is missing.
+    notes: String,
+    /// A hash of the names, sizes and times of the files of `.worktreeinclude`.
+    included: u64,
+    /// True if unreviewed code may have written its caches. The queue does not reuse such a pass.
+    has_unreviewed_caches: bool,
+}
 
 /// A workspace, and the exclusive use of it.
 #[derive(Debug, Clone)]
@@ -51,50 +66,91 @@ impl CheckWorkspace {
         self.git(|it| remove_folder(it.folder()).map_err(file_error(it.folder()))).await
     }
 
-    /// Checks out a commit, and returns notes on what the workspace lacks.
-    pub(super) async fn reset(&self, commit: &CommitId) -> Result<Vec<String>, RepoError> {
+    /// Checks out a commit, and keeps all ignored files.
+    pub(super) async fn reset(&self, commit: &CommitId) -> Result<(), RepoError> {
         let commit = commit.to_owned();
-        self.git(move |workspace| reset_or_recreate(workspace, &commit)).await
+        self.git(move |it| reset_or_recreate(it.folder(), &|| it.reset(&commit)).map(drop)).await
     }
 
-    pub(super) async fn merge(
+    /// Checks out a commit, and keeps only the caches of these commands.
+    pub(super) async fn check_out(
+        &self,
+        commit: &CommitId,
+        commands: &Commands,
+    ) -> Result<Checkout, RepoError> {
+        let (commit, caches) = (commit.to_owned(), commands.caches.clone());
+        let is_for_queue = self.slot.is_for_queue();
+        self.git(move |workspace| {
+            let reset = || workspace.reset_clean(&commit, caches.as_deref());
+            let notes = reset_or_recreate(workspace.folder(), &reset)?;
+            let notes: String = notes.iter().flat_map(|note| ["Note: ", note, "\n"]).collect();
+            let mut included = DefaultHasher::new();
+            included.write(&workspace.included_fingerprints()?);
+            Ok(Checkout {
+                notes: clipped(&notes, NOTE_CHARS_MAX),
+                included: included.finish(),
+                has_unreviewed_caches: !is_for_queue && workspace.has_caches()?,
+            })
+        })
+        .await
+    }
+
+    pub(super) async fn apply(
         &self,
         onto: &CommitId,
-        commit: &CommitId,
-        message: &str,
+        change: &Commits,
+        message: Option<&str>,
     ) -> Result<Merged, RepoError> {
         self.reset(onto).await?;
-        let (commit, message) = (commit.to_owned(), message.to_owned());
-        self.git(move |workspace| workspace.merge(&commit, &message)).await
+        let (Commits { base, result }, message) = (change.clone(), message.map(str::to_owned));
+        self.git(move |workspace| workspace.apply(&base, &result, message.as_deref())).await
     }
 
-    /// Runs `setup` and then `check` on a commit, and returns the last command that ran.
+    /// As [`Workspace::find_pre_push`].
+    pub(super) async fn find_pre_push(&self) -> Result<Option<PathBuf>, RepoError> {
+        self.git(Workspace::find_pre_push).await
+    }
+
+    /// As [`Workspace::pre_push_command`].
+    pub(super) async fn pre_push_command(
+        &self,
+        hooks: &Path,
+        executor: Executor,
+        (branch, old): (&str, Option<&CommitId>),
+        commit: &CommitId,
+    ) -> Result<(String, Executor), RepoError> {
+        let (hooks, branch) = (hooks.to_owned(), branch.to_owned());
+        let (old, commit) = (old.cloned(), commit.to_owned());
+        self.git(move |workspace| {
+            workspace.pre_push_command(&hooks, executor, (branch.as_str(), old.as_ref()), &commit)
+        })
+        .await
+    }
+
+    /// Runs the setup and then the check on a checkout, and returns the last command that ran.
     pub(super) async fn check(
         &self,
         commit: &CommitId,
-        setup: Option<&str>,
-        check: &str,
-        timeout: Duration,
+        checkout: &Checkout,
+        commands: &Commands,
         fence: Option<&Fence>,
     ) -> Result<Check, RepoError> {
-        let notes = self.reset(commit).await?;
-        let notes: String = notes.iter().flat_map(|note| ["Note: ", note, "\n"]).collect();
-        let notes = clipped(&notes, NOTE_CHARS_MAX);
         let executor = self.executor.clone();
         let executor = self.git(move |workspace| workspace.mount(executor)).await?;
         let place = (&executor, fence);
         self.workspace.clear_network_log();
-        let mut setup_millis = 0;
-        if let Some(setup) = setup {
-            let ran =
-                self.run(commit, setup, timeout, place, format!("{SETUP_FAILED}{notes}")).await?;
-            if !ran.passed() {
-                return Ok(ran);
+        let setup_failed = if commands.check.is_some() { SETUP_FAILED } else { "" };
+        let mut last = Check { commit: commit.to_owned(), exit_code: Some(0), ..Check::default() };
+        for (command, start) in [(&commands.setup, setup_failed), (&commands.check, "")] {
+            if let Some(command) = command
+                && last.passed()
+            {
+                let preface = format!("{start}{}", checkout.notes);
+                let ran = self.run(commit, command, commands.timeout, place, preface).await?;
+                last = Check { millis: ran.millis.saturating_add(last.millis), ..ran };
             }
-            setup_millis = ran.millis;
         }
-        let ran = self.run(commit, check, timeout, place, notes).await?;
-        Ok(Check { millis: ran.millis.saturating_add(setup_millis), ..ran })
+        Ok(last)
     }
 
     /// Runs a command. Its output follows `preface`.
@@ -115,6 +171,13 @@ impl CheckWorkspace {
         })?;
         tracing::info!(%commit, exit_code = ran.exit_code, took = ?ran.duration, "setup or check \
                                                                                  ended");
+        // The base may need no new files, and would then pass.
+        if ran.exit_code != Some(0)
+            && faults::is_disk_full(&ran.output)
+            && Space::of(folder).is_some_and(|space| space.usable_bytes() == 0)
+        {
+            return Err(RepoError::Unavailable(format!("`{command:.200}` {}", faults::DISK_FULL)));
+        }
         Ok(Check {
             command: command.to_owned(),
             commit: commit.to_owned(),
@@ -122,6 +185,7 @@ impl CheckWorkspace {
             timed_out: ran.timed_out,
             output: preface + &ran.output,
             millis: u64::try_from(ran.duration.as_millis()).unwrap_or(u64::MAX),
+            ..Check::default()
         })
     }
 
@@ -141,15 +205,16 @@ impl CheckWorkspace {
 
 /// A killed node or a check may leave any damage behind. The folder is only a cache, so it is
 /// replaced if it cannot be reset.
-fn reset_or_recreate(workspace: &Workspace, commit: &CommitId) -> Result<Vec<String>, GitError> {
-    let folder = workspace.folder();
+fn reset_or_recreate(
+    folder: &Path,
+    reset: &dyn Fn() -> Result<Vec<String>, GitError>,
+) -> Result<Vec<String>, GitError> {
     let is_reused = folder.exists();
-    match workspace.reset(commit) {
+    match reset() {
         Err(error) if is_reused => {
             tracing::info!("recreating {}: {}", folder.display(), error_chain(&error));
-            fs::remove_dir_all(folder)
-                .map_err(|source| GitError::File { path: folder.to_owned(), source })?;
-            workspace.reset(commit)
+            remove_folder(folder).map_err(file_error(folder))?;
+            reset()
         }
         result => result,
     }

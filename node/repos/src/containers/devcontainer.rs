@@ -116,8 +116,11 @@ impl Devcontainer {
         if all.len() <= 1 {
             return all.pop();
         }
+        // Inside another shell, only the last line of a command would count.
+        let lines = all.pop_if(|last| last.trim().contains('\n'));
         let separate: Vec<_> = all.iter().map(|it| format!("/bin/sh -c {}", quoted(it))).collect();
-        Some(separate.join(" && "))
+        let first = separate.join(" && ");
+        Some(lines.map(|lines| format!("{first}\n{lines}")).unwrap_or(first))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Fetches from one origin: one at a time, shared by its callers, and with a timeout for each.
+//! Fetches of one branch: one at a time, shared by its callers, and with a timeout for each.
 //!
 //! A fetch continues after its callers have given up, so a slow origin is still followed later.
 
@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_domain::CommitId;
+use nexus_domain::repos::Target;
 use nexus_rt::{Jobs, lock};
 use tokio::time::Instant;
 
@@ -15,15 +16,20 @@ use crate::error::RepoError;
 const UNREACHABLE_FOR: Duration = Duration::from_secs(60);
 
 /// The state of origin's branch.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Fetched {
-    /// The tip that the log had before the fetch began, which origin's branch must still contain.
-    pub(super) recorded_tip: Option<CommitId>,
+    pub(super) has_origin: bool,
+    /// A boot time before the fetch began.
+    pub(super) began: u64,
+    /// The target before the fetch began, if the branch was one.
+    pub(super) before: Option<Box<Target>>,
+    /// The tips that the log and the clone had seen before the fetch began.
+    pub(super) seen: Vec<CommitId>,
     /// The tip; absent if there is no origin, or it lacks the branch.
     pub(super) tip: Option<CommitId>,
 }
 
-/// The fetches from one origin.
+/// The fetches of one branch.
 #[derive(Debug, Default)]
 pub(super) struct Fetches {
     /// The last successful fetch, and its start. Locked while a fetch runs.
@@ -87,7 +93,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(60);
 
     fn at(tip: &CommitId) -> Fetched {
-        Fetched { recorded_tip: None, tip: Some(tip.to_owned()) }
+        Fetched { tip: Some(tip.to_owned()), ..Fetched::default() }
     }
 
     #[tokio::test]

@@ -1,156 +1,215 @@
-//! One merge that the log has given to this machine: its retries, its lease and its cancellation.
+//! One queue, for as long as this machine is its merger: its lease, retries and problems.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use nexus_agents::GitError;
+use futures::FutureExt as _;
 use nexus_agents::runs::Fence;
-use nexus_domain::command::repos::{RepoCommand, Report, Stored};
-use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{Epoch, Event, Fault, NodeId, Read, RepoId, TaskId, repos};
+use nexus_domain::command::repos::{RepoCommand, Report};
+use nexus_domain::limits::team::NOTE_CHARS_MAX;
+use nexus_domain::repos::{self, Target};
+use nexus_domain::tasks::{self, Task};
+use nexus_domain::{Epoch, Fault, NodeId, Read, RepoId, TaskId};
 use nexus_raft::Cluster;
 use nexus_rt::{Backoff, lock};
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::Instrument as _;
 
-use super::MergeQueue;
-use super::landing::Lander;
+use super::memory::Memory;
+use super::round::Round;
+use super::{MergeQueue, may_change_queue};
 use crate::error::RepoError;
 use crate::lease::hold_lease;
-use crate::log::{mergers, on_this_machine, propose, target, wait_for_event, wait_for_new_target};
+use crate::log::{
+    lands_changes, mergers, on_this_machine, propose, repository, target_of, wait_for_event,
+};
+use crate::text::{QUEUE_PROBLEM, clipped};
 
-/// The first delay before a failed attempt is repeated.
+/// The first delay before a failed round is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// The maximum interval between reports, and so between attempts. A merger's lease is far longer.
+/// The maximum interval between reports, and so between rounds. A merger's lease is far longer.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
-/// The number of failed attempts after which another worker gets its turn. The cause may be local,
-/// such as a full disk, a deleted clone or a missing `gh`.
+/// The number of failed rounds after which another worker gets its turn. The cause may be local,
+/// such as a full disk, a deleted clone or a missing `gh`. After one more, the queue is stuck.
 const FAILURES_MAX: u32 = 6;
 
-/// A merge, as the log assigned it.
-#[derive(Debug)]
+/// The queue of one target branch.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Job {
     pub(super) repo: RepoId,
-    pub(super) task: TaskId,
-    pub(super) epoch: Epoch,
-    pub(super) title: String,
-    /// The accepted commit.
-    pub(super) result: Stored,
+    pub(super) branch: String,
 }
 
 impl Job {
-    /// Returns the merges that are assigned to a node.
+    /// Returns the queues that a node merges.
     pub(super) fn all_of(state: &dyn Read, node: NodeId) -> Result<Vec<Self>, Fault> {
         let mut jobs = Vec::new();
-        for target in repos::all(state)?.into_iter().filter_map(|repo| repo.target) {
-            if let Some(first) = target.queue.first() {
-                jobs.extend(tasks::task(state, *first)?.and_then(|task| Self::of(task, node)));
+        for repo in repos::all(state)? {
+            for target in repo.targets() {
+                if assignment(&tasks::mergeable(state, &target)?, node).is_some() {
+                    jobs.push(Self { repo: repo.id.clone(), branch: target.branch });
+                }
             }
         }
         Ok(jobs)
     }
 
-    fn of(task: Task, node: NodeId) -> Option<Self> {
-        let work = task.work.filter(|work| work.stage == Stage::Merging)?;
-        let code = work.code.filter(|code| code.merger == Some(node))?;
-        Some(Self {
-            repo: code.repo,
-            task: task.id,
-            epoch: work.epoch,
-            title: task.title.unwrap_or_default(),
-            result: code.result?,
-        })
+    pub(super) fn target(&self, cluster: &Cluster) -> Result<Target, RepoError> {
+        target_of(cluster, &self.repo, Some(self.branch.as_str()))
     }
 
-    /// Returns whether a node still has this merge.
-    pub(super) fn is_current(&self, state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
-        let now = tasks::task(state, self.task)?.and_then(|task| Self::of(task, node));
-        Ok(now.is_some_and(|now| now.epoch == self.epoch))
+    /// Returns the tasks that can be merged now, in order.
+    pub(super) fn tasks(&self, state: &dyn Read) -> Result<Vec<Task>, Fault> {
+        let repo = repos::repository(state, &self.repo)?;
+        let target = repo.and_then(|repo| repo.target_for(Some(self.branch.as_str())));
+        target.map_or(Ok(Vec::new()), |target| tasks::mergeable(state, &target))
     }
 
-    /// Works until the log has ended this merge. If the task is cancelled or gets another merger,
-    /// the work is dropped at once, which kills a running check.
+    /// Returns whether a node is this queue's merger.
+    pub(super) fn is_merger(&self, state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
+        Ok(assignment(&self.tasks(state)?, node).is_some())
+    }
+
+    /// Works until the queue is empty or has another merger. The work is then dropped at once,
+    /// which kills a running check.
     pub(super) async fn run(&self, queue: &MergeQueue) {
-        let context = &queue.context;
-        let (node, fence) = (context.cluster.node(), Fence::new(&context.clock));
+        let (context, cluster) = (&queue.context, &queue.context.cluster);
+        let (node, fence) = (cluster.node(), Fence::new(&context.clock));
         let lease = hold_lease(
             context,
             &self.repo,
-            |view| self.is_current(view, node),
+            |view| self.is_merger(view, node),
             |until| fence.allow_until(until),
         );
+        let has_ended = || !cluster.read_local(|view| self.is_merger(view, node)).unwrap_or(true);
         tokio::select! {
             biased;
-            () = self.ended(&context.cluster) => {}
+            () = wait_until(cluster, has_ended) => {}
             () = Box::pin(lease) => {}
-            never = self.retry(queue, &fence) => match never {},
+            never = Box::pin(self.run_rounds(queue, &fence)) => match never {},
+        }
+        if self.task_ids(cluster).is_empty() {
+            self.set_problem(cluster, None).await;
         }
     }
 
+    /// Reports to the task that is first now.
     pub(super) async fn report(&self, cluster: &Cluster, report: Report) -> Result<(), RepoError> {
-        let (task, epoch) = (self.task, self.epoch);
+        let tasks = cluster.read_local(|view| self.tasks(view))?;
+        let (task, epoch) = assignment(&tasks, cluster.node()).ok_or_else(|| {
+            RepoError::Conflict(format!("this machine no longer merges into {}", self.branch))
+        })?;
         propose(cluster, RepoCommand::Report { task, epoch, tokens: None, report }).await
     }
 
-    async fn ended(&self, cluster: &Cluster) {
-        let mut hints = cluster.background_hints();
-        while cluster.read_local(|view| self.is_current(view, cluster.node())).unwrap_or(true) {
-            wait_for_event(&mut hints, |event| matches!(event, Event::Task { .. })).await;
+    /// Records why the queue is stuck, or that it no longer is. A recorded problem stays as it is,
+    /// so that people get one Inbox item.
+    pub(super) async fn set_problem(&self, cluster: &Cluster, why: Option<String>) {
+        let Ok(target) = self.target(cluster) else { return };
+        let is_due = match &target.problem {
+            Some(known) => why.is_none() && known.starts_with(QUEUE_PROBLEM),
+            None => why.is_some(),
+        };
+        if is_due && lands_changes(cluster) {
+            let Self { repo, branch } = self.clone();
+            let text = why.map(|why| format!("{QUEUE_PROBLEM}of {branch} {why}"));
+            let problem = text.map(|text| clipped(&text, NOTE_CHARS_MAX));
+            let command = RepoCommand::SetStuck { repo, branch: Some(branch), problem };
+            propose(cluster, command).await.ok();
         }
     }
 
-    async fn retry(&self, queue: &MergeQueue, fence: &Fence) -> Infallible {
+    async fn run_rounds(&self, queue: &MergeQueue, fence: &Fence) -> Infallible {
         let cluster = &queue.context.cluster;
-        let mut lander = Lander::new(queue, self, fence);
+        let (mut memory, mut failures) = (Memory::default(), 0_u32);
         let mut backoff = Backoff::new(RETRY_DELAY, REPORT_INTERVAL);
-        let mut failures: u32 = 0;
+        let mut reported_at = Instant::now();
+        let inputs = || {
+            let target = self.target(cluster).ok().map(|it| (it.head.commit, it.settings));
+            (target, self.task_ids(cluster))
+        };
         loop {
-            let before = target(cluster, &self.repo).ok();
-            let attempt = tokio::select! {
-                attempt = Box::pin(lander.attempt()) => attempt,
-                never = self.renew_lease(cluster) => match never {},
+            let before = inputs();
+            let tasks: Vec<_> = before.1.iter().map(ToString::to_string).collect();
+            let span = tracing::error_span!("round", task = %tasks.join("+"));
+            // Erasing the type keeps the callers' futures within the compiler's depth limit.
+            let round = Round::run(queue, self, fence, &mut memory).instrument(span).boxed();
+            let ended = tokio::select! {
+                ended = round => ended,
+                never = self.renew_lease(cluster, &mut reported_at) => match never {},
             };
-            let Err(error) = attempt else { return std::future::pending().await };
-            let now = target(cluster, &self.repo).ok();
-            let has_moved = before.zip(now.as_ref()).is_some_and(|(old, new)| old.head != new.head);
-            if has_moved && matches!(error, RepoError::Conflict(_)) {
-                continue;
+            let now = inputs();
+            match ended {
+                Ok(()) => {
+                    memory.note_progress();
+                    failures = 0;
+                    backoff.reset();
+                    self.set_problem(cluster, None).await;
+                }
+                Err(RepoError::Conflict(_)) if now != before => {}
+                Err(error) => {
+                    memory.note_error();
+                    failures = failures.saturating_add(1);
+                    Box::pin(self.report_failure(queue, &error, failures)).await;
+                    reported_at = Instant::now();
+                    timeout(backoff.next(), wait_until(cluster, || inputs() != now)).await.ok();
+                }
             }
-            failures = failures.saturating_add(1);
-            tracing::debug!(task = self.task.0, %error, "merge failed");
-            let why = on_this_machine(cluster, &error.to_string());
-            let report = if failures == FAILURES_MAX && self.may_pass_on(queue) {
-                Report::Interrupted { why }
-            } else if failures >= 2 * FAILURES_MAX && !lander.has_merged() && is_refusal(&error) {
-                Report::NeedsPerson { why: format!("The merge queue cannot merge it: {why}") }
-            } else {
-                Report::Blocked { why: Some(why) }
-            };
-            // Without a quorum this fails too, and the next attempt reports again.
-            self.report(cluster, report).await.ok();
-            let changed = wait_for_new_target(cluster, &self.repo, now.as_ref());
-            tokio::time::timeout(backoff.next(), changed).await.ok();
         }
     }
 
-    /// Keeps the lease during a long attempt, and clears the error of the previous one.
-    async fn renew_lease(&self, cluster: &Cluster) -> Infallible {
+    async fn report_failure(&self, queue: &MergeQueue, error: &RepoError, failures: u32) {
+        let cluster = &queue.context.cluster;
+        tracing::debug!(%error, "merge failed");
+        let why = on_this_machine(cluster, &error.to_string());
+        let is_shown = repository(cluster, &self.repo).is_ok_and(|it| it.forge_problem.is_some());
+        if failures > FAILURES_MAX && !is_shown {
+            self.set_problem(cluster, Some(format!("is blocked, and keeps retrying: {why}"))).await;
+        }
+        let report = if failures == FAILURES_MAX && self.may_pass_on(queue) {
+            Report::Interrupted { why }
+        } else {
+            Report::Blocked { why: Some(why) }
+        };
+        // Without a quorum this fails too, and the next round reports again.
+        self.report(cluster, report).await.ok();
+    }
+
+    /// Keeps the lease during rounds, and clears the error of an earlier one.
+    async fn renew_lease(&self, cluster: &Cluster, reported_at: &mut Instant) -> Infallible {
         loop {
-            tokio::time::sleep(REPORT_INTERVAL).await;
+            sleep_until(*reported_at + REPORT_INTERVAL).await;
             self.report(cluster, Report::Blocked { why: None }).await.ok();
+            *reported_at = Instant::now();
         }
     }
 
-    /// Returns true once for each task, if another machine can merge. A merge that fails everywhere
-    /// then stays on one machine.
+    /// Returns true once for each first task, if another machine can merge. A merge that fails
+    /// everywhere then stays on one machine.
     fn may_pass_on(&self, queue: &MergeQueue) -> bool {
-        let mergers = queue.context.cluster.read_local(|view| mergers(view, &self.repo));
-        mergers.is_ok_and(|mergers| mergers.len() > 1)
-            && lock(&queue.passed_on).insert(self.repo.clone(), self.task) != Some(self.task)
+        let cluster = &queue.context.cluster;
+        let Some(first) = self.task_ids(cluster).first().copied() else { return false };
+        cluster.read_local(|view| mergers(view, &self.repo)).is_ok_and(|all| all.len() > 1)
+            && lock(&queue.passed_on).insert(self.clone(), first) != Some(first)
+    }
+
+    fn task_ids(&self, cluster: &Cluster) -> Vec<TaskId> {
+        let tasks = cluster.read_local(|view| self.tasks(view)).unwrap_or_default();
+        tasks.iter().map(|task| task.id).collect()
     }
 }
 
-/// Returns whether git refuses this task's files, which must not hold up the tasks behind it. Other
-/// errors would stop those tasks too, so the queue waits.
-fn is_refusal(error: &RepoError) -> bool {
-    matches!(error, RepoError::Git(GitError::Failed { .. } | GitError::Rejected(_)))
-        && !error.is_transient()
+/// Returns the first task and its epoch, if a node is its merger.
+fn assignment(mergeable: &[Task], node: NodeId) -> Option<(TaskId, Epoch)> {
+    let first = mergeable.first()?;
+    let work = first.work.as_ref()?;
+    (work.code.as_ref()?.merger == Some(node)).then_some((first.id, work.epoch))
+}
+
+/// Waits for a condition on repositories and tasks.
+pub(super) async fn wait_until(cluster: &Cluster, is_met: impl Fn() -> bool) {
+    let mut hints = cluster.background_hints();
+    while !is_met() {
+        wait_for_event(&mut hints, may_change_queue).await;
+    }
 }

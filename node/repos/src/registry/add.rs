@@ -10,6 +10,7 @@ use nexus_agents::repos::remote::Remote;
 use nexus_agents::repos::{OwnerClone, ProjectFile, Replica};
 use nexus_contract::repos::{self as contract, AddRequest, Added};
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::landing::Follow;
 use nexus_domain::command::repos::{AddRepo, LandMode, RepoCommand};
 use nexus_domain::repos::Target;
 use nexus_domain::{
@@ -22,7 +23,9 @@ use nexus_rt::boxed;
 
 use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices, proposal};
 use crate::error::{RepoError, blocking};
+use crate::forges::check_login;
 use crate::log::{propose, repository};
+use crate::origins::{origin_decides, staying};
 use crate::text::git_command;
 
 /// The repository that a clone belongs to.
@@ -35,6 +38,14 @@ struct Identity {
     head: CommitId,
     /// The repository, if the cluster has it already.
     known: Option<Entry>,
+}
+
+/// The head with which a repository is added.
+#[derive(Debug)]
+struct Start {
+    head: CommitId,
+    /// In a new repository, the head's newest ancestor that origin is known to have.
+    published: Option<CommitId>,
 }
 
 impl Registry {
@@ -58,6 +69,7 @@ impl Registry {
             cluster.read_local(|view| tasks::worker_configs(view)).map_err(errors::read_failed)?;
         let offer = configs.get(&node).and_then(|config| config.offer_in(&identity.id));
         let known = identity.known.as_ref();
+        let login = Box::pin(self.check_forge(&request, known, &clone)).await?;
         let (agents, container) = self.choose(&request, (known, offer), check_agent)?;
         let folder = clone.root().display().to_string();
         let holder = known.and_then(|known| known.holder_on(node));
@@ -68,7 +80,7 @@ impl Registry {
             .map(|holder| format!("nexus uses the clone in {folder} instead of {}", holder.folder));
 
         let transfer = self.begin_transfer(&identity.id, &identity.name).await?;
-        self.obtain_head(&identity, &clone, &transfer.replica).await?;
+        let start = self.obtain_head(&request, &identity, &clone, &transfer.replica).await?;
         let remote = self.install_remote(&identity.id).await?;
         // Another machine may have changed the settings during the transfer.
         let target = repository(cluster, &identity.id).ok().and_then(|repo| repo.target);
@@ -85,7 +97,7 @@ impl Registry {
             name: identity.name,
             folder,
             branch: identity.branch,
-            head: identity.head,
+            head: start.head.clone(),
             settings,
             agent: agents.agent,
             other_agents: agents.others,
@@ -98,6 +110,7 @@ impl Registry {
         self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
         // Any earlier, the worker would report the problems of the previous clone.
         self.environments.changed.notify_one();
+        self.record_start(&identity.id, start).await;
         self.set_reviewer(&request, &identity.id).await?;
         if let Some(pause) = pause {
             // The owner may have raised the limit. If this fails, the pause still ends on time.
@@ -110,10 +123,25 @@ impl Registry {
                  `nexus repo add` again"
             ))
         })?;
-        let published = (land == Some(LandMode::Push)).then(|| publication_note(&entry.target));
-        let notes = moved.into_iter().chain(published).collect();
+        let published = land.zip(target).and_then(|(land, target)| mode_note(land, &target));
+        let notes = moved.into_iter().chain(published).chain(login).collect();
         let added = Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes));
         Ok(Added { updated: holder.is_some(), ..added.await? })
+    }
+
+    /// Checks the login for pull requests, and returns a warning. Only an explicit `--land pr` is
+    /// refused without a login.
+    async fn check_forge(
+        &self,
+        request: &AddRequest,
+        known: Option<&Entry>,
+        clone: &OwnerClone,
+    ) -> Result<Option<String>, RepoError> {
+        let is_kept = known.is_some_and(|it| it.target.settings.land == LandMode::PullRequest);
+        if !request.land.map_or(is_kept, |land| land == contract::LandMode::Pr) {
+            return Ok(None);
+        }
+        check_login(&self.context, clone, request.land.is_some()).await
     }
 
     /// Returns the answer, with advice after these notes. Advice that cannot be given is left out.
@@ -125,7 +153,10 @@ impl Registry {
     ) -> Result<Added, ApiError> {
         let target = entry.target.clone();
         let (mut proposal, chosen) = (proposal::for_project(clone.root()), target.settings.clone());
-        let compare = move || compare_branch(&clone, &replica, &target);
+        let compare = move || {
+            let compared = compare_branch(&clone, &replica, &target)?;
+            Ok(Vec::from_iter(compared.into_iter().chain(ignored_branch(&clone, &target))))
+        };
         notes.extend(blocking(&self.context.jobs, compare).await.unwrap_or_default());
         let repository = self.view(entry).await?;
         proposal.setup.take_if(|_| chosen.setup.is_some() || repository.setup.is_some());
@@ -180,27 +211,41 @@ impl Registry {
     /// Git LFS content which the clone may lack.
     async fn obtain_head(
         &self,
+        request: &AddRequest,
         identity: &Identity,
         clone: &OwnerClone,
         replica: &Replica,
-    ) -> Result<(), RepoError> {
-        let mut unavailable = None;
-        if let Some(known) = &identity.known {
-            match self.replicas.fetch_stored(&known.id, &known.target.head).await {
-                Ok(()) => return Ok(()),
-                Err(error) => unavailable = Some(error),
-            }
-        }
+    ) -> Result<Start, RepoError> {
         let (clone, replica, head) = (clone.clone(), replica.clone(), identity.head.clone());
-        let import = move || {
-            if let Some(error) = unavailable
-                && !clone.has_commit(&head)?
-            {
-                return Ok(Err(error));
-            }
-            replica.import(clone.root(), &head).map(Ok)
+        let Some(known) = &identity.known else {
+            let (branch, land) = (identity.branch.clone(), request.land);
+            let import = move || import_first_head(&clone, &replica, (&branch, head), land);
+            return blocking(&self.context.jobs, import).await;
         };
-        blocking(&self.context.jobs, import).await?
+        if let Err(error) = self.replicas.fetch_stored(&known.id, &known.target.head).await {
+            let import = move || {
+                if !clone.has_commit(&head)? {
+                    return Ok(Err(error));
+                }
+                replica.import(clone.root(), &head).map(Ok)
+            };
+            blocking(&self.context.jobs, import).await??;
+        }
+        Ok(Start { head: identity.head.clone(), published: None })
+    }
+
+    /// Tells all machines which commits came from origin, in case origin drops them.
+    #[boxed]
+    async fn record_start(&self, id: &RepoId, start: Start) {
+        let target = repository(&self.context.cluster, id).ok().and_then(|repo| repo.target);
+        let is_new = |it: &Target| it.origin_tip.is_none() && it.head.commit == start.head;
+        let Some(target) = target.filter(is_new).filter(|_| start.published.is_some()) else {
+            return;
+        };
+        let follow = Follow { origin_tip: start.published, ..staying(id, &target) };
+        if let Err(error) = self.origins.record_move(follow).await {
+            tracing::warn!(%error, "cannot record the tip of origin");
+        }
     }
 
     /// Gives the replica its refs and the clone its remote, and returns the repository.
@@ -234,13 +279,61 @@ fn check_queue_is_empty(target: Option<&Target>) -> Result<(), RepoError> {
     })
 }
 
-/// Returns the note for a switch to `--land push`.
-fn publication_note(Target { branch, head, .. }: &Target) -> String {
-    format!(
-        "nexus also pushes earlier merges and commits that origin lacks: all of nexus/{branch}, \
-         which is at {}",
-        short_commit(&head.commit)
-    )
+/// Imports the head of a new repository: origin's tip if tasks land there, or else the clone's.
+fn import_first_head(
+    clone: &OwnerClone,
+    replica: &Replica,
+    (branch, mut head): (&str, CommitId),
+    land: Option<contract::LandMode>,
+) -> Result<Start, GitError> {
+    let mut published = clone.last_published(branch, &head)?;
+    if matches!(land, Some(contract::LandMode::Push | contract::LandMode::Pr)) {
+        // While origin is unreachable, the user's last fetch will do.
+        published = match clone.fetch_origin(replica, branch) {
+            Ok(tip) => tip.or(published),
+            Err(error) => Some(published.ok_or(error)?),
+        };
+        if let Some(tip) = &published {
+            if clone.repo_id(tip)? != clone.repo_id(&head)? {
+                return Err(GitError::Rejected(format!(
+                    "your {branch} and origin/{branch} have different histories: run `nexus repo \
+                     add` in a fresh clone of origin"
+                )));
+            }
+            head.clone_from(tip);
+        }
+    }
+    replica.import(clone.root(), &head)?;
+    Ok(Start { head, published })
+}
+
+/// Returns the note for a switch to a mode in which the head follows origin.
+fn mode_note(land: LandMode, Target { branch, head, .. }: &Target) -> Option<String> {
+    match land {
+        LandMode::Push => Some(format!(
+            "nexus also pushes earlier merges and commits that origin never had: those of \
+             nexus/{branch}, which is at {}",
+            short_commit(&head.commit)
+        )),
+        LandMode::PullRequest => Some(format!(
+            "nexus/{branch} now follows origin: any commits that origin never had move to a \
+             branch below rescued/"
+        )),
+        LandMode::Merge | LandMode::Branch => None,
+    }
+}
+
+/// Returns a warning if `.nexus.toml` names another branch than the repository's.
+fn ignored_branch(clone: &OwnerClone, Target { branch, .. }: &Target) -> Option<String> {
+    let commits = clone.tip(branch).ok()?.into_iter().chain(clone.current_commit().ok()?);
+    let files = commits.filter_map(|commit| clone.project_file_at(&commit).ok()?);
+    let mut names = files.filter_map(|bytes| ProjectFile::parse(&bytes).ok()?.branch);
+    let named = names.find(|named| named != branch)?;
+    Some(format!(
+        "{} names the branch {named:?}, but the target branch stays {branch}: use `nexus task add \
+         --branch`, or remove the repository on every machine and add it again",
+        ProjectFile::NAME
+    ))
 }
 
 /// Finds the repository by the clone's remote `nexus`, or else by its history.
@@ -308,7 +401,8 @@ fn joining(known: &Entry, request: &AddRequest) -> Result<Identity, RepoError> {
         return conflict(format!("as {name}"), "--name");
     }
     if request.branch.as_ref().is_some_and(|given| *given != branch) {
-        return conflict(format!("with the target branch {branch}"), "--branch");
+        let flag = "--branch and use `nexus task add --branch`";
+        return conflict(format!("with the target branch {branch}"), flag);
     }
     Ok(Identity { id, name, branch, head: head.commit, known: Some(known.clone()) })
 }
@@ -332,10 +426,21 @@ fn configured_branch(clone: &OwnerClone) -> Result<String, RepoError> {
 fn compare_branch(
     clone: &OwnerClone,
     replica: &Replica,
-    Target { branch, head, .. }: &Target,
+    Target { branch, head, settings, .. }: &Target,
 ) -> Result<Option<String>, GitError> {
     let head = &head.commit;
     let Some(tip) = clone.tip(branch)?.filter(|tip| tip != head) else { return Ok(None) };
+    if origin_decides(settings.land) {
+        let is_published = clone.descends_from(head, &tip)?
+            || clone.last_published(branch, &tip)?.as_ref() == Some(&tip)
+            || (replica.has(&tip)? && replica.is_ancestor(&tip, head)?);
+        return Ok((!is_published).then(|| {
+            format!(
+                "your {branch} has unpushed commits: tasks start from origin/{branch}, and get \
+                 those commits only once they are there"
+            )
+        }));
+    }
     let (pull, push) = (git_command("pull", branch), git_command("push", branch));
     Ok(Some(if clone.descends_from(&tip, head)? {
         format!("your {branch} is ahead of the cluster's: share your commits with {push}")

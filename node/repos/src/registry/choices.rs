@@ -50,7 +50,13 @@ pub(super) fn agents(
 
 /// Returns the new shared settings, or `None` if the request changes none.
 pub(super) fn settings(request: &AddRequest, current: &RepoSettings) -> Option<RepoSettings> {
+    let mut caches = request.caches.clone().or_else(|| current.caches.clone());
+    if let Some(patterns) = &mut caches {
+        patterns.retain(|pattern| !pattern.trim().is_empty());
+    }
     let settings = RepoSettings {
+        caches,
+        has_serial_checks: request.serial_checks.or(current.has_serial_checks),
         setup: request.setup.as_ref().or(current.setup.as_ref()).cloned(),
         check: request.check.as_ref().or(current.check.as_ref()).cloned(),
         check_timeout_seconds: request.check_timeout_seconds.or(current.check_timeout_seconds),

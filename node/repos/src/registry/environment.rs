@@ -24,7 +24,7 @@ impl Registry {
         let entry = self.current_entry(name).await?;
         self.replicas.owner_clone(&entry.id).await?;
         self.environments.forget_unreachable(&entry.id);
-        self.checks.forget_broken_setup(&entry.id);
+        self.checks.forget_results(&entry.id);
         Ok(self.checks.baseline(&entry.id, may_reuse).await?)
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use nexus_agents::repos::OwnerClone;
 use nexus_agents::repos::remote::Remote;
 use nexus_contract::ApiError;
 use nexus_contract::repos::{self as contract, Problem, RepoList, RepoMachine, RepoView};
@@ -62,9 +61,10 @@ impl Registry {
         }
         view.problems.extend(self.landing_problem(&entry).await);
         match self.local_commands(&entry).await {
-            Ok(Some(Commands { setup, check, timeout })) => {
+            Ok(Some(Commands { setup, check, timeout, caches, is_serial })) => {
                 (view.setup, view.check, view.commands_incomplete) = (setup, check, false);
                 view.check_timeout_seconds = Some(timeout.as_secs());
+                (view.caches, view.serial_checks) = (caches, is_serial);
                 if let Some(container) = view.container.as_mut().filter(|it| it.image.is_none()) {
                     let file = Box::pin(self.containers.devcontainer(&entry.id, &entry.target));
                     container.ignored = file.await.map(|file| file.ignored).unwrap_or_default();
@@ -96,8 +96,11 @@ impl Registry {
             return None;
         }
         let clone = self.replicas.owner_clone(&entry.id).await.ok()?;
-        let inspect = move || Ok(missing_for(land, clone.has_origin()?, OwnerClone::has_gh()));
-        blocking(&self.context.jobs, inspect).await.ok()?
+        let has_origin = blocking(&self.context.jobs, move || clone.has_origin()).await.ok()?;
+        (!has_origin).then(|| Problem {
+            text: "this machine cannot push to origin, because its clone has no such remote".into(),
+            fix: Some("run `git remote add origin URL` in the clone".into()),
+        })
     }
 
     async fn clone_problem(&self, entry: &Entry) -> Option<Problem> {
@@ -129,24 +132,6 @@ impl Registry {
     }
 }
 
-/// Returns the problem of a machine that lands tasks on origin, if it lacks something for that.
-fn missing_for(land: LandMode, has_origin: bool, has_gh: bool) -> Option<Problem> {
-    let (text, fix) = if !has_origin {
-        (
-            "this machine cannot push to origin, because its clone has no such remote",
-            "run `git remote add origin URL` in the clone",
-        )
-    } else if land == LandMode::PullRequest && !has_gh {
-        (
-            "this machine cannot open pull requests, because `gh` is not in its node's PATH",
-            "install the GitHub CLI, and run `gh auth login`",
-        )
-    } else {
-        return None;
-    };
-    Some(Problem { text: text.to_owned(), fix: Some(fix.to_owned()) })
-}
-
 /// Returns the problem of a repository that no permanent machine has.
 fn holders_problem(holders: &[Holder], temporary: &BTreeSet<NodeId>) -> Option<Problem> {
     let (text, fix) = if holders.is_empty() {
@@ -176,6 +161,14 @@ fn blocked_tasks(state: &dyn Read, repo: &RepoId) -> Result<Vec<Problem>, Fault>
     Ok(problems)
 }
 
+fn branch_view(target: &Target) -> contract::BranchView {
+    contract::BranchView {
+        branch: target.branch.clone(),
+        head: target.head.commit.to_string(),
+        queue: target.queue.iter().map(TaskId::to_string).collect(),
+    }
+}
+
 /// Describes a repository from the log alone.
 fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView, Fault> {
     let (names, configs) = (Machines::load(state)?, tasks::worker_configs(state)?);
@@ -190,12 +183,14 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
             is_local: holder.node == own,
         }
     };
-    let Target { branch, head, settings, problem, queue, reviewer, .. } = entry.target.clone();
+    let Target { branch, head, settings, queue, reviewer, .. } = entry.target.clone();
     let is_worker = |holder: &&Holder| machine(holder).max_agents > 0;
     let broken = entry.holders.iter().filter(is_worker).filter_map(|holder| {
         let (name, why) = (names.name(holder.node), &holder.problem.as_ref()?.why);
         Some(Problem { text: format!("worker {name} cannot start tasks: {why}"), fix: None })
     });
+    let alerts = repos::alerts(state)?.into_iter().filter(|alert| alert.repo == entry.id);
+    let others = entry.targets.iter().filter(|other| other.branch != entry.target.branch);
     let is_command = |command: &String| !command.trim().is_empty();
     Ok(RepoView {
         name: entry.name.clone(),
@@ -213,13 +208,15 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
         setup: settings.setup.filter(is_command),
         check: settings.check.filter(is_command),
         check_timeout_seconds: settings.check_timeout_seconds.map(u64::from),
+        caches: settings.caches,
+        serial_checks: settings.has_serial_checks.unwrap_or(false),
         reviewer,
         container: entry.container.as_ref().map(container::view),
         environment: None,
         queue: queue.iter().map(TaskId::to_string).collect(),
-        problems: problem
-            .map(|text| Problem { text, fix: None })
-            .into_iter()
+        branches: others.map(branch_view).collect(),
+        problems: alerts
+            .map(|alert| Problem { text: alert.text, fix: None })
             .chain(holders_problem(&entry.holders, &temporary_members(state)?))
             .chain(broken)
             .chain(blocked_tasks(state, &entry.id)?)
@@ -242,13 +239,5 @@ mod tests {
         assert!(problem(&[]).unwrap().starts_with("no machine"));
         assert!(problem(&[NodeId(7), NodeId(8)]).unwrap().starts_with("only temporary machines"));
         assert_eq!(problem(&[NodeId(1), NodeId(7)]), None);
-    }
-
-    #[test]
-    fn pushes_need_an_origin_and_pull_requests_also_need_gh() {
-        assert!(missing_for(LandMode::Push, false, true).unwrap().text.contains("origin"));
-        assert!(missing_for(LandMode::PullRequest, true, false).unwrap().text.contains("`gh`"));
-        assert_eq!(missing_for(LandMode::Push, true, false), None);
-        assert_eq!(missing_for(LandMode::PullRequest, true, true), None);
     }
 }

@@ -56,7 +56,9 @@ impl Registry {
         let others: Vec<NodeId> =
             entry.holders.iter().map(|holder| holder.node).filter(|it| *it != node).collect();
         let machines: Vec<String> = others.iter().map(|other| names.name(*other)).collect();
-        if entry.holder_on(node).is_none() && !others.is_empty() {
+        let is_witness =
+            repository(cluster, &entry.id)?.holder(node).is_some_and(|it| it.is_copy == Some(true));
+        if entry.holder_on(node).is_none() && !is_witness && !others.is_empty() {
             return Err(RepoError::Conflict(format!(
                 "this machine does not have {}: run the command on {}",
                 entry.name,
@@ -79,6 +81,7 @@ impl Registry {
             repository(cluster, &entry.id)?.holder(node).is_some_and(|it| !it.offers.is_empty());
         let replica = self.replicas.open(&entry.id).await?;
         let clone = self.replicas.owner_clone(&entry.id).await.ok();
+        self.replicas.decline_copy(&entry.id)?;
         self.propose_as(by, RepoCommand::Remove { repo: entry.id.clone() }).await?;
         // Another holder may have left at the same time, and relied on this copy.
         let have_stayed = |now: Entry| others.iter().all(|other| now.holder_on(*other).is_some());
@@ -159,8 +162,13 @@ fn check_none_runs_on(node: NodeId, tasks: &[Task]) -> Result<(), RepoError> {
 
 /// Returns the head, every branch, and what unfinished tasks need to continue.
 fn needed_commits<'a>(entry: &'a Entry, tasks: &'a [Task]) -> Vec<Needed<'a>> {
-    let what = format!("branch {}", entry.target.branch);
-    let mut all = vec![Needed { what, stored: &entry.target.head, session: None }];
+    let mut all = Vec::new();
+    for target in &entry.targets {
+        let rescued = target.rescued.iter().flatten().map(|it| (&it.branch, &it.head));
+        for (branch, stored) in std::iter::once((&target.branch, &target.head)).chain(rescued) {
+            all.push(Needed { what: format!("branch {branch}"), stored, session: None });
+        }
+    }
     for task in tasks {
         let Some(work) = &task.work else { continue };
         let Some(code) = &work.code else { continue };

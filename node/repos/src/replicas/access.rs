@@ -3,15 +3,13 @@
 //! Any member may read a repository that has a target branch. One that is only offered is served
 //! to its holders, and to other members only as the diff of a task. Sessions go only to workers.
 
-use std::collections::BTreeSet;
-
 use nexus_agents::repos::Replica;
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::{CommitId, Fault, NodeId, Read, RepoId, tasks};
 use nexus_node_format::tasks::short_commit;
 use nexus_raft::Cluster;
 
-use super::plan::{commits_of, task_refs};
+use super::plan::{logged_code, task_refs};
 use super::protocol::Request;
 use crate::error::RepoError;
 
@@ -51,12 +49,13 @@ pub(super) fn check(
     })?;
     let access = Access::of(&row, &workers, from);
     let commits = match request {
-        Request::Diff { base, commit, .. } if access == Access::Diffs => {
+        Request::Diff { base, commit, approved, .. } if access == Access::Diffs => {
             let is_task_diff = cluster.read_local(|view| {
                 Ok(is_task_diff(view, repo, base, commit)?
                     || is_submitted_diff(view, repo, base, commit)?)
             })?;
-            return allow(is_task_diff, "these commits are not those of a task");
+            let is_allowed = is_task_diff && approved.is_none();
+            return allow(is_allowed, "these commits are not those of a task");
         }
         Request::Fetch { .. } | Request::Copy { .. } if access == Access::Diffs => {
             return allow(false, "it serves this repository only to machines that offer it");
@@ -67,7 +66,9 @@ pub(super) fn check(
             return row.holder(cluster.node()).map(drop).ok_or_else(removed);
         }
         Request::Fetch { wanted, .. } => wanted.commits.clone(),
-        Request::Diff { base, commit, .. } => vec![base.clone(), commit.clone()],
+        Request::Diff { base, commit, approved, .. } => {
+            approved.iter().flatten().chain([base, commit]).cloned().collect()
+        }
     };
     let Some(replica) = replica.filter(|_| access != Access::Sessions) else { return Ok(()) };
     let logged = cluster.read_local(|view| logged_code(view, &row))?;
@@ -133,17 +134,6 @@ fn has_diff(submitted: &[tasks::Commits], from: &CommitId, to: &CommitId) -> boo
         submitted.iter().any(|it| it.base == *base && it.result == *result)
     };
     has(from, to) || submitted.iter().any(|it| it.result == *from && has(&it.base, to))
-}
-
-/// Returns the commits that the log records for a repository, without the sessions.
-fn logged_code(state: &dyn Read, row: &Repository) -> Result<BTreeSet<CommitId>, Fault> {
-    let mut commits = BTreeSet::from_iter(row.target.as_ref().map(|it| it.head.commit.clone()));
-    for task in repos::tasks_of(state, &row.id) {
-        if let Some(code) = task?.work.and_then(|work| work.code) {
-            commits.extend(commits_of(&code).map(|stored| stored.commit.clone()));
-        }
-    }
-    Ok(commits)
 }
 
 #[cfg(test)]

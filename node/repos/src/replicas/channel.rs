@@ -106,6 +106,11 @@ impl Channel {
         }
     }
 
+    /// Waits until the other side, which has nothing more to send, drops the stream.
+    pub(super) async fn closed(&mut self) {
+        self.stream.receiver.recv().await;
+    }
+
     /// Tells the other side why the transfer ends, if it still listens.
     pub(super) async fn fail(&mut self, error: &RepoError) {
         let failure = Failure { text: error.to_string(), is_transient: error.is_transient() };

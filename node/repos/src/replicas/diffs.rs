@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use nexus_agents::repos::Replica;
 use nexus_domain::command::repos::Stored;
+use nexus_domain::tasks::Commits;
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::replica_peers::Peer;
 use nexus_node_format::tasks::short_commit;
@@ -34,15 +35,44 @@ impl Replicas {
         base: &CommitId,
         result: &Stored,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
+        self.diff_since(repo, None, base, result).await
+    }
+
+    /// Like [`Self::diff`], for only the part that differs from an approved change. The patch
+    /// starts from that change on `base`, with conflict markers, and may be empty.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] if no machine that has all four commits can be reached.
+    #[boxed]
+    pub async fn resolution(
+        &self,
+        repo: &RepoId,
+        approved: &Commits,
+        base: &CommitId,
+        result: &Stored,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
+        let approved = [approved.base.clone(), approved.result.clone()];
+        self.diff_since(repo, Some(approved), base, result).await
+    }
+
+    #[boxed]
+    async fn diff_since(
+        &self,
+        repo: &RepoId,
+        approved: Option<[CommitId; 2]>,
+        base: &CommitId,
+        result: &Stored,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
         let commits = [base.to_owned(), result.commit.clone()];
         if let Some(replica) = Replica::existing(&self.folder(repo)?) {
-            let (own, both) = (replica.clone(), commits.clone());
-            if blocking(&self.context.jobs, move || own.missing(&both)).await?.is_empty() {
-                return self.local_diff(replica, commits).await;
+            let needed: Vec<_> = approved.iter().flatten().chain(&commits).cloned().collect();
+            let own = replica.clone();
+            if blocking(&self.context.jobs, move || own.missing(&needed)).await?.is_empty() {
+                return self.local_diff(replica, approved, commits).await;
             }
         }
         let [base, commit] = commits;
-        let request = Request::Diff { repo: repo.to_owned(), base, commit };
+        let request = Request::Diff { repo: repo.to_owned(), base, commit, approved };
         let peers = self.peers(repo, &result.copies)?.all();
         let mut failures = Vec::new();
         for peer in &peers {
@@ -75,6 +105,7 @@ impl Replicas {
     async fn local_diff(
         &self,
         replica: Replica,
+        approved: Option<[CommitId; 2]>,
         [base, commit]: [CommitId; 2],
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
         let permit = server::permit(&self.diffs).await?;
@@ -82,7 +113,7 @@ impl Replicas {
         let replica = replica.until(self.context.jobs.token());
         let ended = self.context.jobs.blocking("git diff", move || {
             let _permit = permit;
-            replica.write_diff(&base, &commit, &mut PieceWriter(sender))
+            replica.write_diff_since(approved.as_ref(), [&base, &commit], &mut PieceWriter(sender))
         });
         let failure = stream::once(ended).filter_map(|ended| {
             let why = match ended {

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_agents::repos::{LoggedRefs, TaskRefs};
 use nexus_domain::command::repos::Stored;
-use nexus_domain::repos::{self, Target};
+use nexus_domain::repos::{self, Repository};
 use nexus_domain::tasks::{self, Code, Outcome, Stage, Task, Work};
-use nexus_domain::{CommitId, Fault, NodeId, Read, RepoId, TaskId};
+use nexus_domain::{CommitId, Fault, NodeId, Read, RepoId, TaskId, cluster};
 
-/// The tasks whose refs may be out of date. The target branch is always compared.
+use super::withheld::is_withheld;
+
+/// The tasks whose refs may be out of date. The target branches are always compared.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Scope {
     pub(super) has_all_tasks: bool,
@@ -45,29 +47,56 @@ impl Plan {
         let is_worker = repos::workers(state, repo)?.contains(&node);
         let mut plan = Self::default();
         plan.refs.has_all_tasks = scope.has_all_tasks;
-        if let Some(Target { branch, head, .. }) = row.target {
-            plan.copies.insert(head.commit.clone(), head.copies);
-            plan.refs.target = Some((branch, head.commit));
-        }
+        plan.refs.cluster = cluster::info(state)?.map(|info| info.cluster).unwrap_or_default();
+        plan.add_targets(&row);
         if scope.has_all_tasks {
             for task in repos::tasks_of(state, repo) {
                 let task = task?;
-                plan.add_task(task.id, Some(task), repo, is_worker);
+                plan.add_task(state, task.id, Some(task), repo, is_worker)?;
             }
         } else {
             for &id in &scope.tasks {
-                plan.add_task(id, tasks::task(state, id)?, repo, is_worker);
+                plan.add_task(state, id, tasks::task(state, id)?, repo, is_worker)?;
             }
         }
         Ok(Some(plan))
     }
 
-    fn add_task(&mut self, id: TaskId, task: Option<Task>, repo: &RepoId, is_worker: bool) {
+    fn add_targets(&mut self, row: &Repository) {
+        let named = |branch: &String, head: &Stored| (branch.clone(), head.commit.clone());
+        let (refs, others) = (&mut self.refs, row.branches.iter().flatten());
+        refs.target = row.target.as_ref().map(|it| named(&it.branch, &it.head));
+        refs.branches.extend(others.clone().map(|it| named(&it.branch, &it.head)));
+        for target in row.target.iter().chain(others) {
+            let rescued = target.rescued.iter().flatten();
+            refs.branches.extend(rescued.map(|it| named(&it.branch, &it.head)));
+            refs.pushes.extend(target.pushes.iter().flatten().map(|it| it.tip.commit.clone()));
+        }
+        for Stored { commit, copies } in target_commits(row) {
+            self.copies.entry(commit.clone()).or_default().extend(copies);
+        }
+    }
+
+    fn add_task(
+        &mut self,
+        state: &dyn Read,
+        id: TaskId,
+        task: Option<Task>,
+        repo: &RepoId,
+        is_worker: bool,
+    ) -> Result<(), Fault> {
         let tip = task.as_ref().and_then(|task| tip_of(task.work.as_ref()?).cloned());
         let code = task.and_then(|task| code_in(task, repo));
         let tip = tip.filter(|_| code.is_some()).map(|tip| tip.commit);
         let code = code.unwrap_or_default();
-        let refs = TaskRefs { tip, ..task_refs(&code, is_worker) };
+        let mut refs = TaskRefs { tip, ..task_refs(&code, is_worker) };
+        let shows_unhooked_files = refs.tip != refs.result || !refs.rescued.is_empty();
+        if code.purged_at.is_some() {
+            refs = TaskRefs { is_withheld: true, ..TaskRefs::default() };
+        } else if shows_unhooked_files && is_withheld(state, id)? {
+            (refs.tip, refs.is_withheld) = (refs.result.clone(), true);
+            refs.others.extend(refs.rescued.drain(..).map(|(_, commit)| commit));
+        }
         if let Some((session, checkpoint)) = refs.session.as_ref().zip(code.checkpoint.as_ref()) {
             self.copies.insert(session.clone(), checkpoint.files.copies.clone());
         }
@@ -75,6 +104,7 @@ impl Plan {
             self.copies.entry(commit.clone()).or_default().extend(copies);
         }
         self.refs.tasks.insert(id, refs);
+        Ok(())
     }
 
     /// Returns the machines that had any of these commits when their refs moved.
@@ -101,6 +131,7 @@ pub(super) fn code_in(task: Task, repo: &RepoId) -> Option<Code> {
 pub(super) fn task_refs(code: &Code, is_worker: bool) -> TaskRefs {
     let commit = |stored: &Stored| stored.commit.clone();
     let checkpoint = code.checkpoint.as_ref();
+    let pushed = code.pull.as_ref().map(|pull| commit(&pull.tip));
     TaskRefs {
         base: code.base.as_ref().map(commit),
         checkpoint: checkpoint.map(|checkpoint| commit(&checkpoint.files)),
@@ -108,12 +139,41 @@ pub(super) fn task_refs(code: &Code, is_worker: bool) -> TaskRefs {
         result: code.result.as_ref().map(commit),
         tip: None,
         rescued: code.rescued.iter().map(|(name, stored)| (name.clone(), commit(stored))).collect(),
+        others: approved_commits(code).chain(pushed).collect(),
+        has_landed: code.landed.is_some(),
+        is_withheld: false,
     }
 }
 
-/// Returns a task's commits, without its session.
-pub(super) fn commits_of(code: &Code) -> impl Iterator<Item = &Stored> {
+/// Returns the commits that the log records for a repository, without the sessions.
+pub(crate) fn logged_code(state: &dyn Read, row: &Repository) -> Result<BTreeSet<CommitId>, Fault> {
+    let mut commits: BTreeSet<_> = target_commits(row).map(|it| it.commit.clone()).collect();
+    for task in repos::tasks_of(state, &row.id) {
+        if let Some(code) = code_in(task?, &row.id).filter(|code| code.purged_at.is_none()) {
+            commits.extend(commits_of(&code).map(|stored| stored.commit.clone()));
+            commits.extend(approved_commits(&code));
+        }
+    }
+    Ok(commits)
+}
+
+/// Returns the heads, rescued heads and pending pushes of all target branches.
+fn target_commits(row: &Repository) -> impl Iterator<Item = &Stored> {
+    row.target.iter().chain(row.branches.iter().flatten()).flat_map(|target| {
+        let rescued = target.rescued.iter().flatten().map(|rescued| &rescued.head);
+        let pushes = target.pushes.iter().flatten().map(|batch| &batch.tip);
+        std::iter::once(&target.head).chain(rescued).chain(pushes)
+    })
+}
+
+/// Returns a task's commits whose copies the log records.
+fn commits_of(code: &Code) -> impl Iterator<Item = &Stored> {
     let checkpoint = code.checkpoint.as_ref().map(|checkpoint| &checkpoint.files);
     let rescued = code.rescued.iter().map(|(_, stored)| stored);
-    code.base.iter().chain(checkpoint).chain(&code.result).chain(rescued)
+    let pushed = code.pull.as_ref().map(|pull| &pull.tip);
+    code.base.iter().chain(checkpoint).chain(&code.result).chain(rescued).chain(pushed)
+}
+
+fn approved_commits(code: &Code) -> impl Iterator<Item = CommitId> {
+    code.approved.iter().flat_map(|it| [it.commits.base.clone(), it.commits.result.clone()])
 }

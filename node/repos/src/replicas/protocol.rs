@@ -23,6 +23,24 @@ use crate::error::RepoError;
 const LARGE_FILES_MAX: usize = 1_000;
 
 /// The first message of a stream.
+#[derive(Debug, Deserialize)]
+#[serde(untagged)]
+pub(super) enum Opening {
+    Transfer(Request),
+    Check(CheckRequest),
+}
+
+/// A merger's request that another worker check a commit. State version 15.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CheckRequest {
+    pub(crate) repo: RepoId,
+    pub(crate) branch: String,
+    /// The branch's head, from which the commands come.
+    pub(crate) head: CommitId,
+    pub(crate) commit: CommitId,
+}
+
+/// The start of a transfer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
@@ -31,7 +49,14 @@ pub(super) enum Request {
     /// Asks the other node to fetch commits on this stream.
     Copy { repo: RepoId, commits: Vec<CommitId> },
     /// Asks for a diff. The answer is an empty message, and then the patch.
-    Diff { repo: RepoId, base: CommitId, commit: CommitId },
+    Diff {
+        repo: RepoId,
+        base: CommitId,
+        commit: CommitId,
+        /// The base and the result of an approved change, which the diff leaves out.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        approved: Option<[CommitId; 2]>,
+    },
 }
 
 impl Request {
@@ -121,4 +146,20 @@ pub(super) fn receive_commits(
     // The commits are here, whether the sender learns it or not.
     channel.send(&Receipt::Stored).ok();
     Ok(commits)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn stream_opens_with_a_transfer_or_a_check() {
+        let copy = json!({"copy": {"repo": "r", "commits": ["c"]}});
+        assert!(matches!(from_value(copy), Ok(Opening::Transfer(Request::Copy { .. }))));
+        let check = json!({"repo": "r", "branch": "main", "head": "h", "commit": "c"});
+        assert!(matches!(from_value(check), Ok(Opening::Check(_))));
+        assert!(from_value::<Opening>(json!({"repo": "r"})).is_err());
+    }
 }

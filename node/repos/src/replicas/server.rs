@@ -8,10 +8,10 @@ use nexus_agents::repos::{Replica, Wanted};
 use nexus_domain::{CommitId, NodeId, RepoId};
 use nexus_raft::StreamHandler;
 use nexus_raft::transport::Duplex;
-use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedMutexGuard, OwnedRwLockReadGuard, OwnedSemaphorePermit, Semaphore};
 
 use super::channel::{BlockingChannel, Channel, STALL_TIMEOUT, WORK_TIMEOUT};
-use super::protocol::{self, Request};
+use super::protocol::{self, Opening, Request};
 use super::{Replicas, access};
 use crate::error::RepoError;
 use crate::log::read_confirmed;
@@ -43,24 +43,28 @@ struct Admitted {
     work: Work,
     _permit: OwnedSemaphorePermit,
     _first_copy: Option<OwnedMutexGuard<()>>,
+    _receiving: Option<OwnedRwLockReadGuard<()>>,
 }
 
 /// This node's side of a transfer.
 enum Work {
     Send(Wanted),
     Receive(Wanted),
-    Diff { base: CommitId, commit: CommitId },
+    Diff { base: CommitId, commit: CommitId, approved: Option<[CommitId; 2]> },
 }
 
 impl Replicas {
     async fn answer(&self, from: NodeId, stream: Duplex) -> Result<(), RepoError> {
         let mut channel = Channel::new(stream, Arc::clone(&self.pacer));
-        let admitted = match channel.receive::<Request>(STALL_TIMEOUT).await {
-            Ok(request) => self.admit(from, request).await,
+        let admitted = match channel.receive::<Opening>(STALL_TIMEOUT).await {
+            Ok(Opening::Transfer(request)) => self.admit(from, request).await,
+            Ok(Opening::Check(request)) => {
+                return self.check_requests.answer(from, request, channel).await;
+            }
             Err(error) => Err(error),
         };
         match admitted {
-            Ok(Admitted { replica, work, _permit, _first_copy }) => {
+            Ok(Admitted { replica, work, _permit, _first_copy, _receiving }) => {
                 self.transfer(replica, channel, move |replica, channel| work.run(replica, channel))
                     .await
             }
@@ -80,18 +84,26 @@ impl Replicas {
             read_confirmed(&self.context.cluster, |_| Ok(())).await?;
             self.check_access(from, &request).await?;
         }
+        let mut receiving = None;
         let (replica, work, first_copy) = match request {
             Request::Fetch { repo, wanted } => (self.existing(&repo)?, Work::Send(wanted), None),
-            Request::Diff { repo, base, commit } => {
-                (self.existing(&repo)?, Work::Diff { base, commit }, None)
+            Request::Diff { repo, base, commit, approved } => {
+                (self.existing(&repo)?, Work::Diff { base, commit, approved }, None)
             }
             Request::Copy { repo, commits } => {
+                receiving = Some(self.locks(&repo).receiving.read_owned().await);
                 let replica = self.open(&repo).await?;
                 let (wanted, first_copy) = self.wanted(&repo, &replica, &commits).await?;
                 (replica, Work::Receive(wanted), first_copy)
             }
         };
-        Ok(Admitted { replica, work, _permit: permit, _first_copy: first_copy })
+        Ok(Admitted {
+            replica,
+            work,
+            _permit: permit,
+            _first_copy: first_copy,
+            _receiving: receiving,
+        })
     }
 
     async fn check_access(&self, from: NodeId, request: &Request) -> Result<(), RepoError> {
@@ -117,13 +129,16 @@ impl Work {
                 protocol::send_commits(replica, channel, &wanted)
             }
             Self::Receive(wanted) => protocol::receive_copy(replica, channel, &wanted),
-            Self::Diff { base, commit } => {
-                if !replica.missing(&[base.clone(), commit.clone()])?.is_empty() {
+            Self::Diff { base, commit, approved } => {
+                let needed = approved.iter().flatten().chain([&base, &commit]).cloned();
+                if !replica.missing(&Vec::from_iter(needed))?.is_empty() {
                     return Err(RepoError::Unavailable("it does not have the commit".to_owned()));
                 }
                 channel.send(&())?;
                 // A person may be reading the diff in a pager.
-                channel.write_data(WORK_TIMEOUT, |to| replica.write_diff(&base, &commit, to))
+                channel.write_data(WORK_TIMEOUT, |to| {
+                    replica.write_diff_since(approved.as_ref(), [&base, &commit], to)
+                })
             }
         }
     }

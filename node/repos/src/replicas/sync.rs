@@ -45,6 +45,10 @@ impl Replicas {
     /// Keeps the replicas of the repositories that this machine holds up to date. Never returns.
     #[boxed]
     pub async fn run(&self) {
+        futures::future::join(Box::pin(self.follow_held()), self.keep_witness_copies()).await;
+    }
+
+    async fn follow_held(&self) {
         let mut hints = self.context.cluster.background_hints();
         let (mut followed, mut followers) = (BTreeSet::new(), FuturesUnordered::new());
         loop {
@@ -172,12 +176,7 @@ impl Replicas {
     /// and returns the error for tasks' commits that are.
     async fn reconcile(&self, repo: &RepoId, scope: Scope) -> Result<Option<RepoError>, RepoError> {
         let _syncing = self.locks(repo).sync.lock_owned().await;
-        let (cluster, id) = (self.context.cluster.clone(), repo.to_owned());
-        // A repository may have thousands of tasks.
-        let read = move || cluster.read_local(|view| Plan::read(view, &id, cluster.node(), &scope));
-        let plan = self.context.jobs.blocking("repository refs", read).await;
-        let plan = plan.map_err(|error| RepoError::Unavailable(error.to_string()))??;
-        let Some(plan) = plan else { return Ok(None) };
+        let Some(plan) = self.plan(repo, scope).await? else { return Ok(None) };
         let replica = self.open(repo).await?;
         let missing = self.move_refs(&replica, &plan).await?;
         if missing.is_empty() {
@@ -191,6 +190,25 @@ impl Replicas {
         let others = self.fetch_planned(repo, &plan, &others).await;
         self.move_refs(&replica, &plan).await?;
         head.map(|()| others.err())
+    }
+
+    /// Moves and deletes refs as the local state says, without fetching a commit.
+    pub(super) async fn move_all_refs(
+        &self,
+        repo: &RepoId,
+        replica: &Replica,
+    ) -> Result<(), RepoError> {
+        let _syncing = self.locks(repo).sync.lock_owned().await;
+        let Some(plan) = self.plan(repo, Scope::all()).await? else { return Ok(()) };
+        self.move_refs(replica, &plan).await.map(drop)
+    }
+
+    async fn plan(&self, repo: &RepoId, scope: Scope) -> Result<Option<Plan>, RepoError> {
+        let (cluster, id) = (self.context.cluster.clone(), repo.to_owned());
+        // A repository may have thousands of tasks.
+        let read = move || cluster.read_local(|view| Plan::read(view, &id, cluster.node(), &scope));
+        let plan = self.context.jobs.blocking("repository refs", read).await;
+        Ok(plan.map_err(|error| RepoError::Unavailable(error.to_string()))??)
     }
 
     async fn fetch_planned(

@@ -9,6 +9,7 @@ pub(crate) mod board;
 mod code;
 pub mod diffs;
 mod edits;
+mod issues;
 pub mod overview;
 pub mod reviews;
 pub mod view;
@@ -28,6 +29,7 @@ use nexus_domain::{Command, Fault, Read, Rejection, Reply, TaskId, tasks};
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{Call, Context, ToolResult, names};
 use nexus_node_format::time;
+use nexus_node_repos::PullRequests;
 use nexus_raft::Committed;
 use serde_json::{Map, Value};
 
@@ -39,11 +41,12 @@ const LISTING: Listing = Listing::Tasks;
 /// `create_task`.
 pub(crate) async fn create_task(
     context: &Context,
+    pull_requests: &PullRequests,
     call: &Call<'_>,
     input: CreateTaskInput,
 ) -> ToolResult {
-    if input.criteria.is_some() {
-        return board::create(context, call, input).await;
+    if input.criteria.is_some() || input.issue.is_some() {
+        return board::create(context, pull_requests, call, input).await;
     }
     let lacks_criteria = input.needs_criteria();
     let meeting = input.source_meeting_id;
@@ -90,7 +93,7 @@ pub(crate) async fn create_task(
     if lacks_criteria {
         message.push_str(
             " It has no acceptance criteria, so owner, approver, depends_on, risk, project, agent, \
-             model, machine, profile, lease and max_tokens were ignored.",
+             model, machine, profile, branch, stack, lease and max_tokens were ignored.",
         );
     }
     marks.stamp(&CreateTaskOutput {
@@ -327,7 +330,10 @@ pub fn to_task(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
 }
 
 /// Parses the id of a task. Only a number in the form that was shown is valid.
-pub(crate) fn parse_task_id(field: &str, id: &str) -> Result<TaskId, ApiError> {
+///
+/// # Errors
+/// `NotFound` for any other text.
+pub fn parse_task_id(field: &str, id: &str) -> Result<TaskId, ApiError> {
     let digits = id.strip_prefix('#').unwrap_or(id);
     let number = digits.parse().ok().filter(|number: &TaskId| number.to_string() == digits);
     number.ok_or_else(|| task_not_found(field, id))

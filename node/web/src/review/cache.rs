@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use nexus_contract::ApiError;
 use nexus_domain::command::repos::Stored;
+use nexus_domain::tasks::Commits;
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_http::node::Node;
 use nexus_node_tools::work::tasks::reviews::Changes;
@@ -38,7 +39,7 @@ pub(crate) struct DiffCache(Mutex<VecDeque<Entry>>);
 
 #[derive(Debug, Clone)]
 struct Entry {
-    /// The two commits.
+    /// The commits.
     key: String,
     started_at: Instant,
     /// The result; `None` while the job runs.
@@ -85,18 +86,22 @@ pub(super) async fn get(
     changes: &Changes,
     patience: Duration,
 ) -> Result<Option<Arc<Diff>>, ApiError> {
-    let (repo, base, result) = match changes {
+    let (repo, approved, base, result) = match changes.clone() {
         // A submitted text has at most 64 KiB.
         Changes::Text(text) => return Ok(Some(Arc::new(parse(text.as_bytes())))),
-        Changes::Git { repo, base, result } => (repo.clone(), base.clone(), result.clone()),
+        Changes::Git { repo, base, result } => (repo, None, base, result),
+        Changes::Resolution { repo, approved, base, result } => {
+            (repo, Some(approved), base, result)
+        }
     };
-    let (entry, sender) = web.diffs.entry(format!("{base}..{}", result.commit));
+    let (entry, sender) = web.diffs.entry(format!("{base}..{} {approved:?}", result.commit));
     if let Some(sender) = sender {
         let node = Arc::clone(&web.node);
         let too_slow = strings::diff_too_slow(LOAD_TIMEOUT.as_secs());
         let stop = web.jobs.token();
         web.jobs.spawn("diff", async move {
-            let loading = timeout(LOAD_TIMEOUT, Box::pin(load(&node, &repo, &base, &result)));
+            let loading = Box::pin(load(&node, &repo, approved.as_ref(), &base, &result));
+            let loading = timeout(LOAD_TIMEOUT, loading);
             if let Some(loaded) = stop.run_until_cancelled(loading).await {
                 let loaded = loaded.unwrap_or_else(|_elapsed| Err(ApiError::busy(too_slow)));
                 sender.send_replace(Some(loaded));
@@ -112,9 +117,18 @@ pub(super) async fn get(
     timeout_at(started_at + patience, waiting).await.ok().flatten().transpose()
 }
 
-async fn load(node: &Node, repo: &RepoId, base: &CommitId, result: &Stored) -> Loaded {
-    let replicas = &node.agents.repos.replicas;
-    let (mut pieces, mut parser) = (replicas.diff(repo, base, result).await?, Parser::default());
+async fn load(
+    node: &Node,
+    repo: &RepoId,
+    approved: Option<&Commits>,
+    base: &CommitId,
+    result: &Stored,
+) -> Loaded {
+    let (replicas, mut parser) = (&node.agents.repos.replicas, Parser::default());
+    let mut pieces = match approved {
+        Some(approved) => replicas.resolution(repo, approved, base, result).await?,
+        None => replicas.diff(repo, base, result).await?,
+    };
     while let Some(piece) = pieces.try_next().await.map_err(ApiError::busy)? {
         parser.feed(&piece);
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_contract::ApiError;
-use nexus_contract::board::{Action, Step};
+use nexus_contract::board::{Action, Stage, Step};
 use nexus_node_tools::work::tasks::reviews::{self, Changes, Review};
 
 use super::cache;
@@ -50,12 +50,15 @@ impl Page {
         let address = visit.address.clone();
         let fresh = reviews::load(&visit.node().context, id, number(&address)).await?;
         let review = tasks::fresh_value(visit, fresh);
-        let is_open = review.shown.number == review.latest && review.task.allows(Action::Accept);
+        let is_open = review.shown.number == review.latest
+            && review.task.stage() == Stage::Review
+            && review.task.allows(Action::Accept);
+        let has_earlier = review.reviewed.is_some() || review.resolution.is_some();
         Ok(Self {
             is_open,
             may_decide: is_open && tasks::is_allowed(&review.task, visit.person, Action::Accept),
             is_split: address.get("layout") == Some("split"),
-            is_since: address.get("since").is_some() && review.reviewed.is_some(),
+            is_since: address.get("since").is_some() && has_earlier,
             review,
             address,
         })
@@ -90,7 +93,8 @@ impl Page {
             return Ok(Some(Selection { diff: Arc::default(), earlier: None }));
         };
         let reviewed = self.review.reviewed.as_ref().filter(|_| self.is_since);
-        let between = reviewed.and_then(|reviewed| between(reviewed, current));
+        let resolution = self.review.resolution.clone().filter(|_| self.is_since);
+        let between = resolution.or_else(|| between(reviewed?, current));
         let Some(reviewed) = reviewed.filter(|_| between.is_none()) else {
             let diff = cache::get(visit.web, between.as_ref().unwrap_or(current), patience).await?;
             return Ok(diff.map(|diff| Selection { diff, earlier: None }));

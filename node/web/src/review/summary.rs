@@ -15,16 +15,19 @@ use crate::{markdown, tasks};
 /// Renders the header's second row, which stays in view.
 pub(super) fn toolbar(page: &Page) -> Markup {
     let review = &page.review;
+    let has_resolution = review.resolution.is_some();
+    let since =
+        if has_resolution { strings::since_approval() } else { strings::since_last_review() };
     let scopes = [
         ("", page.url(&[("since", ""), ("page", "")]), strings::all_changes()),
-        ("since", page.url(&[("since", "review"), ("page", "")]), strings::since_last_review()),
+        ("since", page.url(&[("since", "review"), ("page", "")]), since),
     ];
     let layouts = [
         ("", page.url(&[("layout", "")]), strings::unified()),
         ("split", page.url(&[("layout", "split")]), strings::split()),
     ];
     html! {
-        @if review.reviewed.is_some() {
+        @if review.reviewed.is_some() || has_resolution {
             (ui::tabs(strings::scope(), if page.is_since { "since" } else { "" }, &scopes))
         }
         @if let Some(commit) = review.shown.commit() {
@@ -68,6 +71,12 @@ pub(super) fn render(page: &Page) -> Markup {
     html! {
         div.review-summary #review-summary {
             (outcome(page, code))
+            @if page.is_since && page.review.resolution.is_some() {
+                @let all = page.url(&[("since", ""), ("page", "")]);
+                (ui::callout(Tone::Neutral, &html! {
+                    (strings::resolution()) " " a href=(all) { (strings::all_changes()) }
+                }))
+            }
             @if page.address.get("since").is_some() && !page.is_since {
                 (ui::callout(Tone::Neutral, &html! { (strings::no_earlier_review()) }))
             }
@@ -80,6 +89,11 @@ pub(super) fn render(page: &Page) -> Markup {
             }
             @if let Some(code) = code.filter(|_| page.is_open) {
                 (tasks::remarks::warnings(code)) (tasks::code::overlaps(code))
+                @if let Some(message) = &code.message {
+                    details.fold #commit-message {
+                        summary { (crate::strings::tasks::commit_message()) } (ui::output(message))
+                    }
+                }
             }
             div.review-reports {
                 @if let Some(step) = &shown.step {

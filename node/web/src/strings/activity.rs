@@ -14,6 +14,7 @@ catalogue! {
     task_approved(task) = "{task} was approved", "{task}已通过评审";
     task_escalated(task) = "{task} needs a person", "{task}需人工处理";
     task_cancelled(task) = "{task} was cancelled", "{task}已取消";
+    task_purged(task) = "{task} was purged", "{task}已清除";
     task_reopened(task) = "{task} was reopened", "{task}已重新打开";
     task_check_failed(task) = "{task} failed its check", "{task}未通过检查";
     task_interrupted(task) = "{task} was interrupted", "{task}被中断";
@@ -27,6 +28,10 @@ catalogue! {
     repository_added(name) = "The repository {name} was added or changed", "仓库 {name} 已添加或更改";
     repository_removed(name) = "The repository {name} was removed from a machine",
         "仓库 {name} 已从一台机器上移除";
+    commits_rescued(name) = "Commits of the repository {name} were saved to a rescued branch",
+        "仓库 {name} 的提交已保存到 rescued 分支";
+    rescued_branch_deleted(name) = "A rescued branch of the repository {name} was deleted",
+        "仓库 {name} 的一个 rescued 分支已删除";
 
     profile_saved(name) = "The profile {name} was saved", "配置档 {name} 已保存";
     profile_removed(name) = "The profile {name} was removed", "配置档 {name} 已移除";

@@ -8,6 +8,14 @@ catalogue! {
     gave_up(name) = "{name} gave up", "{name} 已放弃";
     worker_paused(name) = "{name} cannot start tasks", "{name} 无法开始任务";
     worker_resumes = "It resumes by itself once this is fixed.", "问题解决后会自动恢复。";
+    repository_alert(name) = "Repository {name} needs attention", "仓库 {name} 需要处理";
+    open_repositories = "Open the repositories", "查看仓库";
+    approve_several = "Approve several", "批量批准";
+    approve_several_text = "Select the tasks that you have reviewed.", "请选择你已评审的任务。";
+    approve_selected = "Approve selected tasks", "批准所选任务";
+    none_selected = "select at least one task", "请至少选择一个任务";
+    not_approved(tasks) = "any other selected tasks were approved, but not these: {tasks}",
+        "以下任务未获批准（其余所选任务已批准）：{tasks}";
     escalation = "Needs a person", "需人工处理";
     confirmation = "Needs approval to start", "开始前需要批准";
     access_request(name) = "{name} requests access", "{name} 请求访问权限";

@@ -74,6 +74,20 @@ catalogue! {
     queue_position(position, branch) = "Queued to merge into {branch}, at position {position}.",
         "在 {branch} 的合并队列中排第 {position} 位。";
     merged(branch, commit) = "Merged into {branch} as {commit}.", "已合并到 {branch}，提交为 {commit}。";
+    pull_request_open = "Pull request open", "拉取请求待合并";
+    pull_request = "Pull request", "拉取请求";
+    on_hold = "On hold", "已暂缓";
+    check_flaky = "This check is flaky: its first run failed.", "此检查不稳定：首次运行失败。";
+    check_red_base(commit) = "The check also fails without this task, on commit {commit}.",
+        "即使没有此任务，检查在提交 {commit} 上也会失败。";
+    commit_message = "Commit message", "提交说明";
+    target_branch = "Target branch", "目标分支";
+    issue = "Issue", "议题";
+    issue_field = "URL of an issue to resolve", "要解决的议题的 URL";
+    stack_field = "Start before its dependencies are merged", "在依赖任务合并之前开始";
+    reverts = "Reverts", "撤销的任务";
+    purged = "Purged", "已清除";
+    approve_again = "Approve again", "再次批准";
     pull_request_opened = "A pull request was opened:", "已创建拉取请求：";
     stays_on_branch(branch) = "The commit stays on the branch {branch}. To get it, run:",
         "提交保留在分支 {branch} 上。获取命令：";
@@ -176,9 +190,9 @@ catalogue! {
     reopen_field = "What is wrong?", "存在什么问题？";
     reason_field = "Reason (optional)", "原因（可选）";
     new_token_limit = "New token limit", "新的 Token 上限";
-    needs_criteria = "an approver, project, profile, agent, model, machine, dependency, token \
-        limit or high risk needs acceptance criteria: add at least one",
-        "指定审批人、项目、配置档、智能体、模型、机器、依赖、Token 上限或高风险时需要验收标准：请至少添加一条";
+    needs_criteria = "an approver, project, branch, profile, agent, model, machine, dependency, \
+        token limit or high risk needs acceptance criteria: add at least one",
+        "指定审批人、项目、分支、配置档、智能体、模型、机器、依赖、Token 上限或高风险时需要验收标准：请至少添加一条";
     edited_meanwhile = "nothing was saved, because the task was edited while this form was open: \
         copy your changes and reload the page", "未保存：表单打开期间任务已被编辑，请复制你的修改后刷新页面";
 

@@ -36,9 +36,29 @@ fn stage_style(stage: Stage) -> (Tone, Icon, &'static str) {
     }
 }
 
-/// Renders the name of a stage in its colour.
-pub(crate) fn stage_badge(stage: Stage) -> Markup {
-    let (tone, _, label) = stage_style(stage);
+fn task_style(task: &Task) -> (Tone, Icon, &'static str) {
+    if task.awaits_pull_request() {
+        (Tone::Active, lucide::LuGitPullRequest, strings::pull_request_open())
+    } else if is_held(task) {
+        (Tone::Neutral, lucide::LuCirclePause, strings::on_hold())
+    } else {
+        stage_style(task.stage())
+    }
+}
+
+fn is_held(task: &Task) -> bool {
+    task.code().is_some_and(|code| code.hold.is_some())
+}
+
+/// Renders the icon of a task's state in its colour.
+pub(super) fn task_icon(task: &Task) -> Markup {
+    let (tone, icon, _) = task_style(task);
+    html! { span.toned.(tone.class()) { (ui::icon(icon)) } }
+}
+
+/// Renders the name of a task's state in its colour.
+pub(crate) fn stage_badge(task: &Task) -> Markup {
+    let (tone, _, label) = task_style(task);
     ui::badge(tone, label)
 }
 
@@ -63,7 +83,7 @@ pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> 
             }
             div.board-card-head {
                 span.task-number { "#" (task.id) }
-                @if stage != usual { (stage_badge(stage)) }
+                @if stage != usual || task.awaits_pull_request() { (stage_badge(task)) }
                 @if !in_menu.is_empty() {
                     (ui::menu(&html! {
                         @for one in &in_menu { (one.render(task, None, Some(back))) }
@@ -87,7 +107,7 @@ pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> 
 pub(super) fn row(task: &Task) -> Markup {
     html! {
         li.row.task-row id={ "task-" (task.id) } data-row {
-            (stage_icon(task.stage()))
+            (task_icon(task))
             span.task-number { "#" (task.id) }
             a.row-title href=(path(&task.id)) { (ui::text(&task.display_title())) }
             span.row-detail { @if let Some(why) = why(task, without_commands) { (why) } }
@@ -96,7 +116,7 @@ pub(super) fn row(task: &Task) -> Markup {
                 div.task-facts { (facts(task)) }
                 div.task-cell.task-place { (place(task)) }
                 div.task-cell { (owner(task)) }
-                span.task-stage { (stage_badge(task.stage())) }
+                span.task-stage { (stage_badge(task)) }
                 (ui::time(&task.updated_at))
             }
         }
@@ -168,7 +188,7 @@ fn why(task: &Task, shorten: fn(&str) -> &str) -> Option<Markup> {
         let trouble = code::capitalized(shorten(trouble));
         return Some(html! { span.task-trouble { (code::sentence(&trouble)) } });
     }
-    if work.stage == Stage::Waiting {
+    if work.stage == Stage::Waiting && !is_held(task) {
         let numbers: Vec<_> = work.depends_on.iter().map(|id| format!("#{id}")).collect();
         return Some(html! { (strings::waits_for(numbers.join(", "))) });
     }

@@ -62,6 +62,12 @@ pub(crate) fn check(check: &Check) -> Markup {
             @if check.output.trim().is_empty() { p.muted { (strings::no_output()) } }
             @else { (ui::output(&check.output)) }
         }
+        @if let Some(output) = &check.flake {
+            details.fold { summary { (strings::check_flaky()) } (ui::output(output)) }
+        }
+        @if let Some(base) = &check.red_base {
+            (ui::callout(Tone::Attention, &html! { (strings::check_red_base(short_commit(base))) }))
+        }
     }
 }
 
@@ -114,7 +120,12 @@ pub(crate) fn landing(stage: Stage, code: &Code) -> Markup {
     } else if let Some(commit) = &code.landed {
         (Tone::Success, html! { (strings::merged(target, short_commit(commit))) })
     } else if let Some(url) = &code.pull_request {
-        (Tone::Success, html! { p { (strings::pull_request_opened()) } (markdown::render(url)) })
+        let problem = code.pull_request_problem.as_deref();
+        let body = html! {
+            p { (strings::pull_request_opened()) } (markdown::render(url))
+            @if let Some(problem) = problem { p { (sentence(&capitalized(problem))) } }
+        };
+        (if problem.is_some() { Tone::Attention } else { Tone::Active }, body)
     } else {
         let command = ui::command(&format!("git fetch nexus {branch}"));
         (Tone::Success, html! { p { (strings::stays_on_branch(branch)) } (command) })

@@ -71,7 +71,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     };
     Ok(View::new(format!("#{} {}", task.id, task.display_title()), body)
         .parent(strings::tasks(), "/tasks")
-        .symbol(cards::stage_icon(task.stage()))
+        .symbol(cards::task_icon(&task))
         .actions(actions)
         .full_width())
 }
@@ -176,7 +176,7 @@ fn properties(task: &Task, work: &Work, container: Option<&str>) -> Markup {
     html! {
         aside.task-properties #properties aria-label=(strings::properties()) {
             dl.facts {
-                dt { (strings::stage()) } dd { (cards::stage_badge(task.stage())) }
+                dt { (strings::stage()) } dd { (cards::stage_badge(task)) }
                 dt { (strings::assignee()) }
                 dd {
                     @if owner.0.is_empty() { span.muted { (strings::nobody()) } } @else { (owner) }
@@ -231,6 +231,7 @@ fn container(state: &dyn Read, work: &Work) -> Result<Option<String>, Fault> {
 fn place(work: &Work) -> Markup {
     let required = work.placement.clone().unwrap_or_default();
     let named = [
+        (strings::target_branch(), work.branch.as_ref()),
         (strings::machine(), work.started_on.as_ref().or(required.machine.as_ref())),
         (strings::profile(), required.profile.as_ref()),
         (strings::agent(), required.agent.as_ref()),
@@ -240,6 +241,10 @@ fn place(work: &Work) -> Markup {
         @if let Some(project) = &work.project {
             @let tasks = query_link(&["tasks"], &[("project", project.as_str())]);
             dt { (strings::project()) } dd { a href=(tasks) { (ui::text(project)) } }
+        }
+        @if let Some(url) = &work.issue { dt { (strings::issue()) } dd { (markdown::render(url)) } }
+        @if let Some(id) = &work.reverts {
+            dt { (strings::reverts()) } dd { a href=(path(id)) { "#" (id) } }
         }
         @for (label, name) in named {
             @if let Some(name) = name { dt { (label) } dd { (ui::text(name)) } }
@@ -307,6 +312,10 @@ fn commits(code: &Code) -> Markup {
         @if let Some(at) = code.checkpoint_at.as_ref().filter(|_| code.landed.is_none()) {
             dt { (strings::checkpoint()) } dd { (ui::time(at)) }
         }
+        @if let Some(url) = &code.pull_request {
+            dt { (strings::pull_request()) } dd { (markdown::render(url)) }
+        }
+        @if let Some(at) = &code.purged_at { dt { (strings::purged()) } dd { (ui::time(at)) } }
         @if !code.rescued.is_empty() {
             dt { (strings::rescued()) }
             dd { @for branch in &code.rescued { code { (ui::text(branch)) } " " } }

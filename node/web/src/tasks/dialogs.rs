@@ -33,7 +33,10 @@ pub(super) fn new_task(choices: &Choices, project: &str, back: &str) -> Markup {
                     (ui::name_field("task-rooms", "room", strings::room_field(), &rooms))
                     (ui::line_field("depends_on", strings::depends_on_field(), "", false))
                     (ui::line_field("tokens", strings::token_limit(), "", false))
+                    (ui::line_field("branch", strings::target_branch(), "", false))
+                    (ui::line_field("issue", strings::issue_field(), "", false))
                 }
+                label.check { input type="checkbox" name="stack"; (strings::stack_field()) }
                 label.check { input type="checkbox" name="risk"; (strings::risk_field()) }
             }
             div.actions.end { button.primary name="do" value="create" { (strings::create()) } }

@@ -36,11 +36,14 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErro
         machine: form.optional("machine"),
         source_meeting_id: form.optional("room"),
         depends_on: numbers(form),
+        stack: form.is_checked("stack").then_some(true),
+        branch: form.optional("branch"),
+        issue: form.optional("issue"),
         risk: form.is_checked("risk").then_some(Risk::High),
         max_tokens: form.number("tokens")?,
         ..CreateTaskInput::default()
     };
-    if input.criteria.is_none() && input.needs_criteria() {
+    if input.criteria.is_none() && input.issue.is_none() && input.needs_criteria() {
         return Err(ApiError::new(ErrorCode::BadRequest, strings::needs_criteria()));
     }
     if let Some(name) = form.optional("assignee") {

@@ -82,11 +82,14 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
         )
     };
     let needs_reply = task.outcome().is_some();
+    let is_refused = stage == Stage::Escalated && can(Action::Accept);
+    let may_review = !is_refused && can(Action::Accept);
     let main = [
         (stage == Stage::PendingApproval || (is_queued && can(Action::Confirm)), confirm),
+        (is_refused, to("completed", strings::approve_again(), Post("accept"))),
         (stage == Stage::Escalated, to("running", strings::retry(), Post("assign"))),
         (needs_reply && can(Action::Return), to("running", strings::reply(), Control::Reply)),
-        (!needs_reply && can(Action::Accept), review),
+        (!needs_reply && may_review, review),
         (can(Action::Claim), to("running", strings::claim(), Post("claim"))),
         (can(Action::HandIn), submit),
         (can(Action::Reopen), reopen),
@@ -102,7 +105,7 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
             !needs_reply && can(Action::Return),
             to("running", request_changes, Review("#request-changes")),
         ),
-        (can(Action::Accept), to("completed", approve_label(task), Post("accept"))),
+        (may_review, to("completed", approve_label(task), Post("accept"))),
         (is_open, plain(strings::edit(), Dialog("edit"))),
         (can(Action::HandIn) && !has_criteria, plain(strings::add_result(), Dialog("submit"))),
         (can(Action::Release), to("pending", strings::release(), Post("release"))),

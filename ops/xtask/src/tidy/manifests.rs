@@ -35,7 +35,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("nexus-node-cli", &["nexus-node-config", "nexus-client"]),
     ("nexus-node-core", &["nexus-node-config", "nexus-raft"]),
-    ("nexus-node-repos", &["nexus-node-core"]),
+    ("nexus-node-repos", &["nexus-node-core", "nexus-git"]),
     ("nexus-node-search", &["nexus-node-core"]),
     ("nexus-node-coding", &["nexus-node-repos", "nexus-node-search"]),
     ("nexus-node-tools", &["nexus-node-coding"]),

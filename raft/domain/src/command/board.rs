@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::Origin;
+use super::landing::ChangePlan;
 use super::tasks::Metadata;
 use crate::{CommitId, Epoch, RepoId, TaskId};
 
@@ -52,6 +53,9 @@ pub struct Plan {
     /// The agent, model and machine that have to do the work. State version 9.
     #[n(12)]
     pub placement: Option<Placement>,
+    /// The choices about the task's change. State version 15.
+    #[n(13)]
+    pub change: Option<ChangePlan>,
 }
 
 /// The requirements for the agent that is started for a task.

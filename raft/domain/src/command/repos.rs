@@ -2,14 +2,16 @@
 //!
 //! The log holds refs, never objects. A commit is its id in lower-case hexadecimal digits.
 
+mod kinds;
+
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::Origin;
 use super::board::Evidence;
+use super::landing::{Batch, Change, Follow, PullRequestNews, Verdict};
 use crate::tasks::Remarks;
 use crate::{CommitId, Epoch, NodeId, RepoId, TaskId};
 
@@ -47,6 +49,12 @@ pub struct RepoSettings {
     /// The way in which accepted work lands.
     #[n(3)]
     pub land: LandMode,
+    /// The patterns of ignored files that checks may reuse. State version 15.
+    #[n(4)]
+    pub caches: Option<Vec<String>>,
+    /// True if a machine runs one check at a time. State version 15.
+    #[n(5)]
+    pub has_serial_checks: Option<bool>,
 }
 
 /// The containers in which a repository's agents and commands run. State version 11.
@@ -171,6 +179,12 @@ pub struct Check {
     /// The duration in milliseconds.
     #[n(5)]
     pub millis: u64,
+    /// The end of the output of a first run that failed, if this one passed. State version 15.
+    #[n(6)]
+    pub flake: Option<String>,
+    /// The commit without the change, if the check fails there too. State version 15.
+    #[n(7)]
+    pub red_base: Option<CommitId>,
 }
 
 impl Check {
@@ -216,6 +230,9 @@ pub struct Submission {
     /// The outcome of the turn, and warnings for the reviewer. State version 13.
     #[n(5)]
     pub remarks: Option<Remarks>,
+    /// The identity and message of the change, if there is one. State version 15.
+    #[n(6)]
+    pub change: Option<Change>,
 }
 
 /// The effect of landing a task.
@@ -321,7 +338,7 @@ pub enum Report {
         check: Check,
     },
     /// A pushed result in review was checked. A failure returns the task to its owner, three times
-    /// at most. State version 10.
+    /// at most. State version 10. A pass of the red base that holds a task ends that hold.
     #[n(10)]
     Checked {
         /// The check, if the repository has one.
@@ -335,6 +352,26 @@ pub enum Report {
         /// The prompt, or a description of the work.
         #[n(0)]
         text: String,
+    },
+    /// Tasks of this task's queue have passed the check. With [`LandMode::Push`] this announces
+    /// their push, and otherwise it lands them. State version 15.
+    #[n(12)]
+    Passed(#[n(0)] Box<Batch>),
+    /// The merge of a task of this task's queue has ended. State version 15.
+    #[n(13)]
+    Decided {
+        /// That task.
+        #[n(0)]
+        task: TaskId,
+        /// Its approved result.
+        #[n(1)]
+        result: CommitId,
+        /// The commit to which its change was applied.
+        #[n(2)]
+        onto: CommitId,
+        /// The outcome.
+        #[n(3)]
+        verdict: Box<Verdict>,
     },
 }
 
@@ -490,61 +527,73 @@ pub enum RepoCommand {
         #[n(1)]
         problem: Option<WorkerProblem>,
     },
-}
-
-impl RepoCommand {
-    /// Returns whether the command needs state version 10.
-    pub(super) fn needs_notifications_version(&self) -> bool {
-        matches!(
-            self,
-            Self::SetProblem { .. } | Self::Report { report: Report::Checked { .. }, .. }
-        )
-    }
-
-    /// Returns whether the command needs state version 11.
-    pub(super) fn needs_containers_version(&self) -> bool {
-        matches!(self, Self::Add(add) if add.container.is_some())
-    }
-
-    /// Returns whether the command needs state version 13.
-    pub(super) fn needs_outcomes_version(&self) -> bool {
-        let Self::Report { report, .. } = self else { return false };
-        matches!(report, Report::FollowedUp { .. })
-            || matches!(report, Report::Submitted(submission) if submission.remarks.is_some())
-    }
-
-    /// Returns the kind of sender that may propose this command.
-    pub(super) fn origin(&self) -> Origin {
-        match self {
-            Self::Add(_) | Self::Remove { .. } => Origin::Caller,
-            Self::Attach { .. }
-            | Self::SetAgents { .. }
-            | Self::MoveHead { .. }
-            | Self::PushResult { .. }
-            | Self::SetOrigin { .. }
-            | Self::Report { .. }
-            | Self::Rescued { .. }
-            | Self::Pause(_)
-            | Self::Unpause { .. }
-            | Self::SetProblem { .. } => Origin::Member,
-        }
-    }
-
-    /// Returns the command's name for logs, without its contents.
-    pub(super) fn kind(&self) -> &'static str {
-        match self {
-            Self::Add(_) => "repo_add",
-            Self::Remove { .. } => "repo_remove",
-            Self::Attach { .. } => "repo_attach",
-            Self::SetAgents { .. } => "repo_set_agents",
-            Self::MoveHead { .. } => "repo_move_head",
-            Self::PushResult { .. } => "repo_push_result",
-            Self::SetOrigin { .. } => "repo_set_origin",
-            Self::Report { .. } => "repo_report",
-            Self::Rescued { .. } => "repo_rescued",
-            Self::Pause(_) => "repo_pause",
-            Self::Unpause { .. } => "repo_unpause",
-            Self::SetProblem { .. } => "repo_set_problem",
-        }
-    }
+    /// Moves a target branch, and settles its pushes. State version 15, as are those below.
+    #[n(12)]
+    Follow(#[n(0)] Box<Follow>),
+    /// Records why a target branch is stuck, or without a branch, why the forge cannot be used.
+    #[n(13)]
+    SetStuck {
+        /// The repository's id.
+        #[n(0)]
+        repo: RepoId,
+        /// The branch's name.
+        #[n(1)]
+        branch: Option<String>,
+        /// The problem and its fix; absent once it is over.
+        #[n(2)]
+        problem: Option<String>,
+    },
+    /// Deletes the branch of a rescued head.
+    #[n(14)]
+    DropRescued {
+        /// The repository's id.
+        #[n(0)]
+        repo: RepoId,
+        /// The branch.
+        #[n(1)]
+        branch: String,
+    },
+    /// Reports on a task's pull request.
+    #[n(15)]
+    PullRequest {
+        /// The task's number.
+        #[n(0)]
+        task: TaskId,
+        /// The pull request's number.
+        #[n(1)]
+        number: u64,
+        /// The observation.
+        #[n(2)]
+        news: PullRequestNews,
+    },
+    /// Creates a task that undoes a landed one, and queues it with the calling person's approval.
+    #[n(16)]
+    Revert {
+        /// The landed task.
+        #[n(0)]
+        task: TaskId,
+        /// A commit that has its change.
+        #[n(1)]
+        base: CommitId,
+        /// A child of that commit without the change.
+        #[n(2)]
+        result: Stored,
+        /// The new change.
+        #[n(3)]
+        change: Change,
+    },
+    /// Cancels a task that has not landed, and makes all machines erase its work; from a person.
+    #[n(17)]
+    Purge {
+        /// The task's number.
+        #[n(0)]
+        task: TaskId,
+    },
+    /// Makes this machine, which has no clone, keep a copy of a repository.
+    #[n(18)]
+    KeepCopy {
+        /// The repository's id.
+        #[n(0)]
+        repo: RepoId,
+    },
 }

@@ -44,6 +44,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     for (id, work) in &all {
         found.extend(broken_rules(work).map(|rule| format!("task {id}: {rule}: {work:?}")));
     }
+    readiness(state, &all, found)?;
     dependencies(&all, found);
     assignments(state, found)
 }
@@ -91,15 +92,30 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
     rules.into_iter().filter(|(holds, _)| !holds).map(|(_, rule)| rule)
 }
 
-fn dependencies(all: &BTreeMap<TaskId, Work>, found: &mut Vec<String>) {
-    let mut dependents: BTreeMap<TaskId, usize> = BTreeMap::new();
+/// Checks that a task waits exactly while a dependency is unmet, or that a timer will correct it.
+fn readiness(
+    state: &dyn Read,
+    all: &BTreeMap<TaskId, Work>,
+    found: &mut Vec<String>,
+) -> Result<(), Fault> {
+    let timers = timers(state, DueKind::Failover)?;
+    let pending: Vec<TaskId> = timers.iter().filter_map(|due| due.id.parse().ok()).collect();
     for (id, work) in all {
-        let waits =
-            work.needs.iter().filter_map(|id| all.get(id)).any(|it| it.stage != Stage::Done);
+        if work.hold().is_some() || work.needs.iter().any(|needed| pending.contains(needed)) {
+            continue;
+        }
+        let waits = !tasks::unmet_needs(state, work)?.is_empty();
         let is_early = work.stage == Stage::Ready && work.started.is_none() && waits;
         if is_early || (work.stage == Stage::Waiting && !waits) {
             found.push(format!("task {id}: {:?} with {:?} before it", work.stage, work.needs));
         }
+    }
+    Ok(())
+}
+
+fn dependencies(all: &BTreeMap<TaskId, Work>, found: &mut Vec<String>) {
+    let mut dependents: BTreeMap<TaskId, usize> = BTreeMap::new();
+    for work in all.values() {
         for needed in &work.needs {
             let count = dependents.entry(*needed).or_default();
             *count = count.saturating_add(1);

@@ -129,3 +129,17 @@ const _: () = assert!(repos::NOTES_MAX * team::NOTE_CHARS_MAX * 4 + 4_096 <= ENT
 const _: () = assert!(
     APPROVALS_MAX * 2 + MEMBERS_MAX * 4 + INVITES_MAX + repos::REPOS_MAX + 60 <= COMMAND_ROWS_MAX
 );
+// With a shortened output and flake of its check, a submission also has room for its change.
+const _: () = assert!(
+    team::FILES_MAX * (team::LINE_CHARS_MAX + 3)
+        + (team::NOTE_CHARS_MAX + team::OUTPUT_CHARS_MAX + repos::COMMAND_CHARS_MAX) * 4
+        + (2 * repos::NOTES_MAX + 2) * (repos::REMARK_CHARS_MAX + 1) * 4
+        + repos::MESSAGE_CHARS_MAX * 4
+        + MEMBERS_MAX * 9
+        + 2_048
+        <= repos::SUBMISSION_BYTES_MAX
+);
+// Landing or releasing a task changes up to 38 rows, with its notifications and events.
+const _: () = assert!(repos::PUSHED_TASKS_MAX * 38 + 60 <= COMMAND_ROWS_MAX);
+const _: () = assert!(repos::RELEASED_MAX * 38 + 60 <= FIRE_ROWS_MAX);
+const _: () = assert!(repos::BATCH_MAX <= repos::PUSHED_TASKS_MAX);

@@ -38,3 +38,27 @@ pub const MERGE_LEASE_TICKS: u64 = 5 * super::team::MINUTE_TICKS;
 pub const MERGE_TIMEOUTS_MAX: u32 = 2;
 /// Bytes of an encoded submission, so that it fits an entry. A longer one loses its diff.
 pub const SUBMISSION_BYTES_MAX: usize = super::ENTRY_BYTES_MAX - 2_048;
+/// Tasks that are checked and landed together.
+pub const BATCH_MAX: usize = 16;
+/// Pending pushes of one target, which are part of its repository's row.
+pub const PUSHES_MAX: usize = 4;
+/// Different tasks in those pushes. One entry may finish them all.
+pub const PUSHED_TASKS_MAX: usize = 24;
+/// Target branches of a repository besides its own, which are part of its row.
+pub const BRANCHES_MAX: usize = 100;
+/// Held or dependent tasks that one entry releases; the next entry continues.
+pub const RELEASED_MAX: usize = 5;
+/// Patterns of a repository's caches.
+pub const CACHES_MAX: usize = 100;
+/// Characters of such a pattern.
+pub const CACHE_CHARS_MAX: usize = 1_000;
+/// Characters of a commit message, which has to fit an entry with its submission.
+pub const MESSAGE_CHARS_MAX: usize = 4_000;
+/// Bytes of a change's id: a hash of up to 512 bits.
+pub const CHANGE_ID_BYTES_MAX: usize = 128;
+/// Rounds of feedback on a pull request that go to the agent. The next one goes to a person.
+pub const FEEDBACK_ROUNDS_MAX: u32 = 3;
+/// Keys of feedback that a task's row keeps. The oldest are dropped.
+pub const FEEDBACK_KEYS_MAX: usize = 500;
+/// Bytes of such a key.
+pub const FEEDBACK_KEY_BYTES_MAX: usize = 100;

@@ -7,18 +7,23 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{
-    Holder, Repository, Target, active_tasks, all, check_branch, check_commit, check_holder,
+    Holder, Repository, Target, active_tasks, all, check_commit, check_holder, check_target_branch,
     containers, existing, repository, save, tasks_of,
 };
 use crate::command::board::Offer;
 use crate::command::repos::{AddRepo, LandMode, RepoSettings, Stored, WorkerProblem};
 use crate::context::{CommandError, Context};
-use crate::limits::repos::{CHECK_SECONDS_MAX, COMMAND_CHARS_MAX, REPOS_MAX};
+use crate::limits::repos::{
+    CACHE_CHARS_MAX, CACHES_MAX, CHECK_SECONDS_MAX, COMMAND_CHARS_MAX, REPOS_MAX,
+};
 use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{NodeId, RepoId, VERSION_NOTIFICATIONS, cluster, events, people, tables, tasks, texts};
+use crate::{
+    NodeId, RepoId, VERSION_CHANGES, VERSION_NOTIFICATIONS, cluster, events, people, tables, tasks,
+    texts,
+};
 
 pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
@@ -29,25 +34,25 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
         return Err(Rejection::invalid("name", rule).into());
     }
     texts::check_line("folder", &add.folder, CWD_BYTES_MAX)?;
-    check_branch(&add.branch)?;
-    if matches!(add.branch.split('/').next(), Some("task" | "rescued")) {
-        let rule = "must not be task or rescued, or below them; nexus uses these branches";
-        return Err(Rejection::invalid("branch", rule).into());
-    }
+    check_target_branch(&add.branch)?;
     add.settings.as_ref().map_or(Ok(()), check_settings)?;
     add.container.as_ref().map_or(Ok(()), containers::check)?;
     let mut repo = load_or_create(context.state, &add.repo, &name)?;
     check_name_is_free(context.state, &add.repo, &name)?;
     check_no_other_offer(context.state, &add.repo, &name)?;
+    let before = repo.clone();
     set_target(&mut repo, &name, add, context.node, context.version)?;
     repo.name.clone_from(&name);
     update_holder(&mut repo, context.node, |holder| {
         holder.folder.clone_from(&add.folder);
         // The machine reports a problem again if the new clone or agent has it too.
-        (holder.is_added, holder.problem) = (true, None);
+        (holder.is_added, holder.problem, holder.is_copy) = (true, None, None);
     });
     if let Some(choice) = &add.container {
         containers::apply(&mut repo, context.node, choice);
+    }
+    if context.version >= VERSION_CHANGES {
+        follow_settings(&mut repo, &before, context.index);
     }
     save(context, &repo)?;
     let detail = format!("on {}, at most {} at a time", add.branch, add.max_agents);
@@ -64,7 +69,26 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
     tasks::replace_offer(context, by, offer)
 }
 
+/// Ends the holds and problems that arose under settings which have changed.
+fn follow_settings(repo: &mut Repository, before: &Repository, index: u64) {
+    let (Some(old), Some(new)) = (&before.target, &repo.target) else { return };
+    if old.settings != new.settings || before.container != repo.container {
+        repo.settings_revision = Some(index);
+    }
+    if old.settings.land != new.settings.land {
+        repo.forge_problem = None;
+        for target in repo.targets_mut() {
+            (target.problem, target.pushes) = (None, None);
+        }
+    }
+}
+
 fn check_settings(settings: &RepoSettings) -> Result<(), Rejection> {
+    let caches = settings.caches.as_deref().unwrap_or_default();
+    if caches.len() > CACHES_MAX {
+        return Err(Rejection::invalid("caches", "must be at most 100 patterns"));
+    }
+    caches.iter().try_for_each(|pattern| texts::check_line("caches", pattern, CACHE_CHARS_MAX))?;
     for (field, command) in [("setup", &settings.setup), ("check", &settings.check)] {
         let Some(command) = command else { continue };
         texts::check_length(field, command, COMMAND_CHARS_MAX)?;
@@ -87,6 +111,7 @@ fn set_target(
     version: u32,
 ) -> Result<(), Rejection> {
     let known = &repo.name;
+    let queued = repo.stored_targets().find_map(|target| target.queue.first().copied());
     let Some(target) = &mut repo.target else {
         check_commit("head", &add.head)?;
         repo.target = Some(Target {
@@ -113,7 +138,7 @@ fn set_target(
     // Queued tasks were approved under the current mode.
     if version >= VERSION_NOTIFICATIONS
         && settings.land != target.settings.land
-        && let Some(task) = target.queue.first()
+        && let Some(task) = queued
     {
         return Err(Rejection::conflict(format!(
             "land: cannot change while task {task} is in the merge queue; wait until the queue is \
@@ -148,6 +173,8 @@ pub(super) fn remove(context: &mut Context<'_>, id: &RepoId) -> Result<Reply, Co
     repo.holders.retain(|holder| holder.node != node);
     if is_last {
         (repo.target, repo.container) = (None, None);
+        (repo.branches, repo.forge_problem) = (None, None);
+        repo.holders.retain_mut(|it| it.is_copy.take().is_none() || !it.offers.is_empty());
     }
     save(context, &repo)?;
     events::record(context, "repo.remove", Some(repo.name), None)?;
@@ -182,6 +209,17 @@ pub(super) fn attach(
     Ok(Reply::Done)
 }
 
+/// Makes this machine a holder without a clone, unless it has added the repository.
+pub(super) fn keep_copy(context: &mut Context<'_>, id: &RepoId) -> Result<Reply, CommandError> {
+    let mut repo = existing(context.state, id)?;
+    if repo.target.is_none() {
+        return Err(repo.no_target(None).into());
+    }
+    update_holder(&mut repo, context.node, |it| it.is_copy = (!it.is_added).then_some(true));
+    save(context, &repo)?;
+    Ok(Reply::Done)
+}
+
 /// Records this machine's problem. Tasks in progress are not affected.
 pub(super) fn set_problem(
     context: &mut Context<'_>,
@@ -196,6 +234,9 @@ pub(super) fn set_problem(
     update_holder(&mut repo, context.node, |holder| holder.problem = problem);
     save(context, &repo)?;
     tasks::schedule_assignment(context)?;
+    if context.version >= VERSION_CHANGES {
+        tasks::schedule_failover(context)?;
+    }
     Ok(Reply::Done)
 }
 
@@ -264,7 +305,7 @@ pub(crate) fn release_unused(context: &mut Context<'_>, id: &RepoId) -> Result<(
     let Some(mut repo) = repository(context.state, id)?.filter(|_| !has_tasks) else {
         return Ok(());
     };
-    repo.holders.retain(|holder| holder.is_added || !holder.offers.is_empty());
+    repo.holders.retain(|it| it.is_added || it.is_copy.is_some() || !it.offers.is_empty());
     save(context, &repo)
 }
 

@@ -72,10 +72,10 @@ pub(crate) fn check_stored(
     if !(1..=MEMBERS_MAX).contains(&stored.copies.len()) {
         return Err(Rejection::invalid("copies", "must name 1 to 128 machines").into());
     }
-    let Some(target) = &repo.target else { return Ok(()) };
     let copies: BTreeSet<NodeId> = stored.copies.iter().copied().collect();
-    let is_known = stored.commit == target.head.commit || known.contains(&stored.commit.as_str());
-    if is_known || copies.len() > 1 {
+    let is_known = repo.stored_targets().any(|target| target.head.commit == stored.commit)
+        || known.contains(&stored.commit.as_str());
+    if repo.target.is_none() || is_known || copies.len() > 1 {
         return Ok(());
     }
     for holder in repo.holders.iter().filter(|holder| !copies.contains(&holder.node)) {
@@ -96,19 +96,19 @@ pub(crate) fn check_stored(
 pub(crate) fn move_head(
     context: &mut Context<'_>,
     id: &RepoId,
+    branch: Option<&str>,
     from: &CommitId,
     to: &Stored,
 ) -> Result<Reply, CommandError> {
     let mut repo = existing(context.state, id)?;
     check_holder(&repo, context.node)?;
-    let Target { branch, head, .. } = target(&mut repo)?;
-    if head.commit != *from {
-        let what = format!("head: has moved to {:.7}; fetch {branch} and try again", head.commit);
-        return Err(Rejection::conflict(what).into());
+    let target = repo.target_mut(branch)?;
+    if target.head.commit != *from {
+        return Err(target.has_moved().into());
     }
     check_stored(context.state, &repo, to, &[])?;
     if to.commit != *from {
-        target(&mut repo)?.head = to.clone();
+        repo.target_mut(branch)?.head = to.clone();
         save(context, &repo)?;
     }
     Ok(Reply::Done)
@@ -123,20 +123,19 @@ pub(super) fn set_origin(
     tip.as_ref().map_or(Ok(()), |tip| check_commit("tip", tip))?;
     let mut repo = existing(context.state, id)?;
     check_holder(&repo, context.node)?;
-    let target = target(&mut repo)?;
+    let target = repo.target_mut(None)?;
     target.origin_tip = tip.or(target.origin_tip.take());
     target.problem = problem;
     save(context, &repo)?;
     Ok(Reply::Done)
 }
 
-fn target(repo: &mut Repository) -> Result<&mut Target, Rejection> {
-    let name = &repo.name;
-    repo.target.as_mut().ok_or_else(|| {
-        Rejection::conflict(format!(
-            "repo: {name} has no target branch; run `nexus repo add` in a clone of it"
-        ))
-    })
+impl Target {
+    /// Returns the refusal of a command that expects another head.
+    pub(crate) fn has_moved(&self) -> Rejection {
+        let (branch, head) = (&self.branch, &self.head.commit);
+        Rejection::conflict(format!("head: has moved to {head:.7}; fetch {branch} and try again"))
+    }
 }
 
 #[cfg(test)]

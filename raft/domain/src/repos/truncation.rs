@@ -7,9 +7,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::command::RepoCommand;
+use crate::command::landing::{PullRequestNews, Verdict};
 use crate::command::repos::{Check, Pause, Report, Submission, WorkerProblem};
 use crate::limits::repos::{
-    AGENTS_MAX, COMMAND_CHARS_MAX, NOTES_MAX, REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX,
+    AGENTS_MAX, COMMAND_CHARS_MAX, FEEDBACK_KEYS_MAX, MESSAGE_CHARS_MAX, NOTES_MAX,
+    REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX,
 };
 use crate::limits::team::{
     DIFF_BYTES_MAX, FILES_MAX, LINE_CHARS_MAX, NOTE_CHARS_MAX, OUTPUT_CHARS_MAX,
@@ -28,7 +30,11 @@ impl RepoCommand {
             Self::Add(add) => add.other_agents.truncate(AGENTS_MAX),
             Self::SetAgents { other_agents, .. } => other_agents.truncate(AGENTS_MAX),
             Self::Report { report, .. } => cut_report(report),
+            Self::Follow(it) => it.rescue.iter_mut().for_each(|why| cut(why, NOTE_CHARS_MAX)),
+            Self::PullRequest { news, .. } => cut_news(news),
+            Self::Revert { change, .. } => cut(&mut change.message, MESSAGE_CHARS_MAX),
             Self::SetOrigin { problem: Some(why), .. }
+            | Self::SetStuck { problem: Some(why), .. }
             | Self::Pause(Pause { why, .. })
             | Self::SetProblem { problem: Some(WorkerProblem { why, .. }), .. } => {
                 cut(why, NOTE_CHARS_MAX);
@@ -40,9 +46,24 @@ impl RepoCommand {
             | Self::SetOrigin { problem: None, .. }
             | Self::SetProblem { problem: None, .. }
             | Self::Rescued { .. }
+            | Self::SetStuck { problem: None, .. }
+            | Self::DropRescued { .. }
+            | Self::Purge { .. }
+            | Self::KeepCopy { .. }
             | Self::Unpause { .. } => {}
         }
         self
+    }
+}
+
+fn cut_news(news: &mut PullRequestNews) {
+    match news {
+        PullRequestNews::Closed(why) | PullRequestNews::Open(Some(why)) => cut(why, NOTE_CHARS_MAX),
+        PullRequestNews::Feedback { text, keys } => {
+            cut(text, OUTPUT_CHARS_MAX);
+            keys.truncate(FEEDBACK_KEYS_MAX);
+        }
+        PullRequestNews::Merged(_) | PullRequestNews::Open(None) => {}
     }
 }
 
@@ -67,6 +88,13 @@ fn cut_report(report: &mut Report) {
             cut_check(check);
         }
         Report::Conflict { files, .. } => cut_files(files),
+        Report::Passed(batch) => batch.check.iter_mut().for_each(cut_check),
+        Report::Decided { verdict, .. } => match &mut **verdict {
+            Verdict::Conflict(files) => cut_files(files),
+            Verdict::Failed(check) => cut_check(check),
+            Verdict::Refused(words) => cut(words, NOTE_CHARS_MAX),
+            Verdict::Proposed { check, .. } => check.iter_mut().for_each(cut_check),
+        },
         Report::Blocked { why: None }
         | Report::Landed { check: None, .. }
         | Report::Checked { check: None } => {}
@@ -80,6 +108,9 @@ fn cut_submission(submission: &mut Submission) {
     if let Some(check) = &mut submission.check {
         cut_check(check);
     }
+    if let Some(change) = &mut submission.change {
+        cut(&mut change.message, MESSAGE_CHARS_MAX);
+    }
     if let Some(Remarks { warnings, refused_hosts, .. }) = &mut submission.remarks {
         for list in [warnings, refused_hosts] {
             list.truncate(NOTES_MAX);
@@ -91,17 +122,26 @@ fn cut_submission(submission: &mut Submission) {
     {
         submission.evidence.diff.clear();
     }
-    if submission.remarks.is_some()
+    if (submission.remarks.is_some() || submission.change.is_some())
         && codec::encode_value(&*submission).len() > SUBMISSION_BYTES_MAX
         && let Some(check) = &mut submission.check
     {
         cut(&mut check.output, REMARK_CHARS_MAX);
+        cut_flake(check, REMARK_CHARS_MAX);
     }
 }
 
 fn cut_check(check: &mut Check) {
     cut(&mut check.command, COMMAND_CHARS_MAX);
     cut(&mut check.output, OUTPUT_CHARS_MAX);
+    cut_flake(check, NOTE_CHARS_MAX);
+}
+
+/// Keeps the end of a flake's output, which names the failure.
+fn cut_flake(check: &mut Check, chars_max: usize) {
+    if let Some(flake) = &mut check.flake {
+        *flake = flake.chars().skip(flake.chars().count().saturating_sub(chars_max)).collect();
+    }
 }
 
 /// Keeps the first files, each as a single line with at most as many bytes as a line may have

@@ -5,10 +5,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::change::Group;
 use super::workers::is_machine_over_budget;
 use super::{
-    Action, Stage, Step, StepKind, Work, code, dependents, notifications, promises, queue,
-    scheduler,
+    Action, Stage, Step, StepKind, Work, code, dependents, holds, notifications, promises, queue,
+    scheduler, stacks,
 };
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
@@ -138,6 +139,13 @@ impl Card {
             (code.merger, code.approval, code.blocked) = (None, None, None);
             (code.is_handed_over, code.is_follow_up) = (false, None);
             code.is_check_pending.take_if(|_| stage != Stage::Review);
+            code.hold = None;
+            code.is_recheck.take_if(|_| !matches!(stage, Stage::Ready | Stage::InProgress));
+            if let Some(tracking) = &mut code.tracking
+                && (stage == Stage::Escalated || stage.status().is_finished())
+            {
+                tracking.conflict = None;
+            }
         }
     }
 
@@ -180,15 +188,12 @@ impl Card {
     /// Moves a task without a worker to the stage that its dependencies allow.
     pub(super) fn enqueue(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
         self.enter(Stage::Ready, context.now.tick);
-        for needed in self.work.needs.clone() {
-            match stage_of(context.state, needed)? {
-                None | Some(Stage::Done) => {}
-                Some(Stage::Cancelled) => {
-                    let why = format!("it depends on task {needed}, which is cancelled");
-                    return self.escalate_silently(context, &why);
-                }
-                Some(_) => self.work.stage = Stage::Waiting,
+        for (needed, stage) in stacks::unmet_needs(context.state, &self.work)? {
+            if stage == Stage::Cancelled {
+                let why = format!("it depends on task {needed}, which is cancelled");
+                return self.escalate_silently(context, &why);
             }
+            self.work.stage = Stage::Waiting;
         }
         if self.work.stage == Stage::Ready
             && context.version >= VERSION_REPOSITORIES
@@ -244,26 +249,43 @@ impl Card {
 
     /// Writes the task, and requeues its dependents if it became finished or was reopened.
     pub(super) fn save(mut self, context: &mut Context<'_>) -> Result<Reply, CommandError> {
-        promises::settle(context, &mut self)?;
-        code::forget_old_session(&mut self);
-        let next_to_merge = queue::update(context, &mut self)?;
-        self.write(context)?;
-        if let Some(next) = next_to_merge {
-            queue::advance(context, next)?;
-        }
+        self.write_with_queue(context)?;
         if self.task.status.is_finished() != self.work.stage.status().is_finished() {
             self.enqueue_dependents(context)?;
         }
+        holds::on_saved(context, &self)?;
         Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
+    }
+
+    /// Writes a repository's task in an entry that changes many rows. A timer requeues its
+    /// dependents. State version 15.
+    pub(super) fn save_in_batch(
+        mut self,
+        context: &mut Context<'_>,
+    ) -> Result<Reply, CommandError> {
+        self.write_with_queue(context)?;
+        holds::on_saved(context, &self)?;
+        Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
+    }
+
+    fn write_with_queue(&mut self, context: &mut Context<'_>) -> Result<(), CommandError> {
+        promises::settle(context, self)?;
+        code::forget_old_session(self);
+        let next_to_merge = queue::update(context, self)?;
+        self.write(context)?;
+        next_to_merge.map_or(Ok(()), |next| queue::advance(context, next, &self.task))
     }
 
     fn enqueue_dependents(&self, context: &mut Context<'_>) -> Result<(), CommandError> {
         let mut notifications_left = 0..team::ALERTED_MAX;
         for id in dependents(context.state, self.task.id)? {
             let mut other = Self { by: chat::CLUSTER.into(), ..Self::load(context, id)? };
-            if matches!(other.work.stage, Stage::Waiting | Stage::Ready) {
+            if matches!(other.work.stage, Stage::Waiting | Stage::Ready)
+                && other.work.hold().is_none()
+            {
                 other.enqueue(context)?;
                 other.write(context)?;
+                holds::schedule_release(context)?;
                 if let Some(why) = &other.work.attention_reason
                     && notifications_left.next().is_some()
                 {
@@ -329,6 +351,8 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
         let is_active = !code.is_offered && !work.stage.status().is_finished();
         let group = if is_active { repos::ACTIVE_TASKS } else { repos::OTHER_TASKS };
         keys.push(tables::REPO_TASKS.key((&code.repo, group, task.id)));
+        let groups = Group::of(work.stage, code).into_iter();
+        keys.extend(groups.map(|group| tables::STAGES.key((group.number(), task.id))));
     }
     keys
 }

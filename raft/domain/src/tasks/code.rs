@@ -1,5 +1,6 @@
 //! The commits of a task: its link to a repository, and the refs that others can fetch.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,7 +8,11 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::card::Card;
-use super::{Action, Commits, Remarks, Stage, StepKind, Task, Work, leases, steps};
+use super::{
+    Action, Approved, Commits, Hold, PullRequest, Remarks, Stage, StepKind, Task, Tracking, Work,
+    leases, steps,
+};
+use crate::command::landing::Change;
 use crate::command::repos::{Check, Checkpoint, Stored};
 use crate::context::{CommandError, Context};
 use crate::limits::repos::RESCUED_MAX;
@@ -17,7 +22,8 @@ use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::wording::RepoText;
 use crate::{
-    CommitId, NodeId, RepoId, TaskId, VERSION_NOTIFICATIONS, cluster, repos, tables, tasks,
+    CommitId, NodeId, RepoId, TaskId, VERSION_CHANGES, VERSION_NOTIFICATIONS, cluster, repos,
+    tables, tasks,
 };
 
 /// The repository and commits of a task.
@@ -90,6 +96,30 @@ pub struct Code {
     /// and submits it. State version 13.
     #[n(21)]
     pub is_follow_up: Option<bool>,
+    /// The change that a worker submitted last. State version 15.
+    #[n(22)]
+    pub change: Option<Change>,
+    /// The last approval, until a reviewer withdraws it or the task lands. State version 15.
+    #[n(23)]
+    pub approved: Option<Approved>,
+    /// The reason why the task waits. State version 15.
+    #[n(24)]
+    pub hold: Option<Hold>,
+    /// The task on whose result this one resolves its conflicts. State version 15.
+    #[n(25)]
+    pub stacked_on: Option<TaskId>,
+    /// In progress: true if the agent is needed only for conflicts. State version 15.
+    #[n(26)]
+    pub is_recheck: Option<bool>,
+    /// The state of the pull request. State version 15.
+    #[n(27)]
+    pub pull: Option<PullRequest>,
+    /// The time at which its commits were erased. State version 15.
+    #[n(28)]
+    pub purged_at: Option<u64>,
+    /// The state machine's own notes. State version 15.
+    #[n(29)]
+    pub tracking: Option<Box<Tracking>>,
 }
 
 impl Code {
@@ -112,7 +142,7 @@ impl Code {
         self.base = Some(Stored { commit: base.clone(), copies: result.copies.clone() });
         (self.result, self.is_checkpoint_newer) = (Some(result.clone()), false);
         (self.must_merge_head, self.interruption, self.pushed_from) = (false, None, None);
-        self.remarks = None;
+        (self.remarks, self.is_recheck) = (None, None);
     }
 
     /// Ends the checkpoint, from which a worker would otherwise resume instead of the result. The
@@ -223,15 +253,21 @@ pub(super) fn inherited_project(state: &dyn Read, work: &Work) -> Result<Option<
 }
 
 /// Prepares a finished task for more work. A result that has landed never lands again.
-pub(super) fn reopen(state: &dyn Read, work: &mut Work) -> Result<(), Fault> {
+pub(super) fn reopen(context: &Context<'_>, work: &mut Work) -> Result<(), Fault> {
     let Some(code) = work.code.as_mut().filter(|code| !code.is_offered) else { return Ok(()) };
-    if repos::repository(state, &code.repo)?.is_none_or(|repo| repo.target.is_none()) {
+    if repos::repository(context.state, &code.repo)?.is_none_or(|repo| repo.target.is_none()) {
         (work.code, work.base) = (None, None);
         return Ok(());
     }
-    if code.landed.take().is_some() {
-        code.result = None;
+    if context.version >= VERSION_CHANGES && (code.landed.is_some() || code.has_open_pull_request())
+    {
+        // The published result is the base of further work, so no worker applies it again.
+        code.base = code.result.take().or(code.base.take());
     }
+    if code.landed.take().is_some() {
+        (code.result, code.change) = (None, None);
+    }
+    code.approved = None;
     (code.must_merge_head, code.queue_returns) = (true, 0);
     Ok(())
 }
@@ -293,6 +329,7 @@ pub(crate) fn push_result(
     repos::check_holder(&repos::existing(context.state, &code.repo)?, context.node)?;
     check_stored(context.state, code, result)?;
     code.set_result(base, result);
+    code.change = None;
     code.pushed_from = (context.version >= VERSION_NOTIFICATIONS).then_some(context.node);
     code.retire_checkpoint(task);
     leases::renew(&mut card, context.now.tick);
@@ -313,6 +350,9 @@ pub(crate) fn keep_rescued(
     }
     let mut card = Card::load(context, task)?;
     let code = of(&mut card)?;
+    if code.purged_at.is_some() {
+        return Err(card.conflict("its work was purged, so none is kept").into());
+    }
     if let Some((_, known)) = code.rescued.iter().find(|(known, _)| *known == branch) {
         if known.commit == commit.commit {
             return Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch });

@@ -29,6 +29,11 @@ pub(super) fn edit(
     check_editor(context, &card, &edit)?;
     let mut changed = Vec::from_iter(set_project(&mut card, edit.project)?);
     changed.extend(set_placement(context.state, &mut card, edit.placement.unwrap_or_default())?);
+    let is_unstarted = matches!(card.work.stage, Stage::Waiting | Stage::Ready);
+    if is_unstarted && card.work.is_stacked() && changed.contains(&"project") {
+        // A task stacks only on dependencies in its own repository.
+        card.enqueue(context)?;
+    }
     if !changed.is_empty() && card.work.stage == Stage::Ready {
         if let Some(project) = code::inherited_project(context.state, &card.work)? {
             card.work.project = project;
@@ -39,6 +44,9 @@ pub(super) fn edit(
     let old_details = tasks::text(context.state, task)?.unwrap_or_default();
     let details = edit.details.filter(|details| *details != old_details);
     commands::save_text(context.state, task, details.as_deref())?;
+    if edit.criteria.as_ref().is_some_and(|criteria| *criteria != card.work.criteria) {
+        card.work.withdraw_approval();
+    }
     let changes = [
         ("title", replace(&mut card.task.title, edit.title.map(Some))),
         ("description", details.is_some()),

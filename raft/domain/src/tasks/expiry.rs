@@ -3,7 +3,7 @@
 use alloc::string::ToString;
 
 use super::commands::next_updated_at;
-use super::{Stage, Task, activity, card, leases, number, task};
+use super::{Stage, Task, activity, awaits_pull_request, card, leases, number, task};
 use crate::command::DueKind;
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
@@ -68,7 +68,11 @@ pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
     };
     let Some(before) = task(context.state, id)? else { return Ok(Reply::fired(0)) };
     if before.finished_tick.is_some() {
-        forget(context, &before)?;
+        if awaits_pull_request(context.state, &before)? {
+            keep_longer(context, &before)?;
+        } else {
+            forget(context, &before)?;
+        }
         return Ok(Reply::fired(1));
     }
     if before.work.is_some() {
@@ -83,6 +87,12 @@ pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
     after.updated_by_name.clear();
     save(context, Some(&before), &after)?;
     Ok(Reply::fired(1))
+}
+
+/// Starts the retention of a finished task again.
+pub(super) fn keep_longer(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
+    let after = Task { finished_tick: Some(context.now.tick), ..task.clone() };
+    save(context, Some(task), &after)
 }
 
 /// Deletes a finished task before its timer is due.
@@ -104,5 +114,6 @@ fn forget(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
     tables::TASK_TOTALS.put(context.state, (), &totals)?;
     context.events.push(Event::Task { id: task.id });
     let code = task.work.as_ref().and_then(|work| work.code.as_ref());
+    super::schedule_release(context)?;
     code.map_or(Ok(()), |code| repos::release_unused(context, &code.repo))
 }

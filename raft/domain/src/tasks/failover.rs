@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::card::Card;
 use super::machines::Machines;
-use super::{Stage, Started, StepKind, Work, moved_to, queue};
+use super::{Stage, Started, StepKind, Work, holds, moved_to, queue};
 use crate::command::DueKind;
 use crate::command::presence::NodeState;
 use crate::context::{CommandError, Context};
@@ -22,16 +22,22 @@ use crate::tables::{IN_PROGRESS, TASKS, WORKER_CONFIGS};
 use crate::wording::{Absence, RepoText};
 use crate::{NodeId, TaskId, agents, cluster, repos, tally};
 
+/// The id of the timer. Those of `holds` have the same kind.
+const TIMER: &str = "repos";
+
 /// Schedules a search for stranded tasks, if any repository is added.
 pub(crate) fn schedule_failover(context: &mut Context<'_>) -> Result<(), Fault> {
     if repos::all(context.state)?.iter().all(|repo| repo.target.is_none()) {
         return Ok(());
     }
-    context.arm(&Due { due: 0, kind: DueKind::Failover, id: "repos".into(), generation: 1 })
+    context.arm(&Due { due: 0, kind: DueKind::Failover, id: TIMER.into(), generation: 1 })
 }
 
 /// Moves a batch of stranded tasks, and sets the timer again if there are more.
-pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError> {
+pub(crate) fn fail_over(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    if due.id != TIMER {
+        return holds::fire(context, due);
+    }
     let mut stranded = stranded(context.state)?;
     if stranded.len() > team::ASSIGNED_MAX {
         stranded.truncate(team::ASSIGNED_MAX);

@@ -92,6 +92,7 @@ pub(crate) fn report_first_review(
         tally::count(context.state, "tasks_returned")?;
         let text = if text.is_empty() { "see the comments" } else { text.as_str() };
         card.add_step(context, StepKind::Returned, text, None)?;
+        card.work.withdraw_approval();
         review::give_back(context, &mut card)?;
         return card.save(context);
     }

@@ -6,15 +6,16 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
-use super::{Action, Stage, Work, dependents, profile_choice};
+use super::{Action, Stage, Work, dependents, profile_choice, stacks};
 use crate::command::board::{Placement, Plan};
+use crate::command::landing::ChangePlan;
 use crate::context::{CommandError, Context};
-use crate::limits::{AGENT_NAME_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
+use crate::limits::{AGENT_NAME_CHARS_MAX, TASK_TITLE_CHARS_MAX, TASK_URI_BYTES_MAX, team};
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::store::Read;
+use crate::store::{Fault, Read};
 use crate::tasks::{self, NewTask};
-use crate::{TaskId, people, tables, texts, tokens};
+use crate::{TaskId, VERSION_CHANGES, people, repos, tables, texts, tokens};
 
 pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();
@@ -32,6 +33,7 @@ pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
         is_confirmed: people::is_person(&by),
         lease_ticks: plan.lease_ticks.unwrap_or(team::LEASE_TICKS),
         tokens_max: plan.tokens_max,
+        change: change(plan.change.as_ref())?,
         ..Work::default()
     };
     check_owner(&work, work.owner.as_deref())?;
@@ -67,10 +69,41 @@ pub(super) fn depend(
     card.check_can_manage()?;
     card.check_stage(Action::Depend, "dependencies can only be changed before a task starts")?;
     card.work.needs = needs(context.state, card.task.id, given)?;
+    if context.version >= VERSION_CHANGES && stacks::builds_on(context.state, given, card.task.id)?
+    {
+        let rule = "has a task that builds on this one's result, so this would create a cycle";
+        return Err(Rejection::invalid("depends_on", rule).into());
+    }
     if matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
         card.enqueue_and_begin(context)?;
     }
     Ok(())
+}
+
+/// Removes the cancelled tasks from a task's dependencies.
+pub(super) fn drop_cancelled_needs(state: &dyn Read, work: &mut Work) -> Result<(), Fault> {
+    for needed in core::mem::take(&mut work.needs) {
+        if stage_of(state, needed)? != Some(Stage::Cancelled) {
+            work.needs.push(needed);
+        }
+    }
+    Ok(())
+}
+
+/// Checks the choices about a task's change; `None` if there are none.
+fn change(given: Option<&ChangePlan>) -> Result<Option<ChangePlan>, Rejection> {
+    let Some(plan) = given.filter(|plan| **plan != ChangePlan::default()) else { return Ok(None) };
+    plan.branch.as_deref().map_or(Ok(()), repos::check_target_branch)?;
+    if let Some(url) = &plan.issue {
+        texts::check_line("issue", url, TASK_URI_BYTES_MAX)?;
+        if url.contains(' ') || !(url.starts_with("https://") || url.starts_with("http://")) {
+            return Err(Rejection::invalid("issue", "must be an http or https URL"));
+        }
+    }
+    if plan.reverts.is_some() {
+        return Err(Rejection::invalid("reverts", "is set only by `nexus task revert`"));
+    }
+    Ok(Some(plan.clone()))
 }
 
 /// Checks that the owner is not also the approver.

@@ -1,41 +1,79 @@
-//! The merge queue: the accepted tasks of a repository land one at a time, first in, first out.
+//! The merge queue: the accepted tasks of a target branch land first in, first out.
 //!
-//! A task is in the queue exactly while its stage is [`Stage::Merging`], so one that is cancelled
-//! or reassigned never lands. Only the first task has a merger, with an epoch and a lease. Landing
-//! moves the head and finishes the task in one entry, so nothing lands twice.
+//! A task is in the queue exactly while its stage is [`Stage::Merging`]. Tasks with a hold are
+//! skipped. Only the first other task has a merger, with an epoch and a lease, and the reports on a
+//! batch go to that task. Landing moves the head and finishes the tasks in one entry, so nothing
+//! lands twice.
 
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::Card;
-use super::{Code, Stage, StepKind, code, leases, review};
+use super::change::Group;
+use super::landing::{check_passed, other_mode};
+use super::{Code, Stage, StepKind, Task, code, holds, leases, review};
 use crate::command::presence::NodeState;
 use crate::command::repos::{Check, LandMode, Landing, Report};
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
 use crate::limits::TASK_URI_BYTES_MAX;
-use crate::limits::repos::{MERGE_TIMEOUTS_MAX, QUEUE_MAX, QUEUE_RETURNS_MAX};
+use crate::limits::repos::{BATCH_MAX, MERGE_TIMEOUTS_MAX, QUEUE_MAX, QUEUE_RETURNS_MAX};
 use crate::rejection::Rejection;
 use crate::repos::{self, Repository, Target};
 use crate::store::{Fault, Read};
 use crate::wording::RepoText;
-use crate::{NodeId, TaskId, chat, tables, tally, texts};
+use crate::{NodeId, TaskId, VERSION_CHANGES, chat, system, tables, tally, texts};
 
-/// Returns the target on which a task has to land before it is done, if there is one.
-pub(super) fn target_to_land_on(state: &dyn Read, card: &Card) -> Result<Option<Target>, Fault> {
-    let has_changes = card.work.code.as_ref().is_some_and(Code::has_changes);
-    let Some(repo) = card.work.repo().filter(|_| has_changes) else { return Ok(None) };
-    let target = repos::repository(state, repo)?.and_then(|repo| repo.target);
-    Ok(target.filter(|target| target.settings.land != LandMode::Branch))
+/// Returns the tasks of a queue that have no hold, in order.
+pub(super) fn unheld<'a>(
+    state: &'a dyn Read,
+    queue: &'a [TaskId],
+) -> impl Iterator<Item = Result<TaskId, Fault>> + 'a {
+    queue.iter().filter_map(move |id| {
+        let is_held = tables::STAGES.has(state, (Group::Held.number(), *id));
+        is_held.map(|is_held| (!is_held).then_some(*id)).transpose()
+    })
 }
 
-/// Moves an accepted task to the end of the queue.
+/// Returns the first task of a queue that has no hold. Only this one can have a merger.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn first_in_queue(state: &dyn Read, target: &Target) -> Result<Option<TaskId>, Fault> {
+    unheld(state, &target.queue).next().transpose()
+}
+
+/// Returns the next batch of a queue: its first 16 tasks without a hold, in order.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn mergeable(state: &dyn Read, target: &Target) -> Result<Vec<Task>, Fault> {
+    let batch = unheld(state, &target.queue).take(BATCH_MAX);
+    batch.map(|id| tables::TASKS.require(state, id?)).collect()
+}
+
+/// Returns the target on which a task has to land before it is done, if there is one.
+pub(super) fn target_to_land_on(
+    state: &dyn Read,
+    card: &Card,
+) -> Result<Option<Target>, CommandError> {
+    let has_changes = card.work.code.as_ref().is_some_and(Code::has_changes);
+    let Some(repo) = card.work.repo().filter(|_| has_changes) else { return Ok(None) };
+    let repo = repos::repository(state, repo)?.unwrap_or_default();
+    if repo.target.as_ref().is_none_or(|own| own.settings.land == LandMode::Branch) {
+        return Ok(None);
+    }
+    let branch = card.work.branch();
+    Ok(Some(repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?))
+}
+
+/// Moves an accepted task to the end of the queue, with a text for its history.
 pub(super) fn enqueue(
     context: &mut Context<'_>,
     card: &mut Card,
     target: &Target,
     approval: String,
+    text: &str,
 ) -> Result<(), CommandError> {
     if target.queue.len() >= QUEUE_MAX {
         let what = "queue: has 1,000 tasks, which is the limit; wait until some have landed";
@@ -44,50 +82,78 @@ pub(super) fn enqueue(
     card.enter(Stage::Merging, context.now.tick);
     let code = code::of(card)?;
     (code.approval, code.merge_timeouts) = (Some(approval), 0);
-    let text = context.render(&RepoText::Queued { branch: &target.branch });
-    Ok(card.add_step(context, StepKind::Queued, &text, None)?)
+    card.add_step(context, StepKind::Queued, text, None)?;
+    if context.version >= VERSION_CHANGES {
+        holds::hold_for_dependency(context, card)?;
+    }
+    Ok(())
 }
 
-/// Makes the queue follow the stage of a task that is being saved, and corrects the task's merger.
-/// Returns the task that has become first because this one left.
+/// Makes the queue follow the stage and hold of a task that is being saved, and corrects the task's
+/// merger. Returns the task that has become first in its place.
 pub(super) fn update(context: &mut Context<'_>, card: &mut Card) -> Result<Option<TaskId>, Fault> {
     let was_queued = card.task.stage() == Stage::Merging;
     let is_queued = card.work.stage == Stage::Merging;
     let Some(id) = card.work.repo().filter(|_| was_queued || is_queued) else { return Ok(None) };
     let mut repo = tables::REPOS.require(context.state, id)?;
-    let Some(Target { queue, .. }) = &mut repo.target else { return Ok(None) };
-    let (task, first_before) = (card.task.id, queue.first().copied());
+    let Ok(Target { queue, .. }) = repo.target_mut(card.work.branch()) else { return Ok(None) };
+    let (task, can_merge) = (card.task.id, is_queued && card.work.hold().is_none());
+    let before = unheld(context.state, queue).take(2).collect::<Result<Vec<_>, _>>()?;
+    let first = before.first().copied().unwrap_or(task);
     if !is_queued {
         queue.retain(|queued| *queued != task);
     } else if !was_queued {
         queue.push(task);
+    } else if can_merge {
+        keep_ahead(queue, first, task);
     }
-    let first = queue.first().copied();
     repos::save(context, &repo)?;
-    if first == Some(task) {
-        let candidates = mergers(context.state, &repo)?;
+    if first == task && is_queued {
+        let candidates = if can_merge { mergers(context.state, &repo)? } else { Vec::new() };
         if !is_fitting(merger_of(card.work.code.as_ref()), &candidates) {
             choose_merger(card, &candidates, context.now.tick);
         }
     }
-    Ok(first.filter(|_| first_before == Some(task) && !is_queued))
+    Ok(before.get(1).copied().filter(|_| first == task && !can_merge))
 }
 
-/// Gives a merger to the task that has become first.
-pub(super) fn advance(context: &mut Context<'_>, id: TaskId) -> Result<(), CommandError> {
-    Card { by: chat::CLUSTER.into(), ..Card::load(context, id)? }.save(context).map(drop)
+/// Moves the task that is being merged ahead of a released one, so that its check is not lost.
+fn keep_ahead(queue: &mut [TaskId], first: TaskId, released: TaskId) {
+    let position = |task| queue.iter().position(|queued| *queued == task);
+    if let (Some(start), Some(end)) = (position(released), position(first))
+        && start < end
+        && let Some(part) = queue.get_mut(start..=end)
+    {
+        part.rotate_right(1);
+    }
+}
+
+/// Gives a merger to the task that has become first. From state version 15 on that is the merger of
+/// the `previous` one, which may have checked this task already.
+pub(super) fn advance(
+    context: &mut Context<'_>,
+    id: TaskId,
+    previous: &Task,
+) -> Result<(), CommandError> {
+    let mut card = Card { by: chat::CLUSTER.into(), ..Card::load(context, id)? };
+    let merger = previous.work.as_ref().and_then(|work| merger_of(work.code.as_ref()));
+    if let Some(merger) = merger.filter(|_| context.version >= VERSION_CHANGES) {
+        // Saving replaces a merger that is no longer fit.
+        choose_merger(&mut card, &[merger], context.now.tick);
+    }
+    card.save(context).map(drop)
 }
 
 /// Returns the first task of each queue whose merger is absent, or which lacks one needlessly.
 pub(super) fn needing_merger(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
     let mut found = Vec::new();
     for repo in repos::all(state)? {
-        let Some(first) = repo.target.as_ref().and_then(|it| it.queue.first().copied()) else {
-            continue;
-        };
-        let code = tables::TASKS.require(state, first)?.work.and_then(|work| work.code);
-        if !is_fitting(merger_of(code.as_ref()), &mergers(state, &repo)?) {
-            found.push(first);
+        for target in repo.stored_targets() {
+            let Some(first) = first_in_queue(state, target)? else { continue };
+            let code = tables::TASKS.require(state, first)?.work.and_then(|work| work.code);
+            if !is_fitting(merger_of(code.as_ref()), &mergers(state, &repo)?) {
+                found.push(first);
+            }
         }
     }
     Ok(found)
@@ -102,8 +168,9 @@ fn is_fitting(merger: Option<NodeId>, candidates: &[NodeId]) -> bool {
 }
 
 /// Returns the machines that may merge now: the workers that are up, or in a repository without
-/// workers, the machines that have added it.
-fn mergers(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>, Fault> {
+/// workers, the machines that have added it. From state version 15 on, those that cannot run checks
+/// are left out, unless that is all of them.
+pub(crate) fn mergers(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>, Fault> {
     let mut nodes = repos::workers(state, &repo.id)?;
     if nodes.is_empty() {
         nodes.extend(repo.holders.iter().filter(|it| it.is_added).map(|holder| holder.node));
@@ -113,6 +180,10 @@ fn mergers(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>, Fault> {
         if node_state(state, node)? == NodeState::Up {
             up.push(node);
         }
+    }
+    let is_healthy = |node: &NodeId| repo.workspace_problem(*node).is_none();
+    if up.iter().any(is_healthy) && system::state_version(state)? >= VERSION_CHANGES {
+        up.retain(is_healthy);
     }
     Ok(up)
 }
@@ -158,17 +229,25 @@ pub(super) fn expire(context: &mut Context<'_>, card: &mut Card) -> Result<(), C
     replace_merger(context, card, &why)
 }
 
-/// Applies a report from the merger.
+/// Returns the repository and target of a task, or the refusal if this machine does not merge it.
+pub(super) fn merged_here(
+    context: &Context<'_>,
+    card: &Card,
+) -> Result<(Repository, Target), CommandError> {
+    let code = card.work.code.as_ref().filter(|code| code.merger == Some(context.node));
+    let code = code.ok_or_else(|| card.conflict("this machine does not merge it"))?;
+    let repo = repos::existing(context.state, &code.repo)?;
+    let target = repo.target_for(card.work.branch()).unwrap_or_default();
+    Ok((repo, target))
+}
+
+/// Applies a report from the merger that concerns only the first task.
 pub(super) fn report(
     context: &mut Context<'_>,
     card: &mut Card,
     report: &Report,
 ) -> Result<(), CommandError> {
-    if merger_of(card.work.code.as_ref()) != Some(context.node) {
-        return Err(card.conflict("this machine does not merge it").into());
-    }
-    let repo = repos::existing(context.state, &code::of(card)?.repo)?;
-    let Target { branch, settings, .. } = repo.target.unwrap_or_default();
+    let (_, Target { branch, settings, .. }) = merged_here(context, card)?;
     match report {
         Report::Landed { landing, check } => {
             let text = land(context, card, (&branch, settings.land), landing, check.as_ref())?;
@@ -201,6 +280,8 @@ pub(super) fn report(
         | Report::Checkpoint(_)
         | Report::Submitted(_)
         | Report::Checked { .. }
+        | Report::Passed(_)
+        | Report::Decided { .. }
         | Report::FollowedUp { .. }
         | Report::NotCommitted { .. } => Err(card.conflict("no agent works on it").into()),
     }
@@ -214,17 +295,19 @@ fn land(
     landing: &Landing,
     check: Option<&Check>,
 ) -> Result<String, CommandError> {
-    if let Some(check) = check {
-        repos::check_commit("check", &check.commit)?;
-        if !check.passed() {
-            return Err(Rejection::invalid("check", "must have passed for a task to land").into());
-        }
-    }
+    check_passed(check)?;
     let code = code::of(card)?;
+    // Only a task that was approved before state version 15 can have pushed without logging it.
+    if mode == LandMode::Push
+        && code.approved.is_some()
+        && matches!(landing, Landing::Head { from, to } if to.commit != *from)
+    {
+        return Err(card.conflict("it lands only once origin has accepted its push").into());
+    }
     match (landing, mode == LandMode::PullRequest) {
         // A result that the head already contains needs no pull request.
         (Landing::Head { from, to }, is_pull_request) if !is_pull_request || to.commit == *from => {
-            repos::move_head(context, &code.repo, from, to)?;
+            repos::move_head(context, &code.repo, Some(branch), from, to)?;
             code.landed = Some(to.commit.clone());
             Ok(context.render(&RepoText::Landed { branch, commit: &to.commit }))
         }
@@ -233,15 +316,12 @@ fn land(
             code.pull_request = Some(url.clone());
             Ok(context.render(&RepoText::PullRequest { url }))
         }
-        (Landing::Head { .. } | Landing::PullRequest { .. }, _) => {
-            let what = format!("land: the setting has changed for {branch}; merge the task again");
-            Err(Rejection::conflict(what).into())
-        }
+        (Landing::Head { .. } | Landing::PullRequest { .. }, _) => Err(other_mode(branch).into()),
     }
 }
 
 /// Returns a task to its owner, who has to merge the head, or else asks a person.
-fn send_back(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
+pub(super) fn send_back(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
     let code = code::of(card)?;
     code.must_merge_head = true;
     code.queue_returns = code.queue_returns.saturating_add(1);

@@ -2,7 +2,11 @@
 //! checkpoints, and its checked result.
 
 use super::card::Card;
-use super::{Action, Code, Stage, StepKind, code, failover, leases, queue, result_checks, review};
+use super::change::check_change;
+use super::{
+    Action, Code, Hold, Outcome, Stage, StepKind, code, failover, holds, landing, leases, queue,
+    result_checks, review,
+};
 use crate::command::repos::{Checkpoint, Report, Stored, Submission};
 use crate::context::{CommandError, Context};
 use crate::reply::Reply;
@@ -21,6 +25,21 @@ pub(crate) fn report(
     leases::check_epoch(&card, epoch)?;
     if let Report::FollowedUp { text } = report {
         follow_up(context, &mut card, text)?;
+        return card.save(context);
+    }
+    if let Report::Passed(batch) = report {
+        return landing::passed(context, card, batch);
+    }
+    if let Report::Decided { task, result, onto, verdict } = report {
+        return landing::decided(context, card, (*task, result), onto, verdict);
+    }
+    if let Report::Checked { check: Some(check) } = report
+        && check.passed()
+        && matches!(card.work.hold(), Some(Hold::RedBase(base)) if *base == check.commit)
+    {
+        let repo = repos::existing(context.state, &code::of(&mut card)?.repo)?;
+        repos::check_holder(&repo, context.node)?;
+        holds::resume(context, &mut card)?;
         return card.save(context);
     }
     if card.work.stage == Stage::Merging {
@@ -72,7 +91,11 @@ fn from_worker(
             }
         }
         Report::NeedsPerson { why } => card.escalate(context, why)?,
-        Report::Landed { .. } | Report::Conflict { .. } | Report::MergeCheckFailed { .. } => {
+        Report::Landed { .. }
+        | Report::Conflict { .. }
+        | Report::MergeCheckFailed { .. }
+        | Report::Passed(_)
+        | Report::Decided { .. } => {
             return Err(card.conflict("it is not in the merge queue").into());
         }
         Report::Checked { .. } => return Err(card.conflict("it waits for no check").into()),
@@ -83,7 +106,9 @@ fn from_worker(
 
 /// Returns a task to the machine in whose workspace the work has resumed. An approval ends.
 fn follow_up(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(), CommandError> {
-    if !matches!(card.work.stage, Stage::Review | Stage::Merging | Stage::Escalated) {
+    if !matches!(card.work.stage, Stage::Review | Stage::Merging | Stage::Escalated)
+        && card.work.hold().is_none()
+    {
         return Err(card.conflict("it takes no follow-up now").into());
     }
     let is_here = card.work.started.as_ref().is_some_and(|it| it.node == context.node);
@@ -92,6 +117,7 @@ fn follow_up(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(
     }
     card.add_step(context, StepKind::Returned, text, None)?;
     card.work.check_failures = None;
+    card.work.withdraw_approval();
     card.begin(context)?;
     code::of(card)?.is_follow_up = Some(true);
     // The machine may have stopped being a worker during the review.
@@ -144,13 +170,19 @@ fn submit(
     card: &mut Card,
     submission: &Submission,
 ) -> Result<(), CommandError> {
-    let Submission { base, result, check, text, evidence, remarks } = submission;
+    let Submission { base, result, check, text, evidence, remarks, change } = submission;
+    change.as_ref().map_or(Ok(()), check_change)?;
     repos::check_commit("base", base)?;
     check.as_ref().map_or(Ok(()), |check| repos::check_commit("check", &check.commit))?;
     let code = code::of(card)?;
     code::check_stored(context.state, code, result)?;
     code.set_result(base, result);
     code.remarks.clone_from(remarks);
+    // A question or an answer keeps the stored message for the next result.
+    let is_result = remarks.as_ref().is_none_or(|remarks| remarks.outcome == Outcome::Result);
+    if change.is_some() || (is_result && code.has_changes()) {
+        code.change.clone_from(change);
+    }
     card.work.base = Some(base.clone());
     if let Some(check) = check.as_ref().filter(|check| !check.passed()) {
         return result_checks::fail(context, card, check);

@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 
 use super::card::Card;
-use super::{Stage, StepKind, Work, code, leases};
+use super::{Stage, StepKind, Work, code, holds, leases, review};
 use crate::command::presence::NodeState;
 use crate::command::repos::{Check, Report};
 use crate::context::{CommandError, Context};
@@ -13,8 +13,8 @@ use crate::conversations::node_state;
 use crate::limits::repos::CHECK_FAILURES_MAX;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::wording::RepoText;
-use crate::{NodeId, TaskId, VERSION_NOTIFICATIONS, repos, tables, tally};
+use crate::wording::{ChangeText, RepoText};
+use crate::{CommitId, NodeId, TaskId, VERSION_NOTIFICATIONS, repos, tables, tally};
 
 impl Work {
     /// Returns whether the task is in review, and its result has yet to be checked.
@@ -106,9 +106,42 @@ pub(super) fn fail(
     check: &Check,
 ) -> Result<(), CommandError> {
     tally::count(context.state, "checks_failed")?;
+    if let Some(base) = check.red_base.as_ref().filter(|_| card.work.repo().is_some()) {
+        return fail_on_red_base(context, card, check, base);
+    }
     let why = context.render(&RepoText::CheckFailed { check });
     card.add_check_step(context, StepKind::CheckFailed, &why, Some(check))?;
     try_again(context, card)
+}
+
+/// Records a check that fails on the base too, without counting it. The owner is told once, since
+/// the task may be the fix. After that the task waits.
+pub(super) fn fail_on_red_base(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    check: &Check,
+    base: &CommitId,
+) -> Result<(), CommandError> {
+    repos::check_commit("red_base", base)?;
+    let tracking = code::of(card)?.tracking.get_or_insert_default();
+    let was_told = core::mem::replace(&mut tracking.knows_red_base, true);
+    let text = if was_told {
+        context.render(&ChangeText::StillRedBase { check, base })
+    } else {
+        context.render(&ChangeText::RedBase { check, base })
+    };
+    card.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
+    if was_told && card.work.stage == Stage::Review {
+        // No worker updates the base of a pushed result, so the merge queue's check decides.
+        Ok(add_to_submission(context.state, card.task.id, check)?)
+    } else if was_told {
+        holds::hold_on_red_base(context, card, base)
+    } else if card.work.stage == Stage::Merging {
+        code::of(card)?.must_merge_head = true;
+        Ok(review::give_back(context, card)?)
+    } else {
+        next_turn(context, card)
+    }
 }
 
 /// Gives the owner another turn after a failed check or commit, or else asks a person.
@@ -120,6 +153,13 @@ pub(super) fn try_again(context: &mut Context<'_>, card: &mut Card) -> Result<()
         card.record_outcome(context.state, false)?;
         let why = context.render(&RepoText::CheckFailedTooOften);
         return Ok(card.escalate(context, &why)?);
+    }
+    next_turn(context, card)
+}
+
+fn next_turn(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
+    if let Some(code) = &mut card.work.code {
+        code.is_recheck = None;
     }
     match leases::over_limit(&card.work) {
         Some(why) => card.escalate(context, &why)?,

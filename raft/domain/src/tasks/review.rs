@@ -6,17 +6,18 @@ use alloc::vec::Vec;
 use super::card::Card;
 use super::machines::Machines;
 use super::{
-    Action, Code, Outcome, Stage, Step, StepKind, code, evidence, first_review, last_submission,
-    leases, notifications, queue, result_checks, scheduler,
+    Action, Approved, Code, Outcome, Stage, Step, StepKind, code, evidence, first_review,
+    last_submission, leases, notifications, plans, queue, result_checks, scheduler,
 };
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
 use crate::context::{CommandError, Context};
+use crate::limits::repos::QUEUE_MAX;
 use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::store::Fault;
-use crate::wording::{Approval, Reason};
-use crate::{VERSION_NOTIFICATIONS, people, tally, tokens};
+use crate::wording::{Approval, ChangeText, Reason, RepoText};
+use crate::{VERSION_CHANGES, VERSION_NOTIFICATIONS, people, tally, tokens};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -57,7 +58,9 @@ pub(super) fn submit(
         let why = context.render(&Reason::NoEvidenceThreeTimes);
         return Ok(open_review_to_people(context, card, &why)?);
     }
-    if card.work.outcome() == Outcome::Result && first_review::request(context, card)? {
+    if card.work.outcome() == Outcome::Result
+        && (requeue_unchanged(context, card)? || first_review::request(context, card)?)
+    {
         return Ok(());
     }
     Ok(ask_approver(context, card, text, evidence, check)?)
@@ -93,7 +96,9 @@ pub(super) fn open_review_to_people(
 
 /// Checks that the caller may review the task: a person or its reviewer, and never its owner.
 fn check_reviewer(card: &Card, action: Action) -> Result<(), Rejection> {
-    card.check_stage(action, "only a submitted task can be reviewed")?;
+    if action != Action::Accept || !card.work.can_be_requeued() {
+        card.check_stage(action, "only a submitted task can be reviewed")?;
+    }
     if card.work.owner.as_ref() == Some(&card.by) {
         return Err(Rejection::forbidden(
             "caller: you worked on this task, so someone else must review it",
@@ -125,12 +130,44 @@ pub(super) fn accept(
         let why = "its agent has unfinished changes, so reply to it or cancel the task";
         return Err(card.conflict(why).into());
     }
+    if card.work.code.as_ref().is_some_and(|it| it.has_closed_pull_request() && !it.has_changes()) {
+        let why = "all its work is in a closed pull request, so reopen that or cancel the task";
+        return Err(card.conflict(why).into());
+    }
     let approval = reason(context, card, why)?;
     card.add_step(context, StepKind::Accepted, why, None)?;
-    match queue::target_to_land_on(context.state, card)? {
-        Some(target) => queue::enqueue(context, card, &target, approval),
-        None => Ok(finish(context, card, approval)?),
+    let Some(target) = queue::target_to_land_on(context.state, card)? else {
+        return Ok(finish(context, card, approval)?);
+    };
+    if card.work.stage == Stage::Escalated {
+        plans::drop_cancelled_needs(context.state, &mut card.work)?;
     }
+    if context.version >= VERSION_CHANGES {
+        let (by, reason) = (people::name_of(context.state, &card.by)?, approval.clone());
+        let is_result = card.work.outcome() == Outcome::Result;
+        let code = code::of(card)?;
+        let change = code.change.clone().filter(|_| is_result);
+        code.approved = code.commits().map(|commits| Approved { change, commits, by, reason });
+    }
+    let text = context.render(&RepoText::Queued { branch: &target.branch });
+    queue::enqueue(context, card, &target, approval, &text)
+}
+
+/// Queues a worker's result if its change is the approved one, and returns whether it did.
+fn requeue_unchanged(context: &mut Context<'_>, card: &mut Card) -> Result<bool, CommandError> {
+    let Some(code) = card.work.code.as_ref().filter(|_| card.work.started.is_some()) else {
+        return Ok(false);
+    };
+    let approved =
+        code.approved.clone().filter(|it| it.change.is_some() && it.change == code.change);
+    let (Some(approved), Some(commits)) = (approved, code.commits()) else { return Ok(false) };
+    let target = queue::target_to_land_on(context.state, card)?;
+    let Some(target) = target.filter(|it| it.queue.len() < QUEUE_MAX) else { return Ok(false) };
+    let text =
+        context.render(&ChangeText::StillApproved { branch: &target.branch, by: &approved.by });
+    let approval = approved.reason.clone();
+    code::of(card)?.approved = Some(Approved { commits, ..approved });
+    queue::enqueue(context, card, &target, approval, &text).map(|()| true)
 }
 
 /// Finishes a task that was accepted and, if it has to, has landed.
@@ -141,6 +178,9 @@ pub(super) fn finish(
 ) -> Result<(), Fault> {
     card.enter(Stage::Done, context.now.tick);
     card.work.reason = Some(approval);
+    if let Some(code) = card.work.code.as_mut().filter(|code| !code.has_open_pull_request()) {
+        code.end_change();
+    }
     card.record_outcome(context.state, true)?;
     tally::count(context.state, "tasks_accepted")?;
     notifications::accepted(context, card)
@@ -190,12 +230,16 @@ pub(super) fn reopen(
         .into());
     }
     card.add_step(context, StepKind::Reopened, why, None)?;
-    code::reopen(context.state, &mut card.work)?;
+    code::reopen(context, &mut card.work)?;
+    if let Some(Code { pull: Some(pull), .. }) = &mut card.work.code {
+        (pull.rounds, pull.problem) = (0, None);
+    }
     Ok(rework(context, card)?)
 }
 
 fn rework(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
     tally::count(context.state, "tasks_returned")?;
+    card.work.withdraw_approval();
     card.work.returns = card.work.returns.saturating_add(1);
     if card.is_by_person() {
         card.work.returns = 0;
@@ -213,6 +257,13 @@ fn rework(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
 pub(super) fn give_back(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
     if let Some(why) = leases::over_limit(&card.work) {
         return card.escalate(context, &why);
+    }
+    if context.version >= VERSION_CHANGES
+        && card.work.owner.is_none()
+        && card.work.started.is_none()
+    {
+        // A revert has no owner until it needs one.
+        return card.enqueue(context);
     }
     let machines = Machines::load(context.state)?;
     if !scheduler::resume(context, card, &machines)? {

@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 
 use super::{Action, Code, Stage};
 use crate::command::board::{Evidence, Offer, Placement};
+use crate::command::landing::ChangePlan;
 use crate::command::repos::Check;
 use crate::limits::repos::MERGE_LEASE_TICKS;
 use crate::{CommitId, Epoch, NodeId, TaskId};
@@ -117,6 +118,9 @@ pub struct Work {
     /// The number of change requests by first reviewers. State version 11.
     #[n(33)]
     pub first_review_returns: Option<u32>,
+    /// The choices about the task's change. State version 15.
+    #[n(34)]
+    pub change: Option<ChangePlan>,
 }
 
 impl Work {

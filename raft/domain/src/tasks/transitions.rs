@@ -2,10 +2,11 @@
 
 use alloc::format;
 
-use super::card::{Card, stage_of};
+use super::card::Card;
 use super::workers::is_machine_over_budget;
 use super::{
-    Action, Stage, StepKind, leases, load, notifications, plans, promises, review, scheduler,
+    Action, Hold, Stage, StepKind, holds, leases, load, notifications, plans, promises, review,
+    scheduler,
 };
 use crate::command::board::Move;
 use crate::command::tasks::{TaskChange, TaskStatus};
@@ -179,10 +180,12 @@ fn assign(
         (card.work.returns, card.work.is_confirmed) = (0, true);
         card.work.former.clear();
     }
-    for needed in core::mem::take(&mut card.work.needs) {
-        if stage_of(context.state, needed)? != Some(Stage::Cancelled) {
-            card.work.needs.push(needed);
-        }
+    plans::drop_cancelled_needs(context.state, &mut card.work)?;
+    if owner.is_none() && matches!(card.work.hold(), Some(Hold::RedBase(_))) {
+        return holds::resume(context, card);
+    }
+    if let Some(code) = &mut card.work.code {
+        code.is_recheck = None;
     }
     (card.work.owner, card.work.started) = (owner, None);
     card.enqueue_and_begin(context)?;

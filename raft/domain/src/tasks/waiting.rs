@@ -1,12 +1,15 @@
 //! The explanation of why a task waits. It is only a query, and follows the scheduler's rules.
 
 use alloc::collections::BTreeSet;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::card::stage_of;
 use super::machines::{Machine, Machines, Obstacle};
-use super::{Stage, Task, Work, checker, first_review_machine, is_in_project, moved_to};
+use super::queue::unheld;
+use super::{
+    Hold, Stage, Task, Work, checker, first_review_machine, is_in_project, moved_to, stacks,
+};
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
 use crate::store::{Fault, Read};
@@ -72,6 +75,14 @@ pub enum Waiting {
 /// A fault if the state cannot be read.
 pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fault> {
     let Some(work) = &task.work else { return Ok(None) };
+    if let Some(hold) = work.hold() {
+        return Ok(Some(match hold {
+            Hold::Conflict(id) | Hold::Dependency(id) => Waiting::Dependencies(Vec::from([*id])),
+            Hold::RedBase(head) => {
+                Waiting::Blocked(format!("the check fails on its target branch at {head:.7}"))
+            }
+        }));
+    }
     let blocked = work.code.as_ref().and_then(|code| code.blocked.clone()).map(Waiting::Blocked);
     Ok(match work.stage {
         Stage::Unconfirmed => Some(Waiting::Confirmation),
@@ -91,24 +102,19 @@ pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fau
 }
 
 fn dependencies(state: &dyn Read, work: &Work) -> Result<Waiting, Fault> {
-    let mut open = Vec::new();
-    for needed in &work.needs {
-        if stage_of(state, *needed)?.is_some_and(|stage| stage != Stage::Done) {
-            open.push(*needed);
-        }
-    }
-    Ok(Waiting::Dependencies(open))
+    let unmet = stacks::unmet_needs(state, work)?;
+    Ok(Waiting::Dependencies(unmet.into_iter().map(|(needed, _)| needed).collect()))
 }
 
 fn queue(state: &dyn Read, task: TaskId, work: &Work) -> Result<Option<Waiting>, Fault> {
     let Some(code) = work.code.as_ref().filter(|code| code.merger.is_none()) else {
         return Ok(None);
     };
-    let target = repos::repository(state, &code.repo)?.and_then(|repo| repo.target);
-    Ok(Some(match target.and_then(|target| target.queue.iter().position(|id| *id == task)) {
-        None | Some(0) => Waiting::NoMerger,
-        Some(ahead) => Waiting::Queue { ahead },
-    }))
+    let repo = repos::repository(state, &code.repo)?.unwrap_or_default();
+    let target = repo.target_for(work.branch()).unwrap_or_default();
+    let queued = unheld(state, &target.queue).take_while(|id| *id != Ok(task));
+    let ahead = queued.collect::<Result<Vec<_>, _>>()?.len();
+    Ok(Some(if ahead == 0 { Waiting::NoMerger } else { Waiting::Queue { ahead } }))
 }
 
 /// A machine that cannot take a task, with its offer for the task.

@@ -1,6 +1,7 @@
 //! Generates a log from a seed.
 
 mod agents;
+mod changes;
 mod meetings;
 mod moderation;
 mod notifications;

@@ -84,6 +84,7 @@ impl Text for RepoText<'_> {
 pub(super) fn check_outcome(check: &Check) -> String {
     let outcome = match (check.timed_out, check.exit_code) {
         (true, _) => "timed out".into(),
+        (false, Some(0)) if check.flake.is_some() => "is flaky: it failed, then passed".into(),
         (false, Some(0)) => "passed".into(),
         (false, Some(code)) => format!("exited with code {code}"),
         (false, None) => String::from("was killed"),

@@ -174,6 +174,7 @@ fn every_command_of_these_logs_succeeds() {
         logs::repos::log_v10(),
         logs::profiles::log(),
         logs::v12::log(),
+        logs::v15::log(),
     ] {
         let mut store = MemoryStore::default();
         for entry in log {

@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..28;
 
 /// The commands that must be done in them.
-const DONE: [&str; 119] = [
+const DONE: [&str; 123] = [
     "bus_arrive",
     "bus_depart",
     "bus_open",
@@ -118,6 +118,10 @@ const DONE: [&str; 119] = [
     "notification_seen",
     "notification_claim",
     "notification_record",
+    "repo_follow",
+    "repo_set_stuck",
+    "repo_purge",
+    "repo_keep_copy",
     "profile_add",
     "profile_set",
     "profile_trust",

@@ -1,16 +1,27 @@
-//! A model of git: commits are ids with parents, and a disk is a set of commits.
+//! A model of git: a commit is a parent and a set of edits, and a disk is a set of commits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use nexus_domain::tasks::{Code, Work};
 use nexus_domain::{CommitId, NodeId, TaskId};
 
 /// The first commit, which every clone has. It is also the repository's id.
 pub(super) const ROOT: &str = "0000000000000000000000000000000000000000";
 
+/// One edit of a file, which stays the same when it is squashed or rebased.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Edit {
+    /// The task whose agent made it; absent for a person's.
+    pub(super) task: Option<TaskId>,
+    pub(super) number: usize,
+}
+
+/// The content of a commit, or a change.
+pub(super) type Edits = BTreeSet<Edit>;
+
 struct Commit {
-    parents: Vec<CommitId>,
-    /// The task that the merge queue merged with this commit.
-    merged_task: Option<TaskId>,
+    parent: CommitId,
+    content: Edits,
 }
 
 /// The replica of one node. Each write is durable, as git's are.
@@ -41,25 +52,48 @@ impl Commits {
         }
     }
 
-    /// Makes a commit on a node that has its parents, and returns its id.
-    pub(super) fn create(
-        &mut self,
-        node: NodeId,
-        parents: &[&CommitId],
-        merged_task: Option<TaskId>,
-    ) -> CommitId {
-        assert!(parents.iter().all(|it| self.has(node, it)), "node {node} lacks {parents:?}");
+    /// Returns a new edit, for the next commit.
+    pub(super) fn edit(&self, task: Option<TaskId>) -> Edits {
+        Edits::from([Edit { task, number: self.all.len() }])
+    }
+
+    /// Makes a commit that no node has yet, and returns its id.
+    pub(super) fn create(&mut self, parent: &CommitId, content: Edits) -> CommitId {
         // The number comes first, where abbreviated ids show it.
         let id = CommitId(format!("{:07}{}", self.all.len() + 1, "0".repeat(33)));
-        let parents = parents.iter().map(|parent| (*parent).to_owned()).collect();
-        self.all.insert(id.clone(), Commit { parents, merged_task });
-        self.store(node, &id);
+        self.all.insert(id.clone(), Commit { parent: parent.clone(), content });
         id
+    }
+
+    /// Applies a change as one commit. Returns `onto` if that has the change already.
+    pub(super) fn apply(&mut self, onto: &CommitId, change: &Edits) -> CommitId {
+        let content = self.content(onto);
+        if change.is_subset(&content) { onto.clone() } else { self.create(onto, &content | change) }
+    }
+
+    pub(super) fn content(&self, commit: &CommitId) -> Edits {
+        self.all.get(commit).map(|commit| commit.content.clone()).unwrap_or_default()
+    }
+
+    /// Returns the edits that `result` adds to `base`.
+    pub(super) fn change(&self, base: &CommitId, result: &CommitId) -> Edits {
+        &self.content(result) - &self.content(base)
+    }
+
+    /// Returns the change of a task's latest result.
+    pub(super) fn change_of(&self, work: &Work) -> Edits {
+        let commits = work.code.as_ref().and_then(Code::commits);
+        commits.map(|it| self.change(&it.base, &it.result)).unwrap_or_default()
+    }
+
+    /// Returns a commit's parent, or for the first commit, itself.
+    pub(super) fn parent(&self, commit: &CommitId) -> CommitId {
+        self.history(commit).nth(1).unwrap_or(commit).clone()
     }
 
     /// Writes a commit and its ancestors to a node's disk.
     pub(super) fn store(&mut self, node: NodeId, commit: &CommitId) {
-        let history: Vec<CommitId> = self.history(commit).into_iter().cloned().collect();
+        let history: Vec<CommitId> = self.history(commit).cloned().collect();
         self.disks.get_mut(&node).unwrap().commits.extend(history);
     }
 
@@ -75,25 +109,11 @@ impl Commits {
 
     /// Returns whether `commit` is `ancestor` or descends from it.
     pub(super) fn is_ancestor(&self, ancestor: &CommitId, commit: &CommitId) -> bool {
-        ancestor == commit || self.history(commit).contains(ancestor)
-    }
-
-    /// Returns the merge commits in the history of a head, each with its task.
-    pub(super) fn merges<'a>(&'a self, head: &'a CommitId) -> Vec<(TaskId, &'a CommitId)> {
-        let merge = |id: &'a CommitId| Some((self.all.get(id)?.merged_task?, id));
-        self.history(head).into_iter().filter_map(merge).collect()
+        self.history(commit).any(|id| id == ancestor)
     }
 
     /// Returns a commit and all of its ancestors.
-    fn history<'a>(&'a self, commit: &'a CommitId) -> BTreeSet<&'a CommitId> {
-        let (mut found, mut next) = (BTreeSet::new(), vec![commit]);
-        while let Some(id) = next.pop() {
-            if found.insert(id)
-                && let Some(commit) = self.all.get(id)
-            {
-                next.extend(commit.parents.iter());
-            }
-        }
-        found
+    fn history<'a>(&'a self, commit: &'a CommitId) -> impl Iterator<Item = &'a CommitId> {
+        std::iter::successors(Some(commit), |id| Some(&self.all.get(*id)?.parent))
     }
 }

@@ -3,12 +3,16 @@
 use std::collections::BTreeMap;
 
 use nexus_domain::command::repos::Stored;
-use nexus_domain::tasks::{Code, Stage};
+use nexus_domain::tasks::{Code, Stage, Work};
 use nexus_domain::{CommitId, Epoch, Reply, TaskId};
 
-use super::commits::Commits;
+use super::commits::{Commits, Edits};
 use super::machine::{Assignment, Board};
+use super::origin::Origin;
 use crate::workload::Violation;
+
+/// The tasks that have landed or were purged, each with the invariant that a push would violate.
+pub(super) type Ended = BTreeMap<TaskId, &'static str>;
 
 /// The facts that earlier states have shown, and the first violation.
 #[derive(Default)]
@@ -17,6 +21,10 @@ pub(super) struct Invariants {
     assignments: BTreeMap<(TaskId, Epoch), Assignment>,
     /// The newest head that any node has shown.
     newest_head: Option<CommitId>,
+    /// The edits that a person has seen and approved.
+    pub(super) reviewed: Edits,
+    /// The tasks that any node has shown as landed or purged.
+    pub(super) ended: Ended,
     violation: Option<Violation>,
 }
 
@@ -25,9 +33,17 @@ impl Invariants {
         self.violation.clone().map_or(Ok(()), Err)
     }
 
-    /// Checks a state of any node.
-    pub(super) fn check_state(&mut self, commits: &Commits, board: &Board) {
+    /// Checks a state of any node. `origin` is given if it is the authority.
+    pub(super) fn check_state(
+        &mut self,
+        commits: &Commits,
+        origin: Option<&Origin>,
+        board: &Board,
+    ) {
         for (id, work) in &board.tasks {
+            if let Some(origin) = origin {
+                self.check_on_origin(commits, origin, *id, work);
+            }
             if let Some(assignment) = Assignment::of(*id, work) {
                 self.check_owner(assignment);
             }
@@ -37,12 +53,60 @@ impl Invariants {
         }
         let Some(head) = board.head() else { return };
         self.check_copies(commits, head);
+        if let Some(origin) = origin {
+            if !origin.tips.contains(&head.commit) {
+                self.fail("the head follows origin", format!("it is at {:.7}", head.commit));
+            }
+            return;
+        }
         let newest = self.newest_head.get_or_insert_with(|| head.commit.clone()).clone();
         if !commits.is_ancestor(&head.commit, &newest) {
             self.check_advance(commits, &newest, &head.commit);
             self.newest_head = Some(head.commit.clone());
         }
         self.check_landings(commits, board, &head.commit);
+    }
+
+    /// Checks the edits that nexus adds to a branch of origin. `ended` is from before the merger
+    /// asked the log, which cannot stop a push that it has allowed.
+    pub(super) fn check_published(&mut self, edits: &Edits, ended: &Ended) {
+        self.check_reviewed(edits);
+        if let Some(invariant) = edits.iter().find_map(|edit| ended.get(&edit.task?).copied()) {
+            self.fail(invariant, format!("{edits:?}"));
+        }
+    }
+
+    fn check_reviewed(&mut self, edits: &Edits) {
+        if !edits.is_subset(&self.reviewed) {
+            self.fail("nothing unreviewed is published", format!("{:?}", edits - &self.reviewed));
+        }
+    }
+
+    fn check_on_origin(&mut self, commits: &Commits, origin: &Origin, task: TaskId, work: &Work) {
+        let Some(code) = &work.code else { return };
+        if code.purged_at.is_some() {
+            self.ended.insert(task, "nothing purged is published");
+        }
+        if work.stage != Stage::Done {
+            return;
+        }
+        let change = commits.change_of(work);
+        // A colleague may remove the edits that a pull request's base already had.
+        let proposal = code.pull.as_ref().map(|pull| &origin.proposals[&pull.number]);
+        let earlier = proposal.map(|it| commits.content(&it.base)).unwrap_or_default();
+        let is_accepted = code.landed.as_ref().map_or_else(
+            || code.pull.is_some() && change.is_subset(&origin.published),
+            |landed| {
+                origin.tips.iter().any(|tip| commits.is_ancestor(landed, tip))
+                    && (&change - &earlier).is_subset(&commits.content(landed))
+            },
+        );
+        if !is_accepted {
+            self.fail("landed means that origin accepted it", format!("task {task}: {code:?}"));
+        }
+        if code.landed.is_some() {
+            self.ended.insert(task, "nothing lands twice");
+        }
     }
 
     /// Checks that a head descends from an earlier one.
@@ -55,7 +119,7 @@ impl Invariants {
     /// Checks that a healed node has the newest head.
     pub(super) fn check_final_head(&mut self, board: &Board) {
         let head = board.head().map(|head| &head.commit);
-        if head != self.newest_head.as_ref() {
+        if self.newest_head.is_some() && head != self.newest_head.as_ref() {
             let detail = format!("it ends at {head:?}, but was at {:?}", self.newest_head);
             self.fail("a branch head only advances", detail);
         }
@@ -93,17 +157,18 @@ impl Invariants {
         }
     }
 
-    /// Checks that the head has one merge of each task that is done, and none of the others.
+    /// Checks that the head has one commit of each task that is done, and nothing of the others.
     fn check_landings(&mut self, commits: &Commits, board: &Board, head: &CommitId) {
-        let merges = commits.merges(head);
+        let content = commits.content(head);
         for (id, work) in &board.tasks {
-            let own = merges.iter().filter(|(task, _)| task == id);
-            let found: Vec<_> = own.map(|(_, commit)| *commit).collect();
+            let found: Edits = content.iter().filter(|it| it.task == Some(*id)).copied().collect();
+            self.check_reviewed(&found);
             let landed = work.code.as_ref().and_then(|code| code.landed.as_ref());
-            let is_done = work.stage == Stage::Done;
-            if found.len() != usize::from(is_done) || found.first().copied() != landed {
+            let added = landed.map(|commit| commits.change(&commits.parent(commit), commit));
+            let expected = (work.stage == Stage::Done).then(|| commits.change_of(work));
+            if added != expected || found != expected.unwrap_or_default() {
                 let stage = work.stage.words();
-                let detail = format!("task {id} {stage}, landed as {landed:?}, merges: {found:?}");
+                let detail = format!("task {id} {stage}, landed as {landed:?}, edits: {found:?}");
                 self.fail("a task lands exactly once", detail);
             }
         }

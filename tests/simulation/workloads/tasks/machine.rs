@@ -5,15 +5,16 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Observation;
-use nexus_domain::command::repos::{Check, RepoCommand, Report, Stored};
+use nexus_domain::command::repos::{Check, LandMode, RepoCommand, Report, Stored};
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::tasks::{self, Stage, Work};
 use nexus_domain::{Actor, Command, CommitId, Epoch, Fault, NodeId, Read, Reply, TaskId};
 use nexus_raft::{ProposeError, Request};
 use nexus_rt::lock;
 
-use super::commits::{Commits, ROOT};
-use super::invariants::Invariants;
+use super::commits::{Commits, Edits, ROOT};
+use super::invariants::{Ended, Invariants};
+use super::origin::Origin;
 use crate::workloads::host::{Host, read};
 
 /// The name of the repository.
@@ -26,19 +27,46 @@ pub(super) const CHECK_COMMAND: &str = "make test";
 pub(super) struct World {
     pub(super) commits: Commits,
     pub(super) invariants: Invariants,
+    pub(super) origin: Origin,
+    pub(super) mode: LandMode,
+    /// The heads on which the check fails.
+    pub(super) red_heads: BTreeSet<CommitId>,
     pub(super) is_winding_down: bool,
+}
+
+impl World {
+    /// Notes that nexus moves a branch of origin.
+    pub(super) fn publish(&mut self, from: &CommitId, to: &CommitId, ended: &Ended) {
+        let edits = self.commits.change(from, to);
+        self.invariants.check_published(&edits, ended);
+        self.origin.published.extend(edits);
+    }
+
+    /// Checks a state of any node.
+    pub(super) fn check(&mut self, board: &Board) {
+        let origin = (self.mode != LandMode::Merge).then_some(&self.origin);
+        self.invariants.check_state(&self.commits, origin, board);
+    }
 }
 
 /// The repository and its tasks in one state of the log.
 pub(super) struct Board {
     pub(super) repo: Option<Repository>,
     pub(super) tasks: BTreeMap<TaskId, Work>,
+    /// The tasks that the merger may land now.
+    pub(super) mergeable: Vec<TaskId>,
+    /// True if the Inbox says that the repository is stuck.
+    pub(super) has_alert: bool,
 }
 
 impl Board {
     pub(super) fn read(state: &dyn Read) -> Result<Self, Fault> {
-        let mut board =
-            Self { repo: repos::repository(state, &ROOT.into())?, tasks: BTreeMap::new() };
+        let repo = repos::repository(state, &ROOT.into())?;
+        let target = repo.as_ref().and_then(|repo| repo.target.as_ref());
+        let first = target.map(|target| tasks::mergeable(state, target)).transpose()?;
+        let mergeable = first.into_iter().flatten().map(|task| task.id).collect();
+        let has_alert = repos::alerts(state)?.iter().any(|alert| alert.is_stuck);
+        let mut board = Self { repo, tasks: BTreeMap::new(), mergeable, has_alert };
         for id in (1..u64::MAX).map(TaskId) {
             let Some(task) = tasks::task(state, id)? else { break };
             board.tasks.extend(task.work.filter(|it| it.project == PROJECT).map(|it| (id, it)));
@@ -111,9 +139,27 @@ impl Machine {
         !self.world().is_winding_down && self.host.chance(percent)
     }
 
-    /// Makes a commit on this machine.
-    pub(super) fn commit(&self, parents: &[&CommitId], merged_task: Option<TaskId>) -> CommitId {
-        self.world().commits.create(self.id(), parents, merged_task)
+    /// Applies a change to a commit that this machine has.
+    pub(super) fn apply(&self, onto: &CommitId, change: &Edits) -> CommitId {
+        let commits = &mut self.world().commits;
+        assert!(commits.has(self.id(), onto), "node {} lacks {onto}", self.id());
+        let commit = commits.apply(onto, change);
+        commits.store(self.id(), &commit);
+        commit
+    }
+
+    /// Commits a new edit on this machine.
+    pub(super) fn edit(&self, parent: &CommitId, task: Option<TaskId>) -> CommitId {
+        let edit = self.world().commits.edit(task);
+        self.apply(parent, &edit)
+    }
+
+    /// Fetches the branch of a task's open pull request, and returns its tip.
+    pub(super) fn fetch_proposal(&self, task: TaskId) -> Option<CommitId> {
+        let mut world = self.world();
+        let (_, proposal) = world.origin.open_proposal(task)?;
+        world.commits.store(self.id(), &proposal.tip);
+        Some(proposal.tip)
     }
 
     pub(super) fn is_ancestor(&self, ancestor: &CommitId, commit: &CommitId) -> bool {
@@ -121,12 +167,17 @@ impl Machine {
     }
 
     /// Runs the repository's check on a commit.
-    pub(super) async fn check(&self, commit: &CommitId) -> Check {
+    pub(super) async fn check(&self, head: &CommitId, commit: &CommitId) -> Check {
         self.host.pause(200..2_500).await;
+        if self.has_setback(4) {
+            self.world().red_heads.insert(head.clone());
+        }
+        let red_base = self.world().red_heads.get(head).cloned();
         Check {
             command: CHECK_COMMAND.to_owned(),
             commit: commit.to_owned(),
-            exit_code: Some(i32::from(self.has_setback(12))),
+            exit_code: Some(i32::from(red_base.is_some() || self.has_setback(10))),
+            red_base,
             ..Check::default()
         }
     }
@@ -161,11 +212,8 @@ impl Machine {
         report: Report,
     ) -> Result<(), String> {
         let Assignment { task, epoch, is_merge, .. } = assignment;
-        let has_failed = |check: &Check| !check.passed();
-        let has_failed_check =
-            matches!(&report, Report::Submitted(it) if it.check.iter().any(has_failed));
-        let may_reassign =
-            has_failed_check || (is_merge && !matches!(report, Report::Landed { .. }));
+        // A submission may fail its check, or keep its approval and get a merger.
+        let may_reassign = is_merge || matches!(report, Report::Submitted(_));
         let command = Command::Repo(RepoCommand::Report { task, epoch, tokens: None, report });
         self.propose_for(assignment, command, may_reassign).await
     }

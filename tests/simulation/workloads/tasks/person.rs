@@ -1,11 +1,13 @@
 //! The person at each machine: adds the repository, creates and reviews tasks, and pushes.
 
-use nexus_domain::Command;
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Move, Plan};
-use nexus_domain::command::repos::{AddRepo, RepoCommand, RepoSettings, Stored};
-use nexus_domain::tasks::Stage;
+use nexus_domain::command::landing::ChangePlan;
+use nexus_domain::command::repos::{AddRepo, LandMode, RepoCommand, RepoSettings, Stored};
+use nexus_domain::tasks::{Stage, Work};
+use nexus_domain::{Command, TaskId};
 
+use super::colleague;
 use super::commits::ROOT;
 use super::machine::{Board, CHECK_COMMAND, Machine, PROJECT};
 use super::replica::{fetch, publish};
@@ -14,7 +16,7 @@ use crate::workloads::host::call_from;
 /// The number of tasks at which people create no more.
 const TASKS_MAX: usize = 10;
 /// The number of unfinished tasks at which they wait.
-const OPEN_TASKS_MAX: usize = 3;
+const OPEN_TASKS_MAX: usize = 4;
 /// A lease that a stalled worker loses, but a healthy one keeps.
 const SHORT_LEASE_TICKS: u64 = 10_000;
 
@@ -32,25 +34,24 @@ pub(super) async fn run(machine: Machine) {
 async fn act(machine: &Machine, board: &Board) -> Result<(), String> {
     let is_holder = board.repo.as_ref().is_some_and(|repo| repo.holder(machine.id()).is_some());
     let Some(head) = board.head().filter(|_| is_holder) else {
-        return propose(machine, add_repository()).await;
+        return propose(machine, add_repository(machine)).await;
     };
-    for (task, work) in &board.tasks {
-        let what = if work.stage == Stage::Escalated {
-            Move::Assign { owner: None, tokens_max: None }
-        } else if work.stage != Stage::Review {
-            continue;
-        } else if machine.has_setback(10) {
-            Move::Return
+    let mode = machine.world().mode;
+    if machine.host.chance(40) {
+        colleague::review(machine);
+    }
+    // People fix a red branch only if the Inbox tells them to.
+    if board.has_alert || machine.has_setback(if mode == LandMode::Merge { 3 } else { 8 }) {
+        if mode == LandMode::Merge {
+            push(machine, head).await?;
         } else {
-            Move::Accept
-        };
-        let (task, epoch, text) = (*task, Some(work.epoch), "I have read it.".to_owned());
-        propose(machine, Command::Board(BoardCommand::Move { task, epoch, text, what })).await?;
+            colleague::change_branch(machine);
+        }
     }
-    if machine.has_setback(3) {
-        return push(machine, head).await;
+    for (task, work) in board.tasks.iter().filter(|(_, work)| !work.stage.status().is_finished()) {
+        Box::pin(handle(machine, board, *task, work)).await?;
     }
-    let open = board.tasks.values().filter(|work| work.stage != Stage::Done).count();
+    let open = board.tasks.values().filter(|work| !work.stage.status().is_finished()).count();
     if open >= OPEN_TASKS_MAX || board.tasks.len() >= TASKS_MAX || machine.world().is_winding_down {
         return Ok(());
     }
@@ -59,14 +60,51 @@ async fn act(machine: &Machine, board: &Board) -> Result<(), String> {
         criteria: vec!["The file has changed.".to_owned()],
         project: PROJECT.to_owned(),
         lease_ticks: machine.host.chance(50).then_some(SHORT_LEASE_TICKS),
+        needs: Vec::from_iter(
+            board.tasks.keys().last().copied().filter(|_| machine.host.chance(25)),
+        ),
+        change: machine
+            .host
+            .chance(60)
+            .then(|| ChangePlan { is_stacked: true, ..ChangePlan::default() }),
         ..Plan::default()
     };
     propose(machine, Command::Board(BoardCommand::Create(Box::new(plan)))).await
 }
 
-fn add_repository() -> Command {
-    let settings =
-        RepoSettings { check: Some(CHECK_COMMAND.to_owned()), ..RepoSettings::default() };
+/// Answers a task's Inbox item, if it has one. Rarely, cancels or purges the task instead.
+async fn handle(machine: &Machine, board: &Board, task: TaskId, work: &Work) -> Result<(), String> {
+    let is_unwanted = machine.has_setback(1);
+    if is_unwanted && machine.host.chance(50) {
+        propose(machine, Command::Repo(RepoCommand::Purge { task })).await?;
+        machine.host.node.trace.count("task purged");
+        return Ok(());
+    }
+    let is_escalated = work.stage == Stage::Escalated;
+    let lacks_dependency = work.needs.iter().any(|id| board.tasks[id].stage == Stage::Cancelled);
+    let what = if is_unwanted || (is_escalated && lacks_dependency) {
+        Move::Cancel
+    } else if is_escalated && machine.has_setback(30) {
+        // The log must refuse this unless the result has been approved.
+        Move::Accept
+    } else if is_escalated {
+        Move::Assign { owner: None, tokens_max: None }
+    } else if work.stage != Stage::Review {
+        return Ok(());
+    } else if machine.has_setback(10) {
+        Move::Return
+    } else {
+        let world = &mut *machine.world();
+        world.invariants.reviewed.extend(world.commits.change_of(work));
+        Move::Accept
+    };
+    let (epoch, text) = (Some(work.epoch), "I have read it.".to_owned());
+    propose(machine, Command::Board(BoardCommand::Move { task, epoch, text, what })).await
+}
+
+fn add_repository(machine: &Machine) -> Command {
+    let (check, land) = (Some(CHECK_COMMAND.to_owned()), machine.world().mode);
+    let settings = RepoSettings { check, land, ..RepoSettings::default() };
     Command::Repo(RepoCommand::Add(Box::new(AddRepo {
         repo: ROOT.into(),
         name: PROJECT.to_owned(),
@@ -83,7 +121,7 @@ fn add_repository() -> Command {
 /// Pushes a commit to the target branch, in a race with the merge queue.
 async fn push(machine: &Machine, head: &Stored) -> Result<(), String> {
     fetch(machine, head).await?;
-    let commit = machine.commit(&[&head.commit], None);
+    let commit = machine.edit(&head.commit, None);
     let to = publish(machine, &commit).await?;
     let command = RepoCommand::MoveHead { repo: ROOT.into(), from: head.commit.clone(), to };
     machine.propose(Command::Repo(command)).await.map(drop)

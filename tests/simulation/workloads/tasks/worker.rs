@@ -2,19 +2,13 @@
 
 use nexus_domain::CommitId;
 use nexus_domain::command::board::{Evidence, Observation};
-use nexus_domain::command::repos::{Checkpoint, Report, Stored, Submission};
-use nexus_domain::tasks::Code;
+use nexus_domain::command::landing::Change;
+use nexus_domain::command::repos::{Checkpoint, Report, Submission};
+use nexus_domain::tasks::{Code, Stage, Work};
 
 use super::commits::ROOT;
 use super::machine::{Assignment, Board, Machine};
 use super::replica::{fetch, publish};
-
-/// The commits that a workspace starts from.
-struct Workspace {
-    base: CommitId,
-    /// The latest snapshot of the files.
-    tip: CommitId,
-}
 
 /// Prepares a workspace, runs an agent with checkpoints, and submits its checked result.
 pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result<(), String> {
@@ -25,17 +19,17 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
     let (Some(work), Some(head)) = (current, fresh.value.head()) else { return Ok(()) };
     let code = work.code.as_ref().unwrap();
 
-    let Workspace { base, mut tip } = Box::pin(prepare(machine, assignment, code, head)).await?;
+    let base = Box::pin(choose_base(machine, assignment, &fresh.value, work)).await?;
+    let mut tip = Box::pin(prepare(machine, assignment, code, &base)).await?;
     let session = format!("codex:task-{}", assignment.task);
     machine.observe(assignment, Observation::Began(session)).await?;
     loop {
         // A stalled machine loses its lease, and does not notice.
         machine.host.pause(if machine.has_setback(6) { 12_000..20_000 } else { 200..2_500 }).await;
-        tip = if machine.is_ancestor(&base, &tip) {
-            machine.commit(&[&tip], None)
-        } else {
-            machine.commit(&[&tip, &base], None)
-        };
+        // A turn without an edit keeps the task's approval.
+        if tip == base || machine.host.chance(60) {
+            tip = machine.edit(&tip, Some(assignment.task));
+        }
         let files = publish(machine, &tip).await?;
         let checkpoint = Checkpoint { files, session: None, changed: changed_files(assignment) };
         machine.report(assignment, Report::Checkpoint(checkpoint)).await?;
@@ -49,7 +43,10 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
         return machine.report(assignment, Report::Interrupted { why }).await;
     }
 
-    let check = machine.check(&tip).await;
+    let check = machine.check(&head.commit, &tip).await;
+    let edits = machine.world().commits.change(&base, &tip);
+    let id =
+        edits.iter().fold(0_usize, |id, edit| id.wrapping_mul(8_191).wrapping_add(edit.number));
     let submission = Submission {
         base,
         result: publish(machine, &tip).await?,
@@ -57,29 +54,51 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
         text: "The work is done.".to_owned(),
         evidence: Evidence { files: changed_files(assignment), ..Evidence::default() },
         remarks: None,
+        change: Some(Change { id: format!("{id:040x}"), message: "Change a file".to_owned() }),
     };
     machine.report(assignment, Report::Submitted(Box::new(submission))).await
 }
 
-/// Resumes from the checkpoint, or else starts from the head.
+/// Returns the branch of the task's pull request, or the head with the changes that it builds on.
+async fn choose_base(
+    machine: &Machine,
+    assignment: Assignment,
+    board: &Board,
+    work: &Work,
+) -> Result<CommitId, String> {
+    if let Some(tip) = machine.fetch_proposal(assignment.task) {
+        return Ok(tip);
+    }
+    let head = board.head().unwrap();
+    fetch(machine, head).await?;
+    let mut base = head.commit.clone();
+    let below = work.needs.iter().chain(&work.code.as_ref().unwrap().stacked_on);
+    for other in below.map(|id| &board.tasks[id]).filter(|it| it.stage != Stage::Done) {
+        let change = machine.world().commits.change_of(other);
+        base = machine.apply(&base, &change);
+        machine.host.node.trace.count("task stacked");
+    }
+    Ok(base)
+}
+
+/// Moves the task's edits from its checkpoint onto the base, and returns the files.
 async fn prepare(
     machine: &Machine,
     assignment: Assignment,
     code: &Code,
-    head: &Stored,
-) -> Result<Workspace, String> {
-    if let (Some(checkpoint), Some(base)) = (&code.checkpoint, &code.base) {
-        let base = if code.must_merge_head { head } else { base };
+    base: &CommitId,
+) -> Result<CommitId, String> {
+    if let Some(checkpoint) = &code.checkpoint {
         fetch(machine, &checkpoint.files).await?;
-        fetch(machine, base).await?;
         machine.host.node.trace.count("task resumed from a checkpoint");
-        return Ok(Workspace { base: base.commit.clone(), tip: checkpoint.files.commit.clone() });
+        let mut own = machine.world().commits.content(&checkpoint.files.commit);
+        own.retain(|edit| edit.task == Some(assignment.task));
+        return Ok(machine.apply(base, &own));
     }
-    fetch(machine, head).await?;
-    let base = publish(machine, &head.commit).await?;
-    let prepared = Report::Prepared { repo: ROOT.into(), base, notes: Vec::new() };
+    let stored = publish(machine, base).await?;
+    let prepared = Report::Prepared { repo: ROOT.into(), base: stored, notes: Vec::new() };
     machine.report(assignment, prepared).await?;
-    Ok(Workspace { base: head.commit.clone(), tip: head.commit.clone() })
+    Ok(base.clone())
 }
 
 fn changed_files(assignment: Assignment) -> Vec<String> {

@@ -61,6 +61,8 @@ async fn without_the_token_nobody_is_a_person_or_starts_an_agent() {
         "/api/repos/shop/push",
         "/api/repos/shop/sync",
         "/api/repos/shop/wait-for-origin",
+        "/api/tasks/1/revert",
+        "/api/tasks/1/purge",
         "/api/coding/send",
         "/api/coding/approvals",
         "/api/coding/grants",

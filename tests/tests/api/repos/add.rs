@@ -135,6 +135,32 @@ async fn project_file_names_the_branch_even_an_odd_one() {
     git(&desk.shop, &["push", "nexus", BRANCH]).await;
     let listed = desk.listed().await;
     assert_eq!((&listed["branch"], &listed["head"]), (&json!(BRANCH), &json!(head)));
+    commit(&desk.shop, ".nexus.toml", "branch = \"next\"\n").await;
+    assert_says(&desk.add(&[]).await, "but the target branch stays");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repository_that_lands_on_origin_starts_without_unpushed_commits() {
+    let desk = Machine::desk().await;
+    git(&desk.shop, &["clone", "--bare", ".", "../origin.git"]).await;
+    git(&desk.shop, &["remote", "add", "origin", "../origin.git"]).await;
+    let published = git(&desk.shop, &["rev-parse", "HEAD"]).await;
+    commit(&desk.shop, "draft.txt", "").await;
+    assert_says(&desk.add(&["--land", "pr"]).await, "unpushed commits");
+    assert_eq!(desk.listed().await["head"], published);
+    let pushed = super::try_git(&desk.shop, &["push", "nexus", "main"]).await;
+    assert_refused(&pushed, "only follows origin");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn push_mode_creates_a_branch_that_origin_never_had() {
+    let desk = Machine::desk().await;
+    git(&desk.shop, &["init", "--bare", "../origin.git"]).await;
+    git(&desk.shop, &["remote", "add", "origin", "../origin.git"]).await;
+    assert_succeeded(&desk.add(&["--land", "push", "--max-agents", "0"]).await);
+    let head = commit(&desk.shop, "cart.txt", "").await;
+    git(&desk.shop, &["push", "nexus", "main"]).await;
+    assert!(git(&desk.shop, &["ls-remote", "origin", "main"]).await.starts_with(&head));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -27,7 +27,7 @@ async fn push_reaches_a_second_machine_before_it_is_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_fast_forwards_of_known_branches_are_accepted() {
+async fn only_known_branches_are_accepted_and_a_force_push_keeps_the_old_head() {
     let desk = Machine::desk().await;
     let head = commit(&desk.shop, "cart.txt", "").await;
     assert_succeeded(&desk.add(&["--max-agents", "0"]).await);
@@ -36,7 +36,6 @@ async fn only_fast_forwards_of_known_branches_are_accepted() {
     let replica = desk.replica().await;
     for remote in ["nexus", path(&replica)] {
         for (words, reason) in [
-            ("--force HEAD~2:main", "refuses force pushes"),
             (":main", "cannot be deleted"),
             ("v1", "keeps no tags"),
             ("--force v1:refs/heads/main", "is not a commit"),
@@ -53,7 +52,12 @@ async fn only_fast_forwards_of_known_branches_are_accepted() {
     assert_eq!(git(&desk.shop, &["ls-remote", "--refs", "nexus"]).await.lines().count(), 1);
 
     git(&desk.shop, &["push", path(&replica), "main"]).await;
-    assert_eq!(desk.listed().await["head"], git(&desk.shop, &["rev-parse", "HEAD"]).await);
+    let pushed = git(&desk.shop, &["rev-parse", "HEAD"]).await;
+    assert_eq!(desk.listed().await["head"], pushed);
+
+    git(&desk.shop, &["push", "--force", "nexus", "HEAD^:main"]).await;
+    assert_eq!(desk.listed().await["head"], head);
+    assert!(git(&desk.shop, &["ls-remote", "nexus", "rescued/*"]).await.starts_with(&pushed));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,17 +1,27 @@
 //! The check that the node runs on an agent's work, whatever the agent or the check does.
 
 use nexus_tests::process::{TIMEOUT, text};
-use nexus_tests::repos::{Team, is_alive};
+use nexus_tests::repos::{Task, Team, is_alive, write_file, write_script};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
-use super::{ADD_CART, DESK, assert_has, head};
+use super::{ADD_CART, DESK, LAP, assert_has, assert_no_failure, head, team_with_clones};
+
+/// Logs each run. It fails once for `~/flake`, for a file `bug`, and beside another check, as tests
+/// with a fixed port do.
+const LOGGED_CHECK: &str = "echo run >> ~/runs
+if rm ~/flake 2>/dev/null; then echo unlucky; exit 1; fi
+mkdir ~/port
+test ! -e slow || sleep 2
+rmdir ~/port
+test ! -e bug";
 
 /// Starts a team whose check is a script in the repository. An agent's prompt names the command,
-/// but contains the script's words only as its output.
+/// but contains the script's words only as its output. The base, which has no cart, passes.
 async fn team_with_check(script: &str, arguments: &[&str]) -> Team {
     let arguments = [&["--check", "sh check.sh"][..], arguments].concat();
-    Team::with_project(&[("check.sh", script)], &arguments).await
+    let script = format!("test -e cart.txt || exit 0\n{script}");
+    Team::with_project(&[("check.sh", script.as_str())], &arguments).await
 }
 
 /// Runs a task on the desk until its check has failed once, and returns that check.
@@ -100,4 +110,112 @@ async fn children_of_a_passed_check_neither_delay_nor_outlive_it() {
     let id = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;
     team.land(&id).await;
     wait_for_end_of_processes(&team).await;
+}
+
+/// Asserts that a task has had one turn, and no failure.
+#[track_caller]
+fn assert_not_blamed(team: &Team, id: &str, task: &Task) {
+    assert_no_failure(task);
+    assert_eq!((team.agent.turns(id).len(), task.steps("check failed").len()), (1, 0), "{task}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flake_costs_no_turn_and_a_pass_is_not_repeated() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    desk.add_repository(&["--check", LOGGED_CHECK, "--max-agents=2", "--serial-checks"]).await;
+    let runs = || std::fs::read_to_string(desk.home().join("runs")).unwrap().lines().count();
+    let first = team.add_task("First", "touch slow first", &[]).await;
+    let second = team.add_task("Second", "touch slow second", &[]).await;
+    team.wait_for_stage(&second, "review").await;
+    team.land(&first).await;
+    assert_eq!(runs(), 2, "the checks took turns, and the queue reused a pass");
+
+    write_file(&desk.home().join("flake"), "");
+    let landed = team.land(&second).await;
+    assert_has(&text(&landed.code()["check"]["flake"]), "unlucky");
+    assert_not_blamed(&team, &second, &landed);
+    assert_eq!(runs(), 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn red_base_holds_a_task_until_a_green_one_has_landed() {
+    let team = team_with_clones(&[("bug", "")]).await;
+    team.machines[DESK].add_repository(&["--check", "test ! -e bug"]).await;
+    let sound = team.add_task("Add a cart", ADD_CART, &[]).await;
+    let held = team.wait_for(&sound, "a hold", |it| it.code()["hold"]["kind"] == "red_base").await;
+    assert_eq!(held.code()["hold"]["commit"], head(&team).await);
+
+    let fix = team.add_task("Fix the bug", "rm bug", &[]).await;
+    team.land(&fix).await;
+    assert_no_failure(&team.land(&sound).await);
+    assert_eq!(team.agent.turns(&sound).len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offline_machine_resumes_and_keeps_approvals() {
+    let team = team_with_clones(&[]).await;
+    let (desk, offline) = (&team.machines[DESK], team.machines[DESK].home().join("offline"));
+    desk.add_repository(&["--check=true"]).await;
+    let approved = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.wait_for_stage(&approved, "review").await;
+
+    write_file(&offline, "npm error code ENOTFOUND\n");
+    desk.add_repository(&["--setup", "! cat ~/offline"]).await;
+    let waiting = team.add_task("Other", "touch other", &[]).await;
+    team.approve(&approved).await;
+    team.wait_for(&waiting, "the reason", |task| task.waiting().contains("network")).await;
+    assert_eq!(team.task(&approved).await.stage(), "merging");
+    std::fs::remove_file(offline).unwrap();
+    assert_not_blamed(&team, &approved, &team.wait_for_stage(&approved, "done").await);
+    assert_not_blamed(&team, &waiting, &team.wait_for_stage(&waiting, "review").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_leaves_a_worker_that_lacks_the_test_runner() {
+    let team = team_with_clones(&[]).await;
+    team.machines[DESK].add_repository(&["--check", "shoptest"]).await;
+    let id = team.add_task("Add a cart", &format!("{ADD_CART}; await lap"), &[]).await;
+    team.agent.wait_for_turn(&id, 1).await;
+    write_script(&team.machines[LAP].home().join("bin/shoptest"), "#!/bin/sh\n");
+    team.machines[LAP].add_repository(&[]).await;
+    team.agent.signal("lap");
+    let landed = team.land(&id).await;
+    assert_no_failure(&landed);
+    assert!(landed.steps("check failed").is_empty(), "{landed}");
+    assert_has(&team.available().nexus(&["task", "machines"]).await, "needs shoptest");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pre_push_hook_keeps_a_key_from_origin_on_the_host_and_in_a_sandbox() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    // This is husky's layout. The scanner ignores the test's own pushes to nexus.
+    let hooks = desk.home().join(".husky/_");
+    let scanner = "[ $1 = origin ] || exit 0; read name new branch old
+        if git diff $old $new | grep -q KEY; then echo found $(cat key) for $branch; exit 1; fi";
+    write_script(&hooks.join("pre-push"), "#!/bin/sh\n. \"${0%/*}/h\"\n");
+    write_file(&hooks.join("h"), "sh -e \"${0%/*}/../pre-push\" \"$@\"\n");
+    write_file(&hooks.with_file_name("pre-push"), scanner);
+    desk.git(&["config", "core.hooksPath", hooks.to_str().unwrap()]).await;
+    for (place, content) in [("--sandbox=false", "KEY"), ("--sandbox", "KEY"), ("--sandbox", "-")] {
+        desk.add_repository(&["--land=push", "--max-agents=0", place]).await;
+        let id = team.add_plain_task(&format!("Write {content} with {place}"), &[]).await;
+        desk.nexus(&["task", "claim", &id]).await;
+        desk.git(&["checkout", "--detach", "main"]).await;
+        desk.commit("Add a file", &[("key", content)]).await;
+        desk.git(&["push", "nexus", &format!("HEAD:refs/heads/task/{id}")]).await;
+        desk.nexus(&["task", "submit", &id, "--output", "It has a file."]).await;
+        let approve = desk.node.command(&["task", "approve", &id, "--as", "bob"]);
+        let approved = nexus_tests::command::run(approve).await;
+        assert!(approved.status.success(), "{approved}");
+        if content == "KEY" {
+            let is_refused = |it: &Task| it.0.to_string().contains("found KEY for refs/heads/main");
+            team.wait_for(&id, "the hook's words", is_refused).await;
+        } else {
+            team.wait_for_stage(&id, "done").await;
+        }
+    }
+    let history = desk.git_in(&team.origin(), &["log", "--patch", "--all"]).await;
+    assert!(history.contains("b/key") && !history.contains("KEY"), "{history}");
 }

@@ -1,34 +1,13 @@
-//! `--land push`, `pr` and `branch`. Origin is a bare repository, and `gh` is a script.
+//! `--land push` and `branch`. Origin is a bare repository.
 
-use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::process::text;
 use nexus_tests::repos::{Team, write_script};
-use nexus_tests::wait;
 
 use super::trap::Trap;
 use super::{ADD_CART, DESK, MINI, assert_has, head};
 
-/// Records its calls, and keeps one file for each pull request. `$4` is the branch.
-const GH: &str = r#"#!/bin/sh
-echo "$*" >> "$HOME/../gh-calls"
-request="$HOME/../pull-request-${4##*/}"
-if [ "$2" = create ]; then
-  cat > "$request"
-  TRAP
-fi
-if [ -e "$request" ]; then echo "https://forge.example/shop/pull/${4##*/}"; fi
-"#;
-
 async fn origin_tip(team: &Team, branch: &str) -> String {
     team.available().git_in(&team.origin(), &["rev-parse", branch]).await
-}
-
-/// Waits until origin's `main` is at a commit.
-async fn wait_for_push(team: &Team, commit: &str) {
-    wait::until(&format!("the push of {commit}"), TIMEOUT, async || {
-        let tip = origin_tip(team, "main").await;
-        if tip == commit { Ok(()) } else { Err(tip) }
-    })
-    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,7 +18,7 @@ async fn push_mode_follows_origin_and_recovers_from_a_crash_before_the_push() {
     mini.git(&["push", "origin", "main"]).await;
     let id = team.add_task("Copy the news", "cp news.txt copy.txt", &[]).await;
     let pushed = text(&team.land(&id).await.code()["landed"]);
-    wait_for_push(&team, &pushed).await;
+    assert_eq!(origin_tip(&team, "main").await, pushed);
     mini.git(&["pull", "--ff-only", "origin", "main"]).await;
     assert_eq!(mini.read("copy.txt").unwrap(), "news\n");
 
@@ -49,69 +28,41 @@ async fn push_mode_follows_origin_and_recovers_from_a_crash_before_the_push() {
     let id = team.add_task("Add a cart", ADD_CART, &["--on", "lap"]).await;
     team.wait_for_stage(&id, "review").await;
     push.arm();
-    let landed = text(&team.land(&id).await.code()["landed"]);
+    team.approve(&id).await;
     let pusher = push.caught().await;
-    assert_eq!(origin_tip(&team, "main").await, pushed, "the log moves first");
+    assert_eq!(head(&team).await, pushed, "origin moves first");
+    assert_eq!(team.task(&id).await.stage(), "merging");
     team.machines[pusher].lose_power();
-    wait_for_push(&team, &landed).await;
+    let landed = text(&team.wait_for_stage(&id, "done").await.code()["landed"]);
+    assert_eq!(origin_tip(&team, "main").await, landed);
+    assert_eq!(origin_tip(&team, "main^@").await, pushed);
     assert_eq!(head(&team).await, landed);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rewritten_origin_is_reported_and_neither_history_is_overwritten() {
-    let team = Team::with_project(&[("list.txt", "start\n")], &["--land", "push"]).await;
-    let first = team.add_task("Add a cart", ADD_CART, &[]).await;
-    let pushed = text(&team.land(&first).await.code()["landed"]);
-    wait_for_push(&team, &pushed).await;
+async fn head_follows_a_rewritten_origin_and_dropped_commits_stay_unpublished() {
+    let team = Team::with_project(&[("key.txt", "secret\n")], &["--land", "push"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.wait_for_stage(&id, "review").await;
     let (desk, mini) = (&team.machines[DESK], &team.machines[MINI]);
-    mini.git(&["commit", "--amend", "-m", "Rewrite the history"]).await;
-    mini.git(&["push", "--force", "origin", "main"]).await;
-    let rewritten = origin_tip(&team, "main").await;
+    mini.git(&["push", "--force", "origin", "HEAD^:main"]).await;
+    let rewound = origin_tip(&team, "main").await;
 
-    let second = team.add_task("Copy the cart", "cp cart.txt copy.txt", &[]).await;
-    assert_has(&team.land(&second).await.steps("prepared").concat(), "rewritten");
-    assert_has(&desk.repository().await["problems"].to_string(), "rewritten");
-    desk.pull().await;
-    assert_eq!(desk.git(&["rev-parse", "HEAD^"]).await, pushed);
-    assert_eq!(origin_tip(&team, "main").await, rewritten);
+    desk.commit("Add news", &[("news.txt", "news\n")]).await;
+    let refused = desk.try_git(&["push", "nexus", "main"]).await;
+    assert_has(&refused.stderr, "would publish it again");
+    assert_eq!(head(&team).await, rewound);
+    team.land(&id).await;
+    assert_eq!(origin_tip(&team, "main^@").await, rewound);
+    let forced = desk.try_git(&["push", "--force", "nexus", "main"]).await;
+    assert_has(&forced.stderr, "refuses force pushes");
 
-    // The fix that the problem names.
-    desk.git(&["pull", "--no-rebase", "--no-edit", "origin", "main"]).await;
+    desk.git(&["rebase", "--onto", &desk.fetch("main").await, "HEAD^"]).await;
     desk.git(&["push", "nexus", "main"]).await;
-    // A worker may push at the same moment, and win.
-    desk.try_git(&["push", "origin", "main"]).await;
-    wait_for_push(&team, &head(&team).await).await;
-    wait::until("the end of the problem", TIMEOUT, async || {
-        let problems = desk.repository().await["problems"].to_string();
-        if problems == "[]" { Ok(()) } else { Err(problems) }
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn pr_mode_opens_one_pull_request_even_if_the_merger_dies() {
-    let mut team = Team::with_project(&[], &["--land", "pr"]).await;
-    let (gh, start) = (Trap::new(&team, "gh"), head(&team).await);
-    for machine in &team.machines {
-        write_script(&machine.home().join("bin/gh"), &GH.replace("TRAP", &gh.command()));
-    }
-    let arguments = ["--on", "lap", "--text", "It holds the goods."];
-    let id = team.add_task("Add a cart", ADD_CART, &arguments).await;
-    gh.arm();
-    let commit = team.approve(&id).await.commit();
-    let merger = gh.caught().await;
-    team.machines[merger].lose_power();
-
-    let task = team.wait_for_stage(&id, "done").await;
-    assert_eq!(task.code()["pull_request"], format!("https://forge.example/shop/pull/task-{id}"));
-    let read = |name: &str| std::fs::read_to_string(team.folder().join(name)).unwrap();
-    let calls = read("gh-calls");
-    assert_eq!(calls.matches("pr create").count(), 1, "{calls}");
-    assert_has(&calls, &format!("create --head nexus/task-{id} --base main --title Add a cart"));
-    assert_has(&read(&format!("pull-request-task-{id}")), "It holds the goods.");
-    assert_eq!(origin_tip(&team, &format!("nexus/task-{id}")).await, commit);
-    assert_eq!(origin_tip(&team, "main").await, start);
-    assert_eq!(head(&team).await, start);
+    assert_eq!(origin_tip(&team, "main").await, head(&team).await);
+    let files = desk.git_in(&team.origin(), &["ls-tree", "--name-only", "main"]).await;
+    assert_eq!(files, "README.md\ncart.txt\nnews.txt");
+    assert_eq!(desk.repository().await["problems"].to_string(), "[]");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,15 +83,31 @@ async fn branch_mode_keeps_branches_on_which_later_tasks_build() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pull_request_never_publishes_a_commit_that_origin_has_dropped() {
-    let team = Team::with_project(&[("key.txt", "secret\n")], &["--land", "pr"]).await;
-    let mini = &team.machines[MINI];
-    let purged = head(&team).await;
-    mini.git(&["push", "--force", "origin", "HEAD^:main"]).await;
-    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
-    team.approve(&id).await;
+async fn merge_mode_replays_only_what_origin_lacks_and_can_be_reset() {
+    let team = Team::with_project(&[], &[]).await;
+    let (desk, mini) = (&team.machines[DESK], &team.machines[MINI]);
+    let cart = desk.commit("Add a cart", &[("cart.txt", "one\n")]).await;
+    desk.commit("Add a tax", &[("tax.txt", "ours\n")]).await;
+    desk.git(&["push", "nexus", "main"]).await;
+    mini.fetch("main").await;
+    mini.commit("Add news", &[("news.txt", "news\n")]).await;
+    mini.git(&["cherry-pick", &cart]).await;
+    let theirs = mini.commit("Fill the cart", &[("cart.txt", "one\ntwo\n")]).await;
+    mini.git(&["push", "origin", "main"]).await;
+    let id = team.add_task("Copy the files", "cat cart.txt tax.txt > copy.txt", &[]).await;
+    team.land(&id).await;
+    let old = mini.fetch("main").await;
+    assert_eq!(mini.git(&["rev-parse", "FETCH_HEAD~2"]).await, theirs);
+    assert_eq!(mini.git(&["show", "FETCH_HEAD:copy.txt"]).await, "one\ntwo\nours");
 
-    let why = team.wait_for_stage(&id, "escalated").await.steps("escalated").concat();
-    assert_has(&why, &format!("1 in all, the newest is {purged:.7}"));
-    assert_eq!(mini.git_in(&team.origin(), &["branch", "--format=%(refname:short)"]).await, "main");
+    let theirs = mini.commit("Add another tax", &[("tax.txt", "theirs\n")]).await;
+    mini.git(&["push", "origin", "main"]).await;
+    let id = team.add_task("Add a coupon", "echo coupon > coupon.txt", &[]).await;
+    team.wait_for_stage(&id, "review").await;
+    assert_has(&mini.repository().await["problems"].to_string(), "conflict with origin in tax.txt");
+    mini.git(&["push", "--force", "nexus", "main"]).await;
+    assert_eq!(mini.fetch(&format!("rescued/head-{old:.7}")).await, old);
+    team.land(&id).await;
+    mini.fetch("main").await;
+    assert_eq!(mini.git(&["rev-parse", "FETCH_HEAD^@"]).await, theirs);
 }

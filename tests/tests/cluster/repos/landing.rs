@@ -9,6 +9,12 @@ use serde_json::json;
 use super::trap::Trap;
 use super::{ADD_CART, DESK, MINI, assert_has, count_commits, head, team_with_clones};
 
+/// Changes the head's files, so that the queue cannot reuse the check of a task in review.
+async fn move_head(team: &Team) {
+    team.machines[MINI].commit("Rename the shop", &[("README.md", "# Store\n")]).await;
+    team.machines[MINI].git(&["push", "nexus", "main"]).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn approved_task_lands_and_every_machine_pulls_it() {
     let team = Team::with_project(&[], &["--check", "cat cart.txt"]).await;
@@ -128,6 +134,7 @@ async fn cancelled_task_never_lands() {
     for id in &ids {
         team.wait_for_stage(id, "review").await;
     }
+    move_head(&team).await;
     check.arm();
     for id in &ids {
         team.approve(id).await;
@@ -159,6 +166,7 @@ async fn board_and_review_show_the_position_in_the_merge_queue() {
     for id in &queue {
         team.wait_for_stage(id, "review").await;
     }
+    move_head(&team).await;
     check.arm();
     for id in &queue {
         team.approve(id).await;

@@ -1,4 +1,4 @@
-//! Random faults while tasks arrive and a person approves them. Every approved commit must reach
+//! Random faults while tasks arrive and a person approves them. Every approved change must reach
 //! every machine exactly once, every head must pass the check, and no task may be stuck.
 //!
 //! `ops/test --repos [MINUTES]` runs it at length. The seed fixes the tasks and the faults, but not
@@ -171,7 +171,7 @@ impl Run {
         }
     }
 
-    /// Asserts that every machine has the same head, with each approved commit exactly once.
+    /// Asserts that every machine has the same head, with each approved change exactly once.
     async fn assert_all_landed(&self) {
         let head = head(&self.team).await;
         for machine in &self.team.machines {
@@ -188,8 +188,12 @@ impl Run {
             let commit = task.commit();
             assert!(approved.contains(&commit), "task {id} landed {commit}, not {approved:?}");
             assert_eq!(task.steps("landed").len(), 1, "task {id}");
+            let (landed, mini) = (text(&task.code()["landed"]), &self.team.machines[MINI]);
+            assert_eq!(mini.fetch(&format!("task/{id}")).await, commit);
+            let reviewed = mini.changed_lines(&text(&task.code()["base"]), &commit).await;
+            assert_eq!(mini.changed_lines(&format!("{landed}^"), &landed).await, reviewed);
             for machine in &self.team.machines {
-                machine.git(&["merge-base", "--is-ancestor", &commit, "HEAD"]).await;
+                machine.git(&["merge-base", "--is-ancestor", &landed, "HEAD"]).await;
                 plan.assert_done_in(machine);
             }
             assert_eq!(
@@ -200,10 +204,10 @@ impl Run {
         }
     }
 
-    /// Asserts that the head has moved once for each task, and has passed the check each time.
+    /// Asserts that the history has one commit for each task, and that each passes the check.
     async fn assert_every_head_passes(&self, start: &str) {
         let mini = &self.team.machines[MINI];
-        let history = mini.git(&["rev-list", "--first-parent", &format!("{start}..HEAD")]).await;
+        let history = mini.git(&["rev-list", &format!("{start}..HEAD")]).await;
         let heads: BTreeSet<String> = history.lines().map(str::to_owned).collect();
         let tasks = self.entries.iter().filter_map(|entry| entry.seen.as_ref());
         assert_eq!(heads, tasks.map(|task| text(&task.code()["landed"])).collect::<BTreeSet<_>>());

@@ -43,8 +43,8 @@ async fn task_lands_once(at: usize, step: Step, fault: Fault) {
     let Some((mut team, faults)) = Faults::start_team(link, &[fault]).await else { return };
     let traps = add_project(&team).await;
     let id = team.add_task("List apples", "echo apples >> list.txt", &["--on", NAMES[at]]).await;
-    let commit = team.wait_for_stage(&id, "review").await.commit();
-    team.machines[MINI].commit("List pears", &[("list.txt", "start\npears\n")]).await;
+    team.wait_for_stage(&id, "review").await;
+    let pears = team.machines[MINI].commit("List pears", &[("list.txt", "start\npears\n")]).await;
     team.machines[MINI].git(&["push", "nexus", "main"]).await;
 
     let trap = match step {
@@ -79,7 +79,7 @@ async fn task_lands_once(at: usize, step: Step, fault: Fault) {
     }
     let mini = &team.machines[MINI];
     assert_eq!(task.code()["landed"], mini.git(&["rev-parse", "HEAD^"]).await);
-    assert_eq!(mini.git(&["rev-parse", "HEAD^^2"]).await, commit, "the reviewed commit lands");
+    assert_eq!(mini.git(&["rev-parse", "HEAD^^@"]).await, pears, "it lands as one commit");
     assert_eq!(count_commits(mini, "List apples").await, 1);
 }
 

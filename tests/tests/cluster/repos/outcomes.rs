@@ -131,6 +131,7 @@ async fn tasks_have_no_space_in_their_path_and_are_approved_together() {
     desk.add_repository(&["--check", "cd $(pwd -P)"]).await;
     let ids =
         [team.add_task("A", "pwd -P > a", &[]).await, team.add_task("B", "touch b", &[]).await];
+    team.wait_for_stage(&ids[0], "review").await;
     team.wait_for_stage(&ids[1], "review").await;
     desk.nexus(&["task", "approve", &ids[0], &ids[1], "--wait"]).await;
     desk.pull().await;

@@ -156,9 +156,9 @@ async fn task_can_fix_a_setup_that_fails_on_the_target_branch() {
     let team = team_with_clones(&[]).await;
     add_without_bubblewrap(&team.machines[DESK], &["--setup=cat cart.txt", "--check=true"]).await;
     let other = team.add_task("Other", "touch other.txt", &[]).await;
-    let stopped = team.wait_for_stage(&other, "escalated").await;
-    assert_has(&stopped.0.to_string(), "fails on the target branch");
-    assert_eq!(team.agent.turns(&other).len(), 1);
+    let stopped = team.wait_for(&other, "its check", |it| it.code()["check"].is_object()).await;
+    assert!(stopped.code()["check"]["red_base"].is_string(), "{stopped}");
+    team.available().nexus(&["task", "cancel", &other, "the setup comes first"]).await;
 
     let desk = &team.machines[DESK];
     wait_for_inbox(desk, "cannot start tasks", 1).await;
@@ -184,9 +184,8 @@ async fn mistyped_setup_costs_one_turn_and_no_approval() {
     assert_has(&desk.node.nexus(&["status"]).await.stderr, "REDAME.md");
     let second = team.add_task("Second", "touch second.txt", &[]).await;
     desk.nexus(&["task", "approve", &approved]).await;
-    for id in [&second, &approved] {
-        team.wait_for(id, "the reason", |task| task.waiting().contains("REDAME.md")).await;
-    }
+    team.wait_for(&second, "the reason", |task| task.waiting().contains("REDAME.md")).await;
+    team.wait_for(&approved, "the reason", |task| task.to_string().contains("REDAME.md")).await;
     assert!(team.agent.turns(&second).is_empty());
 
     desk.nexus(&["repo", "add", PROJECT, "--setup=cat README.md"]).await;

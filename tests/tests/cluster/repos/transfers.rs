@@ -87,9 +87,9 @@ async fn result_waits_until_a_second_machine_takes_a_copy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn push_needs_no_second_copy_while_the_other_holder_is_offline() {
     let mut team = team_with_clones(&[]).await;
-    for at in [DESK, LAP] {
-        team.machines[at].add_repository(&[]).await;
-    }
+    team.add_repository(&[]).await;
+    // Unless a person removes the repository there, mini keeps a copy as a witness.
+    team.machines[MINI].nexus(&["repo", "remove", "shop"]).await;
     team.machines[LAP].node.terminate().await;
     let desk = &team.machines[DESK];
     let commit = desk.commit("Add a cart", &[("cart.txt", "cart\n")]).await;

@@ -36,6 +36,11 @@ impl Trap {
         write_file(&self.folder.join("armed"), "");
     }
 
+    /// Returns whether a run blocks.
+    pub(super) fn has_caught(&self) -> bool {
+        self.folder.join("caught").exists()
+    }
+
     /// Waits until a run blocks, and returns the position of its machine.
     pub(super) async fn caught(&self) -> usize {
         let file = self.folder.join("caught");

@@ -1,28 +1,21 @@
 //! Fetches from and pushes to origin, in the owner's clone and with the owner's credentials.
 
-use std::io::ErrorKind;
-use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use nexus_git::{Git, GitError, capture, quoted};
+use nexus_git::{Git, GitError, quoted};
 use nexus_ids::CommitId;
 
-use super::{OwnerClone, REMOTE};
+use super::OwnerClone;
 use crate::repos::{Replica, lfs_objects};
 
 /// The references that record origin's branches. A fetch leaves the user's remote-tracking branches
 /// alone, because `git push --force-with-lease` relies on them.
 pub(super) const FETCHED: &str = "refs/nexus/origin";
-/// Timeout for a fetch. Tasks wait for it before they start.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for a fetch.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for downloading Git LFS objects or the commit of a submodule.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(300);
-/// Timeout for one call of `gh`.
-const GH_TIMEOUT: Duration = Duration::from_secs(60);
-/// The limit for the output of `gh`.
-const GH_OUTPUT_BYTES_MAX: u64 = 64 * 1024;
 
 /// A fetch that changes only the references that it names.
 const FETCH: [&str; 8] = [
@@ -41,6 +34,8 @@ const FETCH: [&str; 8] = [
 pub enum PushOutcome {
     /// The branch is at the commit.
     Pushed,
+    /// The branch is not at the expected commit.
+    Moved,
     /// Origin refused, for this reason.
     Rejected(String),
 }
@@ -52,12 +47,6 @@ impl OwnerClone {
     /// If git cannot be run.
     pub fn has_origin(&self) -> Result<bool, GitError> {
         Ok(self.remote_setting("origin", "url")?.is_some())
-    }
-
-    /// Returns whether `gh`, which opens pull requests, is in this process's `PATH`.
-    pub fn has_gh() -> bool {
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        std::env::split_paths(&path).any(|folder| folder.join("gh").is_file())
     }
 
     /// Fetches a branch of origin into the replica, and returns its commit; `None` if there is no
@@ -87,20 +76,30 @@ impl OwnerClone {
         Ok(Some(tip))
     }
 
-    /// Pushes a commit of the replica to a branch of origin, never with force.
+    /// Pushes a commit of the replica to a branch of origin, if that branch is at `expected`,
+    /// or for `None`, does not exist. So a push can neither drop commits nor undo a rewind.
     ///
-    /// The `pre-push` hook does not run, because it would check the owner's files and not the
-    /// commit. Git LFS objects are uploaded without it.
+    /// The `pre-push` hook does not run here, because it would check the owner's files and not the
+    /// commit. Git LFS objects are uploaded without it. After that, `time_left` gives the timeout.
     ///
     /// # Errors
-    /// If there is no origin, or it cannot be reached or asks for a password.
+    /// If the commit does not descend from `expected`, or origin is missing, cannot be reached or
+    /// asks for a password. After a broken connection, origin may have accepted the push.
     pub fn push_origin(
         &self,
         replica: &Replica,
         commit: &CommitId,
         branch: &str,
+        expected: Option<&CommitId>,
+        time_left: impl FnOnce() -> Duration,
     ) -> Result<PushOutcome, GitError> {
         self.origin_url()?;
+        if let Some(expected) = expected
+            && !replica.is_ancestor(expected, commit)?
+        {
+            let why = format!("pushing {commit} would drop commits of origin/{branch}");
+            return Err(GitError::Rejected(why));
+        }
         let target = self.branch_reference(branch)?;
         replica.export(self.root(), commit)?;
         let Some(commit) = self.resolve(commit)? else {
@@ -108,49 +107,48 @@ impl OwnerClone {
         };
         self.push_lfs(replica, &commit)?;
         let refspec = format!("{commit}:{target}");
+        let expected = expected.map_or("", |expected| expected.as_str());
+        let lease = format!("--force-with-lease={target}:{expected}");
         let push = [
             "push",
+            &lease,
             "--porcelain",
             "--no-follow-tags",
             "--recurse-submodules=no",
             "origin",
             &refspec,
         ];
-        let git = self.connecting().set("remote.origin.mirror", "false");
+        let timeout = time_left();
+        if timeout.is_zero() {
+            return Err(GitError::Rejected("the push timed out before it began".to_owned()));
+        }
+        let git = self.connecting().set("remote.origin.mirror", "false").timeout(timeout);
         let result = git.try_run(&push, &[], u64::MAX)?;
         if result.code == Some(0) {
             return Ok(PushOutcome::Pushed);
         }
         let output = String::from_utf8_lossy(&result.output);
         let refusal = output.lines().find_map(|line| line.strip_prefix("!\t")?.split_once('\t'));
-        let Some((_, summary)) = refusal else {
-            return Err(GitError::Failed { command: "push".to_owned(), stderr: result.errors });
+        let failed = GitError::Failed { command: "push".to_owned(), stderr: result.errors.clone() };
+        let Some((_, summary)) = refusal.filter(|(_, summary)| summary.contains("rejected]"))
+        else {
+            return Err(failed);
         };
+        if summary == "[rejected] (stale info)" {
+            return Ok(PushOutcome::Moved);
+        }
+        // Origin reports a race that was lost during the push like any other refusal.
+        let listed = git.timeout(FETCH_TIMEOUT).text(&["ls-remote", "origin", &target])?;
+        let suffix = format!("\t{target}");
+        match listed.lines().find_map(|line| line.strip_suffix(&suffix)).unwrap_or_default() {
+            tip if tip == commit.as_str() => return Ok(PushOutcome::Pushed),
+            tip if tip != expected => return Ok(PushOutcome::Moved),
+            _ if failed.is_transient() && !failed.is_disk_full() => return Err(failed),
+            _ => {}
+        }
         let remarks = result.errors.lines().filter(|line| line.starts_with("remote:"));
         let lines: Vec<_> = std::iter::once(summary).chain(remarks.map(str::trim_end)).collect();
         Ok(PushOutcome::Rejected(lines.join("\n")))
-    }
-
-    /// Opens a pull request on origin with `gh`, unless one is open already. Returns its URL.
-    ///
-    /// # Errors
-    /// If `gh` is missing, is not logged in, or fails.
-    pub fn open_pull_request(
-        &self,
-        head: &str,
-        base: &str,
-        title: &str,
-        body: &str,
-    ) -> Result<String, GitError> {
-        let branches = ["--head", head, "--base", base];
-        let list = ["--state", "open", "--json", "url", "--jq", ".[].url"];
-        if let Some(url) = self.pull_requests("list", &[&branches[..], &list].concat(), "")? {
-            return Ok(url);
-        }
-        let create = ["--title", title, "--body-file", "-"];
-        self.pull_requests("create", &[&branches[..], &create].concat(), body)?.ok_or_else(|| {
-            GitError::Rejected(format!("`gh pr create` printed no URL for the branch {head}"))
-        })
     }
 
     /// Fetches a commit of a submodule from its origin, without changing any reference.
@@ -181,43 +179,16 @@ impl OwnerClone {
     }
 
     fn fetch(&self, refspec: &str, timeout: Duration) -> Result<(), GitError> {
-        self.connecting().timeout(timeout).run(&[&FETCH[..], &[refspec]].concat()).map(drop)
+        // The reflog remembers commits that origin drops later.
+        let git = self.connecting().set("core.logAllRefUpdates", "always");
+        git.timeout(timeout).run(&[&FETCH[..], &[refspec]].concat()).map(drop)
     }
 
-    /// Runs a subcommand of `gh pr`, and returns the last URL that it prints.
-    fn pull_requests(
-        &self,
-        action: &str,
-        arguments: &[&str],
-        input: &str,
-    ) -> Result<Option<String>, GitError> {
-        let (origin, remotes) = (self.origin_url()?, self.git().text(&["remote"])?);
-        let mut gh = Command::new("gh");
-        gh.args(["pr", action]).args(arguments).current_dir(self.root()).process_group(0);
-        gh.env("GH_PROMPT_DISABLED", "1").env("GH_NO_UPDATE_NOTIFIER", "1").env("NO_COLOR", "1");
-        // gh prefers a remote named upstream. It resolves ssh host aliases only in remotes.
-        if remotes.lines().any(|remote| !["origin", REMOTE].contains(&remote)) {
-            gh.env("GH_REPO", origin);
-        }
-        gh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let failed = |why: &str| GitError::Rejected(format!("`gh pr {action}` failed: {why}"));
-        let child = gh.spawn().map_err(|error| {
-            if error.kind() == ErrorKind::NotFound {
-                return failed("install the GitHub CLI, and run `gh auth login`");
-            }
-            failed(&error.to_string())
-        })?;
-        let result = capture(child, input.as_bytes(), GH_OUTPUT_BYTES_MAX, GH_TIMEOUT)
-            .map_err(|error| failed(&error.to_string()))?
-            .ok_or_else(|| failed("it timed out"))?;
-        if result.code != Some(0) {
-            return Err(failed(&result.errors));
-        }
-        let output = String::from_utf8_lossy(&result.output);
-        Ok(output.lines().map(str::trim).rfind(|line| line.starts_with("http")).map(str::to_owned))
-    }
-
-    fn origin_url(&self) -> Result<String, GitError> {
+    /// Returns the URL of origin, as it is configured.
+    ///
+    /// # Errors
+    /// If there is no origin.
+    pub fn origin_url(&self) -> Result<String, GitError> {
         self.remote_setting("origin", "url")?.ok_or_else(|| {
             self.refused("it has no remote named origin: add one with `git remote add origin URL`")
         })

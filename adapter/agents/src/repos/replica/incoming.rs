@@ -23,6 +23,8 @@ pub struct Incoming {
     quarantine: TempDir,
     commits: Vec<CommitId>,
     large_files: Vec<LargeFile>,
+    /// The replica's count of erasures before the checks.
+    erasures: u64,
 }
 
 impl Replica {
@@ -46,7 +48,7 @@ impl Replica {
         bytes_max: u64,
     ) -> Result<Incoming, GitError> {
         commits.iter().try_for_each(|commit| check_id(commit).map(drop))?;
-        let quarantine = self.quarantine()?;
+        let (quarantine, erasures) = (self.quarantine()?, self.erasures());
         let git = self
             .git()
             .env("GIT_OBJECT_DIRECTORY", quarantine.path())
@@ -60,7 +62,8 @@ impl Replica {
         // The walk that finds the pointers also fails on any missing object.
         let mut large_files = self.large_files_in(&git, &lines(commits), &["--not", "--all"])?;
         large_files.retain(|file| self.open_large_file(file).is_none());
-        Ok(Incoming { replica: self.clone(), quarantine, commits: commits.to_vec(), large_files })
+        let (replica, commits) = (self.clone(), commits.to_vec());
+        Ok(Incoming { replica, quarantine, commits, large_files, erasures })
     }
 
     /// Returns the parent of the temporary folders, which is on the same disk as the objects.
@@ -101,6 +104,12 @@ impl Incoming {
             fs::rename(&file, packs.join(name)).map_err(at(&packs))?;
         }
         sync(&packs).map_err(at(&packs))?;
+        if self.replica.erasures() != self.erasures
+            && !self.replica.missing(&self.commits)?.is_empty()
+        {
+            let why = "a purge has erased objects that the transfer left out";
+            return Err(GitError::Interrupted(io::Error::other(why)));
+        }
         self.replica.add_recent(&self.replica.refs()?, &self.commits)
     }
 }

@@ -40,7 +40,7 @@ impl LargeFile {
     }
 
     /// Returns its path below the `lfs` folder of a repository; `None` if the id is invalid.
-    fn path(&self, storage: &Path) -> Option<PathBuf> {
+    pub(super) fn path(&self, storage: &Path) -> Option<PathBuf> {
         let id = Some(&self.id).filter(|id| is_object_id(id))?;
         Some(storage.join("objects").join(id.get(..2)?).join(id.get(2..4)?).join(id))
     }

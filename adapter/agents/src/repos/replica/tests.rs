@@ -1,5 +1,7 @@
 //! Tests of replicas, with real git in temporary folders.
 
+mod rewrites;
+
 use std::io::Read as _;
 
 use nexus_ids::{CommitId, TaskId};
@@ -96,13 +98,6 @@ impl Fixture {
         (commit_in(&self.clone, Some(&self.first), &[("big.bin", pointer.as_bytes())]), path)
     }
 
-    /// Deletes the refs of the latest commits, as newer commits would.
-    fn forget_recent(&self) {
-        let names = self.replica.refs().unwrap().into_keys();
-        let recent = names.filter(|name| name.starts_with(refs::RECENT));
-        self.replica.update_refs(&recent.map(|name| (name, None)).collect()).unwrap();
-    }
-
     fn log(&self, head: &CommitId, tasks: &[(u64, &CommitId)]) -> LoggedRefs {
         let refs = |result: &CommitId| TaskRefs {
             base: Some(self.first.clone()),
@@ -114,6 +109,7 @@ impl Fixture {
             target: Some(("trunk".to_owned(), head.to_owned())),
             tasks: tasks.iter().map(|(task, result)| (TaskId(*task), refs(result))).collect(),
             has_all_tasks: true,
+            ..LoggedRefs::default()
         }
     }
 
@@ -346,7 +342,7 @@ fn refs_follow_the_log_and_unmerged_branches_stay() {
     assert_eq!(fixture.visible_refs(), ["HEAD", "refs/heads/task/2", "refs/heads/trunk"]);
     assert!(!replica.refs().unwrap().keys().any(|name| name.starts_with("refs/nexus/tasks/")));
 
-    replica.follow(&fixture.log(first, &[])).unwrap();
+    replica.follow(&LoggedRefs { cluster: "restored".into(), ..fixture.log(first, &[]) }).unwrap();
     let rescued = format!("refs/heads/rescued/head-{}", &landed[..7]);
     assert_eq!(replica.refs().unwrap().get(&rescued), Some(&landed));
 }
@@ -382,7 +378,7 @@ fn garbage_is_collected_once_no_workspace_can_be_using_it() {
     let (landed, landed_file) = fixture.commit_large_file(b"landed", b"landed");
     replica.import(&fixture.clone, &landed).unwrap();
     replica.follow(&fixture.log(&landed, &[])).unwrap();
-    fixture.forget_recent();
+    replica.forget_arrivals().unwrap();
     let workspaces = fixture.root.path().join("workspaces");
     let info = workspaces.join("task-1/shop/.git/objects/info");
     fs::create_dir_all(&info).unwrap();

@@ -10,10 +10,10 @@ use nexus_rt::disk::Space;
 
 use super::history::History;
 use super::private_git::Record;
-use super::{MissingSubmodule, Workspace, lfs, submodules};
+use super::{MissingSubmodule, Workspace, caches, lfs, submodules};
 
 /// The branch of a workspace in which checks run.
-const CHECK_BRANCH: &str = "nexus-check";
+pub(super) const CHECK_BRANCH: &str = "nexus-check";
 /// The branch that keeps the commits of a rebase that a failover interrupted.
 const REBASE_BRANCH: &str = "before-rebase";
 /// The usable disk space above which a commit's files are not measured before a checkout.
@@ -63,6 +63,27 @@ impl Workspace {
     /// # Errors
     /// If the replica lacks the commit, or git fails.
     pub fn reset(&self, commit: &CommitId) -> Result<Vec<String>, GitError> {
+        self.reset_with(commit, &|| Ok(()))
+    }
+
+    /// Like [`Self::reset`], but ignored files stay only if they match a pattern of `kept`, in the
+    /// syntax of `.gitignore`. `None` keeps the default caches.
+    ///
+    /// # Errors
+    /// If the replica lacks the commit, or git fails.
+    pub fn reset_clean(
+        &self,
+        commit: &CommitId,
+        kept: Option<&[String]>,
+    ) -> Result<Vec<String>, GitError> {
+        self.reset_with(commit, &|| caches::delete_other_ignored(&self.private, kept))
+    }
+
+    fn reset_with(
+        &self,
+        commit: &CommitId,
+        clean: &dyn Fn() -> Result<(), GitError>,
+    ) -> Result<Vec<String>, GitError> {
         let _lock = self.lock()?;
         let _commands = self.exclude_commands()?;
         if !self.exists() {
@@ -74,6 +95,7 @@ impl Workspace {
         let git = self.private.git();
         git.run(&["read-tree", "--reset", "-u", commit])?;
         git.run(&["clean", "-ffdq"])?;
+        clean()?;
         let notes = self.add_local_content(commit)?;
         self.move_head(&self.private.required(Record::Branch)?, commit)?;
         self.private.write(Record::Base, commit.as_bytes())?;
@@ -127,6 +149,7 @@ impl Workspace {
             ));
         }
         self.private.write(Record::Base, base.as_bytes())?;
+        self.restore_draft(history)?;
         self.private.write(Record::Saved, commit.as_bytes())?;
         self.private.write(Record::Branch, branch.as_bytes())?;
         self.private.delete(Record::Creating)?;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use nexus_git::snapshot::Differences;
-use nexus_git::{Git, GitError, at, files, index, listed, scratch_folder};
+use nexus_git::{Git, GitError, at, index, listed, scratch_folder};
 use nexus_ids::CommitId;
 
 use super::Workspace;
@@ -36,20 +36,20 @@ pub enum Committed {
 }
 
 impl Workspace {
-    /// Commits the files on top of `base`, or of the part of `head` that was merged into them, with
-    /// the owner's identity, signature and hooks. The agent's branch moves to the commit.
+    /// Commits the files on top of their base, or of the part of `head` that was merged into them,
+    /// with the owner's identity, signature and hooks. The agent's branch moves to the commit.
+    /// `logged` is the task's base in the log. [`Self::choose_message`] overrides `message`.
     ///
     /// # Errors
     /// If the workspace does not exist, signing fails, or git fails for another reason.
     pub fn commit<'a>(
         &self,
-        base: &CommitId,
+        logged: &CommitId,
         head: &CommitId,
         message: impl Into<Message<'a>>,
     ) -> Result<Committed, GitError> {
         let _lock = self.open()?;
         let mut commands = self.exclude_commands()?;
-        self.check_commit(base)?;
         self.check_commit(head)?;
         if let Some(command) = self.unfinished_operation() {
             return Ok(Committed::Refused(format!(
@@ -57,9 +57,9 @@ impl Workspace {
                  --abort`"
             )));
         }
-        self.configure(base)?;
-        let history = self.history(base)?;
-        let parent = self.merged_base(&history, base, head)?;
+        self.configure(head)?;
+        let (history, base) = self.history_and_base(logged)?;
+        let parent = self.merged_base(&history, &base, head)?;
         let tree = self.stage(&parent)?;
         if let Some(names) = listed(self.unresolved(&history, &parent, &tree)?) {
             return Ok(Committed::Refused(format!(
@@ -71,15 +71,13 @@ impl Workspace {
         self.private.set_head(&branch, &parent)?;
         let mut notes = Vec::new();
         if !index::changes(&git, &parent, &tree)?.is_empty() {
-            // The base may have dependencies that the head lacks. They must stay ancestors.
-            if parent != *base && !self.replica.is_ancestor(base, &parent)? {
-                files::write(
-                    &self.private.directory,
-                    "MERGE_HEAD",
-                    format!("{base}\n").as_bytes(),
-                )?;
-            }
-            let mut message = self.message(&history, [base, &parent], message.into())?;
+            let chosen = self.chosen_message()?;
+            let given: Message<'a> = message.into();
+            let own = self.own_messages(&history, [&base, &parent])?;
+            let mut message = match &chosen {
+                Some(chosen) => Message::Chosen(chosen).with(&own),
+                None => given.with(&own),
+            };
             if self.private.is_isolated() {
                 drop(commands);
                 message = match self.run_hooks(&parent, message)? {
@@ -97,10 +95,10 @@ impl Workspace {
             return Ok(Committed::Refused(why));
         }
         notes.extend(self.omissions()?);
-        self.record_one_sided(&history, [base, &parent], &tree)?;
         self.settle_branches(&history, &commit)?;
         self.move_head(&branch, &commit)?;
         self.private.write(Record::Base, parent.as_bytes())?;
+        self.finish_draft(&tree)?;
         drop(commands);
         Ok(Committed::Done { base: parent, commit, notes })
     }

@@ -32,9 +32,7 @@ pub(super) fn export(
 ) -> Result<(PathBuf, PathBuf), GitError> {
     let link = private.directory.join("objects");
     let borrowed = link.canonicalize().map_err(at(&link))?;
-    let hash = digest(&SHA256, borrowed.as_os_str().as_bytes());
-    let name: String = hash.as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-    let folder = replica.folder().join(FOLDER).join(name);
+    let folder = folder_for(replica, &borrowed);
     let (objects, tips) = (folder.join("objects"), folder.join(TIPS));
     let packs = objects.join("pack");
     fs::create_dir_all(&packs).map_err(at(&packs))?;
@@ -63,6 +61,32 @@ pub(super) fn export(
     fs::write(&tips, commits).map_err(at(&tips))?;
     merge_packs(&exported, &packs)?;
     Ok((objects, borrowed))
+}
+
+impl Replica {
+    /// Returns the containers' copy of this replica's objects. Submodules have other folders.
+    pub(crate) fn exported_objects(&self) -> Result<PathBuf, GitError> {
+        let objects = self.shared_folder().join("objects");
+        Ok(folder_for(self, &objects.canonicalize().map_err(at(&objects))?).join("objects"))
+    }
+
+    /// Locks that copy, if there is one, and clears its list of exported commits.
+    pub(crate) fn lock_export_for_erasure(&self) -> Result<Option<File>, GitError> {
+        let tips = self.exported_objects()?.with_file_name(TIPS);
+        if !tips.exists() {
+            return Ok(None);
+        }
+        let lock = File::options().append(true).open(&tips).map_err(at(&tips))?;
+        lock.lock().and_then(|()| lock.set_len(0)).map_err(at(&tips))?;
+        Ok(Some(lock))
+    }
+}
+
+/// Returns the export of an object folder, given the folder's canonical path.
+fn folder_for(replica: &Replica, borrowed: &Path) -> PathBuf {
+    let hash = digest(&SHA256, borrowed.as_os_str().as_bytes());
+    let name: String = hash.as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    replica.folder().join(FOLDER).join(name)
 }
 
 /// Returns those of the objects that exist, each with its type.

@@ -4,6 +4,7 @@ use nexus_git::{Git, GitError};
 use nexus_ids::CommitId;
 
 use super::Workspace;
+use super::private_git::Record;
 
 /// The files that mark an unfinished operation other than a merge, each with its git command.
 const OPERATIONS: [(&str, &str); 6] = [
@@ -23,7 +24,7 @@ pub(super) struct History {
     pub(super) merge: Option<CommitId>,
     /// The tip from before a rebase in progress.
     pub(super) rebased: Option<CommitId>,
-    /// The lines of a snapshot's message that describe stashes and branches.
+    /// The lines of a snapshot's message that describe its draft, stashes and branches.
     pub(super) other_work: String,
     /// Reads these commits, which the replica may lack; `None` if the agent's git is broken.
     pub(super) git: Option<Git>,
@@ -48,6 +49,18 @@ impl History {
 }
 
 impl Workspace {
+    /// Returns the agent's history, and the base of its files. The workspace knows that base better
+    /// than the log, unless `logged` is a result of this workspace that has been published since.
+    pub(super) fn history_and_base(
+        &self,
+        logged: &CommitId,
+    ) -> Result<(History, CommitId), GitError> {
+        let recorded = self.private.commit(Record::Base)?;
+        let history = self.history(&recorded)?;
+        let base = self.merged_base(&history, &recorded, logged)?;
+        Ok((history, base))
+    }
+
     /// Reads the agent's history. If the agent has broken its git, the files build on `base`.
     pub(super) fn history(&self, base: &CommitId) -> Result<History, GitError> {
         let agent = self.agent();
@@ -72,7 +85,8 @@ impl Workspace {
         OPERATIONS.iter().find(|(file, _)| self.agent().has(file)).map(|(_, command)| *command)
     }
 
-    /// Returns the newest commit of `head` that the agent has merged in, or else `base`.
+    /// Returns the newest commit of `head` that the agent has merged in if it descends from `base`,
+    /// or else `base`.
     pub(super) fn merged_base(
         &self,
         history: &History,
@@ -81,7 +95,7 @@ impl Workspace {
     ) -> Result<CommitId, GitError> {
         let tips = history.tips();
         let found = match &history.git {
-            Some(git) if tips != [base] => git.line(
+            Some(git) if tips != [base] && head != base => git.line(
                 &[
                     &["merge-base", head],
                     &tips.iter().map(|tip| tip.as_str()).collect::<Vec<_>>()[..],
@@ -94,7 +108,7 @@ impl Workspace {
         if let Some(found) = found.map(CommitId).filter(|found| found != base)
             && self.replica.has(&found)?
             && self.replica.is_ancestor(&found, head)?
-            && !self.replica.is_ancestor(&found, base)?
+            && self.replica.is_ancestor(base, &found)?
         {
             return Ok(found);
         }

@@ -4,7 +4,7 @@
 //! and the message of that commit, and makes the real one on the host, where the signing key is.
 
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 use std::{fs, io};
@@ -70,7 +70,9 @@ impl Workspace {
         let scratch = tempfile::tempdir_in(directory).map_err(at(directory))?;
         let instance = self.prepare_hooks(scratch.path(), parent)?;
         let hooks = match owners.zip(instance.run_folder()) {
-            Some((owners, run_folder)) => copy_hooks(&owners, &run_folder).map_err(at(&owners))?,
+            Some((owners, run_folder)) => {
+                Path::new(RUN_FOLDER).join(copy_hooks(&owners, &run_folder).map_err(at(&owners))?)
+            }
             None => configured,
         };
         match self.commit_in(instance, scratch.path(), &hooks, &message)? {
@@ -185,15 +187,15 @@ fn failed_hook(trace: &[u8]) -> Option<(&'static str, i32)> {
     None
 }
 
-/// Copies the owner's hooks into a container's read-only folder, and returns their path there.
-fn copy_hooks(hooks: &Path, run_folder: &Path) -> io::Result<PathBuf> {
+/// Copies the owner's hooks into a folder, and returns their path relative to that folder.
+pub(super) fn copy_hooks(hooks: &Path, folder: &Path) -> io::Result<&'static str> {
     // The hooks that husky generates in `_` run the scripts beside that folder.
     let (top, name) = match hooks.parent().filter(|_| hooks.ends_with("_")) {
         Some(parent) => (parent, "hooks/_"),
         None => (hooks, "hooks"),
     };
-    copy_folder(top, &run_folder.join("hooks"), DEPTH_MAX)?;
-    Ok(Path::new(RUN_FOLDER).join(name))
+    copy_folder(top, &folder.join("hooks"), DEPTH_MAX)?;
+    Ok(name)
 }
 
 /// Copies a folder of the owner. It follows links, which would dangle in the container.

@@ -46,6 +46,14 @@ impl Workspace {
             .map(|names| format!("These files of {PATTERNS} could not be copied: {names}.")))
     }
 
+    /// Returns the names, sizes and times of the copies, which change with the owner's files.
+    ///
+    /// # Errors
+    /// If the workspace's state cannot be read.
+    pub fn included_fingerprints(&self) -> Result<Vec<u8>, GitError> {
+        self.private.read(Record::Copies).map(Option::unwrap_or_default)
+    }
+
     /// Returns the copied paths. They are often secrets, and never enter a commit or a snapshot.
     pub(super) fn included(&self) -> Result<BTreeSet<PathBuf>, GitError> {
         self.private.paths(Record::Included)
@@ -62,7 +70,10 @@ impl Workspace {
         };
         let own = files::read(&self.owner.root().join(PATTERNS), PATTERNS_BYTES_MAX);
         // The last match wins, so the owner can leave a file out with `!`.
-        let lists: Vec<Vec<u8>> = shared.into_iter().chain(own).collect();
+        let lists = shared.as_deref().into_iter().chain(own.as_deref());
+        // git skips a byte order mark only at the start of the joined file.
+        let lists: Vec<&[u8]> =
+            lists.map(|list| list.strip_prefix("\u{feff}".as_bytes()).unwrap_or(list)).collect();
         if lists.is_empty() {
             return Ok(BTreeSet::new());
         }

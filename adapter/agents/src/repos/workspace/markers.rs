@@ -2,7 +2,7 @@
 //!
 //! The index cannot tell: a sandboxed agent resolves conflicts without `git add`, and another one
 //! commits the markers. So the files are searched. Markers are content, and not a conflict, if they
-//! were there before the merge, or are in a new file of a task that merged nothing.
+//! were there before the merge, or are in a new file that has not conflicted.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -50,8 +50,10 @@ impl Workspace {
         {
             suspects = with_new_conflicts(agent, &commit, suspects)?;
         } else {
+            let conflicts = self.open_conflicts()?;
             suspects.retain(|suspect| {
                 changes.iter().any(|change| change.path == suspect.path && change.old.is_some())
+                    || conflicts.contains(&*suspect.path.to_string_lossy())
             });
         }
         Ok(suspects.into_iter().map(|suspect| suspect.path).collect())
@@ -70,7 +72,7 @@ impl Workspace {
 }
 
 /// Returns the agent's side of the first merge since `base`, if there is any merge.
-pub(super) fn before_first_merge(
+fn before_first_merge(
     git: &Git,
     history: &History,
     base: &CommitId,

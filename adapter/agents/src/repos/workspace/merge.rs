@@ -1,4 +1,7 @@
-//! Merges a commit into a workspace: for the merge queue, or for an agent to resolve.
+//! Moves a task's change onto a new base, and leaves the conflicts for the agent.
+//!
+//! The merge is three-way from the old base, however the two bases are related. So a commit that
+//! the new base has dropped, squashed or reverted does not come back.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -6,128 +9,137 @@ use std::path::PathBuf;
 use nexus_git::{Git, GitError, index};
 use nexus_ids::CommitId;
 
+use super::history::History;
+use super::message::Message;
 use super::private_git::Record;
 use super::{Workspace, lfs, submodules};
 
 /// The message of the commit that holds an agent's uncommitted work during a merge.
 pub(super) const BEFORE_MERGE: &str = "Save work before merging the target branch";
-/// The message of a merge into an agent's branch.
+/// The message of the temporary commits of a merge.
 const MERGE_MESSAGE: &str = "Merge the target branch";
 
-/// The result of [`Workspace::merge`].
+/// The state of a workspace after [`Workspace::move_to_base`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Merged {
-    /// This commit, which is in the replica, contains both sides.
-    Commit(CommitId),
-    /// These files conflict. The workspace is as it was.
-    Conflict(Vec<String>),
+pub struct Moved {
+    /// The commit on which the work builds now.
+    pub base: CommitId,
+    /// The files that have conflicted since the last result.
+    pub conflicts: Vec<String>,
 }
 
 impl Workspace {
-    /// Merges a commit into a workspace that has no changes, by a fast-forward if possible. A merge
-    /// commit has the owner's identity and signature; no hook runs.
-    ///
-    /// # Errors
-    /// If the replica lacks the commit, signing fails, or git fails for another reason.
-    pub fn merge(&self, commit: &CommitId, message: &str) -> Result<Merged, GitError> {
-        let _lock = self.open()?;
-        let _commands = self.exclude_commands()?;
-        self.check_commit(commit)?;
-        let (branch, ours) =
-            (self.private.required(Record::Branch)?, self.private.commit(Record::Base)?);
-        self.configure(commit)?;
-        self.private.set_head(&branch, &ours)?;
-        let git = self.private.git_as_owner(&self.owner)?.0;
-        let conflicts = run_merge(&git, commit, message);
-        if !conflicts.as_ref().is_ok_and(BTreeSet::is_empty) {
-            git.run(&["reset", "--quiet", "--merge"])?;
-            lfs::fill(&self.private, &self.owner, &ours)?;
-            return Ok(Merged::Conflict(names(conflicts?)));
-        }
-        let merged = CommitId(git.text(&["rev-parse", "--verify", "HEAD"])?);
-        self.update_content(&merged)?;
-        self.move_head(&branch, &merged)?;
-        self.private.write(Record::Base, merged.as_bytes())?;
-        Ok(Merged::Commit(merged))
-    }
-
-    /// Merges `head` into the agent's work, and returns the files whose conflicts the agent has to
-    /// resolve. While earlier conflicts or a rebase are unfinished, it merges nothing.
+    /// Moves the agent's work onto `new`, as one commit. `logged` is the task's base in the log,
+    /// and `title` starts the message if the agent has made several commits. While conflict markers
+    /// or an unfinished rebase remain, it moves nothing.
     ///
     /// # Errors
     /// If the replica lacks the commit, or git fails. The files then stay as they were.
-    pub fn start_merge(&self, head: &CommitId) -> Result<Vec<String>, GitError> {
+    pub fn move_to_base(
+        &self,
+        logged: &CommitId,
+        new: &CommitId,
+        title: &str,
+    ) -> Result<Moved, GitError> {
         let _lock = self.open()?;
         let _commands = self.exclude_commands()?;
-        self.check_commit(head)?;
+        self.check_commit(new)?;
+        self.configure(new)?;
+        let (history, old) = self.history_and_base(logged)?;
         if self.unfinished_operation().is_some() {
-            return Ok(Vec::new());
+            return self.moved(old, Vec::new());
         }
-        self.configure(head)?;
-        let base = self.private.commit(Record::Base)?;
-        let history = self.history(&base)?;
-        let base = self.merged_base(&history, &base, head)?;
-        let tree = self.stage(&base)?;
-        let unresolved = self.unresolved(&history, &base, &tree)?;
-        if !unresolved.is_empty() || self.replica.is_ancestor(head, &base)? {
-            return Ok(names(unresolved));
+        let old = self.merged_base(&history, &old, new)?;
+        self.private.write(Record::Base, old.as_bytes())?;
+        let tree = self.stage(&old)?;
+        let unresolved = self.unresolved(&history, &old, &tree)?;
+        if !unresolved.is_empty() || old == *new {
+            return self.moved(old, unresolved);
         }
-        let history = self.import_history(&history, &base)?;
-        let is_committed = history.merge.is_none()
-            && index::changes(&self.private.git(), &history.head, &tree)?.is_empty();
-        let ours = match is_committed {
-            true => history.head,
-            false => self.commit_tree(&tree, &history.tips(), BEFORE_MERGE)?,
-        };
-        self.private.write(Record::BeforeMerge, ours.as_bytes())?;
-        let conflicts = self.merge_for_agent(&ours, head);
-        if conflicts.is_err() {
+        let own = self.own_messages(&history, [&old, &old])?;
+        let message = Message::Fallback(if own.is_empty() { BEFORE_MERGE } else { title });
+        let imported = self.import_history(&history, &old)?;
+        let before = self.commit_tree(&tree, &imported.tips(), BEFORE_MERGE)?;
+        self.private.write(Record::BeforeMerge, format!("{before} {old}").as_bytes())?;
+        let replayed = self.replay(&history, [&old, new], &tree, &message.with(&own));
+        if replayed.is_err() {
             self.undo_interrupted_merge()?;
         }
         self.private.delete(Record::BeforeMerge)?;
-        conflicts.map(names)
+        replayed?;
+        self.moved(new.clone(), Vec::new())
     }
 
-    /// Returns to the state before a [`Self::start_merge`] that did not finish, if there is one.
+    /// Returns the commit on which the files build.
+    ///
+    /// # Errors
+    /// If the workspace does not exist.
+    pub fn recorded_base(&self) -> Result<CommitId, GitError> {
+        self.private.commit(Record::Base)
+    }
+
+    fn moved(&self, base: CommitId, unresolved: Vec<PathBuf>) -> Result<Moved, GitError> {
+        let mut conflicts = self.open_conflicts()?;
+        conflicts.extend(names(unresolved));
+        Ok(Moved { base, conflicts: conflicts.into_iter().collect() })
+    }
+
+    /// Returns to the state before a [`Self::move_to_base`] that did not finish, if there is one.
     pub(super) fn undo_interrupted_merge(&self) -> Result<(), GitError> {
-        let Some(ours) = self.private.text(Record::BeforeMerge)?.map(CommitId) else {
-            return Ok(());
-        };
+        let Some(record) = self.private.text(Record::BeforeMerge)? else { return Ok(()) };
+        let mut commits = record.split(' ').map(CommitId::from);
+        let ours = commits.next().unwrap_or_default();
         // Staging first lets the reset delete the files that the merge had already added.
         self.stage(&ours)?;
         self.private.git().run(&["read-tree", "--reset", "-u", &ours])?;
         self.update_content(&ours)?;
         self.move_head(&self.private.required(Record::Branch)?, &ours)?;
+        if let Some(base) = commits.next() {
+            self.private.write(Record::Base, base.as_bytes())?;
+        }
         self.private.delete(Record::BeforeMerge)
     }
 
-    fn merge_for_agent(
+    /// Commits the difference from `old` to the staged `tree` on `new`, with any conflict markers.
+    fn replay(
         &self,
-        ours: &CommitId,
-        head: &CommitId,
-    ) -> Result<BTreeSet<PathBuf>, GitError> {
-        let branch = self.private.required(Record::Branch)?;
-        self.private.set_head(&branch, ours)?;
-        let git = self.private.git().inherit(&["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"]);
-        let conflicts = run_merge(&git, head, MERGE_MESSAGE)?;
+        history: &History,
+        [old, new]: [&CommitId; 2],
+        tree: &str,
+        message: &str,
+    ) -> Result<(), GitError> {
+        let (git, branch) = (self.private.git(), self.private.required(Record::Branch)?);
+        // Two children of the old base have it as their merge base.
+        let ours = self.commit_tree(tree, &[old], BEFORE_MERGE)?;
+        let theirs = self.commit_tree(&format!("{new}^{{tree}}"), &[old], MERGE_MESSAGE)?;
+        self.private.set_head(&branch, &ours)?;
+        let conflicts = run_merge(&git, &theirs, MERGE_MESSAGE)?;
         if !conflicts.is_empty() {
             // A sandboxed agent cannot choose a submodule's commit, so it gets the target's. That
             // is the last entry of a conflict.
             let index = git.index()?;
             let links =
                 index.iter().filter(|(path, it)| it.is_gitlink() && conflicts.contains(*path));
-            index::set_entries(&git, links.map(|(path, entry)| (path, Some(entry))), head)?;
+            index::set_entries(&git, links.map(|(path, entry)| (path, Some(entry))), new)?;
         }
-        self.update_content(head)?;
-        self.move_head(&branch, &CommitId(git.text(&["rev-parse", "--verify", "HEAD"])?))?;
-        if !conflicts.is_empty() {
-            self.agent().set_merge(head)?;
+        self.update_content(new)?;
+        // Staging follows the agent's index, which still has the old commits of submodules.
+        if self.agent().index().is_some() {
+            self.agent().copy_index(&self.private.index())?;
         }
-        Ok(conflicts)
+        let merged = self.stage(new)?;
+        let commit = match index::changes(&git, new, &merged)?.is_empty() {
+            true => new.clone(),
+            false => self.commit_tree(&merged, &[new], message)?,
+        };
+        self.settle_branches(history, &commit)?;
+        self.move_head(&branch, &commit)?;
+        self.record_conflicts(&conflicts, [&ours, new])?;
+        self.private.write(Record::Base, new.as_bytes())
     }
 
     /// Brings Git LFS files and submodules up to date with the index.
-    fn update_content(&self, commit: &CommitId) -> Result<(), GitError> {
+    pub(super) fn update_content(&self, commit: &CommitId) -> Result<(), GitError> {
         let mut notes = Vec::from_iter(lfs::fill(&self.private, &self.owner, commit)?);
         notes.extend(submodules::update(&self.private, &self.owner, false)?);
         for note in notes {
@@ -156,17 +168,7 @@ fn run_merge(git: &Git, commit: &CommitId, message: &str) -> Result<BTreeSet<Pat
     // git refuses to replace a file whose time differs from the index.
     git.line(&["update-index", "-q", "--ignore-submodules", "--refresh"])?;
     let Err(error) = git.run(&merge) else { return Ok(BTreeSet::new()) };
-    let unmerged = [
-        "diff-index",
-        "--cached",
-        "-z",
-        "--name-only",
-        "--diff-filter=U",
-        "--ignore-submodules=dirty",
-        "HEAD",
-        "--",
-    ];
-    let conflicts = git.paths(&unmerged)?;
+    let conflicts = git.paths(&super::apply::UNMERGED)?;
     if conflicts.is_empty() { Err(error) } else { Ok(conflicts) }
 }
 

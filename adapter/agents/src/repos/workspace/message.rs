@@ -27,14 +27,20 @@ impl<'a> From<&'a str> for Message<'a> {
     }
 }
 
+impl Message<'_> {
+    /// Returns the whole message of a commit that replaces those with the messages `own`.
+    pub(super) fn with(self, own: &[String]) -> String {
+        compose(self, &own.iter().map(String::as_str).collect::<Vec<_>>()).replace('\0', "")
+    }
+}
+
 impl Workspace {
-    /// Returns the whole message of the commit that replaces the agent's.
-    pub(super) fn message(
+    /// Returns the messages of the agent's commits and of an earlier result, oldest first.
+    pub(super) fn own_messages(
         &self,
         history: &History,
         [base, parent]: [&CommitId; 2],
-        start: Message<'_>,
-    ) -> Result<String, GitError> {
+    ) -> Result<Vec<String>, GitError> {
         // A confined agent could point its git at another repository of the host, so only commits
         // that can be imported count.
         let (git, head) = if self.private.is_isolated() {
@@ -49,7 +55,7 @@ impl Workspace {
         let log = log.map(|log| log.output).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
         let own = log.split('\0').map(str::trim).filter(|it| !["", BEFORE_MERGE].contains(it));
-        Ok(compose(start, &own.collect::<Vec<_>>()).replace('\0', ""))
+        Ok(own.map(str::to_owned).collect())
     }
 }
 
@@ -58,6 +64,14 @@ fn compose(start: Message<'_>, own: &[&str]) -> String {
     let start = match (start, own) {
         (Message::Fallback(_), [only]) => return (*only).to_owned(),
         (Message::Chosen(text) | Message::Fallback(text), _) => text.trim(),
+    };
+    // The stored message of an earlier result has a list already, which `own` repeats.
+    let start = match start.split_once(SQUASHED).filter(|_| !own.is_empty()) {
+        Some((body, rest)) => {
+            let trailers = rest.split_at(rest.find("\n\n").unwrap_or(rest.len())).1;
+            format!("{body}{trailers}")
+        }
+        None => start.to_owned(),
     };
     let mut list = Vec::new();
     for message in own {
@@ -69,7 +83,7 @@ fn compose(start: Message<'_>, own: &[&str]) -> String {
         list.extend(earlier.lines().take_while(|line| !line.is_empty()).map(str::to_owned));
     }
     if list.is_empty() {
-        return start.to_owned();
+        return start;
     }
     let list = list.join("\n");
     let is_trailer = |line: &str| line.split_once(": ").is_some_and(|(key, _)| !key.contains(' '));
@@ -91,5 +105,6 @@ mod tests {
         let both = compose(title, &[own, "fix: tax"]);
         assert_eq!(both, "Add a cart\n\nSquashed commits:\n* feat: cart\n  It sums.\n* fix: tax");
         assert_eq!(compose(title, &[&both, "docs"]), format!("{both}\n* docs"));
+        assert_eq!(compose(Message::Fallback(&both), &[&both, "docs"]), format!("{both}\n* docs"));
     }
 }

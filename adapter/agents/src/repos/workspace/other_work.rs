@@ -47,8 +47,12 @@ impl Workspace {
         let target = self.target()?;
         for found in branches.unwrap_or_default().lines().filter_map(parse) {
             let is_target = target.as_ref().is_some_and(|(name, tip)| {
+                // After a rewrite, the tip lacks the commit that the node gave to the agent.
+                let given = || self.agent().id_in(&format!("refs/remotes/origin/{name}"));
                 found.name.strip_prefix(BRANCHES) == Some(name)
-                    && (found.commit == *tip || contains(git, tip, &found.commit))
+                    && (found.commit == *tip
+                        || given().as_ref() == Some(&found.commit)
+                        || contains(git, tip, &found.commit))
             });
             refs.extend((!is_target).then_some(found));
         }

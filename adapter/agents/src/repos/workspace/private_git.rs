@@ -63,7 +63,7 @@ pub(super) enum Record {
     Base,
     /// The latest commit that was checked out or made from the files.
     Saved,
-    /// The commit to return to if a merge is interrupted.
+    /// The commit and the base to return to if a merge is interrupted.
     BeforeMerge,
     /// The paths that were copied because of `.worktreeinclude`.
     Included,
@@ -73,8 +73,8 @@ pub(super) enum Record {
     SetupOutput,
     /// The paths of the submodules.
     Submodules,
-    /// The paths at which a merge has kept only one side.
-    OneSided,
+    /// The conflicts and the chosen message of the change, as JSON.
+    Draft,
 }
 
 impl Record {
@@ -90,7 +90,7 @@ impl Record {
             Self::Copies => "nexus-copies",
             Self::SetupOutput => "nexus-setup-output",
             Self::Submodules => "nexus-submodules",
-            Self::OneSided => "nexus-one-sided",
+            Self::Draft => "nexus-draft",
         }
     }
 }

@@ -30,6 +30,50 @@ impl Workspace {
         if self.is_set_up() {
             return Ok(());
         }
+        self.private.write(Record::SetupOutput, &fingerprints(self.folder(), &self.local_files()?))
+    }
+
+    /// Returns the files that [`Self::record_repeated_setup`] has to leave out: the agent's ignored
+    /// files, and its changes inside submodules.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, or git fails.
+    pub fn work_before_setup(&self) -> Result<BTreeSet<PathBuf>, GitError> {
+        let _lock = self.open()?;
+        let (root, disposable) = (self.folder(), self.disposable()?);
+        let disposable: BTreeSet<_> = records(&disposable).collect();
+        let mut work = self.local_files()?;
+        work.retain(|name| {
+            fingerprint(root, name).is_none_or(|it| !disposable.contains(it.as_slice()))
+        });
+        Ok(work)
+    }
+
+    /// Like [`Self::record_setup`], for a `setup` that has run after an agent's `work`.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, or git fails.
+    pub fn record_repeated_setup(&self, work: &BTreeSet<PathBuf>) -> Result<(), GitError> {
+        let _lock = self.open()?;
+        let output = &self.local_files()? - work;
+        self.private.write(Record::SetupOutput, &fingerprints(self.folder(), &output))
+    }
+
+    /// Returns whether [`Self::reset_clean`] has kept files of an earlier check.
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn has_caches(&self) -> Result<bool, GitError> {
+        let (mut ignored, included) = (self.private.git().paths(&IGNORED)?, self.included()?);
+        for (path, submodule) in submodules::checked_out(&self.private)? {
+            ignored.extend(submodule.git().paths(&IGNORED)?.iter().map(|name| path.join(name)));
+        }
+        let is_included = |name: PathBuf| name.ancestors().any(|it| included.contains(it));
+        Ok(!ignored.iter().flat_map(|it| leaves(self.folder(), it)).all(is_included))
+    }
+
+    /// Returns the ignored files outside build caches, and the changed files inside submodules.
+    fn local_files(&self) -> Result<BTreeSet<PathBuf>, GitError> {
         let top_level = self.private.git().paths(&IGNORED)?;
         let mut ignored = top_level.clone();
         for (path, submodule) in submodules::checked_out(&self.private)? {
@@ -37,8 +81,7 @@ impl Workspace {
         }
         ignored.extend(submodules::changed_files(&self.private, &self.owner)?);
         ignored.retain(|name| !is_cache(self.folder(), name) || !top_level.contains(name));
-        let output: BTreeSet<_> = ignored.iter().flat_map(|it| leaves(self.folder(), it)).collect();
-        self.private.write(Record::SetupOutput, &fingerprints(self.folder(), &output))
+        Ok(ignored.iter().flat_map(|it| leaves(self.folder(), it)).collect())
     }
 
     /// Returns whether [`Self::record_setup`] has run since the workspace was created.

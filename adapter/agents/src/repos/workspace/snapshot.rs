@@ -1,7 +1,8 @@
 //! Saves a workspace as a commit while its agent works.
 //!
 //! The commit's tree has the files, and its parents are the agent's `HEAD` and the commits of a
-//! merge or rebase in progress, and then its stashes and branches. Its message names their roles.
+//! merge or rebase in progress, and then its stashes and branches. Its message names their roles,
+//! and the base of the files.
 
 use nexus_git::{GitError, index};
 use nexus_ids::CommitId;
@@ -29,13 +30,13 @@ impl Workspace {
     ///
     /// # Errors
     /// If the workspace does not exist, or git fails.
-    pub fn snapshot(&self, base: &CommitId) -> Result<Snapshot, GitError> {
+    pub fn snapshot(&self, logged: &CommitId) -> Result<Snapshot, GitError> {
         let _lock = self.open()?;
-        let history = self.history(base)?;
-        let target = if history.tips() == [base] { None } else { self.target()? };
+        let (history, own) = self.history_and_base(logged)?;
+        let target = if history.tips() == [&own] { None } else { self.target()? };
         let base = match target {
-            Some((_, tip)) => self.merged_base(&history, base, &tip)?,
-            None => base.to_owned(),
+            Some((_, tip)) => self.merged_base(&history, &own, &tip)?,
+            None => own.clone(),
         };
         let tree = self.stage(&base)?;
         let History { head, merge, rebased, .. } = self.import_history(&history, &base)?;
@@ -52,7 +53,12 @@ impl Workspace {
         for commit in refs.iter().map(|found| &found.commit) {
             parents.extend((!parents.contains(&commit)).then_some(commit));
         }
+        // The base has to reach other machines even if the agent has checked out an older commit.
+        if !parents.contains(&&own) && !self.replica.is_ancestor(&own, &head)? {
+            parents.push(&own);
+        }
         message += &lines;
+        message += &self.save_draft(&own)?;
         let commit = self.commit_tree(&tree, &parents, &message)?;
         self.private.write(Record::Saved, commit.as_bytes())?;
         let changes = index::changes(&self.private.git(), &base, &tree)?;
@@ -92,11 +98,10 @@ impl Workspace {
         let dated =
             git.text(&[&["rev-list", "--no-walk", "--timestamp"], &parents[..], &["--"]].concat())?;
         let date = format!("@{} +0000", dated.split(' ').next().unwrap_or_default());
-        let mut arguments = vec!["commit-tree", "-m", message, tree];
+        let mut arguments = vec!["commit-tree", tree];
         arguments.extend(parents.iter().flat_map(|parent| ["-p", *parent]));
-        git.env("GIT_AUTHOR_DATE", &date)
-            .env("GIT_COMMITTER_DATE", date)
-            .text(&arguments)
-            .map(CommitId)
+        let git = git.env("GIT_AUTHOR_DATE", &date).env("GIT_COMMITTER_DATE", date);
+        let id = git.run_with_input(&arguments, format!("{message}\n").as_bytes())?;
+        Ok(String::from_utf8_lossy(&id).trim().into())
     }
 }

@@ -78,7 +78,8 @@ fn target_branch_includes_files_before_the_owner_has_pulled_it() {
     write(&shop.clone.join("config/.gitignore"), "*.key\n");
     let base = shop.advance(".worktreeinclude", "*.key\ndraft");
     git(&shop.clone, &["reset", "-q", "--hard", &shop.base]);
-    write(&shop.clone.join(".worktreeinclude"), ".env\n!private.key\n");
+    // Editors on Windows write a byte order mark.
+    write(&shop.clone.join(".worktreeinclude"), "\u{feff}.env\n!private.key\n");
     for name in [".env", "config/test.key", "config/private.key", "draft"] {
         write(&shop.clone.join(name), "secret");
     }
@@ -144,6 +145,9 @@ fn removal_sets_aside_only_what_the_agent_made() {
     assert_eq!(done(&workspace, &base, &base).2, "");
     write(&folder.join("out/report.csv"), "result");
     workspace.record_setup().unwrap();
+    let work = workspace.work_before_setup().unwrap();
+    write(&folder.join("out/modules/a/index.js"), "from the setup of a new base");
+    workspace.record_repeated_setup(&work).unwrap();
     repository(&folder.join("nested"));
     let (_, result, notes) = done(&workspace, &base, &base);
     assert_eq!(result, base);

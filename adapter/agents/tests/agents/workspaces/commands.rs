@@ -80,3 +80,25 @@ async fn dropping_a_command_kills_its_children() {
     };
     wait_for_exit(id).await;
 }
+
+#[tokio::test]
+async fn every_line_counts_and_shell_constructs_keep_their_meaning() {
+    let folder = tempfile::tempdir().unwrap();
+    for (command, code, output) in [
+        ("false; echo a\r\n", 0, "a\n"),
+        ("false\ntrue", 1, ""),
+        ("false && true\necho no", 1, ""),
+        ("! true\necho no", 1, ""),
+        ("false &&\r\necho no\r\n", 1, ""),
+        ("false ||\n# why\n\necho a", 0, "a\n"),
+        ("cat <<END\na && b\nEND\necho 'c\nd' \\\ne", 0, "a && b\nc\nd e\n"),
+        ("for x in a b\ndo\n[ $x = a ] && continue\necho $x\ndone\n# end", 0, "b\n"),
+        ("if true; then\n(exit 4)\necho no\nfi", 4, ""),
+        ("set +e\n(exit 3)\necho $?", 0, "3\n"),
+        ("f()\n{\necho $x\n}\nx=a\ncase $x in\na) f ;;\nesac", 0, "a\n"),
+    ] {
+        let ran =
+            run_command(command, folder.path(), &Executor::HOST, TIMEOUT, 100, None).await.unwrap();
+        assert_eq!((ran.exit_code, ran.output.as_str()), (Some(code), output), "{command:?}");
+    }
+}

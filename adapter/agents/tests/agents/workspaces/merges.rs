@@ -1,31 +1,22 @@
-//! Merges for the queue and for an agent, and conflicts that remain.
+//! Moving a task's change onto a new base, and conflicts that remain.
 
-use nexus_agents::repos::Merged;
+use nexus_agents::repos::Workspace;
+use nexus_ids::CommitId;
 
 use super::support::{Shop, commit, done, git, head, read, refusal, write};
 
 const EXAMPLE: &str = "<<<<<<< HEAD\na\n=======\nb\n>>>>>>> other\n";
 
-#[test]
-fn merge_fast_forwards_merges_or_undoes_a_conflict() {
-    let shop = Shop::new();
-    let ours = shop.advance("cart.txt", "ours\n");
-    let [other, rival] = ["other.txt", "cart.txt"].map(|name| {
-        git(&shop.clone, &["checkout", "-q", "--detach", &shop.base]);
-        shop.advance(name, "theirs\n")
-    });
-    let workspace = shop.workspace("check");
-    let folder = workspace.folder();
-    workspace.reset(&shop.base).unwrap();
-    assert_eq!(workspace.merge(&ours, "Merge").unwrap(), Merged::Commit(ours.clone()));
-    assert_eq!(
-        workspace.merge(&rival, "Merge").unwrap(),
-        Merged::Conflict(vec!["cart.txt".into()])
-    );
-    assert_eq!(read(&folder.join("cart.txt")), "ours\n");
-    let Merged::Commit(merged) = workspace.merge(&other, "Merge #2").unwrap() else { panic!() };
-    assert_eq!(shop.show(&merged, "%P %an %s"), format!("{ours} {other} Owner Merge #2"));
-    assert_eq!((head(folder), git(folder, &["status", "--short"])), (merged, String::new()));
+/// Moves the work, and returns the conflicts.
+fn move_to(workspace: &Workspace, logged: &CommitId, new: &CommitId) -> Vec<String> {
+    workspace.move_to_base(logged, new, "Fix the cart").unwrap().conflicts
+}
+
+/// Continues a workspace in another folder, from its snapshot.
+fn fail_over(shop: &Shop, workspace: &Workspace, logged: &CommitId) -> Workspace {
+    let (snapshot, restored) = (workspace.snapshot(logged).unwrap(), shop.workspace("two"));
+    restored.restore("task/1", logged, &snapshot.commit).unwrap();
+    restored
 }
 
 #[test]
@@ -35,7 +26,7 @@ fn a_merged_head_becomes_the_base() {
     write(&workspace.folder().join("cart.txt"), "ours\n");
     let merged = shop.advance("new.txt", "new\n");
     for _ in 0..2 {
-        assert!(workspace.start_merge(&merged).unwrap().is_empty());
+        assert!(move_to(&workspace, &shop.base, &merged).is_empty());
     }
     let newest = shop.advance("newest.txt", "newest\n");
     assert_eq!(workspace.snapshot(&shop.base).unwrap().changed, ["cart.txt"]);
@@ -53,12 +44,12 @@ fn markers_are_refused_until_the_agent_removes_them() {
     write(&workspace.folder().join("example.txt"), EXAMPLE);
     let newer = shop.advance("cart.txt", "theirs\n");
     for _ in 0..2 {
-        assert_eq!(workspace.start_merge(&newer).unwrap(), ["cart.txt"]);
+        assert_eq!(move_to(&workspace, &shop.base, &newer), ["cart.txt"]);
     }
-    assert_eq!(git(workspace.folder(), &["status", "--short"]), "UU cart.txt\n");
-    let (snapshot, restored) = (workspace.snapshot(&shop.base).unwrap(), shop.workspace("two"));
-    restored.restore("task/1", &shop.base, &snapshot.commit).unwrap();
-    commit(workspace.folder(), "commit the markers");
+    assert!(read(&workspace.folder().join("cart.txt")).starts_with("<<<<<<< HEAD\nours\n"));
+    let restored = fail_over(&shop, &workspace, &shop.base);
+    write(&workspace.folder().join("more.txt"), "");
+    commit(workspace.folder(), "keep the markers");
     for workspace in [&workspace, &restored] {
         let why = refusal(workspace, &shop.base, &newer);
         assert!(why.starts_with("conflict markers remain in cart.txt:"), "{why}");
@@ -92,10 +83,10 @@ fn a_merge_that_fails_halfway_leaves_the_work_as_it_was() {
     shop.configure("filter.broken.clean", "cat");
     shop.configure("filter.broken.smudge", "false");
     shop.configure("filter.broken.required", "true");
-    workspace.start_merge(&newer).unwrap_err();
+    workspace.move_to_base(&shop.base, &newer, "Fix").unwrap_err();
     assert_eq!(workspace.snapshot(&shop.base).unwrap().changed, ["cart.txt"]);
     shop.configure("filter.broken.smudge", "cat");
-    assert!(workspace.start_merge(&newer).unwrap().is_empty());
+    assert!(move_to(&workspace, &shop.base, &newer).is_empty());
 }
 
 #[test]
@@ -117,10 +108,9 @@ fn untouched_conflicts_without_markers_are_named_until_they_are_edited() {
         std::os::unix::fs::symlink(side, folder.join("link")).unwrap();
     }
     let newer = shop.advance("cart.txt", "theirs\n");
-    workspace.start_merge(&newer).unwrap();
+    move_to(&workspace, &base, &newer);
     write(&workspace.folder().join("icon"), "\0both");
-    let (snapshot, restored) = (workspace.snapshot(&base).unwrap(), shop.workspace("two"));
-    restored.restore("task/1", &base, &snapshot.commit).unwrap();
+    let restored = fail_over(&shop, &workspace, &base);
     for workspace in [&workspace, &restored] {
         done(workspace, &base, &newer);
         assert_eq!(
@@ -134,4 +124,85 @@ fn untouched_conflicts_without_markers_are_named_until_they_are_edited() {
             "deps.lock legacy link obsolete"
         );
     }
+}
+
+#[test]
+fn a_dropped_commit_stays_out_although_the_log_has_the_old_base() {
+    let shop = Shop::new();
+    let leaked = shop.advance("key.txt", "secret\n");
+    let workspace = shop.create(&leaked);
+    write(&workspace.folder().join("late.txt"), "late\n");
+    commit(workspace.folder(), "Add late");
+    git(&shop.clone, &["reset", "-q", "--hard", &shop.base]);
+    let rewound = shop.publish();
+    assert!(move_to(&workspace, &leaked, &rewound).is_empty());
+    let snapshot = workspace.snapshot(&leaked).unwrap();
+    assert_eq!(snapshot.changed, ["late.txt"]);
+    assert!(!shop.replica.is_ancestor(&leaked, &snapshot.commit).unwrap());
+    for workspace in [&fail_over(&shop, &workspace, &leaked), &workspace] {
+        let (base, result, _) = done(workspace, &leaked, &rewound);
+        assert!(base == rewound && shop.show(&result, "%P") == rewound);
+        assert_eq!(shop.names(&result), ".gitignore cart.txt late.txt");
+        assert!(shop.show(&result, "%B").ends_with("* Add late"));
+        assert!(workspace.work_outside().unwrap().is_empty());
+    }
+}
+
+#[test]
+fn a_dependency_that_was_edited_and_squashed_does_not_conflict() {
+    let shop = Shop::new();
+    let dependency = shop.advance("list.txt", "a\nb\nc\n");
+    let workspace = shop.create(&dependency);
+    write(&workspace.folder().join("list.txt"), "a\nb\nc\nd\n");
+    git(&shop.clone, &["reset", "-q", "--hard", &shop.base]);
+    let squashed = shop.advance("list.txt", "A\nb\nc\n");
+    assert!(move_to(&workspace, &dependency, &squashed).is_empty());
+    assert_eq!(read(&workspace.folder().join("list.txt")), "A\nb\nc\nd\n");
+    assert_eq!(shop.show(&done(&workspace, &dependency, &squashed).1, "%P"), squashed.0);
+}
+
+#[test]
+fn a_published_result_is_not_applied_again() {
+    let shop = Shop::new();
+    let workspace = shop.create(&shop.base);
+    write(&workspace.folder().join("total.txt"), "wrong\n");
+    let published = done(&workspace, &shop.base, &shop.base).1;
+    let restored = fail_over(&shop, &workspace, &shop.base);
+    shop.advance("total.txt", "wrong\n");
+    git(&shop.clone, &["revert", "--no-edit", "HEAD"]);
+    let reverted = shop.publish();
+    for workspace in [&workspace, &restored] {
+        assert!(move_to(workspace, &published, &reverted).is_empty());
+        assert_eq!(head(workspace.folder()), reverted);
+        assert!(!workspace.folder().join("total.txt").exists());
+    }
+}
+
+#[test]
+fn a_crash_at_the_end_of_a_move_restores_the_files_with_their_base() {
+    let shop = Shop::new();
+    let workspace = shop.create(&shop.base);
+    write(&workspace.folder().join("a"), "a");
+    let before = done(&workspace, &shop.base, &shop.base).1;
+    let newer = shop.advance("new.txt", "new\n");
+    move_to(&workspace, &shop.base, &newer);
+    let record = workspace.folder().with_file_name(".shop.nexus").join("git/nexus-before-merge");
+    write(&record, format!("{before} {}", shop.base));
+    assert_eq!(workspace.snapshot(&shop.base).unwrap().changed, ["a"]);
+    assert!(!workspace.folder().join("new.txt").exists());
+    move_to(&workspace, &shop.base, &newer);
+    let result = done(&workspace, &shop.base, &newer).1;
+    assert_eq!(shop.names(&result), ".gitignore a cart.txt new.txt");
+}
+
+#[test]
+fn a_chosen_message_survives_a_move_and_a_failover() {
+    let shop = Shop::new();
+    let workspace = shop.create(&shop.base);
+    write(&workspace.folder().join("a"), "a");
+    workspace.choose_message("feat: a\n\nIt helps.").unwrap();
+    let newer = shop.advance("new.txt", "new\n");
+    move_to(&workspace, &shop.base, &newer);
+    let result = done(&fail_over(&shop, &workspace, &shop.base), &shop.base, &newer).1;
+    assert_eq!(shop.show(&result, "%B"), "feat: a\n\nIt helps.");
 }

@@ -2,11 +2,14 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use nexus_agents::repos::{OwnerClone, PushOutcome};
 use nexus_ids::CommitId;
 
 use super::support::{Shop, commit, done, git, has_lfs, head, script, write};
+
+const PUSH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Gives the clone a bare origin with the same commits.
 fn add_origin(shop: &Shop) -> PathBuf {
@@ -89,16 +92,21 @@ fn push_never_forces_and_reports_origins_reason() {
     let (origin, workspace) = (add_origin(&shop), shop.create(&shop.base));
     write(&workspace.folder().join("a"), "a");
     let result = done(&workspace, &shop.base, &shop.base).1;
-    let push =
-        |commit: &CommitId, branch: &str| shop.owner().push_origin(&shop.replica, commit, branch);
+    let push = |commit: &CommitId, branch: &str, expected: Option<&CommitId>| {
+        shop.owner().push_origin(&shop.replica, commit, branch, expected, || PUSH_TIMEOUT)
+    };
+    shop.owner().push_origin(&shop.replica, &result, "late", None, || Duration::ZERO).unwrap_err();
+    assert_eq!(push(&result, "main", None).unwrap(), PushOutcome::Moved);
+    assert_eq!(push(&result, "deleted", Some(&shop.base)).unwrap(), PushOutcome::Moved);
+    assert_eq!(push(&result, "main", Some(&result)).unwrap(), PushOutcome::Moved, "rewound");
     for _ in 0..2 {
-        assert_eq!(push(&result, "main").unwrap(), PushOutcome::Pushed);
+        assert_eq!(push(&result, "main", Some(&shop.base)).unwrap(), PushOutcome::Pushed);
     }
-    assert!(matches!(push(&shop.base, "main").unwrap(), PushOutcome::Rejected(_)));
+    push(&shop.base, "main", Some(&result)).unwrap_err();
     assert_eq!((head(&origin), head(&shop.clone)), (result.clone(), shop.base.clone()));
     script(&origin.join("hooks/pre-receive"), "echo protected; exit 1");
     git(&origin, &["config", "core.hooksPath", "hooks"]);
-    let PushOutcome::Rejected(why) = push(&result, "task/1").unwrap() else { panic!() };
+    let PushOutcome::Rejected(why) = push(&result, "task/1", None).unwrap() else { panic!() };
     assert!(why.ends_with("remote: protected"), "{why}");
 }
 
@@ -117,6 +125,7 @@ fn push_uploads_lfs_objects() {
     shop.in_replica(&["update-ref", "refs/heads/main", &result]);
     let url = format!("file://{}", shop.replica.folder().display());
     git(&shop.clone, &["fetch", "-q", &url, "main:refs/remotes/nexus/main"]);
-    shop.owner().push_origin(&shop.replica, &result, "main").unwrap();
+    let expected = Some(&shop.base);
+    shop.owner().push_origin(&shop.replica, &result, "main", expected, || PUSH_TIMEOUT).unwrap();
     assert_eq!(fs::read_dir(origin.join("lfs/objects")).unwrap().count(), 1);
 }

@@ -119,7 +119,7 @@ impl Checkpoints {
         });
         let Some(commit) = unsaved.await? else { return Ok(()) };
         let branch = rescue_branch(task, &self.peers.own_name(), &commit);
-        let commit = self.replicas.publish(&code.repo, &commit, None).await?;
+        let commit = self.replicas.publish_for(Some(task), &code.repo, &commit, None).await?;
         propose(&self.context.cluster, RepoCommand::Rescued { task, branch, commit }).await
     }
 

@@ -1,85 +1,231 @@
-//! Chooses the commit from which a task starts: the head, with all approved dependencies.
+//! Chooses the commit on which a task builds: the head of its target branch with the changes of its
+//! unlanded dependencies, or the branch of its open pull request.
 
 use nexus_agents::repos::Merged;
-use nexus_domain::{CommitId, RepoId};
-use nexus_node_repos::{RepoError, blocking, repository};
+use nexus_domain::tasks::{self, Code, Commits, PullRequest, PullRequestState, Stage, Task, Work};
+use nexus_domain::{CommitId, Fault, Read, RepoId};
+use nexus_node_repos::{RepoError, blocking, repository, target_of};
 
 use super::RepositoryTasks;
-use crate::worker::assignments::Assignment;
-use crate::worker::attempt::TaskError;
-use crate::worker::dependencies::{self, Dependency};
+use crate::worker::attempt::{Attempt, TaskError};
+use crate::worker::{dependencies, prompt};
 
 impl RepositoryTasks {
     /// Returns the base, which is in the replica. Adds a note for each thing that it lacks.
     pub(super) async fn choose_base(
         &self,
-        assignment: &Assignment,
+        attempt: &Attempt,
         repo: &RepoId,
         notes: &mut Vec<String>,
     ) -> Result<CommitId, TaskError> {
         let cluster = &self.context.cluster;
-        notes.extend(self.repos.origins.follow(repo).await);
+        let work = self.assignments.reload(&attempt.assignment).ok_or(TaskError::Abandoned)?.work;
+        notes.extend(Box::pin(self.follow_origin(attempt, repo)).await?);
+        if let Some(pull) = Box::pin(self.continued_pull_request(attempt, repo)).await? {
+            let fetched = self.repos.origins.fetch_branch(repo, &pull.branch).await;
+            if let Some(tip) = fetched.map_err(|error| TaskError::Transient(error.to_string()))? {
+                return Ok(tip);
+            }
+            self.repos.replicas.fetch_stored(repo, &pull.tip).await?;
+            return Ok(pull.tip.commit);
+        }
         // Read before the head, which then contains every dependency that has landed.
-        let earlier = cluster.read_local(|view| dependencies::of(view, &assignment.work))?;
-        let (project, mut base) = (repository(cluster, repo)?.name, self.head(repo).await?);
-        for dependency in earlier {
-            if let Some(note) = dependency.exclusion(Some(repo), &project) {
-                notes.push(note);
-            } else if dependency.result_in(repo).is_some() {
-                base = Box::pin(self.add_dependency(repo, base, &dependency)).await?;
-            } else {
-                notes.push(format!(
-                    "The changes of {} may be missing, because they were not submitted as a commit \
-                     of this repository. `nexus task show {} --diff` prints them.",
-                    dependency.name(),
-                    dependency.task.id,
-                ));
+        let found = repository(cluster, repo)?;
+        let own_branch = found.target.as_ref().map_or("", |target| target.branch.as_str());
+        let (below, gaps) =
+            cluster.read_local(|view| tasks_below(view, &work, repo, &found.name, own_branch))?;
+        notes.extend(gaps);
+        let head = self.head(attempt, repo).await?;
+        let mut base = head.clone();
+        for (at, task) in below.iter().enumerate() {
+            let changes = Box::pin(self.unlanded_changes(repo, &head, task)).await;
+            let context = format!("cannot get the result of {}", name(task));
+            for commits in changes.map_err(|error| error.context(&context))? {
+                base = match self.repos.checks.stack(repo, &base, &commits).await? {
+                    Merged::Commit(commit) => commit,
+                    // The task only follows that one in the merge queue, and can do without it.
+                    Merged::Conflict(_) if !self.depends_on(&work, task)? => base,
+                    Merged::Conflict(files) => {
+                        notes.push(self.accept_conflict(task, below.split_at(at).0, &files)?);
+                        commits.result
+                    }
+                };
             }
         }
         Ok(base)
     }
 
-    /// Returns the head of the target branch, once the replica has it.
-    pub(super) async fn head(&self, repo: &RepoId) -> Result<CommitId, RepoError> {
-        let repository = repository(&self.context.cluster, repo)?;
-        let removed = || RepoError::Invalid(format!("{} was removed", repository.name));
-        let head = &repository.target.as_ref().ok_or_else(removed)?.head;
-        self.repos.replicas.fetch_stored(repo, head).await?;
-        Ok(head.commit.clone())
+    /// Returns the head of the task's target branch, once the replica has it.
+    pub(super) async fn head(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+    ) -> Result<CommitId, RepoError> {
+        let head = target_of(&self.context.cluster, repo, attempt.branch())?.head;
+        self.repos.replicas.fetch_stored(repo, &head).await?;
+        Ok(head.commit)
     }
 
-    /// Returns a commit that contains both `base` and the dependency's result.
-    async fn add_dependency(
+    /// Returns the pull request on whose branch the work continues: an open one, or a closed one
+    /// that has a part of the change. On the head, that part would be missing.
+    async fn continued_pull_request(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+    ) -> Result<Option<PullRequest>, TaskError> {
+        let code = self.code(attempt)?;
+        let has_changes = code.has_changes();
+        let Some((pull, base)) = code.pull.zip(code.base) else { return Ok(None) };
+        let is_continued = match pull.state {
+            PullRequestState::Merged => false,
+            PullRequestState::Closed if has_changes => {
+                let replicas = &self.repos.replicas;
+                replicas.fetch_stored(repo, &base).await?;
+                replicas.fetch_stored(repo, &pull.tip).await?;
+                let (replica, tip) = (replicas.open(repo).await?, pull.tip.commit.clone());
+                let head = self.head(attempt, repo).await?;
+                let builds_on_it = move || match replica.merge_base(&base.commit, &tip)? {
+                    Some(shared) => Ok(!replica.is_ancestor(&shared, &head)?),
+                    None => Ok(false),
+                };
+                blocking(&self.context.jobs, builds_on_it).await?
+            }
+            PullRequestState::Open | PullRequestState::Closed => true,
+        };
+        Ok(is_continued.then_some(pull))
+    }
+
+    /// Makes the head follow origin, and returns a note if it may lack commits.
+    async fn follow_origin(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+    ) -> Result<Option<String>, TaskError> {
+        let (cluster, origins) = (&self.context.cluster, &self.repos.origins);
+        let note = origins.follow(repo, attempt.branch()).await;
+        let is_unknown = target_of(cluster, repo, attempt.branch()).is_err();
+        let Some(branch) = attempt.branch().filter(|_| is_unknown) else { return Ok(note) };
+        // An unreachable origin does not show that the branch is missing.
+        if !matches!(origins.fetch_branch(repo, branch).await, Ok(None)) {
+            let why = note.unwrap_or_default();
+            return Err(TaskError::Transient(format!("cannot get the branch {branch}: {why}")));
+        }
+        Err(TaskError::Permanent(format!(
+            "{} has no branch {branch}: push it to origin and run `nexus task reassign {}`, or \
+             cancel the task and add it with another --branch",
+            repository(cluster, repo)?.name,
+            attempt.assignment.task.id,
+        )))
+    }
+
+    /// Returns the changes of a task that `head` lacks: its open pull request, then its result.
+    async fn unlanded_changes(
         &self,
         repo: &RepoId,
-        base: CommitId,
-        dependency: &Dependency,
-    ) -> Result<CommitId, TaskError> {
-        let has_landed = dependency.work.code.as_ref().is_some_and(|code| code.landed.is_some());
-        let Some(result) = dependency.result_in(repo).filter(|_| !has_landed) else {
-            return Ok(base);
+        head: &CommitId,
+        task: &Task,
+    ) -> Result<Vec<Commits>, TaskError> {
+        let Some(code) = task.work.as_ref().and_then(|work| work.code.as_ref()) else {
+            return Ok(Vec::new());
         };
-        let name = dependency.name();
-        self.repos.replicas.fetch_stored(repo, result).await.map_err(|error| {
-            TaskError::from(error).context(&format!("cannot fetch the result of {name}"))
-        })?;
-        let replica = self.repos.replicas.open(repo).await?;
-        let (ours, theirs) = (base.clone(), result.commit.clone());
-        let common = blocking(&self.context.jobs, move || replica.merge_base(&ours, &theirs));
-        match common.await? {
-            Some(common) if common == result.commit => return Ok(base),
-            Some(common) if common == base => return Ok(result.commit.clone()),
-            Some(_) | None => {}
+        let pull = open_pull_request(code).map(|pull| (None, &pull.tip));
+        let is_in_pull = pull.is_some() && task.stage() == Stage::Done;
+        let own = code.base.as_ref().zip(code.result.as_ref());
+        let own = own.filter(|_| code.has_changes() && !is_in_pull);
+        let parts = [pull, own.map(|(base, result)| (Some(base.commit.clone()), result))];
+        let mut changes = Vec::new();
+        for part in parts {
+            let Some((base, stored)) = part else { continue };
+            self.repos.replicas.fetch_stored(repo, stored).await?;
+            let replica = self.repos.replicas.open(repo).await?;
+            let (head, tip) = (head.clone(), stored.commit.clone());
+            let fork =
+                blocking(&self.context.jobs, move || replica.merge_base(&head, &tip)).await?;
+            // A person may have merged the task's branch by hand.
+            if fork.as_ref() != Some(&stored.commit) {
+                let result = stored.commit.clone();
+                changes.extend(base.or(fork).map(|base| Commits { base, result }));
+            }
         }
-        let message = format!("Merge {name}");
-        match self.repos.checks.merge(repo, &base, &result.commit, &message).await? {
-            Merged::Commit(merged) => Ok(merged),
-            Merged::Conflict(files) => Err(TaskError::Permanent(format!(
-                "{name} conflicts with the target branch or another dependency in {:.500}. Reopen \
-                 that task to resolve the conflict or remove the dependency, then reassign \
-                 this one",
-                files.join(", ")
-            ))),
+        Ok(changes)
+    }
+
+    fn depends_on(&self, work: &Work, task: &Task) -> Result<bool, TaskError> {
+        let all = self.context.cluster.read_local(|view| dependencies::of(view, work))?;
+        Ok(all.iter().any(|dependency| dependency.task.id == task.id))
+    }
+
+    /// Returns the note for building on the result of a dependency that conflicts with the head.
+    /// Fails if nobody is going to resolve that conflict, or the result lacks an `earlier` task.
+    fn accept_conflict(
+        &self,
+        task: &Task,
+        earlier: &[Task],
+        files: &[String],
+    ) -> Result<String, TaskError> {
+        let work = task.work.as_ref().ok_or(TaskError::Abandoned)?;
+        let contained =
+            self.context.cluster.read_local(|view| tasks::unlanded_below(view, work))?;
+        let is_on_its_way =
+            work.stage != Stage::Done || work.code.as_ref().and_then(open_pull_request).is_some();
+        let (name, files) = (name(task), files.join(", "));
+        if is_on_its_way && earlier.iter().all(|it| contained.iter().any(|own| own.id == it.id)) {
+            return Ok(format!(
+                "The latest commits of the target branch are missing, because {name} conflicts \
+                 with them in {files:.500}."
+            ));
+        }
+        Err(TaskError::Permanent(format!(
+            "{name} conflicts with the target branch or another dependency in {files:.500}. Reopen \
+             that task to resolve the conflict or remove the dependency, then reassign this one"
+        )))
+    }
+}
+
+/// Returns a task's pull request while it is open.
+pub(super) fn open_pull_request(code: &Code) -> Option<&PullRequest> {
+    code.pull.as_ref().filter(|pull| pull.state == PullRequestState::Open)
+}
+
+/// Returns the tasks whose changes go between the head and this task, oldest first, and a note for
+/// each dependency that is left out.
+fn tasks_below(
+    state: &dyn Read,
+    work: &Work,
+    repo: &RepoId,
+    project: &str,
+    own_branch: &str,
+) -> Result<(Vec<Task>, Vec<String>), Fault> {
+    let unlanded = tasks::unlanded_below(state, work)?;
+    let (mut below, mut notes) = (Vec::new(), Vec::new());
+    for dependency in dependencies::of(state, work)? {
+        let (id, name) = (dependency.task.id, dependency.name());
+        if unlanded.iter().any(|task| task.id == id) {
+            continue;
+        }
+        let branch = dependency.work.branch().unwrap_or(own_branch);
+        if let Some(note) = dependency.exclusion(Some(repo), project) {
+            notes.push(note);
+        } else if branch != work.branch().unwrap_or(own_branch) {
+            notes.push(format!("The changes of {name} were not applied: it is for {branch}."));
+        } else if dependency.result_in(repo).is_none() {
+            notes.push(format!(
+                "The changes of {name} may be missing, because they were not submitted as a commit \
+                 of this repository. `nexus task show {id} --diff` prints them."
+            ));
+        } else if dependency.work.code.as_ref().is_some_and(is_only_on_its_branch) {
+            below.push(dependency.task);
         }
     }
+    below.extend(unlanded);
+    Ok((below, notes))
+}
+
+/// Returns whether an approved result was left for a person to merge, as with `--land branch`.
+fn is_only_on_its_branch(code: &Code) -> bool {
+    code.landed.is_none() && code.pull.is_none()
+}
+
+fn name(task: &Task) -> String {
+    format!("task {} ({})", task.id, prompt::title(task))
 }

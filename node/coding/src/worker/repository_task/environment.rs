@@ -1,5 +1,7 @@
 //! Prepares the place in which a task runs: its container or sandbox, `setup` and attachments.
 
+use std::fs;
+
 use nexus_agents::Executor;
 use nexus_agents::repos::{CommandOutput, Isolation, Workspace, run_command};
 use nexus_agents::runs::Fence;
@@ -9,6 +11,7 @@ use nexus_node_repos::{Commands, blocking, refused_hosts_note};
 use super::RepositoryTasks;
 use crate::worker::attachments;
 use crate::worker::attempt::{Attempt, TaskError};
+use crate::worker::folders::state_folder;
 
 /// Maximum characters of a failed setup's output, which has to fit into a note.
 const SETUP_OUTPUT_CHARS_MAX: usize = 1_200;
@@ -76,42 +79,48 @@ impl RepositoryTasks {
         Ok(Some(blocking(&self.context.jobs, write).await?))
     }
 
-    /// Runs `setup` once in each workspace. If it fails in a way that the agent can fix, returns a
-    /// paragraph that asks for that.
+    /// Runs `setup` unless it has passed on the workspace's base. If it fails in a way that the
+    /// agent can fix, returns a paragraph that asks for that.
     pub(super) async fn set_up(
         &self,
         attempt: &Attempt,
         repo: &RepoId,
     ) -> Result<Option<String>, TaskError> {
         let workspace = self.workspace(attempt, repo).await?;
-        if workspace.is_set_up() {
+        let (own, was_set_up) = (workspace.clone(), workspace.is_set_up());
+        let base = blocking(&self.context.jobs, move || own.recorded_base()).await?;
+        let marker = state_folder(&attempt.folder).join("setup-base");
+        if was_set_up && fs::read(&marker).is_ok_and(|it| it == base.as_bytes()) {
             return Ok(None);
         }
         let mut problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
         let mut is_target_red = false;
-        if problem.is_some()
-            && attempt.image().is_none()
-            && self.repos.environments.has_trial(repo)?
-        {
-            // This finds a tool that is gone, and replaces a damaged cache.
-            let retry = self.repos.checks.baseline(repo, false);
-            is_target_red = !self.steps.while_assigned(attempt, retry).await??.passed();
+        if problem.is_some() && attempt.image().is_none() {
+            // This replaces a damaged cache, and is a transient error if the machine is at fault.
+            let fence = Fence::new(&self.context.clock);
+            let retry = self.repos.checks.setup_passes_on_head(repo, attempt.branch(), &fence);
+            is_target_red = !self.fenced(attempt, &fence, Box::pin(retry)).await??;
             problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
         }
         let code = self.code(attempt)?;
         let has_work = code.result.is_some()
             || code.checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty());
         // The task may exist to fix the setup, but only a person can allow a host.
-        let may_fix = has_work || (is_target_red && workspace.network_log().refused.is_empty());
+        let may_fix =
+            has_work || was_set_up || (is_target_red && workspace.network_log().refused.is_empty());
         if let Some(problem) = problem.take_if(|_| !may_fix) {
             return Err(TaskError::Permanent(problem));
         }
         blocking(&self.context.jobs, move || workspace.record_setup()).await?;
-        let opening = if has_work {
-            "The work so far may have broken this folder's setup"
+        if problem.is_none() {
+            // Without the marker, the setup merely runs again.
+            fs::write(marker, base.as_bytes()).ok();
+        }
+        let opening = if is_target_red {
+            "Fix the project's setup if the cause lies in this folder. Otherwise do the task \
+             without it, and nexus checks the result once the setup works. No check can pass yet"
         } else {
-            "Fix the project's setup, or give up if the cause lies outside this folder. No check \
-             can pass yet"
+            "The work so far may have broken this folder's setup"
         };
         Ok(problem.map(|problem| format!("{opening}, because {problem}")))
     }
@@ -123,19 +132,24 @@ impl RepositoryTasks {
         repo: &RepoId,
         workspace: &Workspace,
     ) -> Result<Option<String>, TaskError> {
-        let Commands { setup: Some(setup), timeout, .. } = self.repos.checks.commands(repo).await?
-        else {
-            return Ok(None);
-        };
+        let commands = self.repos.checks.commands(repo, attempt.branch()).await?;
+        let Commands { setup: Some(setup), timeout, .. } = commands else { return Ok(None) };
         let (executor, own) = (self.setup_executor(attempt, repo).await?, workspace.clone());
         let executor = blocking(&self.context.jobs, move || own.mount(executor)).await?;
         let (folder, fence) = (&attempt.folder, Fence::new(&self.context.clock));
+        let own = workspace.clone();
+        let list_work = move || own.is_set_up().then(|| own.work_before_setup()).transpose();
+        let work = blocking(&self.context.jobs, list_work).await?;
         workspace.clear_network_log();
         let run =
             run_command(&setup, folder, &executor, timeout, SETUP_OUTPUT_CHARS_MAX, Some(&fence));
         let ran = self.fenced(attempt, &fence, Box::pin(run)).await?.map_err(|error| {
             TaskError::Transient(format!("cannot start the setup command: {error}"))
         })?;
+        if let Some(work) = work {
+            let own = workspace.clone();
+            blocking(&self.context.jobs, move || own.record_repeated_setup(&work)).await?;
+        }
         let Some(outcome) = failure(&ran) else { return Ok(None) };
         let log = workspace.network_log();
         self.repos.environments.check_network(repo, &log, &ran.output)?;

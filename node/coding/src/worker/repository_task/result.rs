@@ -3,6 +3,7 @@
 use futures::{FutureExt as _, TryFutureExt as _};
 use nexus_agents::repos::{Committed, Isolation, Message};
 use nexus_agents::runs::Fence;
+use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
 use nexus_domain::tasks::{Outcome, Remarks};
@@ -34,6 +35,9 @@ impl RepositoryTasks {
         let mut stated = prompt::stated_outcome(answer).filter(|(outcome, _)| {
             *outcome != Outcome::Result && has_outcomes(&self.context.cluster)
         });
+        if let Some(message) = prompt::commit_message(answer) {
+            steps.run(attempt, || self.choose_message(attempt, repo, message)).await?;
+        }
         match steps.run(attempt, || self.save(attempt, repo)).await {
             // Other machines reject some files, such as an invalid `.gitmodules`. The commit
             // returns those to the agent, and any other cause fails the next checkpoint too.
@@ -47,8 +51,7 @@ impl RepositoryTasks {
             saved => saved?,
         }
         if let Some((outcome, answer)) = &stated {
-            let pause =
-                || self.repos.checks.pause_if_setup_is_broken(repo, None).err_into().boxed();
+            let pause = || self.repos.checks.pause_if_setup_is_broken(repo).err_into().boxed();
             steps.run(attempt, pause).await?;
             // The unfinished work stays in the checkpoint.
             let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
@@ -56,10 +59,22 @@ impl RepositoryTasks {
             let ending = Ending { outcome: *outcome, answer, commit, check: None };
             return steps.run(attempt, || self.submit(attempt, repo, &ending)).await;
         }
-        let commit = match steps.run(attempt, || self.commit(attempt, repo, answer)).await? {
+        Box::pin(self.submit_files(attempt, repo, answer)).await
+    }
+
+    /// Commits the workspace, checks the commit, and submits it.
+    pub(super) async fn submit_files(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+        answer: &str,
+    ) -> Result<(), TaskError> {
+        let steps = &self.steps;
+        let commit = match steps.run(attempt, || self.commit(attempt, repo)).await? {
             Committed::Done { base, commit, notes } => Commit { base, id: commit, notes },
             Committed::Refused(why) => {
                 let why = prompt::refusal_with_answer(&why, answer);
+                let why = nexus_node_repos::with_withheld_note(attempt.assignment.task.id, why);
                 let (tokens, report) =
                     (self.tokens_used(attempt).await, Report::NotCommitted { why });
                 return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
@@ -68,38 +83,40 @@ impl RepositoryTasks {
         steps.run(attempt, || self.save(attempt, repo)).await?;
         steps.run(attempt, || self.require_whole_result(attempt, repo, &commit)).await?;
         let (outcome, check) = if commit.id != commit.base {
-            (Outcome::Result, steps.run(attempt, || self.check(attempt, repo, &commit.id)).await?)
+            let commits = [&commit.base, &commit.id];
+            (Outcome::Result, steps.run(attempt, || self.check(attempt, repo, commits)).await?)
         } else if answer.trim_end().ends_with(['?', '？']) {
             (Outcome::Question, None)
         } else {
             (Outcome::Answer, None)
         };
-        if let Some(failed) = check.as_ref().filter(|check| !check.passed()) {
-            steps.run(attempt, || self.require_working_setup(repo, failed)).await?;
-        }
         let ending = Ending { outcome, answer, commit, check };
         steps.run(attempt, || self.submit(attempt, repo, &ending)).await
     }
 
-    async fn commit(
+    async fn choose_message(
         &self,
         attempt: &Attempt,
         repo: &RepoId,
-        answer: &str,
-    ) -> Result<Committed, TaskError> {
+        message: &str,
+    ) -> Result<(), TaskError> {
+        let (workspace, message) = (self.workspace(attempt, repo).await?, message.to_owned());
+        Ok(blocking(&self.context.jobs, move || workspace.choose_message(&message)).await?)
+    }
+
+    /// Returns the message of the task's last result, or else its title.
+    pub(super) fn stored_message(&self, attempt: &Attempt) -> Result<String, TaskError> {
+        Ok(self.code(attempt)?.change.map_or_else(|| attempt.title().to_owned(), |it| it.message))
+    }
+
+    async fn commit(&self, attempt: &Attempt, repo: &RepoId) -> Result<Committed, TaskError> {
         let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
-        let (workspace, head) = (self.workspace(attempt, repo).await?, self.head(repo).await?);
+        let workspace = self.workspace(attempt, repo).await?;
+        let head = self.head(attempt, repo).await?;
         let executor = self.repos.environments.executor(repo, attempt.image()).await?;
-        let chosen = prompt::commit_message(answer).map(str::to_owned);
-        let title = attempt.title().to_owned();
+        let message = self.stored_message(attempt)?;
         let own = workspace.clone().with_executor(executor);
-        let commit = move || {
-            own.commit(
-                &base,
-                &head,
-                chosen.as_deref().map_or(Message::Fallback(&title), Message::Chosen),
-            )
-        };
+        let commit = move || own.commit(&base, &head, Message::Fallback(&message));
         let committed = blocking(&self.context.jobs, commit).await?;
         // Hooks such as pre-commit download their tools, with which the agent cannot help.
         if let Committed::Refused(why) = &committed {
@@ -119,18 +136,11 @@ impl RepositoryTasks {
         &self,
         attempt: &Attempt,
         repo: &RepoId,
-        commit: &CommitId,
+        base_and_commit: [&CommitId; 2],
     ) -> Result<Option<Check>, TaskError> {
-        let fence = Fence::new(&self.context.clock);
-        let check = Box::pin(self.repos.checks.run(repo, commit, &fence));
+        let (fence, branch) = (Fence::new(&self.context.clock), attempt.branch());
+        let check = Box::pin(self.repos.checks.run(repo, branch, base_and_commit, &fence));
         Ok(self.fenced(attempt, &fence, check).await??)
-    }
-
-    /// Asks a person if a turn has not fixed a setup that fails on the target branch too.
-    async fn require_working_setup(&self, repo: &RepoId, failed: &Check) -> Result<(), TaskError> {
-        let pause = self.repos.checks.pause_if_setup_is_broken(repo, Some(&failed.command));
-        let Some(why) = Box::pin(pause).await? else { return Ok(()) };
-        Err(TaskError::Permanent(format!("{why}.\n{}", failed.output)))
     }
 
     /// Copies the result to a second machine, and reports it.
@@ -143,8 +153,15 @@ impl RepositoryTasks {
         let Ending { outcome, answer, commit, check } = ending;
         let replica = self.repos.replicas.open(repo).await?;
         let (base, id) = (commit.base.clone(), commit.id.clone());
-        let compare = move || replica.changes(&base, &id, team::DIFF_BYTES_MAX);
-        let changes = blocking(&self.context.jobs, compare).await?;
+        let compare = move || {
+            let change = if base == id {
+                None
+            } else {
+                Some(Change { id: replica.change_id(&base, &id)?, message: replica.message(&id)? })
+            };
+            Ok((replica.changes(&base, &id, team::DIFF_BYTES_MAX)?, change))
+        };
+        let (changes, change) = blocking(&self.context.jobs, compare).await?;
         let mut sentences = vec![match outcome {
             Outcome::Result => {
                 format!("The changes are on the branch task/{}.", attempt.assignment.task.id)
@@ -159,13 +176,15 @@ impl RepositoryTasks {
         if let Some(remarks) = remarks.take_if(|_| !has_outcomes(&self.context.cluster)) {
             sentences.extend(remarks.warnings);
         }
+        let task = Some(attempt.assignment.task.id);
         let submission = Submission {
             base: commit.base.clone(),
-            result: self.repos.replicas.publish(repo, &commit.id, None).await?,
+            result: self.repos.replicas.publish_for(task, repo, &commit.id, None).await?,
             check: check.clone(),
             text: sentences.join(" "),
             evidence: evidence(answer, &changes.files, changes.diff),
             remarks,
+            change,
         };
         let tokens = self.tokens_used(attempt).await;
         self.report(attempt, tokens, Report::Submitted(Box::new(submission))).await
@@ -180,7 +199,7 @@ impl RepositoryTasks {
     ) -> Result<Remarks, TaskError> {
         let (checks, environments) = (&self.repos.checks, &self.repos.environments);
         let (workspace, commands) =
-            (self.workspace(attempt, repo).await?, checks.commands(repo).await?);
+            (self.workspace(attempt, repo).await?, checks.commands(repo, attempt.branch()).await?);
         let mut refused_hosts = Vec::from_iter(workspace.network_log().refused);
         let allowed = environments.rules(repo).unwrap_or_default().hosts;
         refused_hosts.retain(|host| !allowed.contains(host));
@@ -197,6 +216,9 @@ impl RepositoryTasks {
         if matches!(ending.outcome, Outcome::Question | Outcome::GaveUp) {
             let changed = self.code(attempt)?.checkpoint.map(|it| it.changed).unwrap_or_default();
             warnings.extend(warnings::listing("Unfinished changes", &changed));
+        }
+        if ending.check.as_ref().is_some_and(|check| check.flake.is_some()) {
+            warnings.push(warnings::FLAKY_CHECK.to_owned());
         }
         if ending.check.is_some()
             && environments.isolation(repo, None)? == Isolation::Sandbox

@@ -29,7 +29,8 @@ impl RepositoryTasks {
         }
         if !has_failed.load(Ordering::Relaxed) {
             let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
-            if self.check(attempt, repo, &base).await?.is_none_or(|check| check.passed()) {
+            let check = self.check(attempt, repo, [&base, &base]).await?;
+            if check.is_none_or(|check| check.passed()) {
                 return Ok(());
             }
             has_failed.store(true, Ordering::Relaxed);

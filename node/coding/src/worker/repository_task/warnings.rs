@@ -9,6 +9,9 @@ use serde_json::Value;
 /// The warning for a check that ran on the host of a sandboxed repository.
 pub(super) const UNCONFINED_CHECK: &str = "The check ran outside the sandbox, because it fails \
     inside on the target branch. `nexus repo check` on the worker shows what it needs.";
+/// The warning for a check that passed only when it was repeated.
+pub(super) const FLAKY_CHECK: &str =
+    "The check is flaky: it failed once, and then passed on the same commit.";
 /// The label for the files in which a merge has dropped a change.
 pub(super) const ONE_SIDED: &str =
     "The target branch changed these files too, and the commit keeps only one side's version";

@@ -1,12 +1,12 @@
 //! Checks and merges with real git and a real shell.
 
+use std::fs;
+
 use futures::FutureExt as _;
 
 use super::*;
 use crate::checks::pool::Pool;
 use crate::fixture::Fixture;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn pool(repo: &Fixture) -> Pool {
     Pool::new(repo.folder.path().join("checks"))
@@ -17,17 +17,61 @@ async fn open(repo: &Fixture, pool: &Pool) -> CheckWorkspace {
     CheckWorkspace::new(repo.workspace(slot.folder()), slot, Jobs::new())
 }
 
+fn commands(setup: Option<&str>, check: &str) -> Commands {
+    Commands { setup: setup.map(str::to_owned), check: Some(check.into()), ..Commands::default() }
+}
+
+async fn check(workspace: &CheckWorkspace, commit: &CommitId, commands: &Commands) -> Check {
+    let checkout = workspace.check_out(commit, commands).await.unwrap();
+    workspace.check(commit, &checkout, commands, None).await.unwrap()
+}
+
 #[tokio::test]
-async fn check_sees_the_exact_commit_and_keeps_ignored_files() {
+async fn check_sees_the_exact_commit_and_only_declared_caches() {
     let repo = Fixture::new();
     let workspace = open(&repo, &pool(&repo)).await;
     let (first, second) = (repo.commit(&repo.root, "a", "1"), repo.commit(&repo.root, "b", "2"));
     let litter = "cat a && touch stray && echo > .gitignore";
-    let ran = workspace.check(&first, Some("touch cache"), litter, TIMEOUT, None).await.unwrap();
+    let ran = check(&workspace, &first, &commands(Some("touch cache"), litter)).await;
     assert!(ran.passed(), "{ran:?}");
     assert_eq!((ran.command.as_str(), &ran.commit), (litter, &first));
-    let ran = workspace.check(&second, None, "ls; exit 3", TIMEOUT, None).await.unwrap();
-    assert_eq!((ran.exit_code, ran.output.trim()), (Some(3), "b\ncache"));
+    for (caches, files) in [(Some(vec!["/cache".to_owned()]), "b\ncache"), (None, "b")] {
+        let list = Commands { caches, ..commands(None, "ls; exit 3") };
+        let ran = check(&workspace, &second, &list).await;
+        assert_eq!((ran.exit_code, ran.output.trim()), (Some(3), files));
+    }
+}
+
+#[tokio::test]
+async fn checkout_with_the_cache_of_another_task_differs_from_that_of_the_queue() {
+    let repo = Fixture::new();
+    let pool = pool(&repo);
+    let (queue, slot) = (open(&repo, &pool).await, pool.for_task().await);
+    let task = CheckWorkspace::new(repo.workspace(slot.folder()), slot, Jobs::new());
+    let build = Commands { caches: Some(vec!["/cache".into()]), ..commands(None, "touch cache") };
+    check(&queue, &repo.root, &build).await;
+    let deciding = queue.check_out(&repo.root, &build).await.unwrap();
+    assert_eq!(task.check_out(&repo.root, &build).await.unwrap(), deciding);
+    check(&task, &repo.root, &build).await;
+    assert_ne!(task.check_out(&repo.root, &build).await.unwrap(), deciding);
+}
+
+#[tokio::test]
+async fn stale_object_file_goes_and_the_default_caches_stay() {
+    let repo = Fixture::new();
+    let workspace = open(&repo, &pool(&repo)).await;
+    let mut commit = repo.commit(&repo.root, ".gitignore", "*.o\ntarget\nnode_modules\n.venv\n");
+    for name in ["Cargo.toml", "package.json", "uv.lock"] {
+        commit = repo.commit(&commit, name, "");
+    }
+    let build = "for it in . .venv java/target node_modules target; do mkdir -p $it; \
+                 touch $it/tax.o; done";
+    assert!(check(&workspace, &commit, &commands(None, build)).await.passed());
+    let find = commands(None, "find . -name tax.o | LC_ALL=C sort");
+    let kept = "./.venv/tax.o\n./node_modules/tax.o\n./target/tax.o\n";
+    assert_eq!(check(&workspace, &commit, &find).await.output, kept);
+    let without = Commands { caches: Some(Vec::new()), ..find };
+    assert_eq!(check(&workspace, &commit, &without).await.output, "");
 }
 
 #[tokio::test]
@@ -35,7 +79,7 @@ async fn failed_setup_is_a_failed_check_that_says_so() {
     let repo = Fixture::new();
     let workspace = open(&repo, &pool(&repo)).await;
     let setup = "seq 100000; exit 7";
-    let ran = workspace.check(&repo.root, Some(setup), "touch ran", TIMEOUT, None).await.unwrap();
+    let ran = check(&workspace, &repo.root, &commands(Some(setup), "touch ran")).await;
     assert_eq!((ran.command.as_str(), ran.exit_code), (setup, Some(7)));
     assert!(ran.output.starts_with(SETUP_FAILED) && ran.output.contains("100000"), "{ran:?}");
     assert!(ran.output.chars().count() <= OUTPUT_CHARS_MAX);
@@ -46,8 +90,9 @@ async fn failed_setup_is_a_failed_check_that_says_so() {
 async fn hanging_check_fails_at_its_timeout() {
     let repo = Fixture::new();
     let workspace = open(&repo, &pool(&repo)).await;
-    let ran = workspace.check(&repo.root, None, "sleep 600", Duration::from_millis(50), None).await;
-    assert!(ran.is_ok_and(|ran| ran.timed_out && !ran.passed()));
+    let hanging = Commands { timeout: Duration::from_millis(50), ..commands(None, "sleep 600") };
+    let ran = check(&workspace, &repo.root, &hanging).await;
+    assert!(ran.timed_out && !ran.passed());
 }
 
 #[tokio::test]
@@ -56,8 +101,8 @@ async fn damaged_workspace_is_repaired() {
     let workspace = open(&repo, &pool(&repo)).await;
     let commit = repo.commit(&repo.root, "a", "1");
     for damage in ["touch .git/index.lock", "echo x > .git/index", "rm -rf .git"] {
-        assert!(workspace.check(&repo.root, None, damage, TIMEOUT, None).await.unwrap().passed());
-        let ran = workspace.check(&commit, None, "cat a", TIMEOUT, None).await.unwrap();
+        assert!(check(&workspace, &repo.root, &commands(None, damage)).await.passed());
+        let ran = check(&workspace, &commit, &commands(None, "cat a")).await;
         assert!(ran.passed(), "after {damage}: {ran:?}");
     }
 }
@@ -68,13 +113,29 @@ async fn conflict_leaves_the_workspace_usable() {
     let workspace = open(&repo, &pool(&repo)).await;
     let [head, rival, other] = [("a", "1"), ("a", "2"), ("b", "3")]
         .map(|(name, text)| repo.commit(&repo.root, name, text));
-    let merged = workspace.merge(&head, &rival, "Merge").await.unwrap();
+    let [rival, other] = [rival, other].map(|result| Commits { base: repo.root.clone(), result });
+    let merged = workspace.apply(&head, &rival, None).await.unwrap();
     assert!(matches!(&merged, Merged::Conflict(files) if *files == ["a"]), "{merged:?}");
-    let Merged::Commit(merged) = workspace.merge(&head, &other, "Merge").await.unwrap() else {
+    let Merged::Commit(merged) = workspace.apply(&head, &other, None).await.unwrap() else {
         panic!("different files do not conflict");
     };
-    assert!(repo.replica.is_ancestor(&head, &merged).unwrap());
-    assert!(repo.replica.is_ancestor(&other, &merged).unwrap());
+    assert_eq!(repo.replica.parents(&merged).unwrap(), [head]);
+    assert_eq!(check(&workspace, &merged, &commands(None, "cat a b")).await.output, "13");
+}
+
+#[tokio::test]
+async fn pre_push_hook_that_only_uploads_large_files_is_skipped() {
+    let repo = Fixture::new();
+    let workspace = open(&repo, &pool(&repo)).await;
+    let hooks = repo.folder.path().join("clone/.git/hooks");
+    fs::create_dir_all(&hooks).unwrap();
+    let lfs = "#!/bin/sh\ncommand -v git-lfs >/dev/null 2>&1 || { echo >&2 missing; exit 2; }\n\
+               git lfs pre-push \"$@\"\n";
+    for (end, mode, runs) in [("", 0o700, false), ("scan", 0o700, true), ("scan", 0o600, false)] {
+        let script = format!("{lfs}{end}");
+        nexus_rt::write_atomic(&hooks.join("pre-push"), script.as_bytes(), mode).unwrap();
+        assert_eq!(workspace.find_pre_push().await.unwrap().is_some(), runs, "{script}");
+    }
 }
 
 #[tokio::test]

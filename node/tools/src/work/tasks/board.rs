@@ -5,15 +5,17 @@ use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput, Task};
 use nexus_contract::{ApiError, ErrorCode, Violation};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move, Placement, Plan};
+use nexus_domain::command::landing::ChangePlan;
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Command, Epoch, Fault, Read, Reply, TaskId, people, repos};
 use nexus_node_coding::Worker;
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
+use nexus_node_repos::PullRequests;
 
 use super::actions::{self, Request};
 use super::{
-    LISTING, checked_metadata, diffs, duplicate_note, edits, parse_task_id, task_with_text,
+    LISTING, checked_metadata, diffs, duplicate_note, edits, issues, parse_task_id, task_with_text,
     to_task, view, waiting,
 };
 use crate::deadlines::{parse_at, parse_duration};
@@ -49,6 +51,7 @@ fn repository_of_caller(context: &Context, call: &Call<'_>) -> Option<String> {
 /// `create_task` with criteria.
 pub(crate) async fn create(
     context: &Context,
+    pull_requests: &PullRequests,
     call: &Call<'_>,
     input: CreateTaskInput,
 ) -> ToolResult {
@@ -61,7 +64,9 @@ pub(crate) async fn create(
     };
     let takes_default = input.project.is_none() && input.owner.is_none() && room.is_none();
     let project = if takes_default { repository_of_caller(context, call) } else { input.project };
-    let plan = Plan {
+    let is_stacked = input.stack == Some(true);
+    let change = ChangePlan { branch: input.branch, is_stacked, ..ChangePlan::default() };
+    let mut plan = Plan {
         title: input.title.unwrap_or_default(),
         text: input.text,
         criteria: input.criteria.unwrap_or_default(),
@@ -76,7 +81,11 @@ pub(crate) async fn create(
         tokens_max: input.max_tokens,
         metadata: checked_metadata(call, input.metadata)?,
         placement: Some(placement).filter(|placement| !placement.is_empty()),
+        change: Some(change).filter(|change| *change != ChangePlan::default()),
     };
+    if let Some(url) = &input.issue {
+        Box::pin(issues::import(context, pull_requests, url, &mut plan)).await?;
+    }
     let command = Command::Board(BoardCommand::Create(Box::new(plan)));
     context
         .write_and_read(call, Some(command), |view, reply| {

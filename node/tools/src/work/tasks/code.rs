@@ -1,6 +1,6 @@
 //! Converts the commits of a task from the state's types to the contract's.
 
-use nexus_contract::board::{Check, Code, Outcome, Overlap};
+use nexus_contract::board::{Check, Code, Hold, HoldKind, Outcome, Overlap, PullRequestState};
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Task, Work};
 use nexus_domain::{Fault, Read, TaskId, repos};
@@ -22,8 +22,10 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
     let Some(row) = &work.code else { return Ok(None) };
     let repo = repos::repository(state, &row.repo)?.unwrap_or_default();
     // The task of an offer does not land, even if its history is that of an added repository.
-    let target = repo.target.filter(|_| work.repo().is_some());
-    let position = target.iter().flat_map(|target| &target.queue).position(|id| *id == task.id);
+    let own = repo.target.as_ref().filter(|_| work.repo().is_some());
+    let target = own.map(|own| work.branch().unwrap_or(&own.branch).to_owned());
+    let queue = repo.target_for(work.branch()).map(|target| target.queue).unwrap_or_default();
+    let position = queue.iter().position(|id| *id == task.id);
     let id_of = |stored: &Option<Stored>| stored.as_ref().map(|stored| stored.commit.clone());
     let overlaps = tasks::overlaps(state, task)?.into_iter();
     let remarks = row.remarks.clone().unwrap_or_default();
@@ -42,7 +44,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
         refused_hosts: remarks.refused_hosts,
         repository: if work.project.is_empty() { repo.name } else { work.project.clone() },
         branch: target.is_some().then(|| format!("task/{}", task.id)),
-        target: target.map(|target| target.branch),
+        target,
         base: id_of(&row.base).map(String::from),
         commit: id_of(&row.result).map(String::from),
         checkpoint_at: row.checkpoint_at.map(time::text),
@@ -50,9 +52,29 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
         queue_position: position.map(|index| to_u64(index).saturating_add(1)),
         landed: row.landed.clone().map(String::from),
         pull_request: row.pull_request.clone(),
+        pull_request_state: row.pull.as_ref().map(|pull| match pull.state {
+            tasks::PullRequestState::Open => PullRequestState::Open,
+            tasks::PullRequestState::Merged => PullRequestState::Merged,
+            tasks::PullRequestState::Closed => PullRequestState::Closed,
+        }),
+        pull_request_problem: row.pull.as_ref().and_then(|pull| pull.problem.clone()),
+        message: row.change.as_ref().map(|change| change.message.clone()),
+        approved_commit: row.approved.as_ref().map(|approved| approved.commits.result.0.clone()),
+        hold: row.hold.as_ref().map(hold),
+        stacked_on: row.stacked_on.map(|id| id.to_string()),
+        purged_at: row.purged_at.map(time::text),
         rescued: row.rescued.iter().map(|(branch, _)| branch.clone()).collect(),
         overlaps: overlaps.map(|(id, files)| Overlap { task: id.to_string(), files }).collect(),
     }))
+}
+
+fn hold(row: &tasks::Hold) -> Hold {
+    let (kind, commit, task) = match row {
+        tasks::Hold::RedBase(commit) => (HoldKind::RedBase, Some(commit.0.clone()), None),
+        tasks::Hold::Conflict(task) => (HoldKind::Conflict, None, Some(task.to_string())),
+        tasks::Hold::Dependency(task) => (HoldKind::Dependency, None, Some(task.to_string())),
+    };
+    Hold { kind, commit, task }
 }
 
 /// Returns a task's latest check. Finding it reads the task's history, so lists leave it out.

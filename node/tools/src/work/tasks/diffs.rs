@@ -13,6 +13,7 @@ use nexus_node_core::Context;
 use nexus_node_format::tasks::INCOMPLETE_DIFF_NOTE;
 use nexus_rt::boxed;
 
+use super::reviews::{self, Changes};
 use super::{parse_task_id, task_not_found};
 
 /// The room that a shortened result leaves for its note, and for marks such as `stale`.
@@ -50,6 +51,9 @@ pub async fn open(context: &Context, agents: &Agents, given: &str) -> Result<Dif
         ApiError::new(ErrorCode::NotFound, format!("task {id} has no diff: {why}"))
             .with_hint(Hint::text(format!("`nexus task show {id}` shows its state and history")))
     };
+    if code.as_ref().is_some_and(|code| code.purged_at.is_some() && code.result.is_none()) {
+        return Err(no_diff("its commits were purged"));
+    }
     if let Some(tasks::Code { repo, base: Some(base), result: Some(result), checkpoint, .. }) = code
     {
         if base.commit == result.commit {
@@ -70,6 +74,23 @@ pub async fn open(context: &Context, agents: &Agents, given: &str) -> Result<Dif
         return Err(no_diff("none was submitted, or it was too large to store"));
     }
     Ok(Diff { base: None, commit: None, parts: stream::iter([Ok(Bytes::from(diff))]).boxed() })
+}
+
+/// Starts reading the difference between a task's approved change and the one in review.
+///
+/// # Errors
+/// If the task has no such difference, or no machine with its commits is reachable.
+#[boxed]
+pub async fn resolution(context: &Context, agents: &Agents, given: &str) -> Result<Diff, ApiError> {
+    let review = reviews::load(context, given, None).await?.value;
+    let Some(Changes::Resolution { repo, approved, base, result }) = review.resolution else {
+        let id = review.task.id;
+        let text = format!("task {id} has no resolution: it is not in review after an approval");
+        let hint = Hint::text(format!("`nexus task show {id} --diff` prints its whole change"));
+        return Err(ApiError::new(ErrorCode::NotFound, text).with_hint(hint));
+    };
+    let parts = agents.repos.replicas.resolution(&repo, &approved, &base, &result).await?;
+    Ok(Diff { base: None, commit: Some(result.commit.0), parts })
 }
 
 /// Shortens the diff in a task's details so that they fit `bytes_max`. If the reader then lacks a

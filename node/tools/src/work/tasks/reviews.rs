@@ -28,6 +28,17 @@ pub enum Changes {
         /// The commit after the changes, and the machines to ask first.
         result: Stored,
     },
+    /// The difference between an approved change and a later one, without the work of others.
+    Resolution {
+        /// The repository's id.
+        repo: RepoId,
+        /// The approved change.
+        approved: Commits,
+        /// The base of the later change.
+        base: CommitId,
+        /// The result of the later change.
+        result: Stored,
+    },
     /// A diff that was submitted as text.
     Text(String),
 }
@@ -58,7 +69,9 @@ impl Submission {
     #[must_use]
     pub fn commit(&self) -> Option<&str> {
         match self.changes.as_ref()? {
-            Changes::Git { result, .. } => Some(&result.commit),
+            Changes::Git { result, .. } | Changes::Resolution { result, .. } => {
+                Some(&result.commit)
+            }
             Changes::Text(_) => None,
         }
     }
@@ -84,6 +97,8 @@ pub struct Review {
     pub latest: u32,
     /// The changes of the latest earlier submission that had a verdict.
     pub reviewed: Option<Changes>,
+    /// The difference from the approved change, if that is why the submission is in review.
+    pub resolution: Option<Changes>,
 }
 
 /// Returns a task with a submission, or with its latest one.
@@ -124,7 +139,14 @@ fn review(state: &dyn Read, id: TaskId, number: Option<u32>) -> Result<Option<Re
         let last = code::last_check(state, id)?;
         shown.check = last.filter(|check| Some(check.commit.as_str()) == shown.commit());
     }
-    Ok(Some(Review { task, shown, latest, reviewed }))
+    let resolution = resolution(&work).filter(|_| number == latest && task.has_resolution());
+    Ok(Some(Review { task, shown, latest, reviewed, resolution }))
+}
+
+fn resolution(work: &Work) -> Option<Changes> {
+    let tasks::Code { repo, approved, base, result, .. } = work.code.clone()?;
+    let (approved, base, result) = (approved?.commits, base?.commit, result?);
+    Some(Changes::Resolution { repo, approved, base, result })
 }
 
 fn is_submitted(work: &Work) -> bool {

@@ -28,6 +28,7 @@ pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> R
         let now = clock::clock(state)?;
         Ok::<_, Fault>(time::text(now.at.saturating_add(tick.saturating_sub(now.tick))))
     };
+    let change = row.change.clone().unwrap_or_default();
     Ok(Work {
         stage: stage(row.stage),
         criteria: row.criteria.clone(),
@@ -48,6 +49,10 @@ pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> R
             machine: given.machine,
             profile: given.profile,
         }),
+        branch: change.branch,
+        stack: change.is_stacked,
+        issue: change.issue,
+        reverts: change.reverts.map(|id| id.to_string()),
         code: code::code(state, task, row)?,
         waiting: waiting::reason(state, task, row)?,
         epoch: row.epoch.0,
@@ -97,12 +102,20 @@ fn full_text(step: &tasks::Step) -> String {
 /// Describes a task's stage, and what it waits for.
 pub fn describe(task: &Task) -> String {
     let (id, stage) = (&task.id, task.stage());
+    if let Some(code) = task.code().filter(|_| task.awaits_pull_request()) {
+        let url = code.pull_request.as_deref().unwrap_or_default();
+        let problem = code.pull_request_problem.as_ref().map(|problem| format!(" ({problem})"));
+        return format!("Task {id} has an open pull request: {url}{}", problem.unwrap_or_default());
+    }
     let no_work = Work::default();
     let work = task.board.as_ref().unwrap_or(&no_work);
     let started = work.owner.as_ref().filter(|_| work.started_on.is_some()).map(started_agent_name);
     let owner = started.or_else(|| task.owner_name());
     let approver = work.approver.as_ref().map_or("a person", |approver| &approver.name);
+    let is_held = task.code().is_some_and(|code| code.hold.is_some());
     let predicate = match stage {
+        Stage::Waiting if is_held => "is on hold".to_owned(),
+        Stage::Merging if is_held => "is approved, and is on hold in the merge queue".to_owned(),
         Stage::PendingApproval | Stage::Waiting => "has not started".to_owned(),
         Stage::Ready => match owner {
             Some(owner) => format!("is ready for {owner}"),
@@ -133,9 +146,28 @@ pub fn describe(task: &Task) -> String {
     let landing = work.code.as_ref().map(|code| describe_landing(stage, code)).unwrap_or_default();
     let due_date = work.promise.as_ref().map(describe_due_date).unwrap_or_default();
     let waiting = work.waiting.as_ref().map(|why| format!(" {why}")).unwrap_or_default();
-    let retry = (stage == Stage::Escalated).then(|| format!(" To retry, {}.", waiting::retry(id)));
-    let retry = retry.unwrap_or_default();
-    format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}{retry}")
+    format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}{}", next_step(task))
+}
+
+/// Names the commands for a task that has come back to a person.
+fn next_step(task: &Task) -> String {
+    let id = &task.id;
+    if task.has_resolution() {
+        format!(
+            " It has changed since its approval: `nexus task show {id} --resolution` prints only \
+             that difference, and `--diff` the whole change."
+        )
+    } else if task.stage() != Stage::Escalated {
+        String::new()
+    } else if task.allows(Action::Accept) {
+        format!(
+            " To queue the same change again, run `nexus task approve {id}`. To have it changed, \
+             {}.",
+            waiting::retry(id)
+        )
+    } else {
+        format!(" To retry, {}.", waiting::retry(id))
+    }
 }
 
 /// Says where the commit of an approved task is, or will be.
@@ -145,6 +177,8 @@ fn describe_landing(stage: Stage, code: &Code) -> String {
         let commit = short_commit(code.commit.as_deref().unwrap_or_default());
         let check = if code.check.is_some() { " if the result passes the check" } else { "" };
         format!(" Commit {commit} will be merged into {target}{check}.")
+    } else if stage == Stage::Cancelled && code.purged_at.is_some() {
+        " Its commits were purged.".to_owned()
     } else if stage != Stage::Done {
         String::new()
     } else if let Some(head) = &code.landed {
@@ -321,7 +355,34 @@ fn step_label(kind: StepKind) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    fn described(stage: &str, actions: &[&str], mut code: Value) -> String {
+        code["repository"] = json!("shop");
+        let board = json!({
+            "stage": stage, "criteria": [], "risk": "low", "epoch": 3, "seconds": 0, "code": code,
+        });
+        let task = json!({
+            "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
+            "updated_at": "", "updated_by": "", "board": board, "actions": actions,
+        });
+        describe(&serde_json::from_value(task).unwrap())
+    }
+
+    #[test]
+    fn task_is_called_done_only_once_its_pull_request_is_merged() {
+        let with = |state: &str| json!({"pull_request": "URL", "pull_request_state": state});
+        assert_eq!(described("done", &[], with("open")), "Task 7 has an open pull request: URL");
+        assert_eq!(described("done", &[], with("merged")), "Task 7 is done.");
+    }
+
+    #[test]
+    fn only_a_refused_task_suggests_another_approval() {
+        assert!(described("escalated", &["accept"], json!({})).contains("task approve 7"));
+        assert!(!described("escalated", &[], json!({})).contains("task approve 7"));
+    }
 
     #[test]
     fn approval_of_an_unchecked_commit_promises_no_check() {

@@ -3,12 +3,16 @@
 use nexus_contract::spelling;
 use nexus_domain::command::board::Placement;
 use nexus_domain::command::repos::Pause;
-use nexus_domain::tasks::{self, Stage, Task, Waiting, Work};
+use nexus_domain::tasks::{self, Hold, Stage, Task, Waiting, Work};
 use nexus_domain::{Epoch, Fault, NodeId, Read, TaskId, agents, cluster, conversations, repos};
+use nexus_node_format::tasks::short_commit;
 use nexus_node_format::{join_names, time};
 
 /// Returns why a task waits, and what to do about it.
 pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
+    if let Some(hold) = work.code.as_ref().and_then(|code| code.hold.as_ref()) {
+        return held(state, task.id, hold).map(Some);
+    }
     let Some(waiting) = tasks::waiting_for(state, task)? else { return approval(state, work) };
     let (id, placement) = (task.id, work.placement.clone().unwrap_or_default());
     Ok(Some(match waiting {
@@ -17,7 +21,9 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
         }
         Waiting::Dependencies(open) => {
             let open: Vec<_> = open.iter().map(TaskId::to_string).collect();
-            format!("It waits for task {}, and then starts by itself.", open.join(", "))
+            let is_stacked = work.change.as_ref().is_some_and(|change| change.is_stacked);
+            let what = if is_stacked { "a checked result of task" } else { "task" };
+            format!("It waits for {what} {}, and then starts by itself.", open.join(", "))
         }
         Waiting::UnknownProject { known } => unknown_project(state, id, work, known)?,
         Waiting::NoWorker => no_worker(&work.project, placement.machine.as_deref()),
@@ -71,6 +77,27 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
             format!("It continues by itself once this is resolved: {}.", why.trim_end_matches('.'))
         }
     }))
+}
+
+fn held(state: &dyn Read, id: TaskId, hold: &Hold) -> Result<String, Fault> {
+    Ok(match hold {
+        Hold::RedBase(commit) => format!(
+            "The check also fails without this task, on commit {}. The task resumes when its \
+             target branch moves or passes, or the check changes. To retry now, run `nexus task \
+             reassign {id}`.",
+            short_commit(commit)
+        ),
+        Hold::Conflict(other) => {
+            format!("It waits for task {other}, which resolves a conflict in the same files first.")
+        }
+        Hold::Dependency(other) => {
+            let stage = tasks::task(state, *other)?.map(|task| task.stage());
+            // A task that is done, but has not landed, has a pull request.
+            let words = stage.filter(|stage| *stage != Stage::Done).map(Stage::words);
+            let words = words.unwrap_or("has an open pull request");
+            format!("It lands after task {other}, which {words}.")
+        }
+    })
 }
 
 /// Returns a sentence if the task's agent waits for an approval. It leaves out the request, which

@@ -193,6 +193,7 @@ fn about_task(action: &str, id: &str, detail: &str) -> Option<String> {
         "task.accept" => strings::task_approved(task),
         "task.escalate" => strings::task_escalated(task),
         "task.cancel" => strings::task_cancelled(task),
+        "task.purge" => strings::task_purged(task),
         "task.reopen" => strings::task_reopened(task),
         "task.check_fail" => strings::task_check_failed(task),
         "task.interrupt" => strings::task_interrupted(task),
@@ -211,6 +212,8 @@ fn about_work(action: &str, name: &str) -> Option<String> {
         "board.offer" => strings::worker_changed(name),
         "repo.add" => strings::repository_added(name),
         "repo.remove" => strings::repository_removed(name),
+        "repo.rescue" => strings::commits_rescued(name),
+        "repo.drop_rescued" => strings::rescued_branch_deleted(name),
         _ => return None,
     })
 }
@@ -338,7 +341,7 @@ fn symbol(event: &EventRow) -> (Tone, Icon) {
         "task.create" => lucide::LuPlus,
         "task.move" => lucide::LuArrowRightLeft,
         "task.return" | "task.reopen" => lucide::LuUndo2,
-        "task.cancel" => lucide::LuBan,
+        "task.cancel" | "task.purge" => lucide::LuBan,
         other => match other.split('.').next().unwrap_or_default() {
             "task" | "board" => lucide::LuCircleDot,
             "repo" | "project" => lucide::LuFolder,

@@ -189,6 +189,8 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         setup: changed("setup"),
         check: changed("check"),
         check_timeout_seconds: timeout.map(|seconds| seconds.try_into().unwrap_or(u32::MAX)),
+        caches: None,
+        serial_checks: None,
         land: land.transpose()?,
         container: None,
         environment: None,

@@ -4,6 +4,10 @@ catalogue! {
     title(task) = "Review: {task}", "评审：{task}";
     scope = "Changes to show", "显示范围";
     all_changes = "All changes", "全部更改";
+    since_approval = "Since approval", "批准以来的更改";
+    resolution = "This task was approved, and has changed since, for example to resolve a \
+                  conflict. Only that difference is shown.",
+        "此任务获批后又有更改（例如为了解决冲突）。这里只显示这部分差异。";
     since_last_review = "Since last review", "上次评审以来的更改";
     layout = "Layout", "布局";
     unified = "Unified", "单栏";

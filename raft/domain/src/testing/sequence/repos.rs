@@ -38,6 +38,9 @@ impl Sequence {
             let command = Command::Repo(self.add_or_remove());
             return self.as_person(command);
         };
+        if self.uses_changes(15) {
+            return self.change_proposal(&repo, holder);
+        }
         let active: Vec<TaskId> = repos::active_tasks(&self.state, &repo.id).flatten().collect();
         let task = self.random.one(&active).copied();
         let command = match (self.random.below(12), task) {
@@ -52,12 +55,12 @@ impl Sequence {
         self.as_node(holder, command)
     }
 
-    fn as_person(&mut self, command: Command) -> Option<(NodeId, Proposal)> {
+    pub(super) fn as_person(&mut self, command: Command) -> Option<(NodeId, Proposal)> {
         let by = format!("person:{}", self.random.below(3));
         self.as_teammate(by, command)
     }
 
-    fn as_node(&mut self, node: NodeId, command: Command) -> Option<(NodeId, Proposal)> {
+    pub(super) fn as_node(&mut self, node: NodeId, command: Command) -> Option<(NodeId, Proposal)> {
         let position = self.position_of(node)?;
         Some(self.wrap(position, Actor::Node, command))
     }
@@ -126,6 +129,7 @@ impl Sequence {
             project: if needs.is_empty() { NAME.into() } else { String::new() },
             needs,
             placement: self.random.chance(20).then_some(placement),
+            change: self.uses_changes(50).then(|| self.change_plan()),
             ..Plan::default()
         })))
     }
@@ -151,8 +155,13 @@ impl Sequence {
                 Command::Repo(RepoCommand::Rescued { task, branch, commit })
             }
             _ => {
-                let report =
-                    if merger.is_some() { self.merge_report(repo) } else { self.work_report(repo) };
+                let report = if merger.is_some() && self.uses_changes(80) {
+                    self.batch_report(repo, &work)?
+                } else if merger.is_some() {
+                    self.merge_report(repo)
+                } else {
+                    self.work_report(repo)
+                };
                 let epoch = Epoch(work.epoch.0.saturating_sub(self.random.chance(5).into()));
                 Command::Repo(RepoCommand::Report { task, epoch, tokens: Some(10), report })
             }
@@ -172,7 +181,7 @@ impl Sequence {
             let (base, result) = (head(repo), self.stored(repo));
             let push = RepoCommand::PushResult { task, from, base, result };
             return self.as_node(holder, Command::Repo(push));
-        } else if work.stage == Stage::Review {
+        } else if work.stage == Stage::Review || work.can_be_requeued() {
             Move::Accept
         } else if self.random.chance(30) {
             Move::Cancel
@@ -207,6 +216,7 @@ impl Sequence {
                 result: self.stored(repo),
                 check: Some(self.check(75)),
                 text: "Here.".into(),
+                change: self.uses_changes(90).then(|| self.some_change()),
                 ..Submission::default()
             })),
         }
@@ -225,15 +235,22 @@ impl Sequence {
     }
 
     /// Returns a new commit, which mostly all holders have.
-    fn stored(&mut self, repo: &Repository) -> Stored {
+    pub(super) fn stored(&mut self, repo: &Repository) -> Stored {
         let count = if self.random.chance(95) { usize::MAX } else { 1 };
         let copies = repo.holders.iter().map(|holder| holder.node).take(count).collect();
         Stored { commit: commit(self.index), copies }
     }
 
-    fn check(&mut self, passing_percent: u64) -> Check {
+    pub(super) fn check(&mut self, passing_percent: u64) -> Check {
         let exit_code = Some(i32::from(!self.random.chance(passing_percent)));
-        Check { command: "make".into(), commit: commit(self.index), exit_code, ..Check::default() }
+        let red_base = (exit_code != Some(0) && self.uses_changes(60)).then(|| commit(2));
+        Check {
+            command: "make".into(),
+            commit: commit(self.index),
+            exit_code,
+            red_base,
+            ..Check::default()
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use nexus_domain::command::RepoCommand;
 use nexus_domain::command::board::Evidence;
+use nexus_domain::command::landing::{Batch, Candidate, Change, Follow, PullRequestNews, Verdict};
 use nexus_domain::command::repos::{
     AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Landing, Pause, RepoSettings,
     Report, Stored, Submission, WorkerProblem,
@@ -65,7 +66,40 @@ pub(super) fn command() -> BoxedStrategy<RepoCommand> {
             }
         ),
     ];
-    prop_oneof![of_machine.boxed(), of_refs.boxed()].boxed()
+    prop_oneof![of_machine.boxed(), of_refs.boxed(), of_changes()].boxed()
+}
+
+/// Generates a command of state version 15.
+fn of_changes() -> BoxedStrategy<RepoCommand> {
+    let parts = (0..9u8, task(), commit(), stored(), text(), option::of(text()));
+    let commands = parts.prop_map(|(kind, task, commit, tip, text, note)| {
+        let (task, repo, onto) = (TaskId(task), RepoId(commit.0.clone()), commit.clone());
+        let report = |report| RepoCommand::Report { task, epoch: Epoch(2), tokens: None, report };
+        match kind {
+            0 => RepoCommand::KeepCopy { repo },
+            1 => RepoCommand::Purge { task },
+            2 => RepoCommand::SetStuck { repo, branch: note, problem: Some(text) },
+            3 => RepoCommand::DropRescued { repo, branch: text },
+            4 => RepoCommand::PullRequest { task, number: 1, news: PullRequestNews::Open(note) },
+            5 => {
+                let change = Change { id: commit.0, message: text };
+                RepoCommand::Revert { task, base: onto, result: tip, change }
+            }
+            6 => {
+                let follow = Follow { repo, branch: text, to: tip, ..Follow::default() };
+                RepoCommand::Follow(Box::new(Follow { rescue: note, ..follow }))
+            }
+            7 => {
+                let candidates = vec![Candidate { task, result: commit.clone(), commit }];
+                report(Report::Passed(Box::new(Batch { onto, candidates, tip, check: None })))
+            }
+            _ => {
+                let verdict = Box::new(Verdict::Refused(text));
+                report(Report::Decided { task, result: commit, onto, verdict })
+            }
+        }
+    });
+    commands.boxed()
 }
 
 /// Generates a text, mostly one that generated logs use.
@@ -103,6 +137,7 @@ fn check() -> BoxedStrategy<Check> {
             timed_out,
             output,
             millis,
+            ..Check::default()
         })
         .boxed()
 }
@@ -120,6 +155,7 @@ fn add() -> BoxedStrategy<AddRepo> {
             check,
             check_timeout_seconds,
             land,
+            ..RepoSettings::default()
         },
     );
     let place = (commit(), text(), text(), text(), commit());
@@ -156,7 +192,7 @@ fn report() -> BoxedStrategy<Report> {
             let question = Remarks { outcome: Outcome::Question, ..Remarks::default() };
             let remarks = check.is_none().then(|| Remarks { warnings: files.clone(), ..question });
             let evidence = Evidence { files, ..Evidence::default() };
-            Box::new(Submission { base, result, check, text, evidence, remarks })
+            Box::new(Submission { base, result, check, text, evidence, remarks, change: None })
         },
     );
     let landing = prop_oneof![

@@ -109,6 +109,7 @@ fn plan() -> BoxedStrategy<Plan> {
                 tokens_max,
                 metadata: None,
                 placement,
+                change: None,
             }
         })
         .boxed()

@@ -150,7 +150,7 @@ fn the_largest_submission_fits_an_entry_without_its_diff() {
         check: Some(check),
         text: long(),
         evidence: Evidence { files, diff, output: long() },
-        remarks: None,
+        ..Submission::default()
     };
     let submitted = report(&cluster, TaskId(1), Report::Submitted(Box::new(submission)));
     cluster.run("", submitted);

@@ -19,6 +19,7 @@ mod v11;
 pub(crate) mod v12;
 pub(crate) mod v13;
 pub(crate) mod v14;
+pub(crate) mod v15;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -46,7 +47,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 26] {
+pub(crate) fn all() -> [Log; 27] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -75,5 +76,6 @@ pub(crate) fn all() -> [Log; 26] {
         Log { prefix: "v12/", entries: v12::log(), shared: 0 },
         Log { prefix: "v13/", entries: v13::log(), shared: 0 },
         Log { prefix: "v14/", entries: v14::log(), shared: 0 },
+        Log { prefix: "v15/", entries: v15::log(), shared: 0 },
     ]
 }

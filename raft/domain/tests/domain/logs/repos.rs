@@ -17,7 +17,7 @@ use nexus_domain::{CommitId, Entry, Epoch, NodeId, Rejection, Reply, RepoId, Tas
 use super::{Call, base, v9, v10};
 
 /// The number of repository commands, counting each `Report` and `Landing`.
-pub(crate) const COMMANDS: usize = 24;
+pub(crate) const COMMANDS: usize = 33;
 
 const ANNA: &str = "person:anna";
 
@@ -35,6 +35,13 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
         RepoCommand::Pause(_) => 8,
         RepoCommand::Unpause { .. } => 9,
         RepoCommand::SetProblem { .. } => 21,
+        RepoCommand::Follow(_) => 24,
+        RepoCommand::SetStuck { .. } => 25,
+        RepoCommand::DropRescued { .. } => 26,
+        RepoCommand::PullRequest { .. } => 27,
+        RepoCommand::Revert { .. } => 28,
+        RepoCommand::Purge { .. } => 29,
+        RepoCommand::KeepCopy { .. } => 30,
         RepoCommand::Report { report, .. } => match report {
             Report::Prepared { .. } => 10,
             Report::Checkpoint(_) => 11,
@@ -49,6 +56,8 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
             Report::MergeCheckFailed { .. } => 20,
             Report::Checked { .. } => 22,
             Report::FollowedUp { .. } => 23,
+            Report::Passed(_) => 31,
+            Report::Decided { .. } => 32,
         },
     }
 }
@@ -109,7 +118,7 @@ fn stored(digit: &str) -> Stored {
 fn check(digit: &str, exit_code: i32) -> Check {
     let (command, output) = ("make test".into(), "2 tests".into());
     let exit_code = Some(exit_code);
-    Check { command, commit: commit(digit), exit_code, timed_out: false, output, millis: 70_000 }
+    Check { command, commit: commit(digit), exit_code, output, millis: 70_000, ..Check::default() }
 }
 
 fn add(land: LandMode) -> Call {
@@ -120,7 +129,13 @@ fn add(land: LandMode) -> Call {
         folder: "/shop".into(),
         branch: "main".into(),
         head: commit("1"),
-        settings: Some(RepoSettings { setup, check, check_timeout_seconds: Some(300), land }),
+        settings: Some(RepoSettings {
+            setup,
+            check,
+            check_timeout_seconds: Some(300),
+            land,
+            ..RepoSettings::default()
+        }),
         agent: "codex".into(),
         other_agents: vec!["opencode".into()],
         max_agents: 2,
@@ -204,8 +219,14 @@ fn by_machine() -> Vec<Call> {
     let submitted = |epoch, digit, exit_code| {
         let evidence = Evidence { files: vec!["cart.rs".into()], ..Evidence::default() };
         let (base, result, check) = (commit("2"), stored(digit), Some(check(digit, exit_code)));
-        let submission =
-            Submission { base, result, check, text: "Here.".into(), evidence, remarks: None };
+        let submission = Submission {
+            base,
+            result,
+            check,
+            text: "Here.".into(),
+            evidence,
+            ..Submission::default()
+        };
         report(TaskId(1), epoch, Report::Submitted(Box::new(submission)))
     };
     let notes = vec!["a submodule is missing".into()];

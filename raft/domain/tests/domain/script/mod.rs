@@ -2,6 +2,7 @@
 
 mod agents;
 mod base;
+mod changes;
 mod meetings;
 mod notifications;
 mod profiles;
@@ -82,6 +83,7 @@ impl goldenscript::Runner for Runner {
         let mut args = command.consume_args();
         for query in [
             repos::query,
+            changes::query,
             notifications::query,
             profiles::query,
             tokens::query,
@@ -118,6 +120,7 @@ impl goldenscript::Runner for Runner {
             "cluster-11" => self.upgraded(11)?,
             "team" => self.team(key(&mut args, "version")?.unwrap_or(5))?,
             "two-workers" => self.two_workers(key(&mut args, "version")?.unwrap_or(9))?,
+            "one-worker" => self.one_worker(&mut args)?,
             "deliver" => self.deliver(&mut args)?,
             "hints" => {
                 self.shows_hints = true;

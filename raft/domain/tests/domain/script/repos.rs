@@ -14,7 +14,7 @@ use nexus_domain::tasks::{self, Code, Task, Work};
 use nexus_domain::{CommitId, Epoch, MemoryStore, RepoId, TaskId, repos};
 
 use super::team::{evidence, given, list, words};
-use super::{Result, Runner, key, position, text};
+use super::{Result, Runner, changes, key, position, text};
 
 impl Runner {
     /// Creates a team whose machines alpha (1) and beta (50) are workers of the repository shop.
@@ -101,7 +101,7 @@ pub(super) fn command(
             RepoCommand::SetProblem { repo, problem }
         }
         "unpause" => RepoCommand::Unpause { agent: words(args) },
-        _ => return Ok(None),
+        _ => return changes::command(state, name, args),
     }))
 }
 
@@ -117,6 +117,8 @@ fn add(args: &mut ArgumentConsumer<'_>) -> Result<AddRepo> {
         check: args.take_key("check").map(text),
         check_timeout_seconds: key(args, "timeout")?,
         land: land.unwrap_or_default(),
+        caches: args.take_key("cache").map(|pattern| vec![text(pattern)]),
+        has_serial_checks: key(args, "serial")?,
     };
     Ok(AddRepo {
         repo: repo(args),
@@ -173,6 +175,7 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
                 result,
                 text: words(args),
                 evidence: evidence(args),
+                change: changes::change(args),
                 remarks: key(args, "asks")?.filter(|asks| *asks).map(|_: bool| tasks::Remarks {
                     outcome: tasks::Outcome::Question,
                     ..tasks::Remarks::default()
@@ -206,30 +209,40 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
     })
 }
 
-/// Parses `exit=` (a number, `timeout` or `killed`) and `log=`.
-fn check(args: &mut ArgumentConsumer<'_>, commit: &CommitId) -> Result<Option<Check>> {
+/// Parses `exit=` (a number, `timeout` or `killed`), `log=`, `flake=` and `red=`.
+pub(super) fn check(args: &mut ArgumentConsumer<'_>, checked: &CommitId) -> Result<Option<Check>> {
     let Some(exit) = args.take_key("exit") else { return Ok(None) };
     let timed_out = exit == "timeout";
     let exit_code = if timed_out || exit == "killed" { None } else { Some(exit.parse()?) };
     let (command, output) = ("make test".into(), given(args, "log", ""));
-    Ok(Some(Check { command, commit: commit.clone(), exit_code, timed_out, output, millis: 70 }))
+    let (flake, red_base) = (args.take_key("flake").map(text), args.take_key("red").map(commit));
+    Ok(Some(Check {
+        command,
+        commit: checked.clone(),
+        exit_code,
+        timed_out,
+        output,
+        millis: 70,
+        flake,
+        red_base,
+    }))
 }
 
-fn commit(word: &str) -> CommitId {
+pub(super) fn commit(word: &str) -> CommitId {
     if word.len() == 1 { CommitId(word.repeat(40)) } else { CommitId(text(word)) }
 }
 
-fn repo(args: &mut ArgumentConsumer<'_>) -> RepoId {
+pub(super) fn repo(args: &mut ArgumentConsumer<'_>) -> RepoId {
     RepoId(commit(&given(args, "id", "a")).0)
 }
 
-fn stored(args: &mut ArgumentConsumer<'_>) -> Result<Stored> {
+pub(super) fn stored(args: &mut ArgumentConsumer<'_>) -> Result<Stored> {
     let copies = list(args, "copies", "1|50");
     let copies = copies.iter().map(|node| Ok(node.parse()?)).collect::<Result<_>>()?;
     Ok(Stored { commit: commit(&words(args)), copies })
 }
 
-fn work(state: &MemoryStore, id: TaskId) -> Result<(Task, Work)> {
+pub(super) fn work(state: &MemoryStore, id: TaskId) -> Result<(Task, Work)> {
     let task = tasks::task(state, id)?.ok_or("the task does not exist")?;
     let work = task.work.clone().ok_or("the task has no criteria")?;
     Ok((task, work))

@@ -129,6 +129,7 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             lease_ticks: key(args, "lease")?,
             tokens_max: key(args, "tokens")?,
             metadata: None,
+            change: super::changes::plan(args),
             placement: placement(args),
         })),
         "saw" => BoardCommand::Observe {

@@ -4,6 +4,7 @@
 use std::process::Command;
 
 use nexus_tests::command;
+use nexus_tests::process::text;
 use nexus_tests::repos::{NAMES, Task};
 use serde_json::{Value, json};
 
@@ -99,12 +100,16 @@ async fn assert_all_landed(real: &RealTeam, start: &str, reviewed: &[Task]) {
     assert!(mini.read("ops/test").unwrap().ends_with("\nif true; then echo finished\nfi\n"));
 
     let range = format!("{start}..HEAD");
-    let log = mini.git(&["log", "--no-merges", "--format=%H %an: %s", &range]).await;
+    let log = mini.git(&["log", "--format=%H %an: %s", &range]).await;
     let mut landed: Vec<&str> = log.lines().collect();
-    let line = |(task, (title, at, _)): (&Task, (&str, usize, Option<&str>))| {
-        format!("{} Owner of {}: {title}", task.commit(), NAMES[at])
-    };
-    let mut expected: Vec<String> = reviewed.iter().zip(TASKS).map(line).collect();
+    let mut expected = Vec::new();
+    for (id, (task, (title, at, _))) in (1_u32..).zip(reviewed.iter().zip(TASKS)) {
+        let commit = text(&real.team.task(&id.to_string()).await.code()["landed"]);
+        mini.fetch(&format!("task/{id}")).await;
+        let change = mini.changed_lines(&text(&task.code()["base"]), &task.commit()).await;
+        assert_eq!(mini.changed_lines(&format!("{commit}^"), &commit).await, change);
+        expected.push(format!("{commit} Owner of {}: {title}", NAMES[at]));
+    }
     landed.sort_unstable();
     expected.sort_unstable();
     assert_eq!(landed, expected);

@@ -23,21 +23,25 @@ fn both<T: DeserializeOwned + Default>(full: Value) -> Vec<T> {
 pub(super) fn work() -> Work {
     let check = json!({
         "command": "make test", "commit": "b2", "passed": false, "exit_code": 2, "timed_out": true,
-        "output": "1 failed", "duration_ms": 1_500,
+        "output": "1 failed", "duration_ms": 1_500, "flake": "2 failed", "red_base": "a1",
     });
+    let hold = json!({"kind": "red_base", "commit": "a1", "task": "6"});
     let code = json!({
         "repository": "app", "target": "main", "branch": "task/7", "base": "a1", "commit": "b2",
         "checkpoint_at": TIME, "check": check, "queue_position": 1, "landed": "c3",
         "pull_request": "https://forge.example/app/pull/1", "rescued": ["rescued/7-desk-d4"],
         "overlaps": [{"task": "8", "files": ["lid.rs"]}], "outcome": "question",
         "answer": "Which lid?", "warnings": ["A test is gone."], "refused_hosts": ["example.com"],
+        "pull_request_state": "open", "pull_request_problem": "it conflicts", "message": "Fix it",
+        "approved_commit": "e5", "stacked_on": "6", "purged_at": TIME, "hold": hold,
     });
     let work = json!({
         "stage": "review", "criteria": ["it shuts"], "owner": anna(), "started_on": "desk",
         "approver": anna(), "depends_on": ["6"], "risk": "high", "confirmed": true,
         "project": "app", "epoch": 2, "until": TIME, "trouble": "late", "reason": "it shuts",
         "promise": {"by": anna(), "at": TIME, "state": "kept"}, "tokens": 5, "max_tokens": 9,
-        "seconds": 60, "code": code, "waiting": "desk is offline.",
+        "seconds": 60, "code": code, "waiting": "desk is offline.", "branch": "main",
+        "stack": true, "issue": "https://forge.example/app/issues/2", "reverts": "5",
         "placement": {"agent": "codex", "model": "o4", "machine": "desk", "profile": "critic"},
     });
     serde_json::from_value(work).unwrap()

@@ -1,0 +1,100 @@
+//! Describes commits, and identifies a change independently of its base.
+
+use std::collections::BTreeSet;
+
+use nexus_git::GitError;
+use nexus_ids::CommitId;
+
+use super::{Replica, check_id};
+
+/// The maximum number of commits whose changes [`Replica::rival_changes`] identifies.
+const RIVALS_MAX: usize = 500;
+
+impl Replica {
+    /// Returns a hash of the diff between two commits, without its line numbers. Whitespace, modes,
+    /// binary content and three lines of context all count.
+    ///
+    /// # Errors
+    /// If one of the commits is not here.
+    pub fn change_id(&self, base: &CommitId, result: &CommitId) -> Result<String, GitError> {
+        let (git, base, result) = (self.git(), check_id(base)?, check_id(result)?);
+        let diff = git.run(&["diff-tree", "-p", "-M", "--full-index", base, result])?;
+        let id = git.run_with_input(&["hash-object", "--stdin"], &without_positions(&diff))?;
+        Ok(String::from_utf8_lossy(&id).trim().to_owned())
+    }
+
+    /// Returns the change ids of the commits of `theirs` that may be copies of commits of `ours`:
+    /// those that `ours` lacks, and that change only files which `ours` has changed too.
+    ///
+    /// # Errors
+    /// If one of the commits is not here.
+    pub fn rival_changes(
+        &self,
+        ours: &CommitId,
+        theirs: &CommitId,
+    ) -> Result<Vec<String>, GitError> {
+        let log = |format: &str, known: &CommitId, tip: &CommitId| {
+            let range = range(known, tip)?;
+            self.git().text(&["log", "--reverse", "--no-merges", "--name-only", format, &range])
+        };
+        let own = log("--format=", theirs, ours)?;
+        let files: BTreeSet<&str> = own.lines().collect();
+        let commits = log("--format=%x00%H %P", ours, theirs)?;
+        let rivals = commits.split('\0').filter_map(|entry| {
+            let mut lines = entry.lines().filter(|line| !line.is_empty());
+            let (commit, parent) = lines.next()?.trim_end().split_once(' ')?;
+            lines.all(|file| files.contains(file)).then_some([parent, commit].map(CommitId::from))
+        });
+        rivals.take(RIVALS_MAX).map(|[parent, commit]| self.change_id(&parent, &commit)).collect()
+    }
+
+    /// Returns a commit's message, without its final newline.
+    ///
+    /// # Errors
+    /// If the commit is not here.
+    pub fn message(&self, commit: &CommitId) -> Result<String, GitError> {
+        self.git().text(&["log", "-1", "--format=%B", check_id(commit)?, "--"])
+    }
+
+    /// Returns a commit's parents.
+    ///
+    /// # Errors
+    /// If the commit is not here.
+    pub fn parents(&self, commit: &CommitId) -> Result<Vec<CommitId>, GitError> {
+        let parents = self.git().text(&["log", "-1", "--format=%P", check_id(commit)?, "--"])?;
+        Ok(parents.split_ascii_whitespace().map(CommitId::from).collect())
+    }
+
+    /// Returns the subjects of the commits of `result` that `base` lacks, oldest first and without
+    /// merges.
+    ///
+    /// # Errors
+    /// If one of the commits is not here.
+    pub fn subjects(&self, base: &CommitId, result: &CommitId) -> Result<Vec<String>, GitError> {
+        let range = range(base, result)?;
+        let log = ["log", "--reverse", "--topo-order", "--no-merges", "--format=%s", &range, "--"];
+        Ok(self.git().text(&log)?.lines().map(str::to_owned).collect())
+    }
+}
+
+fn range(known: &CommitId, tip: &CommitId) -> Result<String, GitError> {
+    Ok(format!("{}..{}", check_id(known)?, check_id(tip)?))
+}
+
+/// Removes the parts of a diff that depend on the rest of a text file.
+fn without_positions(diff: &[u8]) -> Vec<u8> {
+    let mut kept = Vec::new();
+    let mut blobs: &[u8] = &[];
+    for line in diff.split_inclusive(|byte| *byte == b'\n') {
+        if line.starts_with(b"index ") {
+            blobs = line;
+        } else if line.starts_with(b"Binary files ") {
+            kept.extend_from_slice(blobs);
+        } else if line.starts_with(b"@@ ") {
+            kept.extend_from_slice(b"@@\n");
+        } else if !line.starts_with(b"similarity index ") {
+            kept.extend_from_slice(line);
+        }
+    }
+    kept
+}

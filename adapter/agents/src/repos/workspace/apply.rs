@@ -1,0 +1,114 @@
+//! Applies a change, the difference from a base to a result, as one commit.
+
+use nexus_git::{Git, GitError};
+use nexus_ids::CommitId;
+
+use super::private_git::Record;
+use super::{Workspace, lfs};
+
+/// Lists the files that conflict.
+pub(super) const UNMERGED: [&str; 8] = [
+    "diff-index",
+    "--cached",
+    "-z",
+    "--name-only",
+    "--diff-filter=U",
+    "--ignore-submodules=dirty",
+    "HEAD",
+    "--",
+];
+
+/// The result of [`Workspace::apply`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Merged {
+    /// This commit, which is in the replica, has the change.
+    Commit(CommitId),
+    /// These files conflict. The workspace is as it was.
+    Conflict(Vec<String>),
+}
+
+impl Workspace {
+    /// Applies the change from `base` to `result` in a workspace that has no changes. Returns the
+    /// workspace's own commit if that has the change already, and `result` if it needs no rebase.
+    ///
+    /// A new commit has the result's author, by default its message, and the owner's committer
+    /// identity and signature. No hook runs.
+    ///
+    /// # Errors
+    /// If the replica lacks a commit, signing fails, or git fails for another reason.
+    pub fn apply(
+        &self,
+        base: &CommitId,
+        result: &CommitId,
+        message: Option<&str>,
+    ) -> Result<Merged, GitError> {
+        let _lock = self.open()?;
+        let _commands = self.exclude_commands()?;
+        self.check_commit(base)?;
+        self.check_commit(result)?;
+        let (branch, onto) =
+            (self.private.required(Record::Branch)?, self.private.commit(Record::Base)?);
+        self.configure(result)?;
+        self.private.set_head(&branch, &onto)?;
+        let applied = self.pick_change(&onto, [base, result], message);
+        if let Ok(Merged::Commit(commit)) = &applied {
+            self.update_content(commit)?;
+            self.move_head(&branch, commit)?;
+            self.private.write(Record::Base, commit.as_bytes())?;
+        } else {
+            self.private.git().run(&["reset", "--quiet", "--merge"])?;
+            lfs::fill(&self.private, &self.owner, &onto)?;
+        }
+        applied
+    }
+
+    /// Brings a change into the files and the index, and commits it if necessary.
+    fn pick_change(
+        &self,
+        onto: &CommitId,
+        [base, result]: [&CommitId; 2],
+        message: Option<&str>,
+    ) -> Result<Merged, GitError> {
+        let git = self.private.git().set("rerere.enabled", "false").set("merge.renames", "true");
+        // A cherry-pick takes the commit's parent as the merge base, whatever the histories are.
+        let tree = format!("{result}^{{tree}}");
+        let change = git.text(&["commit-tree", "-p", base, "-m", "Change", &tree])?;
+        // git refuses to replace a file whose time differs from the index.
+        git.line(&["update-index", "-q", "--ignore-submodules", "--refresh"])?;
+        if let Err(error) = git.run(&["cherry-pick", "--no-commit", &change]) {
+            let paths = git.paths(&UNMERGED)?;
+            let files = paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
+            return if paths.is_empty() { Err(error) } else { Ok(Merged::Conflict(files)) };
+        }
+        if git.text(&["write-tree"])? == git.text(&["rev-parse", "--verify", "HEAD^{tree}"])? {
+            return Ok(Merged::Commit(onto.clone()));
+        }
+        if base == onto && self.replica.parents(result)? == std::slice::from_ref(onto) {
+            return Ok(Merged::Commit(result.clone()));
+        }
+        let message = match message {
+            Some(message) => message.replace('\0', ""),
+            None => self.replica.message(result)?,
+        };
+        let commit = [
+            "commit",
+            "--quiet",
+            "--allow-empty",
+            "--allow-empty-message",
+            "--cleanup=whitespace",
+            "--file=-",
+        ];
+        self.git_with_author_of(result)?.run_with_input(&commit, message.as_bytes())?;
+        Ok(Merged::Commit(CommitId(git.text(&["rev-parse", "--verify", "HEAD"])?)))
+    }
+
+    /// Returns a git that commits as the owner, with the author of another commit.
+    fn git_with_author_of(&self, commit: &CommitId) -> Result<Git, GitError> {
+        let show = ["log", "-1", "--date=raw", "--format=%an%n%ae%n%ad", commit, "--"];
+        let author = self.replica.git().text(&show)?;
+        let names = ["GIT_AUTHOR_NAME", "GIT_AUTHOR_EMAIL", "GIT_AUTHOR_DATE"];
+        let known = names.into_iter().zip(author.lines()).filter(|(_, value)| !value.is_empty());
+        let git = self.private.git_as_owner(&self.owner)?.0;
+        Ok(known.fold(git, |git, (name, value)| git.env(name, value)))
+    }
+}

@@ -1,0 +1,107 @@
+//! Records why a target cannot follow origin, and clears that problem.
+//!
+//! A problem reaches the Inbox, so machines that see different things must not take turns in
+//! recording and clearing it.
+
+use std::time::Duration;
+
+use nexus_domain::RepoId;
+use nexus_domain::command::repos::RepoCommand;
+use nexus_domain::limits::team::NOTE_CHARS_MAX;
+use nexus_domain::repos::Target;
+use nexus_rt::lock;
+use tokio::time::Instant;
+
+use super::advance::Followed;
+use super::{Origins, is_push_due, origin_decides};
+use crate::error::RepoError;
+use crate::log::{lands_changes, mergers, on_this_machine, propose, target};
+use crate::text::{QUEUE_PROBLEM, clipped};
+
+/// The time for which attempts have to fail before people are told.
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
+/// The start of a problem that may be only one machine's.
+const FAILURE: &str = "cannot synchronize with origin";
+
+impl Origins {
+    /// Updates a target's problem after origin was read.
+    pub(super) async fn record_outcome(
+        &self,
+        repo: &RepoId,
+        name: &str,
+        followed: &Followed,
+    ) -> Result<(), RepoError> {
+        let (cluster, now) = (&self.context.cluster, self.target(repo, name)?);
+        let known = now.problem.as_deref().unwrap_or_default();
+        let is_own = *lock(&self.branch(repo, name).recorded) == now.problem
+            || cluster.read_local(|view| mergers(view, repo))? == [cluster.node()];
+        let is_about_merger =
+            known.starts_with(QUEUE_PROBLEM) || (known.starts_with(FAILURE) && !is_own);
+        let is_over = match followed {
+            // A release branch may be deleted once no task waits for it.
+            Followed::NoBranch(_)
+                if now.queue.is_empty() && target(cluster, repo)?.branch != name =>
+            {
+                true
+            }
+            Followed::NoBranch(problem) | Followed::Stuck(problem) => {
+                return self.record(repo, &now, Some(problem)).await;
+            }
+            Followed::Done | Followed::NoOrigin if is_about_merger => now.queue.is_empty(),
+            Followed::Done => true,
+            // Another machine's clone may still have an origin.
+            Followed::NoOrigin => is_own,
+        };
+        if is_over { self.record(repo, &now, None).await } else { Ok(()) }
+    }
+
+    /// Records a lasting failure that holds up work, unless a problem is known already.
+    pub(super) async fn record_failure(
+        &self,
+        repo: &RepoId,
+        name: &str,
+        began: Instant,
+        error: &RepoError,
+    ) -> Result<(), RepoError> {
+        let now = self.target(repo, name)?;
+        if !origin_decides(now.settings.land) {
+            // After a change of the mode, origin is no longer needed.
+            let is_over = now.problem.as_ref().is_some_and(|known| known.starts_with(FAILURE));
+            return if is_over { self.record(repo, &now, None).await } else { Ok(()) };
+        }
+        if matches!(error, RepoError::Conflict(_)) || (now.queue.is_empty() && !is_push_due(&now)) {
+            return Ok(());
+        }
+        let since = *lock(&self.branch(repo, name).failing_since).get_or_insert(began);
+        if now.problem.is_some() || since.elapsed() < GRACE_PERIOD {
+            return Ok(());
+        }
+        let problem = format!(
+            "{FAILURE}/{name} ({}): make sure that `git fetch origin` and `git push origin` work \
+             in that machine's clone, and nexus resumes",
+            on_this_machine(&self.context.cluster, &error.to_string())
+        );
+        self.record(repo, &now, Some(&problem)).await
+    }
+
+    /// Writes a problem to the log, unless the log already has it.
+    async fn record(
+        &self,
+        repo: &RepoId,
+        now: &Target,
+        problem: Option<&str>,
+    ) -> Result<(), RepoError> {
+        let problem = problem.map(|problem| clipped(problem, NOTE_CHARS_MAX));
+        if now.problem == problem {
+            return Ok(());
+        }
+        lock(&self.branch(repo, &now.branch).recorded).clone_from(&problem);
+        let (cluster, repo) = (&self.context.cluster, repo.clone());
+        let command = if lands_changes(cluster) {
+            RepoCommand::SetStuck { repo, branch: Some(now.branch.clone()), problem }
+        } else {
+            RepoCommand::SetOrigin { repo, tip: None, problem }
+        };
+        propose(cluster, command).await
+    }
+}

@@ -1,0 +1,126 @@
+//! Applies a head's own changes to origin's tip, without merge commits, and checks the result.
+
+use nexus_agents::repos::Merged;
+use nexus_domain::repos::Target;
+use nexus_domain::tasks::Commits;
+use nexus_domain::{CommitId, RepoId};
+
+use super::relation::{Plan, Relation};
+use super::{Origins, moved, origin_decides};
+use crate::checks::{Commands, Slot};
+use crate::error::{RepoError, blocking};
+
+/// The maximum number of conflicting files that a problem names.
+const FILES_SHOWN_MAX: usize = 5;
+
+/// The new commit, or the reason why there is none.
+type Replayed = Result<CommitId, String>;
+
+/// A replay that is not repeated until one of its inputs changes.
+#[derive(Debug)]
+pub(super) struct FailedReplay {
+    /// The head, origin's tip and the commands.
+    inputs: (CommitId, CommitId, Commands),
+    cause: String,
+}
+
+/// The inputs of a replay.
+pub(super) struct Replay<'a> {
+    pub(super) origins: &'a Origins,
+    pub(super) repo: &'a RepoId,
+    pub(super) target: &'a Target,
+    pub(super) tip: &'a CommitId,
+    pub(super) relation: &'a Relation,
+}
+
+impl Replay<'_> {
+    /// Returns origin's tip plus the own changes that it lacks. Moves no ref.
+    pub(super) async fn run(
+        &self,
+        failed: &mut Option<FailedReplay>,
+    ) -> Result<Replayed, RepoError> {
+        let Self { origins, repo, target, tip, relation } = *self;
+        let head = &target.head.commit;
+        if relation.own.is_empty() {
+            return Ok(Ok(tip.clone()));
+        }
+        if relation.contains_tip && !relation.has_dropped && !relation.has_merges() {
+            return Ok(Ok(head.clone()));
+        }
+        let commands = Box::pin(origins.checks.commands_at(repo, target)).await?;
+        let inputs = (head.clone(), tip.clone(), commands);
+        if let Some(failed) = failed.as_ref().filter(|failed| failed.inputs == inputs) {
+            return Ok(Err(failed.cause.clone()));
+        }
+        let slot = origins.checks.queue_slot(repo).await;
+        if origins.target(repo, &target.branch)?.head.commit != *head {
+            return Err(moved(&target.branch));
+        }
+        let replayed = match Box::pin(self.apply(&slot)).await? {
+            Ok(commit) if commit != *tip => Box::pin(self.check(&slot, commit)).await?,
+            other => other,
+        };
+        *failed = replayed.clone().err().map(|cause| FailedReplay { inputs, cause });
+        Ok(replayed)
+    }
+
+    /// Applies the commits one by one. If that conflicts, or loses the resolution of a merge, their
+    /// sum becomes a single commit.
+    async fn apply(&self, slot: &Slot) -> Result<Replayed, RepoError> {
+        let Self { origins, repo, target, tip, relation } = *self;
+        let (jobs, replica) = (&origins.context.jobs, origins.replicas.open(repo).await?);
+        let plan = {
+            let (relation, replica) = (relation.clone(), replica.clone());
+            let (head, tip) = (target.head.commit.clone(), tip.clone());
+            move || relation.plan(&replica, [&head, &tip])
+        };
+        let Some(Plan { steps, sum, message }) = blocking(jobs, plan).await? else {
+            return Ok(Err("their history has no single base on origin".to_owned()));
+        };
+        let stepwise = self.apply_all(slot, &steps, None).await?;
+        if !relation.has_merges() && (stepwise.is_ok() || relation.own.len() == 1) {
+            return Ok(stepwise);
+        }
+        let at_once = self.apply_all(slot, std::slice::from_ref(&sum), Some(&message)).await?;
+        let (Ok(stepwise), Ok(single)) = (stepwise, at_once.clone()) else { return Ok(at_once) };
+        let choose = move || {
+            let is_same = replica.tree_at(&stepwise, "")? == replica.tree_at(&single, "")?;
+            Ok(if is_same { stepwise } else { single })
+        };
+        blocking(jobs, choose).await.map(Ok)
+    }
+
+    async fn apply_all(
+        &self,
+        slot: &Slot,
+        changes: &[Commits],
+        message: Option<&str>,
+    ) -> Result<Replayed, RepoError> {
+        let (checks, mut onto) = (&self.origins.checks, self.tip.clone());
+        for change in changes {
+            let merged =
+                Box::pin(checks.apply(self.repo, Some(slot), &onto, change, message)).await?;
+            match merged {
+                Merged::Commit(commit) => onto = commit,
+                Merged::Conflict(files) => {
+                    let shown = files.get(..FILES_SHOWN_MAX).unwrap_or(&files).join(", ");
+                    let more = if files.len() > FILES_SHOWN_MAX { " and more" } else { "" };
+                    return Ok(Err(format!("they conflict with origin in {shown}{more}")));
+                }
+            }
+        }
+        Ok(Ok(onto))
+    }
+
+    /// Checks the result. A head that stays in the cluster may be as red as origin itself.
+    async fn check(&self, slot: &Slot, commit: CommitId) -> Result<Replayed, RepoError> {
+        let Self { origins, repo, target, tip, .. } = *self;
+        let first = Box::pin(origins.checks.once(repo, target, slot, &commit, None)).await?;
+        let Some(failed) = first.filter(|check| !check.passed()) else { return Ok(Ok(commit)) };
+        let check = Box::pin(origins.checks.confirm(repo, target, slot, tip, failed, None)).await?;
+        if check.passed() || (check.red_base.is_some() && !origin_decides(target.settings.land)) {
+            return Ok(Ok(commit));
+        }
+        Ok(Err(format!("`{}` fails with them on origin's tip", check.command)))
+    }
+}

@@ -1,0 +1,208 @@
+//! Polls open pull requests on one machine, and reports their changes to the log.
+//!
+//! While a machine cannot use the forge, the next one polls too. Without an open pull request or a
+//! problem, no request is sent.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use nexus_agents::repos::is_object_id;
+use nexus_domain::command::landing::PullRequestNews;
+use nexus_domain::command::repos::{LandMode, RepoCommand};
+use nexus_domain::limits::repos::{FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX};
+use nexus_domain::tasks::{self, PullRequest, PullRequestState, Stage, Task, Work};
+use nexus_domain::{CommitId, Event, Fault, NodeId, Read, RepoId, TaskId, repos};
+use nexus_rt::Timings;
+
+use super::problems::{Activity, online_mergers, reporter};
+use super::{PullRequests, pull_of, read_pull, texts};
+use crate::error::RepoError;
+use crate::forges::{Connection, Feedback, Forge, ForgeError, ForgeResult, Pull};
+use crate::jobs::run_due;
+use crate::log::{propose, read_confirmed, target};
+
+/// The requests of one machine in one poll interval, on average. That is 1,800 an hour, of the
+/// 5,000 that GitHub allows a user.
+const REQUESTS_PER_INTERVAL: u32 = 15;
+
+/// A pull request, unless it was deleted, and its new feedback.
+type Observation = (Option<Pull>, Vec<Feedback>);
+
+impl PullRequests {
+    /// Polls while that is due. Never returns.
+    pub(crate) async fn run(&self) {
+        let due = || {
+            let mut due = Vec::new();
+            for repo in self.followed_repositories() {
+                due.push((repo.clone(), async move { Box::pin(self.follow(&repo)).await }));
+            }
+            due
+        };
+        let hints = self.context.cluster.background_hints();
+        run_due(hints, |it| matches!(it, Event::Repo { .. } | Event::Task { .. }), due).await;
+    }
+
+    fn followed_repositories(&self) -> Vec<RepoId> {
+        let cluster = &self.context.cluster;
+        cluster.read_local(|view| followed_repositories(view, cluster.node())).unwrap_or_default()
+    }
+
+    /// Polls a repository, or stands by, until nothing is left to follow.
+    async fn follow(&self, repo: &RepoId) {
+        let (cluster, interval) = (&self.context.cluster, Timings::get().forge_poll);
+        let mut conflicts = BTreeSet::new();
+        loop {
+            // The repositories may share one login.
+            let shares = u32::try_from(self.followed_repositories().len()).unwrap_or(u32::MAX);
+            let requests = self.forges.take_request_count(repo).saturating_mul(shares);
+            tokio::time::sleep(interval.max(interval * requests / REQUESTS_PER_INTERVAL)).await;
+            if !self.followed_repositories().contains(repo) {
+                return;
+            }
+            if cluster.read_local(|view| is_poller(view, repo, cluster.node())).unwrap_or(false) {
+                let failure = Box::pin(self.poll(repo, &mut conflicts)).await.err();
+                self.problems.record(repo, Activity::Polling, failure.as_ref()).await;
+            }
+        }
+    }
+
+    /// Reads each pull request once. `conflicts` has the tasks with a conflict at the last poll.
+    async fn poll(&self, repo: &RepoId, conflicts: &mut BTreeSet<TaskId>) -> ForgeResult<()> {
+        let cluster = &self.context.cluster;
+        let followed = cluster.read_local(|view| tasks::followed_pull_requests(view, repo));
+        let followed = followed.unwrap_or_default();
+        if followed.is_empty()
+            && target(cluster, repo).is_ok_and(|it| it.settings.land == LandMode::PullRequest)
+        {
+            self.forges.call(repo, |it: &Connection| it.forge.check_access()).await?;
+        }
+        let (earlier, mut result) = (std::mem::take(conflicts), Ok(()));
+        for task in followed {
+            let Some(known) = pull_of(&task).cloned() else { continue };
+            let is_idle = task.stage() == Stage::Done;
+            let read = move |it: &Connection| observe(&*it.forge, &known, is_idle);
+            let (mut pull, feedback) = match self.forges.call(repo, read).await {
+                Ok(observation) => observation,
+                // One pull request that cannot be read must not hide the others.
+                Err(error @ (ForgeError::Refused { .. } | ForgeError::Unavailable(_))) => {
+                    self.problems.record(repo, Activity::Polling, Some(&error)).await;
+                    result = Err(error);
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            if let Some(pull) = pull.as_mut().filter(|pull| pull.has_conflict) {
+                // Gitea also reports a conflict while it is looking for one.
+                conflicts.insert(task.id);
+                pull.has_conflict = earlier.contains(&task.id);
+            }
+            if let Err(error) = Box::pin(self.report_changes(repo, &task, (pull, feedback))).await {
+                tracing::debug!(task = task.id.0, %error, "cannot report on the pull request");
+            }
+        }
+        result
+    }
+
+    /// Reports the difference between the forge and the log.
+    async fn report_changes(
+        &self,
+        repo: &RepoId,
+        task: &Task,
+        (pull, feedback): Observation,
+    ) -> Result<(), RepoError> {
+        let Some(known) = pull_of(task) else { return Ok(()) };
+        let state = pull.as_ref().map_or(PullRequestState::Closed, |pull| pull.state);
+        if state != PullRequestState::Open {
+            if state != known.state {
+                Box::pin(self.report_end(repo, task, pull)).await?;
+            }
+            return Ok(());
+        }
+        if !feedback.is_empty() {
+            return self.report(task, texts::feedback(&feedback)).await;
+        }
+        let is_idle = task.stage() == Stage::Done;
+        let has_conflict = is_idle && pull.is_some_and(|pull| pull.has_conflict);
+        let conflict = texts::conflict(&known.branch);
+        // Other problems come from the log, which also ends them.
+        let has_changed = match &known.problem {
+            Some(problem) => *problem == conflict && !has_conflict,
+            None => has_conflict,
+        };
+        // The merge queue reports a pull request that it has reopened itself.
+        if (has_changed || state != known.state) && task.stage() != Stage::Merging {
+            self.report(task, PullRequestNews::Open(has_conflict.then_some(conflict))).await?;
+        }
+        Ok(())
+    }
+
+    /// Reports that a task's pull request was merged, closed or deleted.
+    pub(super) async fn report_end(
+        &self,
+        repo: &RepoId,
+        task: &Task,
+        pull: Option<Pull>,
+    ) -> Result<(), RepoError> {
+        let news = match pull {
+            Some(pull) if pull.state == PullRequestState::Merged => {
+                // Dependent tasks start on the head, which therefore needs the merge first.
+                self.origins.sync(repo, task.work.as_ref().and_then(Work::branch)).await?;
+                let commit = CommitId(pull.merge_commit);
+                PullRequestNews::Merged(is_object_id(&commit).then_some(commit))
+            }
+            Some(_) => PullRequestNews::Closed("the pull request was closed unmerged".into()),
+            None => PullRequestNews::Closed("the pull request was deleted".into()),
+        };
+        self.report(task, news).await
+    }
+
+    /// Proposes an observation, unless the task has changed since the forge was asked.
+    async fn report(&self, task: &Task, news: PullRequestNews) -> Result<(), RepoError> {
+        let (cluster, id) = (&self.context.cluster, task.id);
+        let now = read_confirmed(cluster, |view| tasks::task(view, id)).await?;
+        let is_current =
+            now.is_some_and(|now| now.stage() == task.stage() && pull_of(&now) == pull_of(task));
+        let Some(known) = pull_of(task).filter(|_| is_current) else { return Ok(()) };
+        propose(cluster, RepoCommand::PullRequest { task: id, number: known.number, news }).await
+    }
+}
+
+/// Reads a pull request. Its feedback is read only if the task `is_idle`, and waits until then.
+fn observe(forge: &dyn Forge, known: &PullRequest, is_idle: bool) -> ForgeResult<Observation> {
+    let (pull, mut new) = (read_pull(forge, known)?, Vec::new());
+    // Beyond these limits, feedback would be marked as seen unread, or reach the agent twice.
+    let is_due =
+        is_idle && known.rounds <= FEEDBACK_ROUNDS_MAX && known.seen.len() < FEEDBACK_KEYS_MAX;
+    if let Some(open) = pull.as_ref().filter(|it| is_due && it.state == PullRequestState::Open) {
+        let mut writers = BTreeMap::<String, bool>::new();
+        for item in forge.feedback(open)?.into_iter().filter(|it| !known.seen.contains(&it.key)) {
+            if let Some(author) = item.author.as_ref().filter(|it| !writers.contains_key(*it)) {
+                writers.insert(author.clone(), forge.can_write(author)?);
+            }
+            if item.author.as_ref().is_none_or(|author| writers.get(author) == Some(&true)) {
+                new.push(item);
+            }
+        }
+    }
+    Ok((pull, new))
+}
+
+/// Returns a machine's repositories that have a pull request to follow, or a forge's problem.
+fn followed_repositories(state: &dyn Read, node: NodeId) -> Result<Vec<RepoId>, Fault> {
+    let mut found = Vec::new();
+    for repo in repos::all(state)? {
+        if repo.holders.iter().any(|holder| holder.node == node && holder.is_added)
+            && (repo.forge_problem.is_some()
+                || !tasks::followed_pull_requests(state, &repo.id)?.is_empty())
+        {
+            found.push(repo.id);
+        }
+    }
+    Ok(found)
+}
+
+fn is_poller(state: &dyn Read, repo: &RepoId, node: NodeId) -> Result<bool, Fault> {
+    let Some(found) = repos::repository(state, repo)? else { return Ok(false) };
+    let failing = reporter(state, &found)?;
+    let first = online_mergers(state, repo)?.into_iter().find(|it| Some(*it) != failing);
+    Ok([failing, first].contains(&Some(node)))
+}

@@ -1,0 +1,82 @@
+//! Runs checks for the merger of a queue, which is another machine.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use nexus_domain::command::repos::Check;
+use nexus_domain::{NodeId, repos};
+
+use super::MergeQueue;
+use super::job::Job;
+use super::round::outdated;
+use crate::error::RepoError;
+use crate::log::read_confirmed;
+use crate::replicas::{CheckRequest, IncomingCheck};
+
+/// The maximum number of checks that this machine runs for others at once, in all repositories.
+const RUNNING_MAX: usize = 4;
+/// The longest wait for the queue's workspace, which a merge into another branch may be using.
+const SLOT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The shell's exit code for a missing program.
+const NOT_FOUND: i32 = 127;
+
+impl MergeQueue {
+    /// Answers requests for checks. Never returns.
+    pub(super) async fn serve_checks(&self) {
+        let mut running = FuturesUnordered::<BoxFuture<'_, ()>>::new();
+        loop {
+            tokio::select! {
+                Some(()) = running.next() => {}
+                incoming = self.replicas.next_check() => {
+                    // Dropping a request refuses it.
+                    if let Some(incoming) = incoming.filter(|_| running.len() < RUNNING_MAX) {
+                        running.push(self.answer(incoming).boxed());
+                    }
+                }
+            }
+        }
+    }
+
+    async fn answer(&self, incoming: IncomingCheck) {
+        let IncomingCheck { from, request, mut reply } = incoming;
+        let result = tokio::select! {
+            result = self.check_for(from, request).boxed() => result,
+            () = reply.closed() => return,
+        };
+        reply.send(result).ok();
+    }
+
+    async fn check_for(
+        &self,
+        from: NodeId,
+        request: CheckRequest,
+    ) -> Result<Option<Check>, RepoError> {
+        let CheckRequest { repo, branch, head, commit } = request;
+        let (cluster, job) = (&self.context.cluster, Job { repo: repo.clone(), branch });
+        let is_allowed = read_confirmed(cluster, |view| {
+            Ok(job.is_merger(view, from)? && repos::workers(view, &repo)?.contains(&cluster.node()))
+        });
+        if !is_allowed.await? {
+            let why = "only the queue's merger may ask for a check, and only a worker runs it";
+            return Err(RepoError::Invalid(why.to_owned()));
+        }
+        // The commands come from this machine's log, never from the request.
+        let target = job.target(cluster)?;
+        self.replicas.fetch(&repo, &[target.head.commit.clone(), commit.clone()], &[from]).await?;
+        if target.head.commit != head || !self.checks.is_ancestor(&repo, &head, &commit).await? {
+            return Err(outdated());
+        }
+        if let Some(problem) = self.checks.setup_problem(&repo).await {
+            return Err(RepoError::Unavailable(problem));
+        }
+        let slot = tokio::time::timeout(SLOT_TIMEOUT, self.checks.queue_slot(&repo)).await;
+        let slot = slot.map_err(|_elapsed| RepoError::Unavailable("it is busy".to_owned()))?;
+        let check = self.checks.once(&repo, &target, &slot, &commit, None).boxed().await?;
+        if check.as_ref().is_some_and(|check| check.exit_code == Some(NOT_FOUND)) {
+            return Err(RepoError::Unavailable("it may lack a program of the check".to_owned()));
+        }
+        Ok(check)
+    }
+}

@@ -1,0 +1,138 @@
+//! The problems of repositories that need a person. They are derived from the state, so an alert
+//! ends with its cause.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{Repository, RescuedHead, Target, all, tasks_of};
+use crate::limits::team::SCAN_MAX;
+use crate::store::{Fault, Read};
+use crate::tasks::{self, Hold};
+use crate::{RepoId, TaskId, cluster};
+
+/// A problem of a repository.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alert {
+    /// The repository's id.
+    pub repo: RepoId,
+    /// The repository's name.
+    pub name: String,
+    /// A key that is unique in the cluster, and stays the same while the problem lasts. A problem
+    /// that recurs gets a new key, so that people are notified again.
+    pub key: String,
+    /// The task that shows the problem.
+    pub task: Option<TaskId>,
+    /// True if tasks cannot land until the problem is fixed.
+    pub is_stuck: bool,
+    /// The problem and its fix.
+    pub text: String,
+}
+
+impl Alert {
+    fn stuck(repo: &Repository, key: &str, text: String) -> Self {
+        let (key, name) = (format!("{:.12}:{key}", repo.id), repo.name.clone());
+        Self { repo: repo.id.clone(), name, key, task: None, is_stuck: true, text }
+    }
+
+    fn warning(repo: &Repository, key: &str, text: String) -> Self {
+        Self { is_stuck: false, ..Self::stuck(repo, key, text) }
+    }
+}
+
+/// Returns the problems of all added repositories.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
+    let mut found = Vec::new();
+    for repo in all(state)?.iter().filter(|repo| repo.target.is_some()) {
+        for target in repo.stored_targets() {
+            let key = format!("origin:{}:{}", target.branch, target.problem_index.unwrap_or(0));
+            found.extend(target.problem.clone().map(|text| Alert::stuck(repo, &key, text)));
+            found.extend(no_merger(state, repo, target)?);
+            found.extend(target.rescued.iter().flatten().map(|it| rescued(repo, target, it)));
+        }
+        found.extend(red_bases(state, repo)?);
+        let key = format!("forge:{}", repo.forge_problem_index.unwrap_or(0));
+        found.extend(repo.forge_problem.clone().map(|text| Alert::stuck(repo, &key, text)));
+        for task in tasks::followed_pull_requests(state, &repo.id)? {
+            let id = task.id;
+            let Some(pull) = task.work.and_then(|work| work.code?.pull) else { continue };
+            let Some(problem) = pull.problem else { continue };
+            let text = format!("the pull request of task {id} needs a person: {problem}");
+            let key = format!("pull:{id}:{}", pull.problem_index.unwrap_or(0));
+            let alert = Alert::warning(repo, &key, text);
+            found.push(Alert { task: Some(id), ..alert });
+        }
+        found.extend(single_copy(state, repo)?);
+    }
+    Ok(found)
+}
+
+fn rescued(repo: &Repository, target: &Target, head: &RescuedHead) -> Alert {
+    let (name, branch, why) = (&target.branch, &head.branch, head.why.trim_end_matches('.'));
+    let text = format!(
+        "{branch} keeps commits that are no longer on {name}: {why}. Get them with `git fetch \
+         nexus`, then run `git push nexus --delete {branch}`"
+    );
+    Alert::warning(repo, &format!("{branch}:{name}"), text)
+}
+
+fn no_merger(state: &dyn Read, repo: &Repository, target: &Target) -> Result<Option<Alert>, Fault> {
+    let Some(first) = tasks::first_in_queue(state, target)? else { return Ok(None) };
+    let mergers = tasks::mergers(state, repo)?.into_iter();
+    let problems: Option<Vec<&str>> = mergers.map(|node| repo.workspace_problem(node)).collect();
+    let Some(problems) = problems else { return Ok(None) };
+    let offline = "no worker is online; start one, or run `nexus repo add` on another machine";
+    let (branch, why) = (&target.branch, problems.first().copied().unwrap_or(offline));
+    let text = format!("approved tasks cannot land on {branch}: {why}");
+    // Each merger gets a new epoch. Faulty machines pass the merge around during one problem.
+    let work = tasks::task(state, first)?.and_then(|task| task.work);
+    let epoch = work.filter(|_| problems.is_empty()).map_or(0, |work| work.epoch.0);
+    Ok(Some(Alert::stuck(repo, &format!("merger:{branch}:{first}:{epoch}"), text)))
+}
+
+/// Returns one alert for each target on whose failing head a task waits.
+fn red_bases(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
+    let mut found: Vec<Alert> = Vec::new();
+    for task in tasks::held(state).take(SCAN_MAX) {
+        let task = task?;
+        let id = task.id;
+        let Some(work) = task.work.filter(|work| work.repo() == Some(&repo.id)) else { continue };
+        let Some(Hold::RedBase(commit)) = work.hold() else { continue };
+        let Some(Target { branch, head, .. }) = repo.target_for(work.branch()) else { continue };
+        let text = format!(
+            "the check fails on {branch} at {commit:.7}, even without the changes of task {id}. \
+             Fix {branch} or the check, and waiting tasks resume; `nexus task reassign {id}` \
+             retries now"
+        );
+        let alert = Alert::stuck(repo, &format!("red-base:{branch}:{commit:.7}"), text);
+        if head.commit == *commit && found.iter().all(|known| known.key != alert.key) {
+            found.push(Alert { task: Some(id), ..alert });
+        }
+    }
+    Ok(found)
+}
+
+/// Returns an alert if only one of several permanent machines keeps landed work that origin lacks.
+fn single_copy(state: &dyn Read, repo: &Repository) -> Result<Option<Alert>, Fault> {
+    let [holder] = repo.holders.as_slice() else { return Ok(None) };
+    let is_on_origin = |target: &Target| target.origin_tip.as_ref() == Some(&target.head.commit);
+    if repo.stored_targets().all(is_on_origin)
+        || cluster::members(state)?.iter().filter(|it| it.temporary.is_none()).count() < 2
+    {
+        return Ok(None);
+    }
+    for task in tasks_of(state, &repo.id).take(SCAN_MAX) {
+        if task?.work.and_then(|work| work.code?.landed).is_some() {
+            let text = format!(
+                "landed work has a single copy, on {}: push it to origin, or run `nexus repo add \
+                 --max-agents 0` in a clone on another machine",
+                cluster::display_name(state, holder.node)?
+            );
+            return Ok(Some(Alert::warning(repo, "single-copy", text)));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,174 @@
+//! Undoing a task: a revert if it has landed, and a purge if it has not. State version 15.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use super::card::Card;
+use super::change::{Group, check_change};
+use super::{
+    Code, NewTask, Stage, Step, StepKind, Work, code, dependents, notifications, review, stacks,
+};
+use crate::command::landing::{Change, ChangePlan};
+use crate::command::repos::Stored;
+use crate::context::{CommandError, Context};
+use crate::event::Event;
+use crate::limits::{TASK_TITLE_CHARS_MAX, team};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Direction, Fault, Read, Store};
+use crate::wording::ChangeText;
+use crate::{CommitId, TaskId, events, people, repos, tables, tasks, texts};
+
+/// Creates a task that undoes a landed one, and queues it with the caller's approval.
+pub(crate) fn revert(
+    context: &mut Context<'_>,
+    task: TaskId,
+    (base, result): (&CommitId, &Stored),
+    change: Change,
+) -> Result<Reply, CommandError> {
+    people::check_person(context)?;
+    repos::check_commit("base", base)?;
+    check_change(&change)?;
+    if result.commit == *base {
+        return Err(Rejection::invalid("result", "must differ from the base").into());
+    }
+    let mut landed = Card::load(context, task)?;
+    check_revertible(context.state, &mut landed)?;
+    let repo = repos::existing(context.state, &code::of(&mut landed)?.repo)?;
+    let branch = landed.work.branch();
+    repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?;
+    repos::check_stored(context.state, &repo, result, &[])?;
+    let mut code = Code { repo: repo.id, change: Some(change), ..Code::default() };
+    code.set_result(base, result);
+    let (commits, branch) = (code.commits(), branch.map(String::from));
+    let work = Work {
+        stage: Stage::Review,
+        criteria: Vec::from([context.render(&ChangeText::RevertCriterion(task))]),
+        project: repo.name,
+        is_confirmed: true,
+        lease_ticks: team::LEASE_TICKS,
+        submissions: 1,
+        base: Some(base.clone()),
+        code: Some(code),
+        change: Some(ChangePlan { branch, reverts: Some(task), ..ChangePlan::default() }),
+        ..Work::default()
+    };
+    let title = format!("Revert task {task}: {}", landed.task.title.as_deref().unwrap_or_default());
+    let title = texts::truncate(&title, TASK_TITLE_CHARS_MAX.saturating_sub(1));
+    let wanted = NewTask {
+        source_meeting: None,
+        metadata: None,
+        ttl: None,
+        title: Some(&title),
+        text: None,
+    };
+    let mut card = Card { task: tasks::new(context, &wanted)?, work, by: landed.by.clone() };
+    let (id, step) = (card.task.id, card.step(context.now.at, StepKind::Submitted, &title));
+    card.push_step(context.state, &Step { commits, ..step })?;
+    review::accept(context, &mut card, "")?;
+    card.save(context)?;
+    code::of(&mut landed)?.tracking.get_or_insert_default().reverted_by = Some(id);
+    landed.save(context)?;
+    Ok(tasks::answer(context.state, &tables::TASKS.require(context.state, id)?)?)
+}
+
+fn check_revertible(state: &dyn Read, card: &mut Card) -> Result<(), CommandError> {
+    let is_done = card.work.stage == Stage::Done;
+    let is_cancelled = card.work.stage == Stage::Cancelled;
+    let code = code::of(card)?;
+    // A pull request from before state version 15 is not followed, and may have been merged.
+    let may_be_merged = is_done && code.pull_request.is_some() && code.pull.is_none();
+    let was_merged = is_cancelled && code.has_merged_pull_request();
+    if code.landed.is_none() && !may_be_merged && !was_merged {
+        return Err(card.conflict("it has not landed, so there is nothing to revert").into());
+    }
+    let Some(id) = code.tracking.as_ref().and_then(|it| it.reverted_by) else { return Ok(()) };
+    let other = tasks::task(state, id)?;
+    if other.is_some_and(|other| !other.status.is_finished() || other.has_open_pull_request()) {
+        return Err(card.conflict(&format!("task {id} already reverts it")).into());
+    }
+    Ok(())
+}
+
+/// Cancels a task that has not landed, and erases its refs and the content of its history.
+/// Repeating this makes the machines erase its work again.
+pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, CommandError> {
+    people::check_person(context)?;
+    let mut card = Card::load(context, task)?;
+    let old = code::of(&mut card)?.clone();
+    check_purgeable(context.state, &card, &old)?;
+    let why = context.render(&ChangeText::Purged);
+    notifications::notify_unassigned(context, &card, &why)?;
+    erase_steps(context.state, task)?;
+    card.enter(Stage::Cancelled, context.now.tick);
+    card.add_step(context, StepKind::Cancelled, &why, None)?;
+    (card.work.reason, card.work.base) = (Some(why), None);
+    let Code { repo, is_offered, pull_request, .. } = old;
+    context.events.push(Event::Repo { id: repo.clone() });
+    let purged_at = Some(context.now.at);
+    card.work.code = Some(Code { repo, is_offered, pull_request, purged_at, ..Code::default() });
+    events::record(context, "task.purge", Some(task.to_string()), card.task.title.clone())?;
+    let reply = card.save_in_batch(context)?;
+    // A machine that is away learns of the purge from this row, so its retention starts again.
+    let saved = tables::TASKS.require(context.state, task)?;
+    super::expiry::keep_longer(context, &saved)?;
+    Ok(reply)
+}
+
+fn check_purgeable(state: &dyn Read, card: &Card, code: &Code) -> Result<(), CommandError> {
+    let id = card.task.id;
+    let repo = repos::repository(state, &code.repo)?.unwrap_or_default();
+    let mut pushes = repo.stored_targets().flat_map(|target| target.pushes.iter().flatten());
+    let above = tasks_above(state, card, code)?;
+    let why = if code.landed.is_some() {
+        format!("it has landed, so undo it with `nexus task revert {id}`")
+    } else if tasks::awaits_pull_request(state, &card.task)? {
+        "its pull request is open, so close that first".into()
+    } else if pushes.any(|push| push.candidates.iter().any(|candidate| candidate.task == id)) {
+        "its push to origin has begun, so cancel it, and try again in 15 minutes".into()
+    } else if above.is_empty() {
+        return Ok(());
+    } else {
+        let numbers: Vec<String> = above.iter().map(ToString::to_string).collect();
+        format!("first purge the tasks that contain its commits: {}", numbers.join(", "))
+    };
+    Err(card.conflict(&why).into())
+}
+
+/// Returns the unlanded tasks whose base may contain a task's change.
+fn tasks_above(state: &dyn Read, card: &Card, code: &Code) -> Result<BTreeSet<TaskId>, Fault> {
+    let mut found = BTreeSet::new();
+    let was_done = card.work.stage == Stage::Done || code.pull_request.is_some();
+    for id in dependents(state, card.task.id)? {
+        if let Some(work) = stacks::work_of(state, id)?
+            && (was_done || work.is_stacked())
+            && work.code.as_ref().is_some_and(|it| it.landed.is_none() && it.purged_at.is_none())
+            && stacks::has_same_target(state, &work, &card.work)?
+        {
+            found.insert(id);
+        }
+    }
+    for task in Group::Stacked.tasks(state, TaskId(0)) {
+        let task = task?;
+        let below = task.work.as_ref().and_then(Work::stacked_on);
+        found.extend((below == Some(card.task.id)).then_some(task.id));
+    }
+    Ok(found)
+}
+
+/// Erases the parts of a task's history that may quote its files.
+fn erase_steps(state: &mut dyn Store, task: TaskId) -> Result<(), Fault> {
+    let range = tables::STEPS.prefix_range::<TaskId>(task);
+    let rows = tables::STEPS.rows(&*state, range, Direction::Forward);
+    let rows = rows.collect::<Result<Vec<_>, _>>()?;
+    for ((_, number), mut step) in rows {
+        (step.evidence, step.check, step.commits) = (None, None, None);
+        if !matches!(step.kind, StepKind::Assigned | StepKind::Queued | StepKind::Cancelled) {
+            step.text.clear();
+        }
+        tables::STEPS.put(state, (task, number), &step)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! Commands of state version 15 in a generated log: batches, pushes, pull requests and undoing.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use super::Sequence;
+use crate::command::landing::{
+    Batch, Candidate, Change, ChangePlan, Follow, PullRequestNews, Verdict,
+};
+use crate::command::repos::{LandMode, Report};
+use crate::command::{Command, RepoCommand};
+use crate::entry::Proposal;
+use crate::repos::{self, Repository};
+use crate::tasks::Work;
+use crate::{NodeId, VERSION_CHANGES, system, tasks};
+
+/// The second target branch.
+const RELEASE: &str = "release";
+
+impl Sequence {
+    /// Returns `true` with this chance, but never before state version 15.
+    pub(super) fn uses_changes(&mut self, percent: u64) -> bool {
+        system::state_version(&self.state).is_ok_and(|version| version >= VERSION_CHANGES)
+            && self.random.chance(percent)
+    }
+
+    pub(super) fn change_plan(&mut self) -> ChangePlan {
+        let branch = self.random.chance(15).then(|| RELEASE.into());
+        ChangePlan { branch, is_stacked: true, ..ChangePlan::default() }
+    }
+
+    /// Returns one of two changes, so that approvals are both kept and lost.
+    pub(super) fn some_change(&mut self) -> Change {
+        Change { id: format!("{}", self.random.below(2)), message: "Land it".into() }
+    }
+
+    /// Makes a command that no merger or worker sends.
+    pub(super) fn change_proposal(
+        &mut self,
+        repository: &Repository,
+        holder: NodeId,
+    ) -> Option<(NodeId, Proposal)> {
+        let repo = repository.id.clone();
+        let target = self.random.one(&repository.targets())?.clone();
+        let all: Vec<_> = repos::tasks_of(&self.state, &repo).flatten().map(|it| it.id).collect();
+        let followed = tasks::followed_pull_requests(&self.state, &repo).ok()?;
+        let command = match (self.random.below(12), self.random.one(&followed)) {
+            (0, _) => RepoCommand::KeepCopy { repo },
+            (1, _) => {
+                let problem = self.random.chance(50).then(|| "origin is down".into());
+                RepoCommand::SetStuck { repo, branch: Some(target.branch), problem }
+            }
+            (2, _) => RepoCommand::DropRescued { repo, branch: target.rescued?.pop()?.branch },
+            (3, _) => {
+                let task = *self.random.one(&all)?;
+                return self.as_person(Command::Repo(RepoCommand::Purge { task }));
+            }
+            (4, _) => {
+                let (task, base) = (*self.random.one(&all)?, target.head.commit);
+                let (result, change) = (self.stored(repository), self.some_change());
+                let revert = RepoCommand::Revert { task, base, result, change };
+                return self.as_person(Command::Repo(revert));
+            }
+            (5, _) => {
+                let (branch, to) = (RELEASE.into(), target.head);
+                RepoCommand::Follow(Box::new(Follow { repo, branch, to, ..Follow::default() }))
+            }
+            (6..=9, Some(task)) => {
+                RepoCommand::PullRequest { task: task.id, number: 1, news: self.forge_news() }
+            }
+            _ => {
+                let tips = target.pushes.into_iter().flatten().map(|push| push.tip.commit);
+                let (accepted, lost) = tips.partition(|_| self.random.chance(80));
+                let (branch, from) = (target.branch, Some(target.head.commit));
+                let rescue = self.random.chance(30).then(|| "origin was rewritten".into());
+                let (to, origin_tip) = (self.stored(repository), None);
+                let follow = Follow { repo, branch, from, to, origin_tip, accepted, lost, rescue };
+                RepoCommand::Follow(Box::new(follow))
+            }
+        };
+        self.as_node(holder, Command::Repo(command))
+    }
+
+    fn forge_news(&mut self) -> PullRequestNews {
+        let text = String::from("it broke");
+        match self.random.below(4) {
+            0 => PullRequestNews::Merged(None),
+            1 => PullRequestNews::Closed(text),
+            2 => PullRequestNews::Open(self.random.chance(50).then_some(text)),
+            _ => PullRequestNews::Feedback { text, keys: vec![format!("{}", self.index)] },
+        }
+    }
+
+    /// Makes a merger's report on the batch that a task leads.
+    pub(super) fn batch_report(&mut self, repo: &Repository, first: &Work) -> Option<Report> {
+        let target = repo.target_for(first.branch())?;
+        let (onto, tip) = (target.head.commit.clone(), self.stored(repo));
+        let mut candidates = Vec::new();
+        for task in tasks::mergeable(&self.state, &target).ok()? {
+            let result = task.work?.code?.result?.commit;
+            candidates.push(Candidate { task: task.id, result, commit: tip.commit.clone() });
+        }
+        let Candidate { task, result, .. } = self.random.one(&candidates)?.clone();
+        let verdict = match self.random.below(10) {
+            0..=2 => Verdict::Conflict(vec!["0.rs".into()]),
+            3 => Verdict::Failed(self.check(0)),
+            4 => Verdict::Refused("the branch is protected".into()),
+            _ if target.settings.land == LandMode::PullRequest => {
+                let (url, branch) = ("https://example.org/pull/1".into(), "nexus/task".into());
+                Verdict::Proposed { url, number: 1, branch, tip, check: None }
+            }
+            _ => {
+                return Some(Report::Passed(Box::new(Batch {
+                    onto,
+                    candidates,
+                    tip,
+                    check: None,
+                })));
+            }
+        };
+        Some(Report::Decided { task, result, onto, verdict: Box::new(verdict) })
+    }
+}

@@ -1,0 +1,68 @@
+//! The texts about holds, pull requests, reverts and purges, from state version 15 on.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::repos::check_outcome;
+use super::{Legacy, Text};
+use crate::TaskId;
+use crate::command::repos::Check;
+
+/// A text about a task's change.
+pub(crate) enum ChangeText<'a> {
+    RedBase { check: &'a Check, base: &'a str },
+    StillRedBase { check: &'a Check, base: &'a str },
+    BehindConflict(TaskId),
+    DependencyCancelled(TaskId),
+    StillApproved { branch: &'a str, by: &'a str },
+    LandedInPart { branch: &'a str, commit: &'a str },
+    LandedDespiteCancel { branch: &'a str, commit: &'a str },
+    TooMuchFeedback(TaskId),
+    RevertCriterion(TaskId),
+    Purged,
+}
+
+impl Legacy for ChangeText<'_> {
+    fn legacy(&self) -> Option<String> {
+        None
+    }
+}
+
+impl Text for ChangeText<'_> {
+    fn current(&self) -> String {
+        match self {
+            Self::RedBase { check, base } => format!(
+                "{}. It also fails on {base:.7}, without this task's changes. Fix that only if it \
+                 is part of this task; otherwise submit the work as it is",
+                check_outcome(check)
+            ),
+            Self::StillRedBase { check, base } => format!(
+                "{}. It also fails on {base:.7}, without this task's changes",
+                check_outcome(check)
+            ),
+            Self::BehindConflict(task) => {
+                format!("behind task {task}, which resolves a conflict in the same files first")
+            }
+            Self::DependencyCancelled(task) => {
+                format!("it depends on task {task}, which is cancelled")
+            }
+            Self::StillApproved { branch, by } => {
+                format!("for {branch}, unchanged since {by} approved it")
+            }
+            Self::LandedInPart { branch, commit } => {
+                format!("on {branch} as {commit:.7}, without the work since its approval")
+            }
+            Self::LandedDespiteCancel { branch, commit } => {
+                format!("on {branch} as {commit:.7}; it was cancelled too late to stop that")
+            }
+            Self::TooMuchFeedback(task) => format!(
+                "it has new feedback after three rounds of fixes; fix it by hand, or continue with \
+                 `nexus task reopen {task}`"
+            ),
+            Self::RevertCriterion(task) => {
+                format!("The changes of task {task} are undone, and later work is kept")
+            }
+            Self::Purged => "its work was purged".into(),
+        }
+    }
+}
