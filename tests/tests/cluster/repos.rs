@@ -2,6 +2,7 @@
 //! agent is a script: see `tests/clients/task_agent.sh`.
 #![cfg(target_os = "linux")]
 
+mod bases;
 mod checks;
 mod failover;
 mod faults;
@@ -9,6 +10,7 @@ mod full_disk;
 mod land_modes;
 mod landing;
 mod long_run;
+mod machine_faults;
 mod merger;
 mod offers;
 mod outcomes;
