@@ -2,8 +2,10 @@
 //! agent is a script: see `tests/clients/task_agent.sh`.
 #![cfg(target_os = "linux")]
 
+mod approvals;
 mod bases;
 mod checks;
+mod copies;
 mod failover;
 mod faults;
 mod full_disk;
