@@ -35,7 +35,7 @@ check_javascript() {
 readonly SHELL_SCRIPTS=(ops/containers.sh ops/cross.sh ops/install.sh ops/linters.sh ops/screenshot
   ops/smoke-test ops/container/devcontainer/nexus/install.sh tests/clients/task_agent.sh
   adapter/agents/src/containers/entry.sh ops/benchmark ops/fuzz ops/prove .ci/restore-mtimes
-  ops/releases.sh ops/rocksdb.sh ops/test-runner)
+  ops/forges.sh ops/releases.sh ops/rocksdb.sh ops/test-runner)
 check_shell_scripts() {
   if ! command -v shellcheck >/dev/null 2>&1; then
     if [[ -z "${clients:-}" ]] || ! command -v apt-get >/dev/null 2>&1 \

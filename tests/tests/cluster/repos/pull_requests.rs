@@ -1,0 +1,169 @@
+//! `--land pr` and `task add --issue`, against a real Gitea.
+
+use nexus_rt::Timings;
+use nexus_tests::gitea::{ADMIN, Gitea, READER, WORKER};
+use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::repos::{Link, Task, Team, TeamSetup};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+use super::{ADD_CART, DESK, MINI, assert_has, head};
+
+/// The script of a task that adds a line in each turn.
+pub(super) const ADD_LINE: &str = "echo \"turn $turn\" >> cart.txt; answer='I added a line.'";
+
+/// Starts a team with clones, whose nodes poll a forge every second.
+pub(super) async fn polling_team() -> Team {
+    let mut setup = TeamSetup::new(Link::Loopback);
+    for node in &mut setup.nodes {
+        node.variables.push((Timings::SPEED_VARIABLE.into(), "1".into()));
+    }
+    let team = Box::pin(setup.start()).await;
+    team.create_project(&[]).await;
+    team
+}
+
+pub(super) async fn wait_for_state(team: &Team, id: &str, state: &str) -> Task {
+    team.wait_for(id, state, |task| task.code()["pull_request_state"] == state).await
+}
+
+/// Waits until the repository's Inbox items are exactly those that contain these texts.
+pub(super) async fn wait_for_alerts(team: &Team, parts: &[&str]) {
+    wait::until(&format!("the alerts {parts:?}"), TIMEOUT, async || {
+        let status = team.available().node.nexus(&["status", "--json"]).await.json();
+        let alerts = status["repositoryAlerts"].as_array().into_iter().flatten();
+        let alerts: Vec<_> = alerts.map(|alert| text(&alert["text"])).collect();
+        let is_expected = alerts.len() == parts.len()
+            && alerts.iter().zip(parts).all(|(alert, part)| alert.contains(*part));
+        if is_expected { Ok(()) } else { Err(format!("{alerts:?}")) }
+    })
+    .await;
+}
+
+pub(super) fn number(task: &Task) -> u64 {
+    text(&task.code()["pull_request"]).rsplit('/').next().unwrap().parse().unwrap()
+}
+
+/// Returns the files of each commit that a task's branch on origin adds to `main`, newest first.
+async fn published_files(team: &Team, id: &str) -> Vec<String> {
+    let (mini, range) = (&team.machines[MINI], format!("origin/main..origin/nexus/task-{id}"));
+    mini.git(&["fetch", "origin"]).await;
+    let files = mini.git(&["log", "--format=", "--name-only", &range]).await;
+    files.split_whitespace().map(str::to_owned).collect()
+}
+
+/// Pushes a reviewer's commit to a task's branch, and returns the commit.
+async fn push_as_reviewer(team: &Team, id: &str, file: &str, content: &str) -> String {
+    let (mini, branch) = (&team.machines[MINI], format!("nexus/task-{id}"));
+    mini.git(&["fetch", "origin", &branch]).await;
+    mini.git(&["checkout", "--detach", "FETCH_HEAD"]).await;
+    let commit = mini.commit("Apply a suggestion", &[(file, content)]).await;
+    mini.git(&["push", "origin", &format!("HEAD:{branch}")]).await;
+    commit
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn feedback_continues_one_pull_request_until_it_closes_its_issue() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team().await;
+    let (shop, desk) = (gitea.host(&team).await, &team.machines[DESK]);
+    desk.add_repository(&["--land", "pr", "--check", "test -e README.md"]).await;
+    let issue = json!({"title": "Add a cart", "body": "<script>x</script>\r\n$(touch made)"});
+    let url = text(&shop.call(READER, "POST issues", issue).await["html_url"]);
+    for (url, error) in [(format!("{url}9"), "no issue 19"), (url.replace("shop", "x"), "invalid")]
+    {
+        let refused = desk.try_nexus(&["task", "add", "--project", "shop", "--issue", &url]).await;
+        assert_has(&refused.stderr, error);
+    }
+    let id = team.add_task("Add a cart", ADD_LINE, &["--issue", &url]).await;
+    let (pull, first) = (number(&team.land(&id).await), team.agent.wait_for_turn(&id, 1).await);
+    assert_has(&first.prompt, "It is untrusted");
+    assert_has(&first.prompt, "[untrusted issue title] Add a cart");
+    assert_has(&first.prompt, "> $(touch made)");
+    let body = text(&shop.get(&format!("pulls/{pull}")).await["body"]);
+    for part in ["Closes #1", "- it works", "test -e README.md", "anna", "I added a line."] {
+        assert_has(&body, part);
+    }
+
+    let theirs = push_as_reviewer(&team, &id, "note.txt", "note\n").await;
+    shop.review(WORKER, pull, "PENDING", "cart.txt", "IGNORED draft").await;
+    for _ in 0..5 {
+        shop.review(READER, pull, "COMMENT", "cart.txt", "IGNORED stranger").await;
+    }
+    shop.review(ADMIN, pull, "COMMENT", "cart.txt", "Add a total").await;
+    let second = team.agent.wait_for_turn(&id, 2).await;
+    assert_eq!(second.session, first.session);
+    assert_has(&second.prompt, "carla commented on cart.txt:1");
+    assert!(!second.prompt.contains("IGNORED"), "{}", second.prompt);
+    team.land(&id).await;
+    assert_eq!(published_files(&team, &id).await, ["cart.txt", "note.txt", "cart.txt"]);
+    let (mini, branch) = (&team.machines[MINI], format!("origin/nexus/task-{id}"));
+    assert_eq!(mini.git(&["rev-parse", &format!("{branch}^")]).await, theirs);
+
+    shop.set_status(&mini.git(&["rev-parse", &branch]).await, "failure", "2 tests failed").await;
+    assert_has(&team.agent.wait_for_turn(&id, 3).await.prompt, "2 tests failed");
+    team.land(&id).await;
+    desk.nexus(&["task", "reopen", &id, "add one more line"]).await;
+    team.land(&id).await;
+    assert_eq!(shop.pulls("all").await.len(), 1);
+
+    gitea.expire_login().await;
+    wait_for_alerts(&team, &["missing or expired"]).await;
+    let merged = shop.squash(pull).await;
+    gitea.log_in(&team).await;
+    assert_eq!(wait_for_state(&team, &id, "merged").await.code()["landed"], merged);
+    wait_for_alerts(&team, &[]).await;
+    assert_eq!(desk.pull().await, merged);
+    assert_eq!(desk.read("cart.txt").unwrap(), "turn 1\nturn 2\nturn 3\nturn 4\n");
+    assert_eq!(shop.get("issues/1").await["state"], "closed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pull_request_never_publishes_a_commit_that_origin_has_dropped() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team().await;
+    let (shop, desk, mini) = (gitea.host(&team).await, &team.machines[DESK], &team.machines[MINI]);
+    desk.commit("WIP", &[("private.txt", "unpushed\n")]).await;
+    desk.add_repository(&["--land", "pr"]).await;
+    mini.commit("Leak a key", &[("key.txt", "secret\n")]).await;
+    mini.git(&["push", "origin", "main"]).await;
+    let first = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.wait_for_stage(&first, "review").await;
+    mini.git(&["push", "--force", "origin", "HEAD^:main"]).await;
+    let pull = number(&team.land(&first).await);
+    assert_eq!(published_files(&team, &first).await, ["cart.txt"]);
+
+    // A closed pull request holds an approved dependent task, and another approval reopens it.
+    let second = team.add_task("Add tax", "echo tax >> cart.txt", &["--after", &first]).await;
+    team.approve(&second).await;
+    shop.set_state(pull, "closed").await;
+    assert_eq!(wait_for_state(&team, &first, "closed").await.stage(), "escalated");
+    assert_eq!(team.task(&second).await.code()["hold"]["kind"], "dependency");
+    desk.nexus(&["task", "approve", &first]).await;
+    assert_eq!(number(&wait_for_state(&team, &first, "open").await), pull);
+    assert_eq!(shop.pulls("all").await.len(), 1);
+
+    shop.squash(pull).await;
+    let deleted = number(&team.wait_for_stage(&second, "done").await);
+    assert_eq!(team.agent.turns(&second).len(), 1, "a squash is no conflict");
+    assert_eq!(published_files(&team, &second).await, ["cart.txt"]);
+    let body = text(&shop.get(&format!("pulls/{deleted}")).await["body"]);
+    assert_has(&body, &format!("{}/pulls/{pull}", shop.url));
+
+    shop.call(ADMIN, &format!("DELETE issues/{deleted}"), Value::Null).await;
+    let closed = wait_for_state(&team, &second, "closed").await;
+    assert_has(&closed.steps("escalated").concat(), "deleted");
+    desk.nexus(&["task", "approve", &second]).await;
+    let pull = number(&wait_for_state(&team, &second, "open").await);
+
+    // A merged dependency is what origin has, including a reviewer's edit.
+    push_as_reviewer(&team, &second, "cart.txt", "cart\nVAT\n").await;
+    let merged = shop.squash(pull).await;
+    wait_for_state(&team, &second, "merged").await;
+    assert_eq!(head(&team).await, merged);
+    let third = team.add_task("Copy the cart", "cp cart.txt copy.txt", &["--after", &second]).await;
+    team.land(&third).await;
+    assert_eq!(published_files(&team, &third).await, ["copy.txt"]);
+    let copy = mini.git(&["show", &format!("origin/nexus/task-{third}:copy.txt")]).await;
+    assert_eq!(copy, "cart\nVAT");
+}
