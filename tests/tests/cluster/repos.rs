@@ -4,6 +4,7 @@
 
 mod approvals;
 mod bases;
+mod batches;
 mod checks;
 mod copies;
 mod failover;
