@@ -21,6 +21,7 @@ mod outcomes;
 mod profiles;
 mod pull_requests;
 mod sandbox;
+mod shared_origin;
 mod transfers;
 mod trap;
 mod workspaces;
