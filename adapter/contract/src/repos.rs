@@ -212,6 +212,12 @@ pub struct BranchView {
     pub head: String,
     /// The ids of the tasks in its merge queue, in order.
     pub queue: Vec<String>,
+    /// Its check command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<String>,
+    /// True if this machine cannot read the branch's `.nexus.toml`, which may set the check.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub commands_incomplete: bool,
 }
 
 /// The repositories of the cluster.

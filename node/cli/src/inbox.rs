@@ -138,7 +138,10 @@ fn show_task(task: &Task, out: &mut Out) {
         return out.hint(&format!("nexus task reply {id} TEXT"));
     }
     if let Some(why) = task.board.as_ref().and_then(|work| work.trouble.as_ref()) {
-        out.line(&format!("  {why}"));
+        why.lines().for_each(|line| out.line(&format!("  {line}")));
+    }
+    if let Some(url) = task.code().and_then(|code| code.pull_request.as_ref()) {
+        out.line(&format!("  Pull request: {url}"));
     }
     let next = if stage == Stage::Escalated && task.allows(Action::Accept) {
         format!(", then nexus task approve {id} to queue it again, or nexus task reassign {id}")

@@ -1,5 +1,7 @@
 //! The `--as` option, and tool calls on behalf of a person.
 
+use std::time::Duration;
+
 use nexus_adapter::client::needs_own_node;
 use nexus_adapter::environment::has_agent_token;
 use nexus_contract::Tool;
@@ -13,6 +15,8 @@ use crate::{Exit, Failure, LocalArgs, call};
 
 /// The agent that commands act as with an agent token. The node adds the token's name.
 const TOKEN_CALLER: &str = "cli:shell";
+/// The number of times that a call waits for the node's rate limit.
+const RATE_LIMIT_RETRIES: u32 = 30;
 
 /// The `--as` option, which names the acting person.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -42,7 +46,7 @@ impl PersonArgs {
         }
     }
 
-    /// Calls a tool as this person.
+    /// Calls a tool as this person. Waits for the rate limit, since a command may make many calls.
     pub(super) async fn call<T: Tool>(
         &self,
         local: &LocalArgs,
@@ -56,7 +60,16 @@ impl PersonArgs {
             conversation: Some(self.caller()?),
             ..ToolCall::default()
         };
-        let result = call::send(&local.node()?, call).await?;
+        let (node, mut retries) = (local.node()?, 0..RATE_LIMIT_RETRIES);
+        let result = loop {
+            let seconds = match Box::pin(call::send(&node, call.clone())).await {
+                Err(error) if error.is_rate_limit() && retries.next().is_some() => {
+                    error.retry_after.unwrap_or(1)
+                }
+                result => break result?,
+            };
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+        };
         let output = serde_json::from_value(Value::Object(result.clone())).map_err(unreadable)?;
         Ok((output, result))
     }

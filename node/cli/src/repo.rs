@@ -128,7 +128,8 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
 fn rows(repository: &RepoView) -> Vec<Vec<String>> {
     let others = repository.branches.iter().cloned().map(|other| {
         let (branch, head, queue) = (other.branch, other.head, other.queue);
-        row(&RepoView { branch, head, queue, check: Some(String::new()), ..repository.clone() })
+        let (check, commands_incomplete) = (other.check, other.commands_incomplete);
+        row(&RepoView { branch, head, queue, check, commands_incomplete, ..repository.clone() })
     });
     std::iter::once(row(repository)).chain(others).collect()
 }

@@ -230,7 +230,7 @@ struct AddArgs {
     #[arg(long, requires = "after")]
     stack: bool,
     /// Start from this branch and land on it [default: the repository's target branch]
-    #[arg(long, requires = "work")]
+    #[arg(long, requires = "work", value_parser = target_branch)]
     branch: Option<String>,
     /// Work in this repository, or in a folder of this name [default: the repository of this clone]
     #[arg(long, value_name = "NAME", requires = "work")]
@@ -405,6 +405,13 @@ fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
     })
 }
 
+fn target_branch(name: &str) -> Result<String, String> {
+    match name.strip_prefix("origin/").filter(|rest| !rest.is_empty()) {
+        Some(branch) => Err(format!("leave out the remote: use `--branch {branch}`")),
+        None => Ok(name.to_owned()),
+    }
+}
+
 async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
     let is_work = !new.criterion.is_empty() || new.issue.is_some();
     // A task of a repository would not go to the members of a room.
@@ -438,7 +445,14 @@ async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, F
     if let Some(owner) = &new.owner {
         input.assign_to(owner);
     }
-    let exit = caller.call::<CreateTask>(&input, out, show::created).await?;
+    let created = caller.call::<CreateTask>(&input, out, show::created).await;
+    if let (Err(Failure::Refused(error)), Some(branch)) = (&created, &input.branch)
+        && error.field() == Some("branch")
+        && !out.is_json()
+    {
+        return Err(error.wrap(error.describe(|_| Some(format!("--branch {branch:?}")))).into());
+    }
+    let exit = created?;
     if let Some(hint) = hint.filter(|_| !out.is_json()) {
         out.hint(&hint);
     }

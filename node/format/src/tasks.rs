@@ -110,6 +110,11 @@ pub fn placement_text(Placement { agent, model, machine, profile }: &Placement) 
 pub fn step_text(step: &Step) -> String {
     let did = match step.did.as_str() {
         "assigned" if step.text.starts_with("to ") => return format!("assigned it {}", step.text),
+        // A purge erases the texts of steps.
+        "prepared" if step.text.is_empty() => "prepared a workspace",
+        "rescued" if step.text.is_empty() => "rescued unsaved work",
+        "landed" if step.text.is_empty() => "published it",
+        "promise" if step.text.is_empty() => "updated the due date",
         "promise" => return due_date_text(&step.text),
         "prepared" | "rescued" => return format!("{} {}", step.did, step.text),
         "queued" => return format!("queued it {}", step.text),

@@ -58,7 +58,8 @@ pub(crate) struct Pull {
     pub(crate) head: String,
     /// Once merged: the commit on the target branch, or an empty string.
     pub(crate) merge_commit: String,
-    pub(crate) has_conflict: bool,
+    /// Absent while the forge does not know.
+    pub(crate) has_conflict: Option<bool>,
     /// On GitLab: the latest pipeline, if it has failed.
     pub(crate) failed_pipeline: Option<u64>,
 }

@@ -12,6 +12,7 @@ use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::error::RepoError;
+use crate::text::LOGIN_ADVICE;
 
 /// Proposes a repository command as this node, and waits until it is applied here.
 ///
@@ -117,6 +118,30 @@ pub fn on_this_machine(cluster: &Cluster, error: &str) -> String {
         |_| error.to_owned(),
         |machines| format!("on {}, {error}", machines.name(cluster.node())),
     )
+}
+
+/// Returns the alerts that people see: one for an expired login, and with pull requests' URLs.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn shown_alerts(state: &dyn Read) -> Result<Vec<repos::Alert>, Fault> {
+    let mut shown = Vec::new();
+    for mut alert in repos::alerts(state)? {
+        if alert.text.ends_with(LOGIN_ADVICE) {
+            let forge = repos::repository(state, &alert.repo)?.and_then(|it| it.forge_problem);
+            if forge.is_some_and(|problem| problem.contains("login")) {
+                continue;
+            }
+        }
+        if let Some(id) = alert.task.filter(|_| alert.key.contains(":pull:"))
+            && let Some(task) = nexus_domain::tasks::task(state, id)?
+            && let Some(url) = task.work.and_then(|work| work.code?.pull_request)
+        {
+            alert.text.extend([". See ", url.as_str()]);
+        }
+        shown.push(alert);
+    }
+    Ok(shown)
 }
 
 /// Waits for a matching event, and drops the events behind it: the caller reads the state next.

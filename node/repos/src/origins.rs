@@ -6,10 +6,11 @@
 //!
 //! `fetches` reads origin, `relation` compares it with the head, and `advance` moves the head, with
 //! a `replay` of own changes. `problems` records what is stuck, and `upkeep` polls. `abandoned`
-//! ends the pushes of cancelled tasks.
+//! ends the pushes of cancelled tasks, and `dropped` records the tasks that a rewrite has removed.
 
 mod abandoned;
 mod advance;
+mod dropped;
 mod fetches;
 mod problems;
 mod relation;
@@ -17,12 +18,13 @@ mod replay;
 mod upkeep;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use abandoned::{Abandoned, PUSH_MILLIS_MAX};
 pub(crate) use advance::dropped_heads;
 use advance::{Advance, Followed};
+pub(crate) use dropped::Rescue;
 use fetches::{Fetched, Fetches};
 use nexus_agents::repos::PushOutcome;
 use nexus_domain::command::landing::Follow;
@@ -63,12 +65,24 @@ pub struct Origins {
 struct Branch {
     fetches: Fetches,
     abandoned: Mutex<Abandoned>,
+    /// The running fetches and pushes, each with its start and its git subcommand.
+    transfers: Mutex<Vec<Weak<(Instant, &'static str)>>>,
     /// The last replay that failed. Locked while the head is being moved.
     failed_replay: tokio::sync::Mutex<Option<FailedReplay>>,
     /// The start of the first failed attempt since the last success.
     failing_since: Mutex<Option<Instant>>,
     /// The last problem that this machine recorded.
     recorded: Mutex<Option<String>>,
+}
+
+impl Branch {
+    /// Lists a transfer for as long as the returned value lives.
+    fn begin(&self, command: &'static str) -> Arc<(Instant, &'static str)> {
+        let (transfer, mut all) = (Arc::new((Instant::now(), command)), lock(&self.transfers));
+        all.retain(|it| it.strong_count() > 0);
+        all.push(Arc::downgrade(&transfer));
+        transfer
+    }
 }
 
 impl Origins {
@@ -165,9 +179,25 @@ impl Origins {
         let left = move || Duration::from_millis(end.saturating_sub(clock.boot_millis()));
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await?;
+        let _transfer = self.branch(repo, name).begin("push");
         let (name, commit, expected) = (name.to_owned(), commit.clone(), expected.cloned());
         let push = move || owner.push_origin(&replica, &commit, &name, expected.as_ref(), left);
         blocking(&self.context.jobs, push).await.map_err(|error| unavailable(&error))
+    }
+
+    /// Returns the duration and git subcommand of the oldest running transfer of a target branch,
+    /// or of a pull request's branch.
+    pub(crate) fn oldest_transfer(
+        &self,
+        repo: &RepoId,
+        target: &str,
+    ) -> Option<(Duration, &'static str)> {
+        lock(&self.branches)
+            .iter()
+            .filter(|((id, name), _)| id == repo && (name == target || name.starts_with("nexus/")))
+            .filter_map(|(_, branch)| lock(&branch.transfers).iter().find_map(Weak::upgrade))
+            .map(|transfer| (transfer.0.elapsed(), transfer.1))
+            .max()
     }
 
     /// Records the outcome of a pending push, unless another machine has done so.
@@ -323,6 +353,7 @@ impl Origins {
                 tip: owner.fetch_origin(&replica, &name)?,
             })
         };
+        let _transfer = branch.begin("fetch");
         let fetched = branch.fetches.fetch(&self.context.jobs, timeout, fetch).await;
         fetched.map_err(|error| unavailable(&error))
     }

@@ -125,6 +125,9 @@ pub struct Target {
     /// The log index at which its latest problem began. State version 15.
     #[n(9)]
     pub problem_index: Option<u64>,
+    /// The time at which the branch last dropped a landed task. State version 15.
+    #[n(10)]
+    pub dropped_at: Option<u64>,
 }
 
 /// An earlier head, which is kept until a person deletes its branch.

@@ -128,7 +128,7 @@ pub use crate::tasks::stacks::unlanded_below;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::stacks::unmet_needs;
 pub use crate::tasks::stages::{Action, Stage};
-pub(crate) use crate::tasks::undo::{purge, revert};
+pub(crate) use crate::tasks::undo::{mark_dropped, purge, revert};
 pub use crate::tasks::waiting::{Waiting, waiting_for};
 pub use crate::tasks::workers::{WorkerConfig, worker_configs};
 pub(crate) use crate::tasks::workers::{

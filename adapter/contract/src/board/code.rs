@@ -76,6 +76,9 @@ pub struct Code {
     /// The task on whose result this one resolves its conflicts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stacked_on: Option<String>,
+    /// The commit as which the task had landed, if the target branch has dropped it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped: Option<String>,
     /// The time at which the task's commits were erased.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purged_at: Option<String>,

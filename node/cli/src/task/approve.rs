@@ -1,12 +1,13 @@
 //! `nexus task approve`: approves tasks, and follows them through the merge queue.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, Code, Outcome, Stage};
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_format::names::shown_name;
-use nexus_node_format::tasks::{SHORT_COMMIT_CHARS, short_commit, step_text};
+use nexus_node_format::tasks::{SHORT_COMMIT_CHARS, check_text, short_commit, step_text};
 use nexus_node_format::time::local_times;
 use nexus_vendors::install::quoted;
 use serde_json::Value;
@@ -16,7 +17,7 @@ use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, call, prompt};
 
-/// The interval at which `--wait` reads the task.
+/// The interval at which `--wait` reads a queued task, however many it follows.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The steps with which a task leaves the merge queue without landing.
 const RETURN_STEPS: [&str; 5] =
@@ -44,8 +45,8 @@ fn commit_prefix(text: &str) -> Result<String, String> {
 /// An approved task that `--wait` follows.
 struct Followed {
     id: String,
-    /// The reason for waiting that was printed last.
-    reason: Option<String>,
+    /// The reasons for waiting that were printed. Each retry reports its error again.
+    printed: String,
     /// The task as JSON, once it has left the merge queue.
     result: Option<Value>,
 }
@@ -64,6 +65,13 @@ pub(super) async fn run(
     }
     let (mut wanted, mut exit) = (Vec::new(), Exit::Done);
     for TaskRef { id, text } in tasks {
+        if wait && is_queued(caller, &id, commit.as_deref()).await {
+            if !text.is_empty() {
+                out.warning(&format!("task {id} is already approved: the comment was not added"));
+            }
+            wanted.push((input(Action::Show, &id), id));
+            continue;
+        }
         let epoch = match &commit {
             Some(commit) => Some(epoch_of_commit(&get(caller, &id).await?, commit)?),
             None => None,
@@ -77,32 +85,45 @@ pub(super) async fn run(
         }
     }
     let (mut followed, mut refusal, has_several) = (Vec::new(), None, wanted.len() > 1);
-    for (accept, id) in wanted {
-        match caller.person.call::<Board>(&caller.local, &accept).await {
+    let mut hints = BTreeSet::new();
+    for (request, id) in wanted {
+        match caller.person.call::<Board>(&caller.local, &request).await {
             Ok((done, _)) if wait => {
                 let queued = done.task.filter(|task| task.stage() == Stage::Merging);
                 if let Some(task) = &queued {
                     out.note(&show::summary(&done.message, Some(task)));
                 }
-                let reason = queued.and_then(|task| task.board?.waiting);
-                followed.push(Followed { id, reason, result: None });
+                let printed = queued.and_then(|task| task.board?.waiting).unwrap_or_default();
+                followed.push(Followed { id, printed, result: None });
             }
             Ok((_, result)) if out.is_json() => out.value(&result),
             Ok((done, result)) => {
-                approved(&done, out);
+                hints.extend(approved(&done, out));
                 call::show_marks(&result, out);
             }
             Err(Failure::Refused(error)) if has_several && is_about_task(error.code) => {
-                out.warning(&format!("task {id} was not approved: {error}"));
-                refusal = refusal.or(Some(Failure::Refused(error)));
+                out.error(&format!("task {id} was not approved: {}", error.describe(|_| None)));
+                refusal = refusal.or(Some(error));
             }
             Err(failure) => return Err(failure),
         }
     }
+    hints.iter().for_each(|hint| out.hint(hint));
     let are_done = follow(caller, followed, out).await.inspect_err(|_| {
         out.note("Approved tasks stay in the merge queue.");
     })?;
-    refusal.map_or(Ok(if are_done { exit } else { Exit::Failed }), Err)
+    match refusal {
+        Some(error) if out.is_json() => Err(Failure::Refused(error)),
+        Some(error) => Ok(Exit::of(error.code)),
+        None => Ok(if are_done { exit } else { Exit::Failed }),
+    }
+}
+
+/// Returns whether a task is already in the merge queue, with this commit if one is given.
+async fn is_queued(caller: &CallerArgs, id: &str, commit: Option<&str>) -> bool {
+    let Ok(task) = get(caller, id).await else { return false };
+    let queued = task.code().and_then(|code| code.commit.as_deref()).unwrap_or_default();
+    task.stage() == Stage::Merging && commit.is_none_or(|wanted| queued.starts_with(wanted))
 }
 
 /// Follows one approved task through the merge queue, and prints the outcome.
@@ -111,7 +132,8 @@ pub(super) async fn wait_for(
     id: String,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let is_done = follow(caller, vec![Followed { id, reason: None, result: None }], out).await?;
+    let task = Followed { id, printed: String::new(), result: None };
+    let is_done = follow(caller, vec![task], out).await?;
     Ok(if is_done { Exit::Done } else { Exit::Failed })
 }
 
@@ -172,19 +194,20 @@ async fn follow(
     out: &mut Out,
 ) -> Result<bool, Failure> {
     let (has_several, mut are_done) = (tasks.len() > 1, true);
+    let mut hints = BTreeSet::new();
     loop {
-        for Followed { id, reason, result } in &mut tasks {
+        for Followed { id, printed, result } in &mut tasks {
             if result.is_some() {
                 continue;
             }
             let task = get(caller, id).await?;
             if task.stage() == Stage::Merging {
                 let current = task.board.and_then(|work| work.waiting);
-                if let Some(text) = current.as_ref().filter(|_| current != *reason) {
+                if let Some(text) = current.and_then(|reason| new_lines(printed, &reason)) {
                     let label = if has_several { format!("Task {id}: ") } else { String::new() };
-                    out.note(&format!("{label}{}", local_times(text)));
+                    out.note(&format!("{label}{}", local_times(&text)));
                 }
-                *reason = current;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
             let request = input(Action::Show, id);
@@ -192,7 +215,7 @@ async fn follow(
             let is_done = found.task.as_ref().is_some_and(|task| task.stage() == Stage::Done);
             match (out.is_json(), is_done) {
                 (true, _) => {}
-                (false, true) => approved(&found, out),
+                (false, true) => hints.extend(approved(&found, out)),
                 (false, false) => came_back(id, &found, out),
             }
             are_done &= is_done;
@@ -201,8 +224,8 @@ async fn follow(
         if tasks.iter().all(|task| task.result.is_some()) {
             break;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
+    hints.iter().for_each(|hint| out.hint(hint));
     if out.is_json() {
         // Programs get the results in the order of the ids.
         tasks.iter().for_each(|task| out.value(&task.result));
@@ -210,31 +233,58 @@ async fn follow(
     Ok(are_done)
 }
 
-/// Prints the state of an approved task, and how to get its code.
-fn approved(done: &BoardOutput, out: &mut Out) {
+/// Returns the lines of a reason that are not in `printed`, and adds them to it.
+fn new_lines(printed: &mut String, reason: &str) -> Option<String> {
+    let is_new = |line: &&str| !line.is_empty() && !printed.lines().any(|old| old == *line);
+    let text = reason.lines().filter(is_new).collect::<Vec<_>>().join("\n");
+    if text.is_empty() {
+        return None;
+    }
+    printed.push('\n');
+    printed.push_str(&text);
+    Some(text)
+}
+
+/// Prints the state of an approved task, and returns the hint on how to get its code.
+fn approved(done: &BoardOutput, out: &mut Out) -> Option<String> {
     out.line(&show::summary(&done.message, done.task.as_ref()));
-    let Some(task) = &done.task else { return };
-    let Some(code) = task.board.as_ref().and_then(|work| work.code.as_ref()) else { return };
-    let id = &task.id;
-    let hint = match code {
+    let task = done.task.as_ref()?;
+    let (id, code) = (&task.id, task.code()?);
+    Some(match code {
         _ if task.stage() == Stage::Merging => format!("`nexus task show {id}` shows its progress"),
         Code { landed: Some(_), target: Some(target), .. } => {
             format!("to get it, run `git pull nexus {}`", quoted(target))
         }
-        _ if code.pull_request.is_some() || !code.has_changes() => return,
+        _ if code.pull_request.is_some() || !code.has_changes() => return None,
         Code { branch: Some(branch), .. } => format!("to get it, run `git fetch nexus {branch}`"),
         Code { .. } => format!("nothing was merged: run `nexus task show {id} --diff | git apply`"),
-    };
-    out.hint(&hint);
+    })
 }
 
 /// Prints why a task left the merge queue without landing.
 fn came_back(id: &str, found: &BoardOutput, out: &mut Out) {
     let step = found.steps.iter().rfind(|step| RETURN_STEPS.contains(&step.did.as_str()));
-    let cause = step
-        .map(|step| format!(": {} {}", shown_name(&step.by.id, &step.by.name), step_text(step)));
+    let code = found.task.as_ref().and_then(Task::code);
+    let red_check = code.and_then(|code| code.check.as_ref()).filter(|check| {
+        check.red_base.is_some() && step.is_some_and(|step| step.did == "check failed")
+    });
+    let cause = if let Some(check) = red_check {
+        // The step's text is an instruction for the agent.
+        Some(format!(" yet: `{}` {}", check.command, check_text(check)))
+    } else if found.task.as_ref().is_some_and(|task| task.stage() == Stage::Escalated) {
+        // The summary has the reason.
+        None
+    } else {
+        step.map(|step| format!(": {} {}", shown_name(&step.by.id, &step.by.name), step_text(step)))
+    };
     out.error(&format!("task {id} did not land{}", cause.unwrap_or_default()));
     out.note(&show::summary(&found.message, found.task.as_ref()));
+    if red_check.is_some() && code.is_some_and(|code| code.approved_commit.is_some()) {
+        out.note(
+            "The approval is kept. If the same change is submitted again, the task lands by \
+             itself once the check passes.",
+        );
+    }
     out.hint(&format!("`nexus task show {id}` shows the details"));
 }
 
@@ -262,6 +312,14 @@ mod tests {
         let other = epoch_of_commit(&task("review"), "fffffff").unwrap_err().to_string();
         assert!(other.contains("has the commit 1a2b3c4, not fffffff"), "{other}");
         assert!(epoch_of_commit(&task("in_progress"), "1a2b3c4").is_err());
+    }
+
+    #[test]
+    fn retried_error_is_printed_once() {
+        let mut printed = String::new();
+        assert_eq!(new_lines(&mut printed, "desk\nfatal").unwrap(), "desk\nfatal");
+        assert_eq!(new_lines(&mut printed, "lap\nfatal").unwrap(), "lap");
+        assert_eq!(new_lines(&mut printed, "desk\nfatal"), None);
     }
 
     #[test]

@@ -76,7 +76,7 @@ pub(super) fn run(local: &LocalArgs, args: &SetAsideArgs, out: &mut Out) -> Resu
 
 /// Returns the line for `nexus status`, if anything is set aside.
 pub(crate) fn summary(data: &Path) -> Option<String> {
-    let all = Some(list(data)).filter(|all| !all.is_empty())?;
+    let all = Some(list(data)).filter(|all| all.iter().any(|entry| entry.bytes > 0))?;
     Some(format!("Set aside on this machine: {} (see `nexus task set-aside`)", size(&all)))
 }
 

@@ -43,7 +43,7 @@ impl Forge for Gitea {
         Ok(Some(Pull {
             // `ref` changes when the branch is deleted.
             branch: text(&pull, "/head/label").to_owned(),
-            has_conflict: !is_set(&pull, "/mergeable") && !is_set(&pull, "/draft"),
+            has_conflict: (!is_set(&pull, "/draft")).then(|| !is_set(&pull, "/mergeable")),
             ..self.0.read_pull(&pull)?
         }))
     }

@@ -43,7 +43,10 @@ impl GitHub {
             branch: text(pull, "/head/ref").to_owned(),
             head: text(pull, "/head/sha").to_owned(),
             merge_commit: text(pull, "/merge_commit_sha").to_owned(),
-            has_conflict: text(pull, "/mergeable_state") == "dirty",
+            has_conflict: match text(pull, "/mergeable_state") {
+                "unknown" => None,
+                known => Some(known == "dirty"),
+            },
             failed_pipeline: None,
         })
     }

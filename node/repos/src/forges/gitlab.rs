@@ -37,7 +37,10 @@ impl GitLab {
             branch: text(request, "/source_branch").to_owned(),
             head: text(request, "/sha").to_owned(),
             merge_commit: merged.unwrap_or_default().to_owned(),
-            has_conflict: is_set(request, "/has_conflicts"),
+            has_conflict: match text(request, "/merge_status") {
+                "unchecked" | "checking" | "cannot_be_merged_recheck" => None,
+                _ => Some(is_set(request, "/has_conflicts")),
+            },
             failed_pipeline: number(request, "/head_pipeline/id").filter(|_| has_failed),
         })
     }

@@ -1,26 +1,24 @@
 //! One attempt to move a head after a fetch. A lost race ends it with [`RepoError::Conflict`].
 
-use std::collections::BTreeSet;
-
 use nexus_agents::GitError;
 use nexus_agents::repos::{OwnerClone, PushOutcome, Replica};
 use nexus_domain::command::repos::LandMode;
-use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::{self, Target};
-use nexus_domain::{CommitId, Fault, Read, RepoId, TaskId};
+use nexus_domain::{CommitId, RepoId, TaskId};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::lock;
 
+use super::dropped::Rescue;
 use super::fetches::Fetched;
-use super::relation::{Relation, lost_commits};
+use super::relation::Relation;
 use super::replay::{FailedReplay, Replay};
 use super::{Origins, abandoned, moved, origin_decides, staying};
 use crate::error::{RepoError, blocking};
 use crate::log::{lands_changes, read_confirmed};
-use crate::text::{clipped, git_command};
+use crate::text::git_command;
 
 /// The start of the reason for rescuing a head that origin once had in full.
-const REWRITTEN: &str = "a rewrite of origin has dropped ";
+const REWRITTEN: &str = "origin was rewritten";
 
 /// The outcome of following origin.
 #[derive(Debug)]
@@ -79,11 +77,13 @@ impl Advance<'_> {
         failed: &mut Option<FailedReplay>,
     ) -> Result<Followed, RepoError> {
         let (tip, branch) = (replay.tip, &self.target.branch);
-        let lost = Box::pin(self.lost_work(replay)).await?;
+        let tasks = Box::pin(self.lost_work(replay)).await?;
+        let lost = (!tasks.is_empty()).then(|| Rescue { why: REWRITTEN.to_owned(), tasks });
         if replay.relation.own.is_empty() {
             return self.move_to([tip, tip], lost).await;
         }
-        let lost = lost.map(|lost| format!("{branch} had commits that origin lacked, and {lost}"));
+        let why = format!("{branch} had commits that origin lacked, and {REWRITTEN}");
+        let lost = lost.map(|lost| Rescue { why, ..lost });
         let cause = if self.target.settings.land == LandMode::Push {
             match Box::pin(replay.run(failed)).await? {
                 Ok(commit) => match Box::pin(self.push_own(&commit)).await? {
@@ -96,31 +96,18 @@ impl Advance<'_> {
             "with --land pr, changes reach origin only through pull requests".to_owned()
         };
         let why = format!("{branch} had commits that origin lacks, and {cause}");
-        self.move_to([tip, tip], lost.or(Some(why))).await
+        let tasks = self.origins.lost_tasks(self.repo, self.target, tip, Vec::new()).await?;
+        self.move_to([tip, tip], Some(Rescue { why, tasks })).await
     }
 
-    /// Returns the reason for a rescue, if origin has dropped the changes of done tasks. They are
-    /// never pushed again, because the rewrite may have removed a secret.
-    async fn lost_work(&self, replay: &Replay<'_>) -> Result<Option<String>, RepoError> {
+    /// Returns the done tasks whose changes origin has dropped. nexus does not push them again by
+    /// itself, because the rewrite may have removed a secret.
+    async fn lost_work(&self, replay: &Replay<'_>) -> Result<Vec<(TaskId, CommitId)>, RepoError> {
         if !replay.relation.has_dropped {
-            return Ok(None);
+            return Ok(Vec::new());
         }
-        let mut tasks = self.origins.context.cluster.read_local(|it| landed(it, self.repo))?;
-        tasks.retain(|(_, commit)| replay.relation.own.iter().all(|(own, _)| own != commit));
-        let commits: BTreeSet<_> = tasks.iter().map(|(_, commit)| commit.clone()).collect();
-        let (head, tip) = (self.target.head.commit.clone(), replay.tip.clone());
-        let lost = self.git(move |owner, it| lost_commits(owner, it, [&head, &tip], &commits));
-        let lost = lost.await?;
-        tasks.retain(|(_, commit)| lost.contains(commit));
-        let names: Vec<_> =
-            tasks.iter().map(|(id, it)| format!("task {id} ({})", short_commit(it))).collect();
-        Ok((!names.is_empty()).then(|| {
-            format!(
-                "{REWRITTEN}{}. nexus does not push dropped commits again, because they may \
-                 contain a secret: cherry-pick those that you need",
-                names.join(", ")
-            )
-        }))
+        let own = replay.relation.own.iter().map(|(commit, _)| commit.clone()).collect();
+        self.origins.lost_tasks(self.repo, self.target, replay.tip, own).await
     }
 
     /// Makes the head origin's branch plus the own changes that origin lacks.
@@ -136,11 +123,15 @@ impl Advance<'_> {
         if relation.contains_tip && !(relation.has_dropped && has_moved) {
             return self.move_to([&head.commit, tip], None).await;
         }
-        let rescue = relation.has_dropped.then(|| {
-            format!("origin/{branch} was rewritten, and {branch} has dropped the same commits")
-        });
         match Box::pin(replay.run(failed)).await? {
-            Ok(commit) => self.move_to([&commit, tip], rescue).await,
+            Ok(commit) => {
+                let tasks = Box::pin(self.lost_work(replay)).await?;
+                let why = format!(
+                    "origin/{branch} was rewritten, and {branch} has dropped the same commits"
+                );
+                let rescue = relation.has_dropped.then_some(Rescue { why, tasks });
+                self.move_to([&commit, tip], rescue).await
+            }
             Err(cause) => Ok(Followed::Stuck(format!(
                 "cannot follow origin/{branch} (at {}): the cluster has commits that origin lacks, \
                  and {cause}. In a clone, rebase nexus/{branch} onto origin/{branch}, fix the \
@@ -220,10 +211,12 @@ impl Advance<'_> {
     async fn move_to(
         &self,
         [head, tip]: [&CommitId; 2],
-        rescue: Option<String>,
+        rescue: Option<Rescue>,
     ) -> Result<Followed, RepoError> {
         let Self { origins, repo, target, fetched } = *self;
-        if let Some(why) = rescue.as_ref().filter(|_| !lands_changes(&origins.context.cluster)) {
+        if let Some(Rescue { why, .. }) = &rescue
+            && !lands_changes(&origins.context.cluster)
+        {
             return Ok(Followed::Stuck(format!(
                 "{why}. Upgrade nexus on all machines, so that it can keep these commits under a \
                  branch and follow origin"
@@ -231,7 +224,6 @@ impl Advance<'_> {
         }
         let mut follow = Box::new(staying(repo, target));
         follow.origin_tip = (target.origin_tip.as_ref() != Some(tip)).then(|| tip.clone());
-        follow.rescue = rescue.map(|why| clipped(&why, NOTE_CHARS_MAX));
         let earlier = fetched.before.as_ref().and_then(|before| before.pushes.as_deref());
         let ended = self.ended_pushes()?;
         for batch in target.pushes.as_deref().unwrap_or_default() {
@@ -255,7 +247,7 @@ impl Advance<'_> {
         }
         if *follow != staying(repo, target) {
             follow.origin_tip = Some(tip.clone());
-            origins.record_move(*follow).await?;
+            origins.record_rescue(*follow, rescue).await?;
         }
         Ok(Followed::Done)
     }
@@ -299,17 +291,6 @@ impl Advance<'_> {
 pub(crate) fn dropped_heads(target: &Target) -> Vec<CommitId> {
     let dropped = target.rescued.iter().flatten().filter(|it| it.why.starts_with(REWRITTEN));
     dropped.map(|it| it.head.commit.clone()).collect()
-}
-
-/// Returns the landed tasks of a repository, with their commits.
-fn landed(state: &dyn Read, repo: &RepoId) -> Result<Vec<(TaskId, CommitId)>, Fault> {
-    let mut found = Vec::new();
-    for task in repos::tasks_of(state, repo) {
-        let task = task?;
-        let id = task.id;
-        found.extend(task.work.and_then(|work| work.code?.landed).map(|commit| (id, commit)));
-    }
-    Ok(found)
 }
 
 fn is_same_state(one: &Target, other: &Target) -> bool {

@@ -16,7 +16,7 @@ use super::advance::Followed;
 use super::{Origins, is_push_due, origin_decides};
 use crate::error::RepoError;
 use crate::log::{lands_changes, mergers, on_this_machine, propose, target};
-use crate::text::{QUEUE_PROBLEM, clipped};
+use crate::text::{QUEUE_PROBLEM, clipped, login_problem};
 
 /// The time for which attempts have to fail before people are told.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
@@ -76,11 +76,15 @@ impl Origins {
         if now.problem.is_some() || since.elapsed() < GRACE_PERIOD {
             return Ok(());
         }
-        let problem = format!(
-            "{FAILURE}/{name} ({}): make sure that `git fetch origin` and `git push origin` work \
-             in that machine's clone, and nexus resumes",
-            on_this_machine(&self.context.cluster, &error.to_string())
-        );
+        let (cluster, error) = (&self.context.cluster, error.to_string());
+        let problem = match login_problem(&error) {
+            Some(why) => format!("{FAILURE}/{name}: {}", on_this_machine(cluster, &why)),
+            None => format!(
+                "{FAILURE}/{name} ({}): make sure that `git fetch origin` and `git push origin` \
+                 work in that machine's clone, and nexus resumes",
+                on_this_machine(cluster, &error)
+            ),
+        };
         self.record(repo, &now, Some(&problem)).await
     }
 

@@ -7,6 +7,9 @@ use nexus_agents::repos::{OwnerClone, Replica};
 use nexus_domain::CommitId;
 use nexus_domain::tasks::Commits;
 
+/// The largest rewrite, in commits, that is searched for rebased copies of landed commits.
+const REBASED_MAX: usize = 500;
+
 /// The relation of a head to origin's tip.
 #[derive(Debug, Clone)]
 pub(super) struct Relation {
@@ -113,23 +116,41 @@ impl Relation {
     }
 }
 
-/// Returns those of the `landed` commits that the head has, and whose changes origin's tip lacks.
+/// Returns those of the `landed` commits that the head has, and whose changes `tip` lacks.
+/// The head may have a rebased copy instead. Its `kept` commits are not lost.
 pub(super) fn lost_commits(
     owner: &OwnerClone,
     replica: &Replica,
     [head, tip]: [&CommitId; 2],
     landed: &BTreeSet<CommitId>,
+    kept: &[CommitId],
 ) -> Result<Vec<CommitId>, GitError> {
     let mut dropped = owner.commits_beyond(replica, head, std::slice::from_ref(tip))?;
-    dropped.retain(|(commit, _)| landed.contains(commit));
+    dropped.retain(|(commit, _)| !kept.contains(commit));
     if dropped.is_empty() || replica.tree_at(head, "")? == replica.tree_at(tip, "")? {
         return Ok(Vec::new());
     }
     let (copies, mut lost) = (replica.rival_changes(head, tip)?, Vec::new());
-    for (commit, parents) in dropped {
-        let id = parents.first().map(|parent| replica.change_id(parent, &commit)).transpose()?;
-        if id.is_none_or(|id| !copies.contains(&id)) {
-            lost.push(commit);
+    let mut others = Vec::new();
+    for (commit, parents) in &dropped {
+        let is_landed = landed.contains(commit);
+        if !is_landed && dropped.len() > REBASED_MAX {
+            continue;
+        }
+        let id = parents.first().map(|parent| replica.change_id(parent, commit)).transpose()?;
+        match id {
+            Some(id) if copies.contains(&id) => {}
+            _ if is_landed => lost.push(commit.clone()),
+            id => others.extend(id),
+        }
+    }
+    for commit in landed.iter().filter(|_| !others.is_empty()) {
+        if replica.has(commit)?
+            && !replica.is_ancestor(commit, head)?
+            && let Some(parent) = replica.parents(commit)?.first()
+            && others.contains(&replica.change_id(parent, commit)?)
+        {
+            lost.push(commit.clone());
         }
     }
     Ok(lost)

@@ -90,10 +90,10 @@ impl PullRequests {
                 }
                 Err(error) => return Err(error),
             };
-            if let Some(pull) = pull.as_mut().filter(|pull| pull.has_conflict) {
+            if let Some(pull) = pull.as_mut().filter(|pull| pull.has_conflict == Some(true)) {
                 // Gitea also reports a conflict while it is looking for one.
                 conflicts.insert(task.id);
-                pull.has_conflict = earlier.contains(&task.id);
+                pull.has_conflict = earlier.contains(&task.id).then_some(true);
             }
             if let Err(error) = Box::pin(self.report_changes(repo, &task, (pull, feedback))).await {
                 tracing::debug!(task = task.id.0, %error, "cannot report on the pull request");
@@ -121,11 +121,13 @@ impl PullRequests {
             return self.report(task, texts::feedback(&feedback)).await;
         }
         let is_idle = task.stage() == Stage::Done;
-        let has_conflict = is_idle && pull.is_some_and(|pull| pull.has_conflict);
         let conflict = texts::conflict(&known.branch);
+        // A known conflict stays until the forge says that the pull request is mergeable.
+        let had_conflict = known.problem.as_ref() == Some(&conflict);
+        let has_conflict = is_idle && pull.and_then(|it| it.has_conflict).unwrap_or(had_conflict);
         // Other problems come from the log, which also ends them.
         let has_changed = match &known.problem {
-            Some(problem) => *problem == conflict && !has_conflict,
+            Some(_) => had_conflict && !has_conflict,
             None => has_conflict,
         };
         // The merge queue reports a pull request that it has reopened itself.

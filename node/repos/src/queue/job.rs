@@ -23,12 +23,16 @@ use crate::lease::hold_lease;
 use crate::log::{
     lands_changes, mergers, on_this_machine, propose, repository, target_of, wait_for_event,
 };
-use crate::text::{QUEUE_PROBLEM, clipped};
+use crate::text::{QUEUE_PROBLEM, clipped, login_problem};
 
 /// The first delay before a failed round is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The maximum interval between reports, and so between rounds. A merger's lease is far longer.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+/// The time after which a push or fetch becomes the first task's waiting reason.
+const SLOW_TRANSFER: Duration = Duration::from_secs(5);
+/// The time after which a push or fetch becomes an alert.
+const STUCK_TRANSFER: Duration = Duration::from_secs(60);
 /// The number of failed rounds after which another worker gets its turn. The cause may be local,
 /// such as a full disk, a deleted clone or a missing `gh`. After one more, the queue is stuck.
 const FAILURES_MAX: u32 = 6;
@@ -136,7 +140,7 @@ impl Job {
             let round = Round::run(queue, self, fence, &mut memory).instrument(span).boxed();
             let ended = tokio::select! {
                 ended = round => ended,
-                never = self.renew_lease(cluster, &mut reported_at) => match never {},
+                never = self.renew_lease(queue, &mut reported_at) => match never {},
             };
             let now = inputs();
             match ended {
@@ -161,7 +165,8 @@ impl Job {
     async fn report_failure(&self, queue: &MergeQueue, error: &RepoError, failures: u32) {
         let cluster = &queue.context.cluster;
         tracing::debug!(%error, "merge failed");
-        let why = on_this_machine(cluster, &error.to_string());
+        let error = error.to_string();
+        let why = on_this_machine(cluster, &login_problem(&error).unwrap_or(error));
         let is_shown = repository(cluster, &self.repo).is_ok_and(|it| it.forge_problem.is_some());
         if failures > FAILURES_MAX && !is_shown {
             self.set_problem(cluster, Some(format!("is blocked, and keeps retrying: {why}"))).await;
@@ -175,12 +180,30 @@ impl Job {
         self.report(cluster, report).await.ok();
     }
 
-    /// Keeps the lease during rounds, and clears the error of an earlier one.
-    async fn renew_lease(&self, cluster: &Cluster, reported_at: &mut Instant) -> Infallible {
+    /// Keeps the lease during a round, clears the error of an earlier one, and reports a slow
+    /// origin. The alert outlasts a failed round, so that retries do not notify people again.
+    async fn renew_lease(&self, queue: &MergeQueue, reported_at: &mut Instant) -> Infallible {
+        let cluster = &queue.context.cluster;
+        let (mut reported, mut has_alerted) = (None, false);
         loop {
-            sleep_until(*reported_at + REPORT_INTERVAL).await;
-            self.report(cluster, Report::Blocked { why: None }).await.ok();
-            *reported_at = Instant::now();
+            sleep_until((*reported_at + REPORT_INTERVAL).min(Instant::now() + SLOW_TRANSFER)).await;
+            let transfer = queue.origins.oldest_transfer(&self.repo, &self.branch);
+            let why = transfer.filter(|(took, _)| *took >= SLOW_TRANSFER).map(|(_, command)| {
+                on_this_machine(cluster, &format!("`git {command}` is waiting for origin"))
+            });
+            let is_stuck = transfer.is_some_and(|(took, _)| took >= STUCK_TRANSFER);
+            if is_stuck || has_alerted {
+                let fix = "If this lasts, check the network and origin's hooks";
+                let cause = why.as_ref().filter(|_| is_stuck);
+                let problem =
+                    cause.map(|why| format!("has waited for over a minute: {why}. {fix}"));
+                Box::pin(self.set_problem(cluster, problem)).await;
+                has_alerted = is_stuck;
+            }
+            if why != reported || reported_at.elapsed() >= REPORT_INTERVAL {
+                self.report(cluster, Report::Blocked { why: why.clone() }).await.ok();
+                (reported, *reported_at) = (why, Instant::now());
+            }
         }
     }
 

@@ -48,7 +48,8 @@ impl Round<'_> {
                 if self.lands_changes {
                     origins.settle(repo, &self.target, &tip, false).boxed().await?;
                 }
-                Ok(Some(refusal(last, branch, &why)))
+                let fix = format!("If {branch} is protected, use `nexus repo add --land pr`");
+                Ok(Some(refusal(branch, &format!("{why}\n{fix}"))))
             }
         }
     }
@@ -95,12 +96,8 @@ fn candidate(Link { entry, commit }: &Link) -> Candidate {
 }
 
 /// Returns the verdict on a change whose push origin has rejected.
-pub(super) fn refusal(link: &Link, branch: &str, why: &str) -> Verdict {
-    let task = link.entry.task;
-    let text = format!(
-        "origin refused the push to {branch}: {why}\nTo push it again, run `nexus task approve \
-         {task}`. To have it changed, run `nexus task reassign {task}`."
-    );
+pub(super) fn refusal(branch: &str, why: &str) -> Verdict {
+    let text = format!("origin refused the push to {branch}: {why}");
     Verdict::Refused(clipped(&text, NOTE_CHARS_MAX))
 }
 

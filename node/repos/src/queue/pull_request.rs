@@ -150,7 +150,7 @@ impl Round<'_> {
         match queue.origins.push(&job.repo, &branch.name, &link.commit, old).boxed().await? {
             PushOutcome::Pushed => Ok(None),
             PushOutcome::Moved => Err(moved(&branch.name)),
-            PushOutcome::Rejected(why) => Ok(Some(refusal(link, &branch.name, &why))),
+            PushOutcome::Rejected(why) => Ok(Some(refusal(&branch.name, &why))),
         }
     }
 

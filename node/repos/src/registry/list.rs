@@ -60,7 +60,14 @@ impl Registry {
             view.problems.push(problem);
         }
         view.problems.extend(self.landing_problem(&entry).await);
-        match self.local_commands(&entry).await {
+        for other in &mut view.branches {
+            if let Some(target) = entry.targets.iter().find(|it| it.branch == other.branch)
+                && let Ok(Some(commands)) = self.local_commands(&entry.id, target).await
+            {
+                (other.check, other.commands_incomplete) = (commands.check, false);
+            }
+        }
+        match self.local_commands(&entry.id, &entry.target).await {
             Ok(Some(Commands { setup, check, timeout, caches, is_serial })) => {
                 (view.setup, view.check, view.commands_incomplete) = (setup, check, false);
                 view.check_timeout_seconds = Some(timeout.as_secs());
@@ -79,12 +86,16 @@ impl Registry {
     }
 
     /// Returns the commands, unless the head has yet to be fetched, which may take long.
-    async fn local_commands(&self, entry: &Entry) -> Result<Option<Commands>, RepoError> {
-        let (replica, head) = (self.replicas.open(&entry.id).await?, entry.target.head.clone());
+    async fn local_commands(
+        &self,
+        repo: &RepoId,
+        target: &Target,
+    ) -> Result<Option<Commands>, RepoError> {
+        let (replica, head) = (self.replicas.open(repo).await?, target.head.clone());
         if !blocking(&self.context.jobs, move || replica.has(&head.commit)).await? {
             return Ok(None);
         }
-        self.checks.commands_at(&entry.id, &entry.target).await.map(Some)
+        self.checks.commands_at(repo, target).await.map(Some)
     }
 
     /// Returns the reason why this machine cannot land tasks on origin, if it may have to.
@@ -147,14 +158,14 @@ fn holders_problem(holders: &[Holder], temporary: &BTreeSet<NodeId>) -> Option<P
     Some(Problem { text: text.to_owned(), fix: Some(fix.to_owned()) })
 }
 
-/// Returns the errors after which tasks are being retried.
+/// Returns the errors and delays that hold tasks up.
 fn blocked_tasks(state: &dyn Read, repo: &RepoId) -> Result<Vec<Problem>, Fault> {
     let mut problems = Vec::new();
     for task in repos::tasks_of(state, repo) {
         let task = task?;
         let is_active = |work: &Work| matches!(work.stage, Stage::InProgress | Stage::Merging);
         if let Some(why) = task.work.filter(is_active).and_then(|work| work.code?.blocked) {
-            let text = format!("task {} is being retried after an error: {why}", task.id);
+            let text = format!("task {} is waiting: {why}", task.id);
             problems.push(Problem { text, fix: None });
         }
     }
@@ -166,6 +177,8 @@ fn branch_view(target: &Target) -> contract::BranchView {
         branch: target.branch.clone(),
         head: target.head.commit.to_string(),
         queue: target.queue.iter().map(TaskId::to_string).collect(),
+        check: target.settings.check.clone().filter(|check| !check.is_empty()),
+        commands_incomplete: target.settings.check.is_none(),
     }
 }
 
@@ -189,7 +202,7 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
         let (name, why) = (names.name(holder.node), &holder.problem.as_ref()?.why);
         Some(Problem { text: format!("worker {name} cannot start tasks: {why}"), fix: None })
     });
-    let alerts = repos::alerts(state)?.into_iter().filter(|alert| alert.repo == entry.id);
+    let alerts = crate::log::shown_alerts(state)?.into_iter().filter(|it| it.repo == entry.id);
     let others = entry.targets.iter().filter(|other| other.branch != entry.target.branch);
     let is_command = |command: &String| !command.trim().is_empty();
     Ok(RepoView {

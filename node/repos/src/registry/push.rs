@@ -15,7 +15,7 @@ use nexus_rt::boxed;
 use super::{Entry, Registry};
 use crate::error::{RepoError, blocking};
 use crate::log::propose;
-use crate::origins::{dropped_heads, origin_decides, staying};
+use crate::origins::{Rescue, dropped_heads, origin_decides, staying};
 use crate::text::git_command;
 
 /// A push that may be accepted.
@@ -93,17 +93,18 @@ impl Registry {
     ) -> Result<(), RepoError> {
         let (branch, head) = (&target.branch, &target.head.commit);
         self.replicas.fetch_stored(repo, &target.head).await?;
-        let mut follow = staying(repo, target);
+        let (mut follow, mut rescue) = (staying(repo, target), None);
         if !self.checks.is_ancestor(repo, head, to).await? {
             // git drops commits of the head that it has seen only with `--force`.
             if seen != Some(head.as_str()) {
                 return Err(RepoError::Conflict(has_moved(branch)));
             }
-            follow.rescue =
-                Some(format!("a force push has reset {branch} to {}", short_commit(to)));
+            let why = format!("a force push has reset {branch} to {}", short_commit(to));
+            let tasks = self.origins.lost_tasks(repo, target, to, Vec::new()).await?;
+            rescue = Some(Rescue { why, tasks });
         }
         follow.to = self.replicas.publish(repo, to, None).await?;
-        self.origins.record_move(follow).await
+        self.origins.record_rescue(follow, rescue).await
     }
 
     /// Moves a head that is a copy of origin's branch, by pushing to origin.

@@ -52,11 +52,11 @@ impl Plan {
         if scope.has_all_tasks {
             for task in repos::tasks_of(state, repo) {
                 let task = task?;
-                plan.add_task(state, task.id, Some(task), repo, is_worker)?;
+                plan.add_task(state, task.id, Some(task), &row, is_worker)?;
             }
         } else {
             for &id in &scope.tasks {
-                plan.add_task(state, id, tasks::task(state, id)?, repo, is_worker)?;
+                plan.add_task(state, id, tasks::task(state, id)?, &row, is_worker)?;
             }
         }
         Ok(Some(plan))
@@ -82,17 +82,20 @@ impl Plan {
         state: &dyn Read,
         id: TaskId,
         task: Option<Task>,
-        repo: &RepoId,
+        row: &Repository,
         is_worker: bool,
     ) -> Result<(), Fault> {
+        let is_suspect = task.as_ref().is_some_and(|task| may_have_dropped_commits(task, row));
         let tip = task.as_ref().and_then(|task| tip_of(task.work.as_ref()?).cloned());
-        let code = task.and_then(|task| code_in(task, repo));
+        let code = task.and_then(|task| code_in(task, &row.id));
         let tip = tip.filter(|_| code.is_some()).map(|tip| tip.commit);
         let code = code.unwrap_or_default();
         let mut refs = TaskRefs { tip, ..task_refs(&code, is_worker) };
         let shows_unhooked_files = refs.tip != refs.result || !refs.rescued.is_empty();
         if code.purged_at.is_some() {
             refs = TaskRefs { is_withheld: true, ..TaskRefs::default() };
+        } else if is_suspect && code.is_dropped() {
+            refs.hide_branches();
         } else if shows_unhooked_files && is_withheld(state, id)? {
             (refs.tip, refs.is_withheld) = (refs.result.clone(), true);
             refs.others.extend(refs.rescued.drain(..).map(|(_, commit)| commit));
@@ -103,6 +106,7 @@ impl Plan {
         for Stored { commit, copies } in commits_of(&code) {
             self.copies.entry(commit.clone()).or_default().extend(copies);
         }
+        refs.may_have_dropped_base = is_suspect;
         self.refs.tasks.insert(id, refs);
         Ok(())
     }
@@ -111,6 +115,16 @@ impl Plan {
     pub(super) fn copies_of(&self, commits: &[CommitId]) -> Vec<NodeId> {
         commits.iter().filter_map(|commit| self.copies.get(commit)).flatten().copied().collect()
     }
+}
+
+/// Returns whether a finished task existed when its target branch last dropped a task. An approved
+/// change that a person has yet to merge is exempt, because its branch is still needed.
+fn may_have_dropped_commits(task: &Task, row: &Repository) -> bool {
+    let Some(work) = task.work.as_ref().filter(|it| it.repo().is_some()) else { return false };
+    let is_unmerged = work.stage == Stage::Done
+        && work.code.as_ref().is_some_and(|it| it.landed.is_none() && it.has_changes());
+    let dropped_at = row.target_for(work.branch()).and_then(|target| target.dropped_at);
+    task.status.is_finished() && !is_unmerged && dropped_at.is_some_and(|at| task.created_at <= at)
 }
 
 /// Returns the commit of a task's branch. An agent that asks or gives up submits only the base, so
@@ -142,6 +156,7 @@ pub(super) fn task_refs(code: &Code, is_worker: bool) -> TaskRefs {
         others: approved_commits(code).chain(pushed).collect(),
         has_landed: code.landed.is_some(),
         is_withheld: false,
+        may_have_dropped_base: false,
     }
 }
 

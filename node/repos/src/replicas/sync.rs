@@ -151,6 +151,9 @@ impl Replicas {
                 if has_failed && matches!(event, Event::Members { .. }) {
                     wake = Some(Wake::Retry);
                 } else if matches!(event, Event::Repo { id } if id == repo) {
+                    // Deleting a rescued head can hide the branch of any finished task.
+                    scope.has_all_tasks |= repository(&self.context.cluster, repo)
+                        .is_ok_and(|row| row.targets().iter().any(|it| it.dropped_at.is_some()));
                     wake.get_or_insert(Wake::Change);
                 } else if let Event::Task { id } = event
                     && self.concerns(*id, repo)

@@ -18,10 +18,11 @@ use crate::log::wait_for_event;
 /// The longest wait for the merge queue, whose commits have no ref until they pass the check.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The copies that no purge reaches.
-const OUT_OF_REACH: [&str; 4] = [
+const OUT_OF_REACH: [&str; 5] = [
     "clones that fetched the task's branch, earlier backups, and copies from `nexus repo remove`",
     "the agents' own session files and run output, and what they sent to their model's provider",
     "the task's description, messages about it, and earlier entries of the replicated log",
+    "the old text of its history in the state database's files, until they are compacted",
     "the package caches that a repository's sandboxes share",
 ];
 
@@ -84,6 +85,10 @@ fn offline_machines(state: &dyn Read) -> Result<Vec<String>, Fault> {
 fn not_erased(state: &dyn Read, task: TaskId) -> Result<Vec<String>, Fault> {
     let mut places = Vec::new();
     if let Some(code) = tasks::task(state, task)?.and_then(|task| task.work?.code) {
+        if code.is_dropped() {
+            let kept = "its dropped commit, while a rescued branch or a later task is based on it";
+            places.push(kept.to_owned());
+        }
         places.extend(code.pull_request.map(|url| format!("{url}, and its branch on origin")));
         if code.is_offered {
             places.push("the task's branch in the folder of `nexus task offer`".to_owned());

@@ -33,6 +33,11 @@ impl Repos {
             let why = format!("task {task} has not landed, so there is nothing to revert");
             return Err(RepoError::Conflict(why).into());
         };
+        if code.is_dropped() {
+            let why =
+                format!("the target branch has dropped task {task}, so there is nothing to revert");
+            return Err(RepoError::Conflict(why).into());
+        }
         let subject = code.change.as_ref().and_then(|change| change.message.lines().next());
         let subject = subject.or(found.title.as_deref()).unwrap_or_default();
         let message = format!("Revert \"{subject}\"\n\nThis reverts task {task}.");

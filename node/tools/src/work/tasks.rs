@@ -313,7 +313,7 @@ pub fn to_task(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
         text: None,
         status: from_status(row.status),
         stage: Some(view::stage(row.stage())),
-        actions: row.actions().filter(|it| code::permits(row, *it)).map(view::action).collect(),
+        actions: view::actions(state, row)?,
         progress: Progress::from_millionths(row.progress),
         source_meeting_id: row.source_meeting.clone(),
         metadata,

@@ -263,8 +263,10 @@ fn facts(task: &Task) -> Markup {
 
 /// Renders the latest check, unless it says nothing about the task's current commit.
 fn check(stage: Stage, commits: &Code) -> Markup {
-    // An agent that works again is changing the commit that passed.
-    let is_current = |check: &&Check| stage != Stage::InProgress || !check.passed;
+    // An agent that works again is changing the commit that passed, and an escalated task has
+    // failed since.
+    let is_current =
+        |check: &&Check| !matches!(stage, Stage::InProgress | Stage::Escalated) || !check.passed;
     html! {
         @if let Some(outcome) = commits.outcome {
             (ui::chip(lucide::LuCircleHelp, match outcome {

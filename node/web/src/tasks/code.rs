@@ -115,7 +115,7 @@ pub(crate) fn landing(stage: Stage, code: &Code) -> Markup {
     let target = ui::isolated(target);
     let (tone, body) = if let Some(position) = code.queue_position {
         (Tone::Active, html! { (strings::queue_position(position, target)) })
-    } else if stage != Stage::Done || !code.has_changes() {
+    } else if stage != Stage::Done || !code.has_changes() || code.dropped.is_some() {
         return html! {};
     } else if let Some(commit) = &code.landed {
         (Tone::Success, html! { (strings::merged(target, short_commit(commit))) })

@@ -129,6 +129,9 @@ pub struct Follow {
     /// The reason for keeping the old head under a branch, if it has work that would be lost.
     #[n(7)]
     pub rescue: Option<String>,
+    /// The landed tasks whose changes the new head lacks: at most 16, and none with `accepted`.
+    #[n(8)]
+    pub dropped: Option<Vec<TaskId>>,
 }
 
 /// An observation of a task's pull request.

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::command::landing::{Batch, Follow};
 use crate::context::{CommandError, Context};
-use crate::limits::repos::{BRANCHES_MAX, RESCUED_MAX};
+use crate::limits::repos::{BATCH_MAX, BRANCHES_MAX, RESCUED_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::{RepoId, events, tasks};
@@ -76,6 +76,11 @@ pub(super) fn follow(context: &mut Context<'_>, follow: &Follow) -> Result<Reply
     let Follow { branch, from, to, origin_tip, .. } = follow;
     check_target_branch(branch)?;
     origin_tip.as_ref().map_or(Ok(()), |tip| check_commit("origin_tip", tip))?;
+    let dropped = follow.dropped.as_deref().unwrap_or_default();
+    if dropped.len() > BATCH_MAX || !(dropped.is_empty() || follow.accepted.is_empty()) {
+        let rule = "must have at most 16 tasks, and none together with an accepted push";
+        return Err(Rejection::invalid("dropped", rule).into());
+    }
     let mut repo = existing(context.state, &follow.repo)?;
     check_holder(&repo, context.node)?;
     // Origin is the second copy of its own commits.
@@ -98,6 +103,9 @@ pub(super) fn follow(context: &mut Context<'_>, follow: &Follow) -> Result<Reply
         }
         target.head = to.clone();
     }
+    if !dropped.is_empty() {
+        target.dropped_at = Some(context.now.at);
+    }
     target.origin_tip = origin_tip.clone().or(target.origin_tip.take());
     let pushes = target.pushes.take().into_iter().flatten();
     let (accepted, mut pending): (Vec<Batch>, Vec<Batch>) =
@@ -105,6 +113,9 @@ pub(super) fn follow(context: &mut Context<'_>, follow: &Follow) -> Result<Reply
     pending.retain(|push| !follow.lost.contains(&push.tip.commit));
     target.pushes = (!pending.is_empty()).then_some(pending);
     save(context, &repo)?;
+    for task in dropped {
+        tasks::mark_dropped(context, (&follow.repo, branch.as_str()), *task)?;
+    }
     for batch in &accepted {
         tasks::finish_batch(context, branch, batch)?;
     }

@@ -55,7 +55,7 @@ impl Card {
 
     /// Returns the refusal of an action that is not possible in the task's current state.
     pub(super) fn conflict(&self, why: &str) -> Rejection {
-        Rejection::conflict(format!("task {}: {}; {why}", self.task.id, self.work.stage.words()))
+        Rejection::conflict(format!("task {}: {}; {why}", self.task.id, self.work.words()))
     }
 
     /// Checks that the task's stage allows an action.

@@ -114,9 +114,20 @@ pub struct Tracking {
     /// The commit as which an earlier result landed while the task had further work.
     #[n(6)]
     pub(super) landed_part: Option<CommitId>,
+    /// True if the target branch has dropped the task's commit.
+    #[n(7)]
+    pub(super) is_dropped: Option<bool>,
 }
 
 impl Code {
+    /// Returns whether the target branch has dropped the task's commit, and it was not published
+    /// again. `landed` stays set, so that no dependent task brings the change back.
+    #[must_use]
+    pub fn is_dropped(&self) -> bool {
+        self.tracking.as_ref().is_some_and(|it| it.is_dropped == Some(true))
+            && !self.has_open_pull_request()
+    }
+
     /// Returns whether the task has a pull request that is known to be open.
     #[must_use]
     pub fn has_open_pull_request(&self) -> bool {
@@ -161,6 +172,15 @@ impl Work {
     #[must_use]
     pub fn branch(&self) -> Option<&str> {
         self.change.as_ref()?.branch.as_deref()
+    }
+
+    /// Returns the predicate of a sentence whose subject is the task.
+    #[must_use]
+    pub fn words(&self) -> &'static str {
+        if self.stage == Stage::Waiting && matches!(self.hold(), Some(Hold::RedBase(_))) {
+            return "is waiting for the check to pass on its target branch";
+        }
+        self.stage.words()
     }
 
     /// Returns the task's hold.

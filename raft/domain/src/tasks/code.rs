@@ -259,6 +259,10 @@ pub(super) fn reopen(context: &Context<'_>, work: &mut Work) -> Result<(), Fault
         (work.code, work.base) = (None, None);
         return Ok(());
     }
+    if code.is_dropped() {
+        // The base and the result stay, so that the same change lands again.
+        code.landed = None;
+    }
     if context.version >= VERSION_CHANGES && (code.landed.is_some() || code.has_open_pull_request())
     {
         // The published result is the base of further work, so no worker applies it again.

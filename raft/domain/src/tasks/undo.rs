@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::card::Card;
+use super::card::{Card, stage_of};
 use super::change::{Group, check_change};
 use super::{
     Code, NewTask, Stage, Step, StepKind, Work, code, dependents, notifications, review, stacks,
@@ -19,7 +19,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::wording::ChangeText;
-use crate::{CommitId, TaskId, events, people, repos, tables, tasks, texts};
+use crate::{CommitId, RepoId, TaskId, events, people, repos, tables, tasks, texts};
 
 /// Creates a task that undoes a landed one, and queues it with the caller's approval.
 pub(crate) fn revert(
@@ -78,6 +78,10 @@ fn check_revertible(state: &dyn Read, card: &mut Card) -> Result<(), CommandErro
     let is_done = card.work.stage == Stage::Done;
     let is_cancelled = card.work.stage == Stage::Cancelled;
     let code = code::of(card)?;
+    if code.is_dropped() {
+        let why = "its target branch has dropped its commit, so there is nothing to revert";
+        return Err(card.conflict(why).into());
+    }
     // A pull request from before state version 15 is not followed, and may have been merged.
     let may_be_merged = is_done && code.pull_request.is_some() && code.pull.is_none();
     let was_merged = is_cancelled && code.has_merged_pull_request();
@@ -88,6 +92,35 @@ fn check_revertible(state: &dyn Read, card: &mut Card) -> Result<(), CommandErro
     let other = tasks::task(state, id)?;
     if other.is_some_and(|other| !other.status.is_finished() || other.has_open_pull_request()) {
         return Err(card.conflict(&format!("task {id} already reverts it")).into());
+    }
+    Ok(())
+}
+
+/// Records that a branch has dropped a landed task's commit. Any other task stays as it is.
+pub(crate) fn mark_dropped(
+    context: &mut Context<'_>,
+    (repo, branch): (&RepoId, &str),
+    task: TaskId,
+) -> Result<(), CommandError> {
+    let code = stacks::work_of(context.state, task)?.and_then(|work| work.code);
+    let code = code.filter(|code| code.repo == *repo && !code.is_dropped());
+    let Some(commit) = code.and_then(|code| code.landed) else { return Ok(()) };
+    let mut card = Card::load(context, task)?;
+    let tracking = code::of(&mut card)?.tracking.get_or_insert_default();
+    tracking.is_dropped = Some(true);
+    let revert = tracking.reverted_by;
+    let text = context.render(&ChangeText::Dropped { branch, commit: &commit });
+    card.add_step(context, StepKind::Commented, &text, None)?;
+    card.save_in_batch(context)?;
+    // A revert has had no review, and could publish dropped files again.
+    if let Some(id) = revert
+        && stage_of(context.state, id)? == Some(Stage::Merging)
+    {
+        let mut card = Card::load(context, id)?;
+        let why = context.render(&ChangeText::RevertsDropped(task));
+        card.work.withdraw_approval();
+        card.escalate(context, &why)?;
+        card.save_in_batch(context)?;
     }
     Ok(())
 }
@@ -122,7 +155,7 @@ fn check_purgeable(state: &dyn Read, card: &Card, code: &Code) -> Result<(), Com
     let repo = repos::repository(state, &code.repo)?.unwrap_or_default();
     let mut pushes = repo.stored_targets().flat_map(|target| target.pushes.iter().flatten());
     let above = tasks_above(state, card, code)?;
-    let why = if code.landed.is_some() {
+    let why = if code.landed.is_some() && !code.is_dropped() {
         format!("it has landed, so undo it with `nexus task revert {id}`")
     } else if tasks::awaits_pull_request(state, &card.task)? {
         "its pull request is open, so close that first".into()

@@ -19,6 +19,8 @@ pub(crate) enum ChangeText<'a> {
     LandedDespiteCancel { branch: &'a str, commit: &'a str },
     TooMuchFeedback(TaskId),
     RevertCriterion(TaskId),
+    Dropped { branch: &'a str, commit: &'a str },
+    RevertsDropped(TaskId),
     Purged,
 }
 
@@ -61,6 +63,12 @@ impl Text for ChangeText<'_> {
             ),
             Self::RevertCriterion(task) => {
                 format!("The changes of task {task} are undone, and later work is kept")
+            }
+            Self::Dropped { branch, commit } => {
+                format!("{branch} has dropped this task's commit {commit:.7}")
+            }
+            Self::RevertsDropped(task) => {
+                format!("it reverts task {task}, whose commit the target branch has dropped")
             }
             Self::Purged => "its work was purged".into(),
         }

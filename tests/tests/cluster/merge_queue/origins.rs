@@ -1,6 +1,7 @@
 //! An origin that is slow, refuses, is rewritten or is gone, and heads that are ahead of it.
 
 use std::fs;
+use std::time::Duration;
 
 use nexus_tests::agent::git;
 use nexus_tests::process::{TIMEOUT, text};
@@ -143,12 +144,77 @@ async fn done_task_that_origin_drops_is_rescued_and_never_pushed_again() {
     shop.approve("1", "done").await;
     shop.approve("2", "done").await;
     let old = tip(&shop.origin, "main").await;
+    // Task 4 is based on the commit that origin drops.
+    shop.git(&format!("branch --force main {key}")).await;
+    shop.submit("4", "c", "").await;
     shop.git(&format!("push --force origin {copy}:refs/heads/main")).await;
     shop.approve("3", "done").await;
     assert_eq!(shop.published().await, "a\nb\n");
     // Origin has kept the change of task 2.
     shop.wait_for_problem(&format!("has dropped task 1 ({key:.7}). ")).await;
+    shop.wait_for_problem("nexus task purge").await;
     shop.drop_rescued(&old).await;
+    let dropped = shop.wait_for_stage("1", "done").await;
+    assert_eq!(dropped["task"]["board"]["code"]["dropped"], key);
+    let shown = shop.node.nexus(&["task", "show", "1"]).await.success().to_string();
+    assert!(shown.contains("main has dropped") && !shown.contains("It was merged"), "{shown}");
+    let refused = shop.node.nexus(&["task", "revert", "1", "--as", "anna"]).await;
+    assert!(refused.stderr.contains("has dropped task 1"), "{refused}");
+
+    shop.approve("4", "done").await;
+    wait::until("only branches without the dropped commit", TIMEOUT, async || {
+        let refs = shop.git("ls-remote nexus").await;
+        let served = ["task/1", "task/2", "task/4"].map(|branch| refs.contains(branch));
+        if served == [false, true, false] { Ok(()) } else { Err(refs) }
+    })
+    .await;
+    shop.task(&["purge", "1", "--yes"], "anna").await;
+    let shown = shop.node.nexus(&["task", "show", "1"]).await.success().to_string();
+    assert!(shown.contains("published it\n"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_that_a_switch_to_push_drops_lands_again_after_reopening() {
+    let shop = Shop::new(&[]).await;
+    shop.submit("1", "key", "public").await;
+    shop.approve("1", "done").await;
+    let hook = shop.origin.join("hooks/pre-receive");
+    write_script(&hook, RULES);
+    add(&shop.node, &shop.clone, &["--land", "push"]).await;
+    shop.wait_for_problem("has dropped task 1 (").await;
+    fs::remove_file(hook).unwrap();
+    shop.task(&["reopen", "1", "the key is public"], "bob").await;
+    shop.task(&["submit", "1", "--file", "key", "--output", "3 passed"], "anna").await;
+    let landed = shop.approve("1", "done").await;
+    assert!(landed["task"]["board"]["code"]["dropped"].is_null(), "{landed}");
+    assert_eq!(shop.published().await, "key\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_push_is_a_waiting_reason_and_then_an_alert_that_ends() {
+    let shop = Shop::new(&["--land", "push"]).await;
+    let hook = shop.origin.join("hooks/pre-receive");
+    write_script(&hook, "#!/bin/sh\nwhile [ -e hooks/pre-receive ]; do sleep 0.2; done\n");
+    shop.submit("1", "a", "").await;
+    shop.approve("1", "merging").await;
+    wait::until("the reason", TIMEOUT, async || {
+        let shown = shop.wait_for_stage("1", "merging").await.to_string();
+        if shown.contains("`git push` is waiting for origin") { Ok(()) } else { Err(shown) }
+    })
+    .await;
+    let problems = shop.listed().await["problems"].to_string();
+    assert_eq!(
+        problems,
+        r#"[{"text":"task 1 is waiting: on desk, `git push` is waiting for origin"}]"#
+    );
+    wait::until("the alert", TIMEOUT + Duration::from_secs(60), async || {
+        let listed = shop.listed().await.to_string();
+        if listed.contains("has waited for over a minute") { Ok(()) } else { Err(listed) }
+    })
+    .await;
+    fs::remove_file(hook).unwrap();
+    shop.wait_for_stage("1", "done").await;
+    shop.wait_for_problem("[]").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -39,7 +39,8 @@ async fn reviewer_approves_several_tasks_and_then_sees_only_the_resolution() {
     let approved = desk.try_nexus(&["task", "approve", &first, "99", &second, "--wait"]).await;
     assert!(!approved.status.success(), "{approved}");
     assert_has(&approved.stdout, "Task 1 is done.");
-    assert_has(&approved.stderr, "task 99 was not approved");
+    assert_has(&approved.stderr, "task 99 was not approved: task 99 does not exist\n");
+    assert_eq!(approved.stderr.matches("does not exist").count(), 1, "{approved}");
     assert_has(&approved.stderr, "task 2 did not land");
 
     team.wait_for_stage(&second, "review").await;
@@ -65,6 +66,8 @@ async fn hold_refusal_and_stuck_repository_are_reported() {
     let first = team.add_task("Add a cart", ADD_CART, &[]).await;
     let second = team.add_task("Copy it", "cp cart.txt b", &["--after", &first, "--stack"]).await;
     team.wait_for_stage(&second, "review").await;
+    desk.nexus(&["task", "approve", &second]).await;
+    // A second approval with --wait resumes waiting.
     let held = Running::start(desk.command(&["task", "approve", &second, "--wait"]));
     wait::until("the reason for the hold", TIMEOUT, async || {
         let stderr = held.stderr();
@@ -75,8 +78,9 @@ async fn hold_refusal_and_stuck_repository_are_reported() {
     let hook = team.origin().join("hooks/pre-receive");
     write_script(&hook, "#!/bin/sh\necho frozen\nexit 1\n");
     let refused = desk.try_nexus(&["task", "approve", &first, "--wait"]).await;
-    assert_has(&refused.stderr, "frozen");
-    assert_has(&refused.stderr, "run `nexus task approve 1`");
+    for part in ["frozen", "run `nexus task approve 1`", "--land pr"] {
+        assert_eq!(refused.stderr.matches(part).count(), 1, "{part}: {refused}");
+    }
     let session = sign_in(desk).await;
     page_with(&session, "/", "Approve again").await;
     std::fs::remove_file(&hook).unwrap();

@@ -136,6 +136,8 @@ async fn pull_request_never_publishes_a_commit_that_origin_has_dropped() {
     // A closed pull request holds an approved dependent task, and another approval reopens it.
     let second = team.add_task("Add tax", "echo tax >> cart.txt", &["--after", &first]).await;
     team.approve(&second).await;
+    let refused = desk.try_nexus(&["task", "cancel", &first]).await;
+    assert_has(&refused.stderr, &format!("/pulls/{pull} first"));
     shop.set_state(pull, "closed").await;
     assert_eq!(wait_for_state(&team, &first, "closed").await.stage(), "escalated");
     assert_eq!(team.task(&second).await.code()["hold"]["kind"], "dependency");

@@ -151,7 +151,7 @@ async fn deleted_clone_is_reported_and_its_task_continues_in_a_new_one() {
     team.wait_for(&id, "the reason", |task| task.waiting().contains("deleted or moved")).await;
     let problems = team.machines[DESK].repository().await["problems"].to_string();
     // The worker may have noticed before the task arrived.
-    let retried = format!("task {id} is being retried after an error: on lap, ");
+    let retried = format!("task {id} is waiting: on lap, ");
     assert!(problems.contains(&retried) || problems.contains("worker lap cannot"), "{problems}");
     lap.git_in(lap.home(), &["clone", team.origin().to_str().unwrap(), PROJECT]).await;
     lap.add_repository(&[]).await;

@@ -71,6 +71,16 @@ pub struct TaskRefs {
     pub has_landed: bool,
     /// True if its other branches are deleted even though they are not merged.
     pub is_withheld: bool,
+    /// True if it has branches only while a target or a rescued head contains its base.
+    pub may_have_dropped_base: bool,
+}
+
+impl TaskRefs {
+    /// Deletes the task's branches. Their commits stay under hidden refs.
+    pub fn hide_branches(&mut self) {
+        (self.tip, self.is_withheld) = (None, true);
+        self.others.extend(self.rescued.drain(..).map(|(_, commit)| commit));
+    }
 }
 
 impl LoggedRefs {
@@ -125,6 +135,7 @@ impl Replica {
     /// # Errors
     /// If git fails.
     pub fn follow(&self, log: &LoggedRefs) -> Result<Vec<CommitId>, GitError> {
+        let log = &self.hide_dropped_bases(log)?;
         let (refs, heads, mut wanted) = (self.refs()?, log.heads(), log.wanted());
         let commits: Vec<_> = wanted.values().chain(heads.values()).cloned().collect();
         let missing = self.missing_given(&refs, &commits)?;
@@ -173,6 +184,27 @@ impl Replica {
             nexus_rt::write_atomic(&marker, log.cluster.as_bytes(), 0o600).map_err(at(&marker))?;
         }
         Ok(missing)
+    }
+
+    /// Returns the log's refs without the task branches that would serve dropped commits.
+    fn hide_dropped_bases(&self, log: &LoggedRefs) -> Result<LoggedRefs, GitError> {
+        let mut shown = log.clone();
+        let suspects = log.tasks.values().filter(|task| task.may_have_dropped_base);
+        let mut input: Vec<_> =
+            suspects.filter_map(|it| Some(it.base.as_ref()?.to_string())).collect();
+        if input.is_empty() {
+            return Ok(shown);
+        }
+        input.extend(log.heads().values().map(|head| format!("^{head}")));
+        let list = ["rev-list", "--ignore-missing", "--stdin"];
+        let dropped = self.git().run_with_input(&list, input.join("\n").as_bytes())?;
+        let dropped = String::from_utf8_lossy(&dropped);
+        for task in shown.tasks.values_mut().filter(|task| task.may_have_dropped_base) {
+            if task.base.as_ref().is_some_and(|base| dropped.contains(base.as_str())) {
+                task.hide_branches();
+            }
+        }
+        Ok(shown)
     }
 
     fn set_default_branch(&self, branch: &str) -> Result<(), GitError> {

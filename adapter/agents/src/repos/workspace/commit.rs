@@ -75,7 +75,7 @@ impl Workspace {
             let given: Message<'a> = message.into();
             let own = self.own_messages(&history, [&base, &parent])?;
             let mut message = match &chosen {
-                Some(chosen) => Message::Chosen(chosen).with(&own),
+                Some(chosen) => given.filter(Message::Chosen(chosen).with(&own)),
                 None => given.with(&own),
             };
             if self.private.is_isolated() {

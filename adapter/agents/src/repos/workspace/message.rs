@@ -19,6 +19,8 @@ pub enum Message<'a> {
     Chosen(&'a str),
     /// The message of the agent's commit, or this text if the agent made none or several.
     Fallback(&'a str),
+    /// Like `Fallback`, with this function applied to the whole message.
+    Filtered(&'a str, fn(&str) -> String),
 }
 
 impl<'a> From<&'a str> for Message<'a> {
@@ -30,7 +32,13 @@ impl<'a> From<&'a str> for Message<'a> {
 impl Message<'_> {
     /// Returns the whole message of a commit that replaces those with the messages `own`.
     pub(super) fn with(self, own: &[String]) -> String {
-        compose(self, &own.iter().map(String::as_str).collect::<Vec<_>>()).replace('\0', "")
+        let own: Vec<_> = own.iter().map(String::as_str).collect();
+        self.filter(compose(self, &own).replace('\0', ""))
+    }
+
+    /// Applies the filter, if there is one.
+    pub(super) fn filter(self, whole: String) -> String {
+        if let Self::Filtered(_, filter) = self { filter(&whole) } else { whole }
     }
 }
 
@@ -62,8 +70,10 @@ impl Workspace {
 /// Lists the agent's messages, including those that an earlier result lists. Trailers stay last.
 fn compose(start: Message<'_>, own: &[&str]) -> String {
     let start = match (start, own) {
-        (Message::Fallback(_), [only]) => return (*only).to_owned(),
-        (Message::Chosen(text) | Message::Fallback(text), _) => text.trim(),
+        (Message::Fallback(_) | Message::Filtered(..), [only]) => return (*only).to_owned(),
+        (Message::Chosen(text) | Message::Fallback(text) | Message::Filtered(text, _), _) => {
+            text.trim()
+        }
     };
     // The stored message of an earlier result has a list already, which `own` repeats.
     let start = match start.split_once(SQUASHED).filter(|_| !own.is_empty()) {
@@ -102,6 +112,7 @@ mod tests {
         let (title, own) = (Message::Fallback("Add a cart"), "feat: cart\n\nIt sums.");
         assert_eq!(compose(title, &[]), "Add a cart");
         assert_eq!(compose(title, &[own]), own);
+        assert_eq!(Message::Filtered("title", str::to_uppercase).with(&["own".into()]), "OWN");
         let both = compose(title, &[own, "fix: tax"]);
         assert_eq!(both, "Add a cart\n\nSquashed commits:\n* feat: cart\n  It sums.\n* fix: tax");
         assert_eq!(compose(title, &[&both, "docs"]), format!("{both}\n* docs"));

@@ -8,7 +8,7 @@ use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
 use nexus_domain::tasks::{Outcome, Remarks};
 use nexus_domain::{CommitId, RepoId};
-use nexus_node_repos::{blocking, refused_hosts_note};
+use nexus_node_repos::{blocking, refused_hosts_note, without_references};
 
 use super::{Commit, RepositoryTasks, warnings};
 use crate::worker::assignments::has_outcomes;
@@ -116,7 +116,17 @@ impl RepositoryTasks {
         let executor = self.repos.environments.executor(repo, attempt.image()).await?;
         let message = self.stored_message(attempt)?;
         let own = workspace.clone().with_executor(executor);
-        let commit = move || own.commit(&base, &head, Message::Fallback(&message));
+        // The agent may quote an untrusted issue.
+        let has_issue =
+            attempt.assignment.work.change.as_ref().is_some_and(|it| it.issue.is_some());
+        let commit = move || {
+            let message = if has_issue {
+                Message::Filtered(&message, without_references)
+            } else {
+                Message::Fallback(&message)
+            };
+            own.commit(&base, &head, message)
+        };
         let committed = blocking(&self.context.jobs, commit).await?;
         // Hooks such as pre-commit download their tools, with which the agent cannot help.
         if let Committed::Refused(why) = &committed {

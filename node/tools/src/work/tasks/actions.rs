@@ -71,15 +71,24 @@ pub(super) fn explain_error(request: &Request, failed: WriteError) -> ApiError {
     ApiError::new(ErrorCode::Conflict, text)
 }
 
-/// Adds the next step to the refusal of a change request for an escalated or running task.
+/// Adds the next step to the refusal of a change request or a cancellation.
 pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiError) -> ApiError {
-    if request.what != Move::Return || error.code != ErrorCode::Conflict {
+    if !matches!(request.what, Move::Return | Move::Cancel) || error.code != ErrorCode::Conflict {
         return error;
     }
     let known = context.cluster.read_local(|view| tasks::task(view, request.task));
     let Ok(Some(task)) = known else { return error };
     let (id, has_workspace) = (task.id, task.work.as_ref().is_some_and(|it| it.repo().is_some()));
-    if task.stage() == Stage::Escalated {
+    if request.what == Move::Cancel {
+        let code = task.work.filter(|work| work.stage == Stage::Done).and_then(|work| work.code);
+        let open = code.filter(tasks::Code::has_open_pull_request);
+        let Some(url) = open.and_then(|code| code.pull_request) else { return error };
+        let text = format!(
+            "task {id} has an open pull request: close {url} first, and cancel the task once it \
+             appears in the Inbox"
+        );
+        ApiError::new(ErrorCode::Conflict, text)
+    } else if task.stage() == Stage::Escalated {
         error.with_hint(Hint::text(format!("to retry, {}", waiting::retry(&id.to_string()))))
     } else if task.stage() == Stage::InProgress && has_workspace {
         error.with_hint(Hint::text(format!("to prompt its agent: nexus task open {id} --session")))

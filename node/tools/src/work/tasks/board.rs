@@ -176,7 +176,7 @@ async fn show(context: &Context, call: &Call<'_>, id: TaskId) -> ToolResult {
 /// Returns a task with its text, its history and its latest submission.
 fn details(state: &dyn Read, id: TaskId) -> Result<Option<BoardOutput>, Fault> {
     let Some(task) = task_with_text(state, id)? else { return Ok(None) };
-    let message = view::describe(&task);
+    let message = view::describe_in_mode(&task, view::land_mode(state, id)?);
     let (steps, evidence) = view::history(state, id)?;
     Ok(Some(BoardOutput { message, task: Some(task), steps, evidence, ..BoardOutput::default() }))
 }
@@ -243,11 +243,39 @@ pub(crate) fn waiting_for(state: &dyn Read, person: &str) -> Result<Vec<tasks::T
     Ok(found)
 }
 
+/// Returns up to `limit` tasks of a stage. Done tasks with an open pull request come first, and
+/// have the limit of unfinished tasks.
+pub(super) fn stage_page(
+    state: &dyn Read,
+    stage: Stage,
+    limit: usize,
+) -> Result<tasks::Page, Fault> {
+    let mut page = tasks::list_stage(state, stage, limit)?;
+    if stage == Stage::Done {
+        let mut open = Vec::new();
+        for repo in repos::all(state)? {
+            let followed = tasks::followed_pull_requests(state, &repo.id)?;
+            open.extend(followed.into_iter().filter(awaits_pull_request));
+        }
+        open.truncate(limit.max(STAGE_MAX));
+        page.tasks.retain(|task| open.iter().all(|it| it.id != task.id));
+        open.append(&mut page.tasks);
+        page.tasks = open;
+    }
+    Ok(page)
+}
+
+/// Returns whether a task is done, except that its pull request is not merged yet.
+pub(super) fn awaits_pull_request(task: &tasks::Task) -> bool {
+    let code = task.work.as_ref().and_then(|work| work.code.as_ref());
+    task.stage() == Stage::Done && code.is_some_and(tasks::Code::has_open_pull_request)
+}
+
 fn list(state: &dyn Read) -> Result<BoardOutput, Fault> {
     let (mut tasks, mut more_in) = (Vec::new(), Vec::new());
     for stage in LISTED {
         let limit = if stage == Stage::Done { DONE_MAX } else { STAGE_MAX };
-        let page = tasks::list_stage(state, stage, limit)?;
+        let page = stage_page(state, stage, limit)?;
         for row in &page.tasks {
             tasks.push(to_task(state, row)?);
         }

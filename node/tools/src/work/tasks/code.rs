@@ -25,7 +25,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
     let own = repo.target.as_ref().filter(|_| work.repo().is_some());
     let target = own.map(|own| work.branch().unwrap_or(&own.branch).to_owned());
     let queue = repo.target_for(work.branch()).map(|target| target.queue).unwrap_or_default();
-    let position = queue.iter().position(|id| *id == task.id);
+    let position = if row.hold.is_some() { None } else { tasks_ahead(state, &queue, task.id)? };
     let id_of = |stored: &Option<Stored>| stored.as_ref().map(|stored| stored.commit.clone());
     let overlaps = tasks::overlaps(state, task)?.into_iter();
     let remarks = row.remarks.clone().unwrap_or_default();
@@ -50,7 +50,8 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
         checkpoint_at: row.checkpoint_at.map(time::text),
         check: None,
         queue_position: position.map(|index| to_u64(index).saturating_add(1)),
-        landed: row.landed.clone().map(String::from),
+        landed: row.landed.clone().filter(|_| !row.is_dropped()).map(String::from),
+        dropped: row.landed.clone().filter(|_| row.is_dropped()).map(String::from),
         pull_request: row.pull_request.clone(),
         pull_request_state: row.pull.as_ref().map(|pull| match pull.state {
             tasks::PullRequestState::Open => PullRequestState::Open,
@@ -66,6 +67,19 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
         rescued: row.rescued.iter().map(|(branch, _)| branch.clone()).collect(),
         overlaps: overlaps.map(|(id, files)| Overlap { task: id.to_string(), files }).collect(),
     }))
+}
+
+/// Counts the tasks before a queued task. The queue skips held tasks, so they do not count.
+fn tasks_ahead(state: &dyn Read, queue: &[TaskId], task: TaskId) -> Result<Option<usize>, Fault> {
+    let Some(index) = queue.iter().position(|id| *id == task) else { return Ok(None) };
+    let mut ahead = index;
+    for id in queue.iter().take(index) {
+        let work = tasks::task(state, *id)?.and_then(|other| other.work);
+        if work.is_some_and(|work| work.hold().is_some()) {
+            ahead = ahead.saturating_sub(1);
+        }
+    }
+    Ok(Some(ahead))
 }
 
 fn hold(row: &tasks::Hold) -> Hold {

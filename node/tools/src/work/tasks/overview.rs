@@ -10,7 +10,7 @@ use nexus_domain::{
 };
 use nexus_node_core::caller::participant;
 
-use super::board::{DONE_MAX, LISTED, STAGE_MAX};
+use super::board::{DONE_MAX, LISTED, STAGE_MAX, awaits_pull_request, stage_page};
 use super::{code, from_metadata, into_status, to_task, view};
 
 /// The number of tasks of each stage among which the board looks for those that match a filter.
@@ -92,7 +92,7 @@ pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
     for stage in LISTED {
         let limit = if stage == tasks::Stage::Done { DONE_MAX } else { STAGE_MAX };
         let scanned = if *filter == Filter::default() { limit } else { STAGE_SCAN_MAX };
-        let page = tasks::list_stage(state, stage, scanned)?;
+        let page = stage_page(state, stage, scanned)?;
         // Tasks with and without criteria have a limit each, so that neither kind hides the other.
         let (mut with_criteria, mut without, mut has_more) = (0..limit, 0..limit, page.more);
         for row in &page.tasks {
@@ -100,7 +100,7 @@ pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
                 continue;
             }
             let room = if row.work.is_some() { &mut with_criteria } else { &mut without };
-            if room.next().is_some() {
+            if awaits_pull_request(row) || room.next().is_some() {
                 board.tasks.push(with_check(state, row)?);
             } else {
                 has_more = true;

@@ -1,13 +1,14 @@
 //! Converts the parts of tasks from the state's types to the contract's.
 
 use nexus_contract::board::{
-    Action, Code, Evidence, Outcome, Placement, Promise, Risk, Stage, Step, Work,
+    Action, Code, Evidence, Outcome, Placement, Promise, PullRequestState, Risk, Stage, Step, Work,
 };
 use nexus_contract::tasks::Task;
 use nexus_domain::command::Room;
+use nexus_domain::command::repos::LandMode;
 use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
-use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, rooms};
+use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, repos, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_format::tasks::{short_commit, started_agent_name};
 use nexus_node_format::{time, to_u64};
@@ -79,6 +80,7 @@ fn trouble(state: &dyn Read, task: TaskId, row: &tasks::Work) -> Result<Option<S
     let failure = steps.next().transpose()?.filter(|step| {
         matches!(step.kind, StepKind::Refused | StepKind::CheckFailed | StepKind::Conflicted)
             && Some(step.at) == escalated_at
+            && step.text != *reason
     });
     let Some(failure) = failure else { return Ok(Some(reason.clone())) };
     let line = full_text(&failure).split_whitespace().collect::<Vec<_>>().join(" ");
@@ -101,6 +103,34 @@ fn full_text(step: &tasks::Step) -> String {
 
 /// Describes a task's stage, and what it waits for.
 pub fn describe(task: &Task) -> String {
+    describe_in_mode(task, None)
+}
+
+/// Returns how a task's repository lands changes.
+pub(super) fn land_mode(state: &dyn Read, id: TaskId) -> Result<Option<LandMode>, Fault> {
+    let Some(code) = tasks::task(state, id)?.and_then(|it| it.work?.code) else { return Ok(None) };
+    Ok(repos::repository(state, &code.repo)?.and_then(|it| it.target).map(|it| it.settings.land))
+}
+
+/// Returns a task's actions. Another approval is not offered after an unresolved conflict, because
+/// the same change would conflict again.
+pub(super) fn actions(state: &dyn Read, task: &tasks::Task) -> Result<Vec<Action>, Fault> {
+    use StepKind::{Accepted, Conflicted, Landed, Submitted};
+    let mut actions: Vec<_> =
+        task.actions().filter(|it| code::permits(task, *it)).map(action).collect();
+    if task.work.as_ref().is_some_and(tasks::Work::can_be_requeued) {
+        let mut kinds = tasks::steps(state, task.id).map(|step| step.map(|step| step.kind));
+        let last =
+            kinds.find(|it| matches!(it, Err(_) | Ok(Accepted | Conflicted | Landed | Submitted)));
+        if last.transpose()? == Some(Conflicted) {
+            actions.retain(|it| *it != Action::Accept);
+        }
+    }
+    Ok(actions)
+}
+
+/// Like [`describe`], for a repository that lands changes in this mode.
+pub(super) fn describe_in_mode(task: &Task, mode: Option<LandMode>) -> String {
     let (id, stage) = (&task.id, task.stage());
     if let Some(code) = task.code().filter(|_| task.awaits_pull_request()) {
         let url = code.pull_request.as_deref().unwrap_or_default();
@@ -142,8 +172,9 @@ pub fn describe(task: &Task) -> String {
         Stage::Done | Stage::Cancelled => format!("is {}", stage.label()),
         Stage::Failed => "has failed".to_owned(),
     };
-    let trouble = work.trouble.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-    let landing = work.code.as_ref().map(|code| describe_landing(stage, code)).unwrap_or_default();
+    let trouble = work.trouble.as_deref().map(|why| why.trim_end_matches('.'));
+    let trouble = trouble.map(|why| format!(": {why}")).unwrap_or_default();
+    let landing = task.code().map(|it| describe_landing(stage, it, mode)).unwrap_or_default();
     let due_date = work.promise.as_ref().map(describe_due_date).unwrap_or_default();
     let waiting = work.waiting.as_ref().map(|why| format!(" {why}")).unwrap_or_default();
     format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}{}", next_step(task))
@@ -171,15 +202,21 @@ fn next_step(task: &Task) -> String {
 }
 
 /// Says where the commit of an approved task is, or will be.
-fn describe_landing(stage: Stage, code: &Code) -> String {
+fn describe_landing(stage: Stage, code: &Code, mode: Option<LandMode>) -> String {
     let (Some(target), Some(branch)) = (&code.target, &code.branch) else { return String::new() };
     if stage == Stage::Merging {
         let commit = short_commit(code.commit.as_deref().unwrap_or_default());
         let check = if code.check.is_some() { " if the result passes the check" } else { "" };
-        format!(" Commit {commit} will be merged into {target}{check}.")
+        if mode == Some(LandMode::PullRequest) {
+            format!(" Commit {commit} will go into a pull request for {target}{check}.")
+        } else {
+            format!(" Commit {commit} will be merged into {target}{check}.")
+        }
+    } else if stage == Stage::Review && code.pull_request_state == Some(PullRequestState::Merged) {
+        " Its pull request was merged without this change.".to_owned()
     } else if stage == Stage::Cancelled && code.purged_at.is_some() {
         " Its commits were purged.".to_owned()
-    } else if stage != Stage::Done {
+    } else if stage != Stage::Done || code.dropped.is_some() {
         String::new()
     } else if let Some(head) = &code.landed {
         format!(" It was merged into {target} as {}.", short_commit(head))
@@ -376,6 +413,8 @@ mod tests {
         let with = |state: &str| json!({"pull_request": "URL", "pull_request_state": state});
         assert_eq!(described("done", &[], with("open")), "Task 7 has an open pull request: URL");
         assert_eq!(described("done", &[], with("merged")), "Task 7 is done.");
+        let fix = json!({"target": "main", "branch": "task/7", "pull_request_state": "merged"});
+        assert!(described("review", &[], fix).contains("was merged without this change"));
     }
 
     #[test]
@@ -388,7 +427,9 @@ mod tests {
     fn approval_of_an_unchecked_commit_promises_no_check() {
         let [target, branch, commit] = ["main", "task/1", "bb"].map(|it| Some(it.to_owned()));
         let code = Code { target, branch, commit, ..Code::default() };
-        let text = describe_landing(Stage::Merging, &code);
+        let text = describe_landing(Stage::Merging, &code, Some(LandMode::PullRequest));
+        assert_eq!(text, " Commit bb will go into a pull request for main.");
+        let text = describe_landing(Stage::Merging, &code, None);
         assert_eq!(text, " Commit bb will be merged into main.");
     }
 }

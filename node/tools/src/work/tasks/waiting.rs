@@ -13,18 +13,21 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
     if let Some(hold) = work.code.as_ref().and_then(|code| code.hold.as_ref()) {
         return held(state, task.id, hold).map(Some);
     }
+    let dropped = work.code.as_ref().filter(|code| code.is_dropped());
+    if let Some(commit) = dropped.and_then(|code| code.landed.as_ref()) {
+        let (id, commit) = (task.id, short_commit(commit));
+        return Ok(Some(format!(
+            "Its target branch has dropped its commit {commit}. To land it again, run `nexus task \
+             reopen {id} REASON`. To erase it, run `nexus task purge {id}`."
+        )));
+    }
     let Some(waiting) = tasks::waiting_for(state, task)? else { return approval(state, work) };
     let (id, placement) = (task.id, work.placement.clone().unwrap_or_default());
     Ok(Some(match waiting {
         Waiting::Confirmation => {
             format!("It waits for a person to run `nexus task approve-start {id}`.")
         }
-        Waiting::Dependencies(open) => {
-            let open: Vec<_> = open.iter().map(TaskId::to_string).collect();
-            let is_stacked = work.change.as_ref().is_some_and(|change| change.is_stacked);
-            let what = if is_stacked { "a checked result of task" } else { "task" };
-            format!("It waits for {what} {}, and then starts by itself.", open.join(", "))
-        }
+        Waiting::Dependencies(open) => dependencies(work, &open),
         Waiting::UnknownProject { known } => unknown_project(state, id, work, known)?,
         Waiting::NoWorker => no_worker(&work.project, placement.machine.as_deref()),
         Waiting::UnknownMachine { known } => {
@@ -68,8 +71,8 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
         }
         Waiting::Check(node) => pending_check(state, node)?,
         Waiting::FirstReview(node) => pending_review(state, work, node)?,
-        Waiting::Queue { ahead: 1 } => "It is merged after the task before it.".to_owned(),
-        Waiting::Queue { ahead } => format!("It is merged after the {ahead} tasks before it."),
+        Waiting::Queue { ahead: 1 } => "It waits for the task before it.".to_owned(),
+        Waiting::Queue { ahead } => format!("It waits for the {ahead} tasks before it."),
         Waiting::NoMerger => {
             "No machine that can merge it is online: wake one from `nexus repo list`.".to_owned()
         }
@@ -77,6 +80,13 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
             format!("It continues by itself once this is resolved: {}.", why.trim_end_matches('.'))
         }
     }))
+}
+
+fn dependencies(work: &Work, open: &[TaskId]) -> String {
+    let open: Vec<_> = open.iter().map(TaskId::to_string).collect();
+    let is_stacked = work.change.as_ref().is_some_and(|change| change.is_stacked);
+    let what = if is_stacked { "a checked result of task" } else { "task" };
+    format!("It waits for {what} {}, and then starts by itself.", open.join(", "))
 }
 
 fn held(state: &dyn Read, id: TaskId, hold: &Hold) -> Result<String, Fault> {
@@ -91,9 +101,9 @@ fn held(state: &dyn Read, id: TaskId, hold: &Hold) -> Result<String, Fault> {
             format!("It waits for task {other}, which resolves a conflict in the same files first.")
         }
         Hold::Dependency(other) => {
-            let stage = tasks::task(state, *other)?.map(|task| task.stage());
+            let work = tasks::task(state, *other)?.and_then(|task| task.work);
             // A task that is done, but has not landed, has a pull request.
-            let words = stage.filter(|stage| *stage != Stage::Done).map(Stage::words);
+            let words = work.as_ref().filter(|work| work.stage != Stage::Done).map(Work::words);
             let words = words.unwrap_or("has an open pull request");
             format!("It lands after task {other}, which {words}.")
         }

@@ -76,8 +76,8 @@ impl Sequence {
                 let (branch, from) = (target.branch, Some(target.head.commit));
                 let rescue = self.random.chance(30).then(|| "origin was rewritten".into());
                 let (to, origin_tip) = (self.stored(repository), None);
-                let follow = Follow { repo, branch, from, to, origin_tip, accepted, lost, rescue };
-                RepoCommand::Follow(Box::new(follow))
+                let follow = Follow { repo, branch, from, to, origin_tip, ..Follow::default() };
+                RepoCommand::Follow(Box::new(Follow { accepted, lost, rescue, ..follow }))
             }
         };
         self.as_node(holder, Command::Repo(command))

@@ -48,6 +48,7 @@ pub(super) fn command(
             accepted: list(args, "accepted", "").iter().map(|word| commit(word)).collect(),
             lost: list(args, "lost", "").iter().map(|word| commit(word)).collect(),
             rescue: args.take_key("rescue").map(text),
+            dropped: key(args, "dropped")?.map(|task| vec![TaskId(task)]),
         })),
         "stuck" => RepoCommand::SetStuck {
             repo: repo(args),

@@ -30,6 +30,7 @@ pub(super) fn work() -> Work {
         "repository": "app", "target": "main", "branch": "task/7", "base": "a1", "commit": "b2",
         "checkpoint_at": TIME, "check": check, "queue_position": 1, "landed": "c3",
         "pull_request": "https://forge.example/app/pull/1", "rescued": ["rescued/7-desk-d4"],
+        "dropped": "e5",
         "overlaps": [{"task": "8", "files": ["lid.rs"]}], "outcome": "question",
         "answer": "Which lid?", "warnings": ["A test is gone."], "refused_hosts": ["example.com"],
         "pull_request_state": "open", "pull_request_problem": "it conflicts", "message": "Fix it",
