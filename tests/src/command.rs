@@ -70,7 +70,9 @@ pub fn clients() -> PathBuf {
 /// When there is no cache.
 pub fn installed(variable: &str, name: &str) -> Result<PathBuf, String> {
     let cache = || {
-        let base = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+        // ops/test-runner, which only Linux uses, moves the second variable to the first.
+        let base = ["NEXUS_TEST_CACHE", "XDG_CACHE_HOME"].into_iter().find_map(std::env::var_os);
+        let base = base.map(PathBuf::from);
         let home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache"));
         Some(base.or_else(home)?.join("nexus").join(name))
     };
