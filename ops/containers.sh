@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Podman and the images of the container tests. Sourced by ops/test, which defines `missing`,
-# `need_package`, `$CARGO_TARGET_DIR` and `$NEXUS_TEST_CLIENTS`.
+# `need_package` and `$CARGO_TARGET_DIR`.
 #
 # The tests have their own storage and configuration, so they never see the user's containers. No
 # image is pulled: the base image is bootstrapped from the mirror that apt uses.
@@ -11,8 +11,8 @@
 : "${NEXUS_TEST_CONTAINERS:=${XDG_CACHE_HOME:-$HOME/.cache}/nexus/containers}"
 export NEXUS_TEST_CONTAINERS
 
-# tests/src/containers.rs has the same names.
-readonly BASE_IMAGE=localhost/nexus-test-base AGENT_IMAGE=localhost/nexus-test-agents
+# tests/src/containers.rs has the same name.
+readonly BASE_IMAGE=localhost/nexus-test-base
 readonly BASE_PACKAGES=git,curl,ca-certificates,python3,procps
 # ops/test-runner has the same id, and mounts a new runtime folder for each command.
 readonly TEST_USER_ID=64123
@@ -115,10 +115,6 @@ build_base_image() {
   return "$status"
 }
 
-# The first container with `--userns=keep-id` copies the image $1 to change its files' owners. Doing
-# that here saves each test the time.
-map_image() { rootless_podman run --rm --network none --userns keep-id "$1" true; }
-
 # Succeeds if a test can build on the base image. Podman tries to pull an image that is damaged.
 can_build_on_base_image() {
   CONTAINERS_CONF="$ROOTLESS/containers.conf" CONTAINERS_STORAGE_CONF="$ROOTLESS/storage.conf" \
@@ -136,38 +132,6 @@ copy_base_image() {
     rm -rf --one-file-system "$ROOTLESS/storage" && configure_rootless_podman || return
   fi
   test_podman save --quiet "$BASE_IMAGE" | rootless_podman load --quiet >/dev/null
-}
-
-# Adds the real Claude Code and Codex to the base image.
-build_agent_image() {
-  local modules="$NEXUS_TEST_CLIENTS/node_modules" recipe context status=0
-  local claude=("$modules"/@anthropic-ai/claude-code-linux-*/claude)
-  local codex=("$modules"/@openai/codex-linux-*/vendor/*)
-  # Workspaces keep their path in a container, and those of the tests may be in root's home.
-  local steps=("FROM $BASE_IMAGE" "COPY local /usr/local" "RUN chmod 755 /root")
-  # need_clients has reported that they are missing.
-  [[ -f "${claude[0]}" && -d "${codex[0]}" ]] || return 0
-  recipe=$({
-    echo "${steps[@]}"
-    test_podman image inspect --format '{{.Id}}' "$BASE_IMAGE"
-    cat "${claude[0]%/*}/package.json" "${codex[0]}/codex-package.json"
-  } | cksum | cut -d ' ' -f 1)
-  is_image_current rootless_podman "$AGENT_IMAGE" "$recipe" && return 0
-  say "Building $AGENT_IMAGE in $NEXUS_TEST_CONTAINERS"
-  context=$(mktemp -d "$NEXUS_TEST_CONTAINERS/context.XXXXXX")
-  mkdir -p "$context/local/bin" "$context/local/lib"
-  # Codex finds its helper programs relative to its binary.
-  cp "${claude[0]}" "$context/local/bin/claude" \
-    && cp -R "${codex[0]}" "$context/local/lib/codex" \
-    && rm -rf "$context/local/lib/codex/codex-resources/voice" \
-    && ln -s ../lib/codex/bin/codex "$context/local/bin/codex" \
-    && printf '%s\n' "${steps[@]}" >"$context/Containerfile" \
-    && chmod -R a+rX "$context" \
-    && rootless_podman build --quiet --layers=false --network none --pull-never \
-      --label "recipe=$recipe" --tag "$AGENT_IMAGE" "$context" >/dev/null \
-    && map_image "$AGENT_IMAGE" || status=$?
-  rm -rf "$context"
-  return "$status"
 }
 
 need_containers() {
@@ -189,8 +153,7 @@ need_containers() {
   mkdir -p "$NEXUS_TEST_CONTAINERS/networks"
   (
     flock 9
-    configure_podman && configure_rootless_podman \
-      && build_base_image && copy_base_image && build_agent_image
+    configure_podman && configure_rootless_podman && build_base_image && copy_base_image
   ) 9>"$NEXUS_TEST_CONTAINERS/lock" \
     || missing containers "cannot build their images; see $NEXUS_TEST_CONTAINERS/debootstrap.log"
 }

@@ -34,6 +34,7 @@ check_javascript() {
 
 readonly SHELL_SCRIPTS=(ops/containers.sh ops/cross.sh ops/install.sh ops/linters.sh ops/screenshot
   ops/smoke-test ops/container/devcontainer/nexus/install.sh tests/clients/task_agent.sh
+  node/repos/src/containers/devcontainer/build_steps.sh
   adapter/agents/src/containers/entry.sh ops/benchmark ops/fuzz ops/prove .ci/restore-mtimes
   ops/forges.sh ops/releases.sh ops/rocksdb.sh ops/test-runner)
 check_shell_scripts() {
@@ -48,6 +49,7 @@ check_shell_scripts() {
 }
 
 readonly PYTHON_SCRIPTS=(node/page/icons/render.py tests/clients/forward.py
+  tests/clients/token_server.py
   adapter/agents/tests/agents/snapshots/folding_disk.py) RUFF=ruff==0.17.8
 check_python_scripts() {
   local folder="$LINTERS_FOLDER/python"

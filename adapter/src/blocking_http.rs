@@ -227,7 +227,7 @@ pub(crate) fn head(bytes: &[u8]) -> Result<Option<&[u8]>> {
 }
 
 /// Returns the status, the body's length and the body's offset; `None` if the head is incomplete.
-fn read_head(bytes: &[u8]) -> Result<Option<(u16, usize, usize)>> {
+pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(u16, usize, usize)>> {
     let Some(head) = head(bytes)? else { return Ok(None) };
     let text = String::from_utf8_lossy(head);
     let mut lines = text.split("\r\n");

@@ -8,6 +8,7 @@
 //! - `race` tries several routes at once, and asks `mdns` for more.
 //! - `known_nodes` shares the current node and the learned addresses between processes.
 //! - `exchange` sends one request, watches the node meanwhile, and fails over.
+//! - `transfers` uploads and downloads large bodies.
 //!
 //! # Rationale
 //!
@@ -22,6 +23,7 @@ mod mdns;
 mod proxy;
 mod race;
 mod tls;
+mod transfers;
 
 use std::path::PathBuf;
 use std::sync::Arc;

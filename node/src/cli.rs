@@ -18,10 +18,10 @@ use nexus_adapter::hook::Invocation as HookInvocation;
 use nexus_node_cli::error::Invocation;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{
-    Exit, Failure, agents, attach, backup, call, chat, completions, decide, doc, doctor, down,
-    hook, inbox, install, invite, lan, mcp, meeting, move_session, node, notify, open, peers,
+    Exit, Failure, agents, attach, backup, call, chat, completions, consent, decide, doc, doctor,
+    down, hook, inbox, install, invite, lan, mcp, meeting, move_session, node, notify, open, peers,
     principles, profile, quota, receipts, remind, repo, report, restart, retention, room, runs,
-    search, send, service, sessions, setup, status, task, token, upgrade, usage, version,
+    search, secret, send, service, sessions, setup, status, task, token, upgrade, usage, version,
 };
 use nexus_rt::console;
 
@@ -93,6 +93,8 @@ enum Verb {
     Principles(principles::PrinciplesArgs),
     /// List installed clients, approve requests, and grant access
     Agents(agents::AgentsArgs),
+    /// Decide what other machines may run here, or push from here
+    Consent(consent::ConsentArgs),
     /// Name an agent with its model, instructions and image
     #[command(alias = "profiles")]
     Profile(profile::ProfileArgs),
@@ -127,6 +129,8 @@ enum Verb {
     /// Connect agents in containers, or on computers without nexus
     #[command(alias = "tokens")]
     Token(token::TokenArgs),
+    /// Store API keys and other variables on this machine
+    Secret(secret::SecretArgs),
     /// Manage listening on the local network
     Lan(lan::LanArgs),
     /// Back up the cluster's data to a file
@@ -300,6 +304,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Remind(args) => remind::run(args, out).await,
         Verb::Principles(args) => principles::run(args, out).await,
         Verb::Agents(args) => agents::run(args, out).await,
+        Verb::Consent(args) => consent::run(args, out).await,
         Verb::Profile(args) => Box::pin(profile::run(args, out)).await,
         Verb::Sessions(args) => sessions::run(args, out).await,
         Verb::Usage(args) => usage::run(args, out).await,
@@ -315,6 +320,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Logs(args) => service::logs(&args, out),
         Verb::Install(args) => install::run(&args, out),
         Verb::Uninstall(args) => install::run_uninstall(&args, out),
+        Verb::Secret(args) => secret::run(args, out),
         Verb::Token(args) => token::run(args, out).await,
         Verb::Lan(args) => lan::run(args, out).await,
         Verb::Backup(args) => backup::run(args, out).await,
@@ -373,6 +379,7 @@ impl Verb {
             Self::Restart(args) => args.json,
             Self::Upgrade(args) => args.json,
             Self::Invite(args) => args.json,
+            Self::Secret(args) => args.json,
             Self::Token(args) => args.json,
             Self::Status(args) => args.json,
             Self::Node(args) => args.json(),
@@ -392,6 +399,7 @@ impl Verb {
             Self::Remind(args) => args.caller.json,
             Self::Principles(args) => args.caller.json,
             Self::Agents(args) => args.json,
+            Self::Consent(args) => args.caller.json,
             Self::Profile(args) => args.caller.json,
             Self::Sessions(args) => args.json,
             Self::Usage(args) => args.json,

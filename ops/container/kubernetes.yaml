@@ -1,8 +1,13 @@
 # Three voters in Kubernetes. Push the image to your registry, set its name below, and run:
 #   kubectl apply -f ops/container/kubernetes.yaml
+#   for pod in nexus-0 nexus-1 nexus-2; do
+#     until kubectl exec $pod -- true; do sleep 2; done
+#   done
 #   echo new | kubectl exec -i nexus-0 -- tee /tmp/join
+#   kubectl wait --for=condition=Ready --timeout=5m pod/nexus-0
 #   for pod in nexus-1 nexus-2; do
 #     kubectl exec nexus-0 -- nexus invite --voter | kubectl exec -i $pod -- tee /tmp/join >/dev/null
+#     kubectl wait --for=condition=Ready --timeout=5m pod/$pod
 #   done
 #
 # A pod with an empty volume waits for /tmp/join, and that file ends with the pod. So no pod creates

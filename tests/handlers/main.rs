@@ -7,6 +7,7 @@
 mod addresses;
 mod bad_input;
 mod bus;
+mod consent;
 mod contract;
 mod delivery;
 mod documents;

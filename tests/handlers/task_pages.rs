@@ -156,7 +156,7 @@ async fn commits_are_compared_with_the_last_review_and_merged() {
     assert!(!page.contains("first_item"), "{page}");
 
     assert_eq!(post(&anna, SECOND, &[("do", "accept"), ("epoch", "2")]).await.0, 303);
-    page_with(&anna, SECOND, &["Approved by anna", "Merged into main"]).await;
+    page_with(&anna, SECOND, &["Approved by anna@desk", "Merged into main"]).await;
     page_with(&anna, "/tasks", &["Check passed"]).await;
 }
 

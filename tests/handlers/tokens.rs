@@ -2,6 +2,7 @@
 
 mod identity;
 mod permissions;
+mod repositories;
 
 use nexus_tests::api::delivery::Conversation;
 use nexus_tests::api::hooks::{get_peer, start, wait_for_field};

@@ -10,10 +10,8 @@ use std::process::Command;
 use crate::command;
 pub use host::Host;
 
-/// The host's release of Debian, with git, curl, ca-certificates, python3 and procps.
+/// The host's release of Debian, with git, curl, ca-certificates, python3 and procps, but no agent.
 pub const BASE_IMAGE: &str = "localhost/nexus-test-base";
-/// The image that [`Engine::agent_image`] names.
-const AGENT_IMAGE: &str = "localhost/nexus-test-agents";
 
 /// Podman, configured for tests.
 #[derive(Debug, Clone)]
@@ -61,12 +59,5 @@ impl Engine {
     /// tests' user has no cgroup of its own.
     pub fn is_rootless(&self) -> bool {
         !rustix::process::geteuid().is_root()
-    }
-
-    /// Returns the name of [`BASE_IMAGE`] plus the real `claude` and `codex` in `/usr/local/bin`.
-    /// Only rootless podman has the image, and only if [`crate::scripted::Clients::find`]
-    /// succeeds.
-    pub fn agent_image(&self) -> &'static str {
-        AGENT_IMAGE
     }
 }

@@ -210,6 +210,17 @@ impl Project<'_> {
         self.try_call(user, request, body).await.unwrap()
     }
 
+    /// Moves a team's project to a new organization of [`ADMIN`], with the same collaborators.
+    pub async fn move_to_organization(&mut self, team: &Team) {
+        self.gitea.call(ADMIN, "POST orgs", json!({"username": "acme"})).await;
+        self.call(ADMIN, "POST transfer", json!({"new_owner": "acme"})).await;
+        self.path = format!("repos/acme/{PROJECT}");
+        self.url = format!("{}/acme/{PROJECT}", self.gitea.url);
+        for machine in &team.machines {
+            machine.git(&["config", "remote.origin.url", &format!("{}.git", self.url)]).await;
+        }
+    }
+
     /// Reads an object, such as `pulls/1`.
     pub async fn get(&self, path: &str) -> Value {
         self.call(ADMIN, &format!("GET {path}"), Value::Null).await

@@ -13,6 +13,7 @@ pub mod approval;
 pub mod browser;
 pub mod call;
 pub mod command;
+mod consent;
 pub mod containers;
 #[cfg(target_os = "linux")]
 pub mod desktop;
@@ -30,6 +31,7 @@ pub mod scripted;
 pub mod sdks;
 mod skip;
 pub mod terminal;
+pub mod token_server;
 pub mod udp_proxy;
 pub mod wait;
 pub mod web;

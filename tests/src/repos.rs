@@ -98,18 +98,38 @@ impl TeamSetup {
         self.folder.path()
     }
 
-    /// Starts three voters, and waits for the newest state version.
+    /// Starts three voters that trust each other, and waits for the newest state version.
     pub async fn start(self) -> Team {
         let team = self.start_mixed().await;
         wait_upgraded(&team.machines[0].node).await;
+        for machine in &team.machines {
+            machine.node.trust_all().await;
+        }
         team
+    }
+
+    /// Starts the machines of two owners, and a temporary third one. No owner has given consent.
+    pub async fn start_colleagues(self) -> Team {
+        let [mut desk, mut lap, mut temporary] = self.create_nodes();
+        desk.start(&[]).await;
+        wait_upgraded(&desk).await;
+        lap.join_via(&desk, &["--learner"]).await;
+        temporary.join_via(&desk, &["--reusable", "--for", "1d"]).await;
+        self.into_team([desk, lap, temporary])
     }
 
     /// Starts three voters, of which some may run an earlier release.
     pub async fn start_mixed(self) -> Team {
-        let Self { nodes, agent, link, folder } = self;
-        let nodes = std::array::from_fn(|at| Node::with(NAMES[at], nodes[at].clone()));
-        let nodes = Box::pin(start_voters(nodes)).await;
+        let nodes = Box::pin(start_voters(self.create_nodes())).await;
+        self.into_team(nodes)
+    }
+
+    fn create_nodes(&self) -> [Node; 3] {
+        std::array::from_fn(|at| Node::with(NAMES[at], self.nodes[at].clone()))
+    }
+
+    fn into_team(self, nodes: [Node; 3]) -> Team {
+        let Self { agent, link, folder, .. } = self;
         let machines = nodes.into_iter().map(|node| Machine::new(node, folder.path())).collect();
         Team { machines, agent, watched: Mutex::default(), cut_off: None, link, folder }
     }

@@ -5,20 +5,26 @@
 //! processes like those of any run, without calling the engine.
 //!
 //! 1. `engine`: finds the engine, and looks up and builds images; `contents`: inspects an image.
+//!    `account`: the image's user; `home`: its files; `tools`: the programs that nexus brings.
+//!    `features`: adds dev container features to an image.
 //! 2. `instance`: one container, from its start to its removal; `arguments`: its command line.
 //! 3. `sessions`: copies an agent's session into and out of a container.
-//! 4. `user_folder`: keeps the settings in a user's folder read-only; `logins`: refuses those that
-//!    a container would invalidate.
+//! 4. `user_folder`: keeps the settings in a user's folder read-only; `logins`: passes an agent's
+//!    login and gateway.
 //!
 //! A container can put links anywhere in its folder and its home. The node never writes into that
 //! home, and reads it without following links.
 
+mod account;
 mod arguments;
 mod contents;
 mod engine;
+mod features;
+mod home;
 mod instance;
 mod logins;
 pub(crate) mod sessions;
+mod tools;
 mod user_folder;
 
 use std::collections::BTreeMap;
@@ -29,18 +35,22 @@ use std::path::{Path, PathBuf};
 
 pub use contents::Contents;
 pub use engine::{Build, Engine};
-pub(crate) use instance::{Instance, engine_error, explain_exit};
+pub use features::FeatureBuild;
+pub(crate) use home::changes_of_home;
+pub(crate) use instance::{Instance, engine_error, explain_exit, privilege_hint};
 pub use instance::{leftovers, remove_leftover};
-pub use logins::check_login;
+pub(crate) use logins::{HostAgent, PassedLogin};
+pub use logins::{check_login, describe_login, unset_variables};
 use nexus_contract::agents::AgentKind;
 use nexus_vendors::Info;
 use nexus_vendors::install::CLIENT_BINARY;
+pub use tools::Tool;
 
 /// The home folder inside a container.
 pub(crate) const HOME: &str = "/nexus/home";
 /// The read-only folder with the node's files for one container.
 pub(crate) const RUN_FOLDER: &str = "/nexus/run";
-/// The folder with `nexus-client`.
+/// The folder with `nexus-client`, and the other programs that nexus brings.
 const BINARY_FOLDER: &str = "/nexus/bin";
 
 /// The choices of a machine's owner. No setting of a repository can exceed them.
@@ -56,7 +66,7 @@ pub struct Rules {
     pub allows_builds: bool,
     /// The agents whose login is passed to their containers.
     pub logins: Vec<AgentKind>,
-    /// The variables that are passed. Setup, hooks and checks get none that looks like a secret.
+    /// The variables and secrets that agents, setup, hooks and checks get.
     pub variables: Vec<String>,
     /// The files that are copied into the homes of agents, relative to the user's home.
     pub files: Vec<PathBuf>,
@@ -65,12 +75,13 @@ pub struct Rules {
 impl Rules {
     /// Returns the variables for a container that runs a repository's commands.
     pub fn command_variables(&self) -> Variables {
-        Variables::from_iter(crate::runs::environment::of_command(self.passed_variables()))
+        let fixed = crate::runs::environment::of_command(std::iter::empty());
+        fixed.into_iter().chain(nexus_rt::secrets::named(&self.variables)).collect()
     }
 
-    /// Returns those of the node's variables that the owner has named.
-    pub(crate) fn passed_variables(&self) -> impl Iterator<Item = (OsString, OsString)> {
-        std::env::vars_os().filter(|(name, _)| self.variables.iter().any(|it| name == it.as_str()))
+    /// Returns whether a task in a container can read a login, a variable or a file of the owner.
+    pub fn exposes_credentials(&self) -> bool {
+        !(self.logins.is_empty() && self.variables.is_empty() && self.files.is_empty())
     }
 }
 
@@ -132,6 +143,10 @@ pub struct Container {
     pub network: Option<String>,
     /// The variables, in addition to those of the image.
     pub variables: Variables,
+    /// The user that replaces the image's.
+    pub user: Option<String>,
+    /// A second path of the workspace, at which a dev container expects it.
+    pub workspace_alias: Option<PathBuf>,
     engine: Engine,
     /// The image's id.
     image: String,
@@ -144,6 +159,11 @@ pub struct Container {
     pub(crate) lock: Option<PathBuf>,
     /// The user's folder that it shares, if it runs outside a workspace.
     user_folder: Option<PathBuf>,
+    account: account::Account,
+    image_home: Option<home::ImageHome>,
+    /// The engine's option for the overlay of that home.
+    overlay: Option<String>,
+    tools: Vec<Tool>,
 }
 
 impl Container {
@@ -154,6 +174,8 @@ impl Container {
             limits: ResourceLimits::default(),
             network: Some("none".to_owned()),
             variables: Variables::default(),
+            user: None,
+            workspace_alias: None,
             engine,
             image,
             instances,
@@ -161,6 +183,10 @@ impl Container {
             home: None,
             lock: None,
             user_folder: None,
+            account: account::Account::default(),
+            image_home: None,
+            overlay: None,
+            tools: Vec::new(),
         }
     }
 
@@ -194,22 +220,17 @@ impl Container {
     pub fn shares(&self, path: &Path) -> bool {
         self.mounts.iter().any(|mount| mount.is_writable && path.starts_with(&mount.source))
     }
+}
 
-    /// Shows `nexus-client`, or else `nexus` under that name.
-    ///
-    /// # Errors
-    /// If both binaries are missing.
-    pub fn show_client(&mut self) -> io::Result<()> {
-        let running = nexus_rt::platform::own_executable()?;
-        let Some(client) = find_client(&running) else {
-            return Err(io::Error::other(format!(
-                "agents in containers need {}: install it from the same release as nexus",
-                running.with_file_name(CLIENT_BINARY).display()
-            )));
-        };
-        self.show(client, client_path());
-        Ok(())
-    }
+/// Returns the host's `nexus-client`, or else `nexus`.
+fn client_binary() -> io::Result<PathBuf> {
+    let running = nexus_rt::platform::own_executable()?;
+    find_client(&running).ok_or_else(|| {
+        io::Error::other(format!(
+            "agents in containers need {}: install it from the same release as nexus",
+            running.with_file_name(CLIENT_BINARY).display()
+        ))
+    })
 }
 
 /// Returns the binary that connects agents in containers. Invites and upgrades install only

@@ -8,6 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use nexus_rt::secrets::{self, Redactor};
+
 use crate::containers::{self, Container, Mount};
 use crate::runs::environment::{self, ENV_RUN};
 use crate::sandbox::{self, Sandbox};
@@ -19,6 +21,8 @@ pub enum Executor {
     Host {
         /// The `PATH`; `None` for the node's.
         path: Option<OsString>,
+        /// The names of the variables and secrets that the owner passes.
+        variables: Vec<String>,
     },
     /// A sandbox with the host's toolchains.
     Sandbox(Box<Sandbox>),
@@ -28,7 +32,7 @@ pub enum Executor {
 
 impl Executor {
     /// The host, with the node's `PATH`.
-    pub const HOST: Self = Self::Host { path: None };
+    pub const HOST: Self = Self::Host { path: None, variables: Vec::new() };
 
     /// Adds a mount, unless its target has one. The host sees everything already.
     pub(crate) fn add_mount(&mut self, mount: Mount) {
@@ -42,10 +46,22 @@ impl Executor {
         }
     }
 
+    /// Returns a redactor for the stored secrets, and the passed variables that look like secrets.
+    pub(crate) fn redactor(&self) -> Redactor {
+        let names: Vec<&String> = match self {
+            Self::Host { variables, .. } => variables.iter().collect(),
+            Self::Sandbox(sandbox) => sandbox.rules.variables.iter().collect(),
+            Self::Container(container) => container.variables.0.keys().collect(),
+        };
+        let secret = names.into_iter().filter(|name| environment::looks_secret(name));
+        let values = secret.filter_map(|name| secrets::variable(name)?.into_string().ok());
+        Redactor::new(values.collect())
+    }
+
     /// Prepares the place for one program.
     pub(crate) fn start(self) -> io::Result<Started> {
         Ok(match self {
-            Self::Host { path } => Started::Host { path },
+            Self::Host { path, variables } => Started::Host { path, variables },
             Self::Sandbox(sandbox) => Started::Sandbox(sandbox::Instance::create(&sandbox, None)?),
             Self::Container(container) => {
                 Started::Container(Box::new(containers::Instance::create(*container)?))
@@ -57,7 +73,7 @@ impl Executor {
 /// A place that is ready for one program. Dropping it removes it.
 #[derive(Debug)]
 pub(crate) enum Started {
-    Host { path: Option<OsString> },
+    Host { path: Option<OsString>, variables: Vec<String> },
     Sandbox(sandbox::Instance),
     Container(Box<containers::Instance>),
 }
@@ -66,9 +82,10 @@ impl Started {
     /// Returns the command that starts a program in a folder. Its processes get `mark`.
     pub(crate) fn command(&self, mark: &str, folder: &Path, program: &Path) -> Command {
         let mut command = match self {
-            Self::Host { path } => {
+            Self::Host { path, variables } => {
                 let mut command = Command::new(program);
                 command.env_clear().envs(environment::of_command(std::env::vars_os()));
+                command.envs(secrets::named(variables));
                 command.envs(path.iter().map(|path| ("PATH", path)));
                 command.env(ENV_RUN, mark).current_dir(folder);
                 return command;

@@ -470,8 +470,7 @@ impl Shared {
     }
 
     fn environment(&self, agent: AgentKind, program: &Path) -> Vec<(OsString, OsString)> {
-        let mut environment =
-            environment::of_agent(self.programs.homes(), agent, std::env::vars_os());
+        let mut environment = environment::on_host(self.programs.homes(), agent);
         environment.push(("PATH".into(), self.programs.path_for(program)));
         environment
     }

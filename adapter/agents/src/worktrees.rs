@@ -208,6 +208,14 @@ impl Worktree {
         Ok(WorktreeChanges { base, commit, files, diff, nested, notes })
     }
 
+    /// Returns whether the commits after `base` contain a secret of this machine.
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn has_secret(&self, base: &CommitId, commit: &CommitId) -> Result<bool, GitError> {
+        self.open()?.git.history_has_secret(base, commit)
+    }
+
     /// Commits pending changes, leaves the branch at `tip`, sets aside all files that no commit
     /// has, and removes the folder. Returns notes on where content is kept. A folder that is a
     /// repository of its own, as after a session move, is left as it is.

@@ -16,7 +16,7 @@ use nexus_vendors::install::CLIENT_BINARY;
 
 use crate::install::{self, ClientArgs, Operation};
 use crate::output::PlainOutput;
-use crate::{Output as _, doctor};
+use crate::{Output as _, doctor, task_code};
 
 const AFTER_HELP: &str = "\
 To start, create a token on a machine that runs nexus:
@@ -25,6 +25,11 @@ Then, here:
   export NEXUS_URL='nexus://…'
   nexus-client install
   nexus-client doctor
+
+To deliver a claimed task of a repository, with a token that has --repo:
+  nexus-client clone 12 shop && cd shop
+  git commit …
+  nexus-client push 12
 
 Environment:
   NEXUS_URL              the token, and the socket or addresses of its cluster
@@ -61,6 +66,23 @@ enum Verb {
         #[arg(long)]
         json: bool,
     },
+    /// Clone the repository of a claimed task, and check out the task's branch
+    Clone {
+        /// The task's number
+        task: u64,
+        /// The folder to create [default: task-N]
+        folder: Option<PathBuf>,
+    },
+    /// Fetch a claimed task's branch and its target branch into this clone
+    Fetch {
+        /// The task's number
+        task: u64,
+    },
+    /// Push the current commit to a claimed task's branch
+    Push {
+        /// The task's number
+        task: u64,
+    },
     /// Run the MCP server for one agent, on stdin and stdout
     Mcp {
         /// Id of this agent [default: derived from the host, the working directory and the client]
@@ -92,7 +114,11 @@ pub fn main() -> ExitCode {
     let is_json = match &verb {
         Verb::Install { clients, .. } | Verb::Uninstall { clients } => clients.json,
         Verb::Doctor { json } => *json,
-        Verb::Mcp { .. } | Verb::Hook { .. } => false,
+        Verb::Clone { .. }
+        | Verb::Fetch { .. }
+        | Verb::Push { .. }
+        | Verb::Mcp { .. }
+        | Verb::Hook { .. } => false,
     };
     let mut out = PlainOutput { is_json };
     match run(verb, &mut out) {
@@ -118,6 +144,11 @@ fn run(verb: Verb, out: &mut PlainOutput) -> anyhow::Result<bool> {
         }
         Verb::Uninstall { clients } => (clients, None),
         Verb::Doctor { .. } => return Ok(doctor::check_connection(&remote()?, out)),
+        Verb::Clone { task, folder } => {
+            return task_code::clone(&remote()?, task, folder, out).map(|()| true);
+        }
+        Verb::Fetch { task } => return task_code::fetch(&remote()?, task, out).map(|()| true),
+        Verb::Push { task } => return task_code::push(&remote()?, task, out).map(|()| true),
         Verb::Mcp { id, tools } => return serve(id, tools.unwrap_or_default()).map(|()| true),
         Verb::Hook { words } => anyhow::bail!(
             "invalid hook {:?}: use `{CLIENT_BINARY} hook AGENT [--wait | --monitor | --ask]`",

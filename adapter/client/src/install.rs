@@ -55,7 +55,7 @@ pub fn prepare(
     tools: Option<ToolSet>,
     out: &mut dyn Output,
 ) -> anyhow::Result<Setup> {
-    let running = std::env::current_exe().context("cannot find the nexus binary")?;
+    let running = nexus_rt::platform::own_command().context("cannot find the nexus binary")?;
     let (program, is_on_path) = install::program(&running, &search_path());
     if !is_on_path {
         out.warning(&format!(

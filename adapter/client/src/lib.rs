@@ -8,6 +8,7 @@ mod cli;
 pub mod doctor;
 pub mod install;
 mod output;
+mod task_code;
 
 pub use cli::main;
 pub use output::Output;

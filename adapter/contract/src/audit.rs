@@ -1,9 +1,11 @@
-//! A machine's audit log of the use of coding agents.
+//! The audit log: the use of a machine's coding agents, and changes that affect all machines.
 
 use serde::{Deserialize, Serialize};
 
 /// `GET` the [`Audit`] of this machine, with `limit=`.
 pub const PATH_AUDIT: &str = "/api/coding/audit";
+/// The value of [`AuditEntry::on`] for a change that affects all machines.
+pub const ALL_MACHINES: &str = "all";
 
 /// The latest audit entries, newest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,7 +14,7 @@ pub struct Audit {
     pub entries: Vec<AuditEntry>,
 }
 
-/// One request to coding agents. It contains none of their output.
+/// One request to coding agents, or one change of the cluster. It contains no output of agents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AuditEntry {
@@ -22,7 +24,7 @@ pub struct AuditEntry {
     pub by: String,
     /// The requester's machine.
     pub from: String,
-    /// The machine of the agents.
+    /// The machine of the agents, or [`ALL_MACHINES`].
     pub on: String,
     /// The action, such as `sessions`, `send` or `stop`; `end` is the end of a run.
     pub action: String,
@@ -38,12 +40,12 @@ pub struct AuditEntry {
     /// The run.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub run: String,
-    /// The first 100 characters of a message.
+    /// The first 100 characters of a message, or the description of a change.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub text: String,
     /// The SHA-256 of the whole message.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub text_sha256: String,
-    /// `ok`, the code of a refusal, `idle` if there was nothing to stop, or how a run ended.
+    /// `ok`, `refused`, an error code, `idle` if there was nothing to stop, or how a run ended.
     pub outcome: String,
 }

@@ -174,6 +174,9 @@ pub struct Step {
     pub at: String,
     /// The actor.
     pub by: Participant,
+    /// The machine from which the actor sent it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<String>,
     /// The action, such as `handed in`.
     pub did: String,
     /// The comment.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::approvals::ApprovalView;
 use crate::board::Outcome;
+use crate::consent::ConsentRequest;
 use crate::decisions::Decision;
 use crate::meetings::Meeting;
 use crate::rights::AccessRequestView;
@@ -39,6 +40,9 @@ pub struct Pending {
     /// The problems of repositories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repository_alerts: Vec<RepositoryAlert>,
+    /// The requests for the consent of this machine's owner.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consent_requests: Vec<ConsentRequest>,
 }
 
 /// A problem of a repository that needs a person.
@@ -56,6 +60,18 @@ pub struct RepositoryAlert {
     pub is_stuck: bool,
     /// The problem, and its fix.
     pub text: String,
+    /// The tasks that origin has refused for this reason. They have no items of their own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused: Vec<RefusedTask>,
+}
+
+/// A task that another approval queues again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedTask {
+    /// The task's id.
+    pub id: String,
+    /// The epoch to approve, so that no newer submission is approved unseen.
+    pub epoch: u64,
 }
 
 /// A worker that takes no tasks until a problem of its machine is fixed.
@@ -81,6 +97,8 @@ pub enum ItemKind {
     Confirmation,
     /// Another machine requests access to this machine's agents.
     AccessRequest,
+    /// Code that another machine chose waits for the consent of this machine's owner.
+    Consent,
     /// A submitted task waits for its review.
     Review,
     /// A vote is open, or has to be settled.

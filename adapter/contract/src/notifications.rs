@@ -129,6 +129,9 @@ pub struct TargetView {
     pub id: String,
     /// The URL's scheme and host, or the command's program. The rest may be a secret.
     pub address: String,
+    /// The machine on which it was added.
+    #[serde(default)]
+    pub machine: String,
     /// The format of a webhook; none for a command.
     pub format: Option<Format>,
     /// The base URL of the links to the web UI.

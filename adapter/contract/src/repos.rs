@@ -104,6 +104,9 @@ pub struct AddRequest {
     /// The changes to this machine's sandbox and rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<EnvironmentRequest>,
+    /// The only people who may approve tasks, as `NAME@MACHINE`; empty for no restriction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approvers: Option<Vec<String>>,
     /// The read-only profile that reviews each submission before its approver; empty for none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reviewer: Option<String>,
@@ -188,6 +191,12 @@ pub struct RepoView {
     /// The profile that reviews each submission before its approver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reviewer: Option<String>,
+    /// The only people who may approve tasks, as `NAME@MACHINE`; empty for no restriction.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub approvers: Vec<String>,
+    /// The change of settings that is not in force yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_settings: Option<PendingSettings>,
     /// The container of its agents and commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<ContainerView>,
@@ -201,6 +210,18 @@ pub struct RepoView {
     pub branches: Vec<BranchView>,
     /// The problems of the repository, and of this machine's clone.
     pub problems: Vec<Problem>,
+}
+
+/// A change of a repository's shared settings that waits for consent.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PendingSettings {
+    /// The machine that proposed it.
+    pub from: String,
+    /// The machines whose owners have yet to consent. If none, it waits for an empty merge queue.
+    pub waiting_for: Vec<String>,
+    /// The lines that show the change.
+    pub change: String,
 }
 
 /// A further target branch of a repository.
@@ -325,6 +346,9 @@ pub struct Progress {
     pub repository: Option<String>,
     /// The size of the copy so far.
     pub bytes: u64,
+    /// True while a container's image is prepared for its first start.
+    #[serde(default, rename = "isPreparingImage", skip_serializing_if = "std::ops::Not::not")]
+    pub is_preparing_image: bool,
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Agent tokens: the bodies with which a machine's owner creates, lists and revokes them.
+//! Agent tokens: the bodies with which a machine's owner creates, lists and revokes them, and those
+//! with which a token fetches the code of a task.
 
 use std::path::PathBuf;
 use std::sync::LazyLock;
@@ -15,6 +16,12 @@ use crate::schema;
 /// includes revoked and expired tokens, and those of this machine's runs. `DELETE` a token at
 /// `/api/tokens/{name}`; returns [`crate::http::Done`].
 pub const PATH_TOKENS: &str = "/api/tokens";
+/// The code of a task that an agent token has in progress. `GET /{task}` returns its
+/// [`TaskBranches`]. `POST` a [`PackRequest`] to `/{task}/fetch` for a git pack. `POST` a pack that
+/// is not thin to `/{task}/push/{commit}` to set the task's result.
+pub const PATH_TASK_CODE: &str = "/api/task-code";
+/// The maximum size of a pack that a token pushes.
+pub const PUSH_BYTES_MAX: usize = 64 << 20;
 
 /// A request for a new token.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -28,6 +35,9 @@ pub struct TokenRequest {
     /// True if the token also works over the LAN, and not only on Unix sockets.
     #[serde(default, skip_serializing_if = "is_false")]
     pub lan: bool,
+    /// The names of the repositories whose tasks its agents may claim, clone and push.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repos: Vec<String>,
 }
 
 impl Body for TokenRequest {
@@ -94,6 +104,9 @@ pub struct TokenView {
     pub state: TokenState,
     /// True if it also works over the LAN.
     pub lan: bool,
+    /// The names of the repositories whose tasks it may work on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repos: Vec<String>,
     /// True if nexus issued it for a run in a container.
     pub run: bool,
     /// The machine on which it was created.
@@ -113,4 +126,35 @@ pub struct TokenList {
     pub tokens: Vec<TokenView>,
     /// The `ca` that URLs need. It changes when a machine that held the cluster's key is removed.
     pub ca: String,
+}
+
+/// The branches that a token may fetch for a task.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskBranches {
+    /// The repository's name.
+    pub repository: String,
+    /// The name of the task's target branch.
+    pub target: String,
+    /// The tip of that branch.
+    pub head: String,
+    /// The task's latest result.
+    pub result: Option<String>,
+}
+
+/// A request for the objects of a task's branches.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PackRequest {
+    /// The commits to send.
+    pub commits: Vec<String>,
+    /// Commits that the client has with their whole history.
+    pub haves: Vec<String>,
+}
+
+impl Body for PackRequest {
+    const EXAMPLE: &'static str = "{\"commits\": [\"COMMIT\"], \"haves\": []}";
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<PackRequest>);
+        &SCHEMA
+    }
 }

@@ -18,6 +18,7 @@ pub mod files;
 pub mod foreground;
 pub mod index;
 pub mod preserve;
+mod secrets;
 pub mod snapshot;
 mod stream;
 mod trust;
@@ -454,6 +455,10 @@ impl Git {
             let absolute = std::env::split_paths(&path).filter(|folder| folder.is_absolute());
             let path = std::env::join_paths(absolute).ok().filter(|path| !path.is_empty());
             command.env("PATH", path.unwrap_or_else(|| "/usr/bin:/bin".into()));
+        }
+        // Other commands may run hooks, which must not get the secrets.
+        if let ["fetch" | "push" | "ls-remote" | "credential" | "lfs", ..] = arguments {
+            command.envs(nexus_rt::secrets::for_forges());
         }
         let own = self.environment.iter().map(|(name, value)| (name, value));
         let fixed = ENVIRONMENT.into_iter().filter(|(name, _)| applies(name));

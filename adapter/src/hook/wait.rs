@@ -208,7 +208,7 @@ impl Hook {
 /// Spawns a process that waits in place of this one, for agents that block on hooks.
 pub(super) fn spawn_waiter(event: &HookInput) -> Outcome {
     let start = || -> std::io::Result<()> {
-        let mut command = Command::new(std::env::current_exe()?);
+        let mut command = Command::new(nexus_rt::platform::own_command()?);
         command.args(std::env::args_os().skip(1)).arg("--wait");
         // Ctrl-C in the agent's terminal must not end the waiter.
         std::os::unix::process::CommandExt::process_group(&mut command, 0);

@@ -185,6 +185,12 @@ pub trait Driver: Debug + Sync {
 
 /// The state of one exchange with an agent. Methods return lines for the agent's standard input.
 pub trait Protocol: Debug + Send {
+    /// Arranges a login with an API key that the agent ignores in its environment, and returns the
+    /// arguments to put first. `home` is its configuration folder on the host.
+    fn log_in(&mut self, _home: &Path, _environment: &[(OsString, OsString)]) -> Vec<OsString> {
+        Vec::new()
+    }
+
     /// Returns the first line; `None` if the agent reads no input.
     fn start(&mut self) -> Option<String> {
         None

@@ -12,6 +12,7 @@
 //! | edit the agent's settings | [`install::Installer`] | `nexus install`, `nexus doctor` |
 //! | hooks (optional) | [`hooks::Hooks`] | `nexus_adapter::hook`, the node |
 //! | move a session (optional) | [`transfer::Transfer`] | `nexus_agents::transfer` |
+//! | pass a login (optional) | [`login::Login`] | `nexus_agents::containers` |
 //! | other models (optional) | [`driver::Endpoints`] | `nexus agents add` |
 //!
 //! # How to add an agent
@@ -48,6 +49,7 @@ mod gemini;
 mod homes;
 pub mod hooks;
 pub mod install;
+pub mod login;
 mod opencode;
 mod pi;
 mod plugin;

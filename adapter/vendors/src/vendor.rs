@@ -9,6 +9,7 @@ use nexus_contract::agents::AgentKind;
 use crate::driver::{Driver, Endpoints};
 use crate::hooks::Hooks;
 use crate::install::Installer;
+use crate::login::Login;
 use crate::sessions::SessionReader;
 use crate::transfer::Transfer;
 
@@ -35,6 +36,11 @@ pub trait Vendor: Debug + Sync {
     /// Returns the files that hold the user's login, relative to the configuration folder.
     fn login_files(&self) -> &'static [&'static str] {
         &[]
+    }
+
+    /// Returns the format of the login, if its first file can be passed to containers.
+    fn login(&self) -> Option<&'static dyn Login> {
+        None
     }
 
     /// Returns the hooks, if the agent can report its turns and receive messages.

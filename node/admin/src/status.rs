@@ -337,6 +337,13 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
         "Removed {}. Its data folder can no longer be used with this cluster.",
         member.name
     );
+    let version = handle.read_local(|view| nexus_domain::system::state_version(view));
+    if version.is_ok_and(|version| version >= nexus_domain::VERSION_CONSENT) {
+        report.push_str(
+            " Its webhooks and pending settings are deleted, and its unfinished tasks need \
+             consent.",
+        );
+    }
     if let Some(cluster::Temporary { invite, .. }) = &member.temporary {
         report.push_str(&format!(
             " It can join again while its invite is open: `nexus invite revoke {invite}` prevents \

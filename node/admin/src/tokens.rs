@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use nexus_contract::client_url::ClientUrl;
 use nexus_contract::tokens::{Mount, NewToken, TokenList, TokenRequest, TokenState, TokenView};
-use nexus_contract::{ApiError, Violation};
+use nexus_contract::{ApiError, Hint, Violation};
 use nexus_domain::command::TokenCommand;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::command::tokens::TokenSpec;
 use nexus_domain::tokens::{self, Token};
-use nexus_domain::{Fault, NodeId, cluster, conversations};
+use nexus_domain::{Fault, NodeId, RepoId, cluster, conversations, repos};
 use nexus_node_core::agent_tokens::{self, Channel, RunGrant, SOCKET_NAME};
 use nexus_node_core::machines::{Machines, require_permanent};
-use nexus_node_core::{Context, caller, errors};
+use nexus_node_core::{Context, caller, errors, names};
 use nexus_node_format::time;
 use nexus_raft::View;
 use nexus_rt::boxed;
@@ -46,7 +46,11 @@ pub async fn create(context: &Context, request: &TokenRequest) -> Result<NewToke
     let expires_at = request.ttl_seconds.map(|seconds| now.saturating_add(seconds * 1_000));
     let (name, secret) = (request.name.clone(), agent_tokens::new_secret());
     let hash = agent_tokens::hash(&secret);
-    let spec = TokenSpec { name: name.clone(), hash, allows_lan: request.lan, expires_at };
+    let mut repos: Option<Vec<RepoId>> = None;
+    for repo in &request.repos {
+        repos.get_or_insert_default().push(repository_id(context, repo).await?);
+    }
+    let spec = TokenSpec { name: name.clone(), hash, allows_lan: request.lan, expires_at, repos };
     agent_tokens::propose(context, CREATE, TokenCommand::Create(spec)).await?;
     let channel = if request.lan { Channel::Lan } else { Channel::Socket };
     if let Err(error) = agent_tokens::wait_until_open(context, channel).await {
@@ -65,6 +69,15 @@ pub async fn create(context: &Context, request: &TokenRequest) -> Result<NewToke
     url.socket = mount.as_ref().map(|mount| mount.target.join(SOCKET_NAME));
     let expires_at = expires_at.map(time::text);
     Ok(NewToken { name, url: url.expose(), expires_at, addresses: url.addresses, mount })
+}
+
+async fn repository_id(context: &Context, name: &str) -> Result<RepoId, ApiError> {
+    let name = names::composed(name);
+    let found = Box::pin(context.read(|view| repos::by_name(view, &name))).await?.value;
+    found.map(|repo| repo.id).ok_or_else(|| {
+        let listing = Hint::text("`nexus repo list` shows the repositories");
+        errors::not_found("repos", &format!("repository {name:.64}"), listing)
+    })
 }
 
 /// Returns the mount for a socket's folder. At the same path, one URL works inside and outside.
@@ -164,10 +177,15 @@ fn token_view(
     } else {
         (TokenState::Expired, Vec::new())
     };
+    let mut repositories = Vec::new();
+    for id in token.spec.repos.iter().flatten() {
+        repositories.extend(repos::repository(view, id)?.map(|repo| repo.name));
+    }
     Ok(TokenView {
         name: token.spec.name,
         state,
         lan: token.spec.allows_lan,
+        repos: repositories,
         run: false,
         machine: machines.name(token.node),
         created_at: time::text(token.created_at),
@@ -184,6 +202,7 @@ fn run_view(context: &Context, grant: RunGrant, machine: &str) -> TokenView {
         name: grant.name,
         state: if is_valid { TokenState::Valid } else { TokenState::Expired },
         lan: false,
+        repos: Vec::new(),
         run: true,
         machine: machine.to_owned(),
         created_at: time::text(grant.created_at),

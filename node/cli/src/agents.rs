@@ -58,10 +58,10 @@ enum AgentsVerb {
     /// Grant permission to see or control this machine's agents
     #[command(alias = "grant")]
     Allow(permissions::AllowArgs),
-    /// Revoke the permissions of a machine or person
+    /// Revoke the permissions of a machine or person, and your consent to a machine
     #[command(alias = "revoke")]
     Deny(permissions::DenyArgs),
-    /// Show the audit log: who used this machine's agents, and which remote agents it used
+    /// Show the audit log: the use of this machine's agents, approvals, and changes of settings
     Audit(audit::AuditArgs),
     /// Answer an agent's approval request or question, on any machine
     Answer(AnswerArgs),

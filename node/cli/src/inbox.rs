@@ -17,7 +17,7 @@ use serde_json::json;
 use crate::meeting::lookup::short_id;
 use crate::out::Out;
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, LocalArgs, agents, call, percent_encoded};
+use crate::{Exit, Failure, LocalArgs, agents, call, consent, percent_encoded};
 
 /// Arguments of `nexus inbox`.
 #[derive(Debug, clap::Args)]
@@ -102,6 +102,7 @@ fn show_pending(entries: &[(Item, Subject<'_>)], out: &mut Out) {
                 out.line(&format!("{by} on {machine} requests the permission {access}"));
                 out.hint(&format!("grant it with `nexus agents allow {machine} {access}`"));
             }
+            Subject::Consent(request) => consent::show_request(request, out),
             Subject::Draft(meeting) => {
                 let id = short_id(&meeting.id);
                 out.line(&format!("Meeting {id} has a draft for you to review: {}", meeting.topic));

@@ -104,7 +104,7 @@ pub fn run_uninstall(args: &UninstallArgs, out: &mut Out) -> Result<Exit, Failur
 
 /// Lists the parts of nexus that an uninstall keeps, with the way to remove each.
 fn show_kept(folder: &Folder, out: &mut Out) {
-    let binaries = std::env::current_exe()
+    let binaries = nexus_rt::platform::own_command()
         .map(|own| vec![own.with_file_name("nexus-hook"), own.with_file_name(CLIENT_BINARY), own]);
     let mut logs = service::log_files();
     logs.push(detach::log_file(folder));

@@ -155,9 +155,10 @@ fn show_list(list: &TargetList, out: &mut Out) {
             let kind = target.format.map_or("command", Format::as_str);
             let kind = if target.no_text { format!("{kind}, no text") } else { kind.to_owned() };
             let result = target.last_attempt.as_ref().map_or_else(|| "-".to_owned(), attempt_text);
-            vec![target.id.clone(), target.address.clone(), kind, target.link.clone(), result]
+            let TargetView { id, address, machine, link, .. } = target.clone();
+            vec![id, address, machine, kind, link, result]
         };
-        let header = ["ID", "TARGET", "FORMAT", "LINKS TO", "LAST RESULT"];
+        let header = ["ID", "TARGET", "MACHINE", "FORMAT", "LINKS TO", "LAST RESULT"];
         out.wrapped_table(&header, list.targets.iter().map(row).collect());
     }
     show_desktop(&list.desktop, out);
@@ -199,8 +200,8 @@ fn show_added(added: &AddedTarget, out: &mut Out) {
     };
     out.paragraph(&format!("For each new Inbox item, {address} gets {contents}."), 0);
     if format.is_some() {
-        let storage = "Any machine of the cluster may send to this URL, so all of them store it, \
-                       as do backups.";
+        let storage = "This machine and those that trust it send to this URL. All machines store \
+                       it, as do backups.";
         out.paragraph(storage, 0);
     }
     let links = match added.link_source {

@@ -8,7 +8,7 @@ pub mod git_service;
 mod sandbox;
 mod transfer;
 
-use nexus_contract::repos::{PATH_REPOS, Problem, Removed, RepoList, RepoView};
+use nexus_contract::repos::{PATH_REPOS, PendingSettings, Problem, Removed, RepoList, RepoView};
 use nexus_node_format::join_names;
 use nexus_node_format::tasks::short_commit;
 use nexus_node_format::time::stale_notice;
@@ -17,7 +17,7 @@ use nexus_rt::boxed;
 use crate::out::Out;
 use crate::person::CallerArgs;
 pub(crate) use crate::repo::add::absolute;
-use crate::{Exit, Failure, hint_restart_if_outdated, percent_encoded};
+use crate::{Exit, Failure, consent, hint_restart_if_outdated, percent_encoded};
 
 const AFTER_HELP: &str = "\
 Every machine that adds a repository keeps a copy, and can run its tasks.
@@ -103,7 +103,10 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
         let header = ["NAME", "BRANCH", "HEAD", "MACHINES", "LAND", "QUEUE", "CHECK"];
         out.table(&header, list.repositories.iter().flat_map(rows).collect());
     }
-    for RepoView { name, container, environment, .. } in &list.repositories {
+    for RepoView { name, container, environment, approvers, .. } in &list.repositories {
+        if !approvers.is_empty() {
+            out.line(&format!("Approvers of {name}: {}", approvers.join(", ")));
+        }
         if environment.as_ref().is_some_and(|environment| environment.sandbox) {
             out.line(&format!("Tasks of {name} run in a sandbox on this machine."));
         }
@@ -152,6 +155,13 @@ fn row(repository: &RepoView) -> Vec<String> {
 }
 
 fn show_problems(repository: &RepoView, out: &mut Out) {
+    if let Some(PendingSettings { from, waiting_for, change }) = &repository.pending_settings {
+        let (name, machines) = (&repository.name, waiting_for.join(", "));
+        let cause = if machines.is_empty() { "an empty merge queue" } else { "consent on " };
+        out.line(&format!("New settings of {name} from {from} wait for {cause}{machines}:"));
+        consent::show_change(change, out);
+        out.hint("the old settings stay in force until then; owners answer in `nexus inbox`");
+    }
     for text in repository.environment.iter().flat_map(|environment| &environment.warnings) {
         out.warning(&format!("{}: {text}", repository.name));
     }

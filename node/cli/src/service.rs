@@ -130,6 +130,7 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     manager.install(&unit)?;
+    hint_dropped_logins(&unit, &folder, out);
     let file = manager.file().display().to_string();
     let other = folder.holder().filter(|_| !manager.is_running());
     if let Some(other) = other {
@@ -151,6 +152,27 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
         out.line(&format!("Installed {file}. The node starts {starts}."));
     }
     Ok(Exit::Done)
+}
+
+/// Names the logins in this shell's variables that the service does not get.
+fn hint_dropped_logins(unit: &Unit<'_>, folder: &Folder, out: &mut Out) {
+    let mut known = nexus_rt::secrets::Store::of(folder.path()).names().unwrap_or_default();
+    known.extend(unit.environment.iter().map(|(name, _)| name.clone()));
+    let is_dropped =
+        |name: &str| std::env::var_os(name).is_some() && !known.iter().any(|it| it == name);
+    let logins = nexus_vendors::all().filter_map(|vendor| vendor.login());
+    let keys = logins.flat_map(|login| login.key_variables()).copied();
+    for name in keys.chain(["GH_TOKEN", "GITLAB_TOKEN", "GITEA_TOKEN"]) {
+        if is_dropped(name) {
+            out.hint(&format!("the service does not get {name}: run `nexus secret set {name}`"));
+        }
+    }
+    if is_dropped("SSH_AUTH_SOCK") {
+        out.hint(
+            "the service may not reach this session's ssh agent: if pushes fail, set IdentityAgent \
+             or IdentityFile in ~/.ssh/config",
+        );
+    }
 }
 
 /// Returns the file that `nexus service install` would write for a data folder. Returns `None` if

@@ -22,6 +22,9 @@ An agent token lets an agent in a container or on another computer send messages
 work on tasks, under the token's name. It cannot act as a person, approve, start agents, invite or
 administer. It can read the chat and the tasks of the whole cluster.
 
+With --repo, its agents can also claim that repository's tasks. While they have one in progress,
+they can clone its target branch and push to its own branch, with `nexus-client clone` and `push`.
+
 Without --lan, a token works only on the Unix socket of a node. While a token with --lan is valid,
 every machine listens on TCP port 5691 (setting agentPort), and announces that by multicast DNS.
 
@@ -31,6 +34,7 @@ inboxes.
 Examples:
   nexus token create sandbox             create a token for a container on this machine
   nexus token create ci --lan --for 7d   create one that works over the LAN for a week
+  nexus token create box --repo shop     create one that can deliver the tasks of shop
   nexus token list                       show the tokens, and their agents
   nexus token revoke ci                  revoke a token on all machines";
 
@@ -67,6 +71,9 @@ struct CreateArgs {
     /// Also accept the token over the LAN, with TLS, on every machine
     #[arg(long)]
     lan: bool,
+    /// Let its agents claim, clone and push the tasks of this repository (repeatable)
+    #[arg(long = "repo", value_name = "NAME")]
+    repos: Vec<String>,
     #[command(flatten)]
     local: LocalArgs,
 }
@@ -113,18 +120,19 @@ pub async fn run(args: TokenArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 async fn create(args: CreateArgs, out: &mut Out) -> Result<(), Failure> {
     let node = args.local.node()?.with_timeout(CREATE_TIMEOUT);
-    let request = TokenRequest { name: args.name, ttl_seconds: args.seconds, lan: args.lan };
+    let CreateArgs { name, seconds: ttl_seconds, lan, repos, .. } = args;
+    let request = TokenRequest { name, ttl_seconds, lan, repos };
     let made: NewToken =
         node.post(PATH_TOKENS, &request).await.map_err(hint_restart_if_outdated)?;
     if out.is_json() {
         out.value(&made);
     } else {
-        show(&made, out);
+        show(&made, &request.repos, out);
     }
     Ok(())
 }
 
-fn show(made: &NewToken, out: &mut Out) {
+fn show(made: &NewToken, repos: &[String], out: &mut Out) {
     let name = &made.name;
     let until = made.expires_at.as_deref().map_or_else(|| "you revoke it".to_owned(), local_text);
     out.note(&format!("Created the token {name}. It is valid until {until}."));
@@ -143,6 +151,13 @@ fn show(made: &NewToken, out: &mut Out) {
     out.note(&format!(
         "\nWhere the agent runs, with {ENV_URL} set, connect it once:\n\n  nexus-client install\n"
     ));
+    if !repos.is_empty() {
+        out.note(&format!(
+            "Its agents can read the history of {}. Workers check the code that they push as if \
+             this machine had pushed it.",
+            repos.join(", ")
+        ));
+    }
     out.hint(&format!("`nexus token revoke {name}` revokes the token"));
 }
 
@@ -184,7 +199,7 @@ fn row(token: &TokenView) -> Vec<String> {
     vec![
         token.name.clone(),
         state.to_owned(),
-        access.to_owned(),
+        token.repos.iter().fold(access.to_owned(), |all, repo| format!("{all}, repo {repo}")),
         token.machine.clone(),
         age_cell(&token.created_at),
         token.expires_at.as_deref().map_or_else(|| "never".to_owned(), date_cell),

@@ -2,11 +2,13 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Seek as _, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use nexus_adapter::endpoint::{ENDPOINT_FILE, TOKEN_FILE, default_data};
 use nexus_contract::http::EndpointFile;
 use nexus_node_format::time::local_time;
+use nexus_rt::secrets;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -20,6 +22,9 @@ pub const REBUILD_FOLDER: &str = "refounding";
 const MEMBER_FILE: &str = "member";
 /// The start of the name under which old data is kept.
 const ASIDE_PREFIX: &str = "before-";
+/// The subfolders with messages, code or sessions.
+const PRIVATE_FOLDERS: [&str; 7] =
+    ["log", "state", "local", "coding", "repos", nexus_domain::tasks::WORKTREES, BACKUPS];
 /// The number of random bytes in the token.
 const TOKEN_BYTES: usize = 32;
 
@@ -167,6 +172,24 @@ impl Folder {
         builder.create(&self.0).map_err(file_error(&self.0, "created"))
     }
 
+    /// Closes the subfolders to other users, if those can enter the folder. The folder itself keeps
+    /// its mode, since it may be a volume or have other uses. Call this once the log is open.
+    pub fn make_contents_private(&self) {
+        if !self.0.metadata().is_ok_and(|found| found.permissions().mode() & 0o011 != 0) {
+            return;
+        }
+        for path in PRIVATE_FOLDERS.map(|name| self.0.join(name)) {
+            // It may exist already.
+            std::fs::create_dir(&path).ok();
+            let private = std::fs::Permissions::from_mode(0o700);
+            if path.symlink_metadata().is_ok_and(|found| found.is_dir())
+                && let Err(error) = std::fs::set_permissions(&path, private)
+            {
+                tracing::warn!(%error, "other users may be able to read {}", path.display());
+            }
+        }
+    }
+
     /// Locks the folder for this process.
     ///
     /// # Errors
@@ -284,6 +307,8 @@ impl Folder {
         };
         let aside = moved.map_err(file_error(&self.0, "moved aside"))?;
         self.create()?;
+        // There may be no secrets. They are moved, so that `secret remove` leaves no copy.
+        std::fs::rename(aside.join(secrets::FOLDER), self.0.join(secrets::FOLDER)).ok();
         for file in ["settings.json", TOKEN_FILE] {
             let (from, to) = (aside.join(file), self.0.join(file));
             match std::fs::copy(&from, &to) {
@@ -313,6 +338,8 @@ impl Folder {
     /// # Errors
     /// If the folder cannot be renamed.
     pub fn put_back(&self, aside: &Path) -> Result<(), FolderError> {
+        // There may be no secrets.
+        std::fs::rename(self.0.join(secrets::FOLDER), aside.join(secrets::FOLDER)).ok();
         if aside.parent() == Some(self.path()) {
             let moved = move_contents(aside, &self.0).and_then(|()| std::fs::remove_dir(aside));
             return moved.map_err(file_error(aside, "put back"));

@@ -216,6 +216,18 @@ fn token_is_created_once_and_private() {
 }
 
 #[test]
+fn contents_of_a_shared_data_folder_become_private() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let (_temp, folder) = folder("{}");
+    std::fs::set_permissions(folder.path(), std::fs::Permissions::from_mode(0o2775)).unwrap();
+    std::fs::create_dir(folder.path().join("log")).unwrap();
+    folder.make_contents_private();
+    let mode = |name| folder.path().join(name).metadata().unwrap().permissions().mode() & 0o777;
+    assert_eq!([".", "log", "state", "repos"].map(mode), [0o775, 0o700, 0o700, 0o700]);
+}
+
+#[test]
 fn set_aside_keeps_data_and_copies_settings_and_token() {
     let temp = tempfile::tempdir().unwrap();
     let folder = Folder::find(Some(&temp.path().join("data"))).unwrap();

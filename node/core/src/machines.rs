@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_contract::conversations::Status;
-use nexus_contract::{ApiError, Reason};
+use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::conversations::{self, CallerRow};
-use nexus_domain::{Fault, NodeId, Read, cluster, command};
+use nexus_domain::{Fault, NodeId, Read, cluster, command, senders};
 use nexus_raft::{Cluster, MemberState, MemberStatus};
 
 use crate::errors;
@@ -50,6 +50,25 @@ impl Machines {
         self.names.get(&node).cloned().unwrap_or_else(|| format!("node {node}"))
     }
 
+    /// Returns the names of several machines.
+    pub fn names(&self, nodes: &[NodeId]) -> Vec<String> {
+        nodes.iter().map(|node| self.name(*node)).collect()
+    }
+
+    /// Finds a machine by its name, preferring the exact case.
+    ///
+    /// # Errors
+    /// If no machine has the name.
+    pub fn find(&self, name: &str) -> Result<NodeId, ApiError> {
+        let alike = self.names.iter().filter(|(_, known)| known.eq_ignore_ascii_case(name));
+        let found = alike.min_by_key(|(_, known)| known.as_str() != name);
+        found.map(|(node, _)| *node).ok_or_else(|| {
+            let known: Vec<&str> = self.names.values().map(String::as_str).collect();
+            ApiError::new(ErrorCode::NotFound, format!("machine \"{name:.64}\" does not exist"))
+                .with_hint(Hint::text(format!("the machines are {}", known.join(", "))))
+        })
+    }
+
     /// Returns the status of a conversation, taking into account whether its machine is online.
     pub fn status(&self, row: &CallerRow) -> Status {
         self.status_of(row.status, row.home)
@@ -71,14 +90,17 @@ impl Machines {
     }
 }
 
-/// Refuses an action on a temporary member, because its effect would outlast the membership.
+/// Refuses an action on a temporary member, because its effect would outlast the membership. From
+/// state version 16 on, the log refuses and audits such actions instead.
 ///
 /// # Errors
 /// If this node is a temporary member, or the local state cannot be read.
 pub fn require_permanent(handle: &Cluster, action: &str) -> Result<(), ApiError> {
     let node = handle.node();
-    let own = handle.read_local(|view| cluster::member(view, node)).map_err(errors::read_failed)?;
-    if own.is_some_and(|own| own.temporary.is_some()) {
+    let is_refused_here = handle.read_local(|view| {
+        Ok(temporary_members(view)?.contains(&node) && !senders::is_restricted(view, node)?)
+    });
+    if is_refused_here.map_err(errors::read_failed)? {
         let text = format!("this machine is temporary, so it cannot {action}: use a permanent one");
         return Err(ApiError::because(Reason::NotAllowed, text));
     }

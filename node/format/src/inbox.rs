@@ -3,6 +3,7 @@
 
 use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
 use nexus_contract::board::{Outcome, Participant, Risk, Stage, Work};
+use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
 use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
 use nexus_contract::meetings::Meeting;
@@ -28,6 +29,8 @@ pub enum Subject<'a> {
     Approval(&'a ApprovalView),
     /// A request for access.
     AccessRequest(&'a AccessRequestView),
+    /// A request for consent.
+    Consent(&'a ConsentRequest),
     /// A meeting with a draft.
     Draft(&'a Meeting),
     /// A task.
@@ -52,10 +55,25 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     let workers = pending.paused_workers.iter().map(|it| (worker_item(it), Subject::Worker(it)));
     let mut all: Vec<_> =
         approvals.chain(requests).chain(drafts).chain(tasks).chain(votes).chain(workers).collect();
-    let alerts = pending.repository_alerts.iter();
-    all.extend(alerts.map(|it| (alert_item(it), Subject::Repository(it))));
+    for alert in &pending.repository_alerts {
+        add_alert(&mut all, alert);
+    }
+    all.extend(pending.consent_requests.iter().map(|it| (consent_item(it), Subject::Consent(it))));
     all.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
     all
+}
+
+/// Adds an alert in place of the items of its refused tasks. It takes the key of the oldest one, so
+/// that further refusals do not notify people again.
+fn add_alert<'a>(all: &mut Vec<(Item, Subject<'a>)>, alert: &'a RepositoryAlert) {
+    let is_refused = |task: &Task| alert.refused.iter().any(|it| it.id == task.id);
+    let replaced = all.extract_if(.., |it| matches!(it.1, Subject::Task(task) if is_refused(task)));
+    let mut item = alert_item(alert);
+    if let Some((oldest, _)) = replaced.min_by(|one, other| one.0.at.cmp(&other.0.at)) {
+        item.link = format!("/#{}", oldest.key);
+        (item.key, item.at) = (oldest.key, oldest.at);
+    }
+    all.push((item, Subject::Repository(alert)));
 }
 
 /// Returns the position of an item: risky ones first, then by kind, then the longest waiting.
@@ -74,6 +92,7 @@ pub fn headline(item: &Item) -> String {
         ItemKind::Escalation => "A task needs a person".to_owned(),
         ItemKind::Confirmation => "A task needs approval to start".to_owned(),
         ItemKind::AccessRequest => format!("{from} requests access"),
+        ItemKind::Consent => format!("A change from {from} needs your consent"),
         ItemKind::Review => match item.outcome {
             None => "A task is ready for review".to_owned(),
             Some(Outcome::Answer) => format!("{from} has answered"),
@@ -145,6 +164,12 @@ fn access_item(request: &AccessRequestView) -> Item {
     let AccessRequestView { machine, by, access } = request;
     let key = key("access", &hash(&format!("{machine} {by} {}", access.as_str())));
     Item { from: one_line(machine), ..item(ItemKind::AccessRequest, key, access.as_str()) }
+}
+
+/// Returns the item of a request for consent. It leaves out the change, which may be a command.
+fn consent_item(request: &ConsentRequest) -> Item {
+    let base = item(ItemKind::Consent, key("consent", &request.id), &request.title);
+    Item { from: one_line(&request.from.join(", ")), at: request.at.clone(), ..base }
 }
 
 fn draft_item(meeting: &Meeting) -> Item {

@@ -106,6 +106,16 @@ pub fn placement_text(Placement { agent, model, machine, profile }: &Placement) 
     given.collect::<Vec<_>>().join(", ")
 }
 
+/// Adds the machine that sent a step to its actor's name, because any machine can use any name.
+pub fn step_author(name: &str, step: &Step) -> String {
+    match &step.machine {
+        // The name of an agent often has an @ already.
+        Some(machine) if !step.by.id.starts_with(PERSON) => format!("{name} ({machine})"),
+        Some(machine) if !name.ends_with(&format!("@{machine}")) => format!("{name}@{machine}"),
+        Some(_) | None => name.to_owned(),
+    }
+}
+
 /// Describes a step of the history with the names of the subcommands.
 pub fn step_text(step: &Step) -> String {
     let did = match step.did.as_str() {

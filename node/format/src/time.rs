@@ -23,6 +23,11 @@ pub fn millis(text: &str) -> Option<u64> {
     u64::try_from(stamp.as_millisecond()).ok()
 }
 
+/// Parses the date of an HTTP header into milliseconds since 1970.
+pub fn http_millis(text: &str) -> Option<u64> {
+    u64::try_from(jiff::fmt::rfc2822::parse(text).ok()?.timestamp().as_millisecond()).ok()
+}
+
 /// Formats the time up to which a stale read is known to be complete. If that time is unknown, says
 /// so and gives the time of the node's last log entry.
 pub fn as_of(known: Option<u64>, last_entry: Option<u64>) -> String {

@@ -5,6 +5,7 @@
 //! decides as whom a request acts.
 
 mod listeners;
+mod task_code;
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -57,6 +58,7 @@ pub struct AgentServer {
     limiter: Limiter,
     /// A budget apart from that of the main API, which a token therefore cannot use up.
     bodies: BodyLimits,
+    transfers: task_code::Transfers,
     /// The MCP server of each token, by its key. A server remembers its lost responses.
     mcp_servers: Mutex<BTreeMap<String, (Bearer, Arc<Mcp>)>>,
 }
@@ -70,6 +72,7 @@ impl AgentServer {
             port: config.agent_port,
             limiter: Limiter::new(rate, burst),
             bodies: BodyLimits::new(shared.jobs.clone()),
+            transfers: task_code::Transfers::new(),
             mcp_servers: Mutex::default(),
             shared,
         })
@@ -80,7 +83,7 @@ impl AgentServer {
     }
 
     fn router(self: &Arc<Self>, channel: Channel) -> Router {
-        Router::new()
+        task_code::routes()
             .route(PATH_CALL, post(call).layer(DefaultBodyLimit::max(ToolCall::BYTES_MAX)))
             .route(PATH_MCP, post(serve_mcp).layer(DefaultBodyLimit::max(CALL_BYTES_MAX)))
             .route(PATH_HOOK, post(report_hook))

@@ -11,6 +11,7 @@ mod bootstrap;
 mod cluster;
 pub mod compat;
 mod conditions;
+mod consent;
 mod documents;
 mod guard;
 mod health;
@@ -148,6 +149,7 @@ fn api_routes() -> Routes<Arc<Shared>> {
         .merge(content_routes())
         .merge(coding::routes())
         .merge(repo_routes())
+        .merge(consent::routes())
         .merge(profiles::routes())
         .merge(token_routes())
 }

@@ -16,12 +16,15 @@ pub(crate) struct Failure {
     pub(crate) reason: String,
     /// True if a retry may succeed.
     pub(crate) is_transient: bool,
+    /// The pause that the receiver has asked for; zero if none.
+    pub(crate) retry_after: Duration,
 }
 
 impl Failure {
     /// Creates a failure after which a retry may succeed.
     pub(crate) fn transient(reason: &str) -> Self {
-        Self { reason: one_line(reason, ERROR_CHARS_MAX), is_transient: true }
+        let reason = one_line(reason, ERROR_CHARS_MAX);
+        Self { reason, is_transient: true, retry_after: Duration::ZERO }
     }
 
     /// Creates a failure that a retry would repeat.

@@ -47,6 +47,8 @@ pub(crate) struct Channel<'a> {
     backlog_end: Option<u64>,
     /// True if this node sends the items that all machines have.
     is_sender: bool,
+    /// True if this node sends its requests for consent, which tasks and repositories cause.
+    sends_requests: bool,
 }
 
 /// The replicated facts that decide which items this node sends.
@@ -59,7 +61,7 @@ struct Facts {
     is_sender: bool,
     /// The keys of the approvals that this node sends.
     approvals: BTreeSet<String>,
-    /// True if this node sends its access requests.
+    /// True if this node sends its requests for access and for consent.
     sends_requests: bool,
 }
 
@@ -72,7 +74,8 @@ impl<'a> Channel<'a> {
         backlog_end: u64,
     ) -> Self {
         let schedule = Schedule::new(Instant::now());
-        Self { notifier, id, person, schedule, backlog_end: Some(backlog_end), is_sender: true }
+        let backlog_end = Some(backlog_end);
+        Self { notifier, id, person, schedule, backlog_end, is_sender: true, sends_requests: true }
     }
 
     /// Sends notifications until the future is dropped.
@@ -108,7 +111,8 @@ impl<'a> Channel<'a> {
                 self.is_sender || *node == self.notifier.context.cluster.node()
             }
             Event::Inbox { conversation } => self.is_sender && conversation == self.person,
-            Event::Task { .. } | Event::Meeting { .. } | Event::Repo { .. } => self.is_sender,
+            Event::Task { .. } | Event::Repo { .. } => self.is_sender || self.sends_requests,
+            Event::Meeting { .. } => self.is_sender,
             Event::Conversation { .. }
             | Event::Posted { .. }
             | Event::Due
@@ -124,13 +128,21 @@ impl<'a> Channel<'a> {
     /// unless only a change can make one necessary.
     async fn step(&mut self) -> Result<Option<Instant>, ApiError> {
         let Notifier { context, agents, .. } = self.notifier;
-        let inbox = Inbox::load(context, &agents.approver, self.person).await?;
-        let mut items = inbox.items();
         let mut targets = self.notifier.all_targets()?.into_iter();
         let Some(target) = targets.find(|target| target.id() == self.id) else { return Ok(None) };
+        if let Target::Webhook(webhook) = &target {
+            let own = context.cluster.node();
+            let read = context.cluster.read_local(|it| notifications::may_send(it, own, webhook));
+            if !read.map_err(errors::read_failed)? {
+                return Ok(None);
+            }
+        }
+        let inbox = Inbox::load(context, &agents.approver, self.person).await?;
+        let mut items = inbox.items();
         let facts = context.cluster.read_local(|view| self.facts(view, &target, &inbox));
         let facts = facts.map_err(errors::read_failed)?;
         self.is_sender = facts.is_sender;
+        self.sends_requests = facts.sends_requests;
         let now = Instant::now();
         self.schedule.update(&items, now);
         for item in &items {
@@ -212,7 +224,7 @@ impl<'a> Channel<'a> {
                 return Instant::now() + LOAD_INTERVAL;
             }
         }
-        let notice = Notice::of(items, self.style(target, keys.is_empty()));
+        let notice = Notice::of(items, self.style(target, items));
         let failure = notifier.send(target, &notice).await.err();
         let will_retry = self.schedule.record(items, failure.as_ref(), Instant::now());
         if let Some(Failure { reason, .. }) = failure.as_ref().filter(|_| !will_retry) {
@@ -232,10 +244,15 @@ impl<'a> Channel<'a> {
     }
 
     /// Returns the style of a notification. Only this machine's web UI shows its access requests.
-    fn style<'t>(&'t self, target: &'t Target, is_about_requests: bool) -> Style<'t> {
+    /// A machine that has `steer` here also shows its requests for consent.
+    fn style<'t>(&'t self, target: &'t Target, items: &[Item]) -> Style<'t> {
         let style = self.notifier.style(target);
-        let own = self.notifier.context.cluster.node();
-        if is_about_requests && matches!(target, Target::Webhook(it) if it.node != own) {
+        let Target::Webhook(webhook) = target else { return style };
+        let (cluster, node) = (&self.notifier.context.cluster, webhook.node);
+        let level = cluster.read_local(|view| agents::level(view, cluster.node(), node, None));
+        let has_steer = matches!(level, Ok(Some(Level::Steer)));
+        let is_local = |it: &Item| is_request(it) || (it.kind == ItemKind::Consent && !has_steer);
+        if node != cluster.node() && items.iter().all(is_local) {
             return Style { link: self.notifier.local_url(), ..style };
         }
         style
@@ -247,7 +264,7 @@ impl Facts {
     fn sends(&self, item: &Item) -> bool {
         if matches!(item.kind, ItemKind::Approval | ItemKind::Question) {
             self.approvals.contains(&item.key)
-        } else if is_request(item) {
+        } else if is_request(item) || item.kind == ItemKind::Consent {
             self.sends_requests
         } else {
             self.is_sender
@@ -275,6 +292,7 @@ fn own_items(state: &dyn Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault>
             }
             Subject::Approval(_)
             | Subject::AccessRequest(_)
+            | Subject::Consent(_)
             | Subject::Draft(_)
             | Subject::Repository(_)
             | Subject::Worker(_) => false,

@@ -95,6 +95,7 @@ fn describe(kind: ItemKind) -> (&'static str, &'static str) {
         ItemKind::Escalation => ("escalation", "A task needs a person"),
         ItemKind::Confirmation => ("confirmation", "A task needs approval to start"),
         ItemKind::AccessRequest => ("access_request", "A machine requests access"),
+        ItemKind::Consent => ("consent", "A change needs your consent"),
         ItemKind::Review => ("review", "A task is ready for review"),
         ItemKind::Vote => ("vote", "A vote is open"),
         ItemKind::Draft => ("draft", "A draft needs your opinion"),

@@ -23,6 +23,8 @@ const SEPARATE_MAX: usize = 3;
 const ATTEMPTS_MAX: u32 = 12;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+/// The longest pause that a receiver can ask for.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 
 /// The state of one target's items.
 #[derive(Debug)]
@@ -127,6 +129,10 @@ impl Schedule {
             self.backoff.reset();
             items.iter().for_each(|item| self.dismiss(&item.key));
         }
+        if let Some(failure) = failure {
+            let asked = now + failure.retry_after.min(RETRY_AFTER_MAX);
+            self.paused_until = self.paused_until.max(asked);
+        }
         will_retry
     }
 }
@@ -170,6 +176,15 @@ mod tests {
         let (sizes, end) = drain(&items(1), Some(&Failure::timed_out()), now);
         assert_eq!(sizes, [1; 12]);
         assert!(end - now > Duration::from_secs(180));
+    }
+
+    #[test]
+    fn retry_waits_as_long_as_the_receiver_asks_within_a_limit() {
+        let (now, minutes) = (Instant::now(), Duration::from_secs(120));
+        for (retry_after, pause) in [(minutes, minutes), (Duration::MAX, RETRY_AFTER_MAX)] {
+            let failure = Failure { retry_after, ..Failure::timed_out() };
+            assert_eq!(drain(&items(1), Some(&failure), now).1, now + GRACE + pause * 11);
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_domain::command::NotificationCommand;
 use nexus_domain::limits::notifications::KEYS_MAX;
 use nexus_domain::{
-    Actor, Command, Fault, Read, VERSION_NOTIFICATIONS, cluster, notifications, system,
+    Actor, Command, Fault, Read, VERSION_NOTIFICATIONS, cluster, notifications, senders, system,
 };
 use nexus_raft::{Cluster, Request};
 use tokio::sync::Notify;
@@ -67,6 +67,12 @@ impl SeenItems {
         loop {
             self.has_new.notified().await;
             let new = std::mem::take(&mut nexus_rt::lock(&self.marks).new);
+            let node = cluster.node();
+            let is_restricted = cluster.read_local(|it| senders::is_restricted(it, node)).ok();
+            if is_restricted == Some(true) {
+                // A temporary machine must not suppress the notifications of others.
+                continue;
+            }
             for (person, keys) in new {
                 let keys = cluster.read_local(|view| needed_in_log(view, &person, keys));
                 for keys in keys.unwrap_or_default().chunks(KEYS_MAX) {

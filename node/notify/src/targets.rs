@@ -13,7 +13,7 @@ use nexus_domain::command::notifications::{
     self as logged, NotificationCommand, SecretUrl, Webhook,
 };
 use nexus_domain::limits::notifications::{TARGETS_MAX, TARGETS_PER_PERSON_MAX};
-use nexus_domain::{Command, Reply, notifications};
+use nexus_domain::{Command, NodeId, Reply, notifications};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, errors};
@@ -278,12 +278,34 @@ impl Notifier {
         };
         let Style { link, omits_text: no_text } = self.style(target);
         let (id, address) = (target.id().to_string(), target.address());
-        TargetView { id, address, format, link: link.to_owned(), no_text, last_attempt }
+        let machine = self.machine_name(match target {
+            Target::Webhook(it) => it.node,
+            Target::Command(_) | Target::Desktop { .. } => self.context.cluster.node(),
+        });
+        let last_attempt = self.missing_sender(target, &machine).or(last_attempt);
+        TargetView { id, address, machine, format, link: link.to_owned(), no_text, last_attempt }
+    }
+
+    /// Returns a failure for a webhook to which no machine sends, as can happen after a restore.
+    fn missing_sender(&self, target: &Target, machine: &str) -> Option<AttemptView> {
+        let Target::Webhook(webhook) = target else { return None };
+        let sender = self.context.cluster.read_local(|view| notifications::sender(view, webhook));
+        matches!(sender, Ok(None)).then(|| AttemptView {
+            at: time::text(self.context.clock.wall_millis()),
+            machine: machine.to_owned(),
+            error: Some(format!(
+                "{machine} is offline or has left, and no online machine trusts it: add the \
+                 webhook again on your own machine"
+            )),
+        })
+    }
+
+    fn machine_name(&self, node: NodeId) -> String {
+        self.context.cluster.read_local(|view| Machines::load(view)).unwrap_or_default().name(node)
     }
 
     fn attempt_view(&self, attempt: &notifications::Attempt) -> AttemptView {
-        let machines = self.context.cluster.read_local(|view| Machines::load(view));
-        let machine = machines.unwrap_or_default().name(attempt.node);
+        let machine = self.machine_name(attempt.node);
         AttemptView { at: time::text(attempt.at), machine, error: attempt.error.clone() }
     }
 

@@ -1,14 +1,18 @@
 //! Webhooks: their URLs, and the requests of each format.
 //!
 //! A URL is a secret, so no error repeats more of it than its host. A response could repeat it too,
-//! so only its status is read.
+//! so only its status and `Retry-After` are read.
+
+use std::time::Duration;
 
 use data_encoding::BASE64;
 use nexus_agents::endpoints::outbound_client;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::notifications::{Format, Webhook};
 use nexus_domain::limits::notifications::URL_BYTES_MAX;
+use nexus_node_format::time::http_millis;
 use nexus_rt::Jobs;
+use reqwest::header::HeaderMap;
 use reqwest::{Client, RequestBuilder, StatusCode, Url};
 use serde_json::json;
 
@@ -70,12 +74,25 @@ pub(crate) async fn send(jobs: &Jobs, webhook: &Webhook, notice: &Notice) -> Res
         let client = client.map_err(|error| Failure::transient(&error.to_string()))?;
         let client = client.map_err(|error| Failure::permanent(&error))?;
         match request(&client, webhook, notice).send().await {
-            Ok(response) => check_status(response.status()),
+            Ok(response) => check_status(response.status()).map_err(|failure| Failure {
+                retry_after: retry_after(response.headers()).unwrap_or_default(),
+                ..failure
+            }),
             Err(error) => Err(Failure::transient(&nexus_rt::error_chain(&error.without_url()))),
         }
     };
     let result = tokio::time::timeout(TIMEOUT, Box::pin(attempt)).await;
     result.unwrap_or_else(|_elapsed| Err(Failure::timed_out()))
+}
+
+/// Reads `Retry-After`: a number of seconds, or a date by the receiver's own clock.
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let value = headers.get("retry-after")?.to_str().ok()?.trim();
+    if let Ok(seconds) = value.parse() {
+        return Some(Duration::from_secs(seconds));
+    }
+    let now = http_millis(headers.get("date")?.to_str().ok()?)?;
+    Some(Duration::from_millis(http_millis(value)?.saturating_sub(now)))
 }
 
 fn check_status(status: StatusCode) -> Result<(), Failure> {
@@ -151,6 +168,18 @@ mod tests {
         }
         assert_eq!(parse_link("HTTPS://Desk:5690/").unwrap(), "https://desk:5690");
         assert!(parse_link("https://a:b@desk").is_err() && parse_link("https://desk?a").is_err());
+    }
+
+    #[test]
+    fn retry_after_is_seconds_or_a_date() {
+        for (value, seconds) in
+            [("30", Some(30)), ("Wed, 21 Oct 2015 07:30:00 GMT", Some(120)), ("-1", None)]
+        {
+            let mut headers = HeaderMap::new();
+            headers.insert("date", "Wed, 21 Oct 2015 07:28:00 GMT".parse().unwrap());
+            headers.insert("retry-after", value.parse().unwrap());
+            assert_eq!(retry_after(&headers), seconds.map(Duration::from_secs), "{value}");
+        }
     }
 
     #[test]

@@ -23,6 +23,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 pub use commands::Commands;
+pub(crate) use commands::read_project_file;
 use futures::FutureExt as _;
 use memory::Memory;
 use nexus_agents::repos::{Merged, Workspace};
@@ -32,7 +33,7 @@ use nexus_domain::command::repos::Check;
 use nexus_domain::limits::repos::NOTES_MAX;
 use nexus_domain::repos::{self, Target};
 use nexus_domain::tasks::Commits;
-use nexus_domain::{CommitId, Event, Fault, NodeId, Read, RepoId};
+use nexus_domain::{CommitId, Event, Fault, NodeId, Read, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_rt::{boxed, lock};
 use pauses::Pause;
@@ -42,6 +43,7 @@ use runner::{Mode, Runner};
 use tokio::sync::Notify;
 use workspace::CheckWorkspace;
 
+use crate::consent_gate::ConsentGate;
 use crate::containers::Containers;
 use crate::environments::Environments;
 use crate::error::{RepoError, blocking};
@@ -56,6 +58,7 @@ pub struct Checks {
     replicas: Arc<Replicas>,
     containers: Arc<Containers>,
     environments: Arc<Environments>,
+    pub(crate) gate: Arc<ConsentGate>,
     /// The parent of all check workspaces.
     folder: PathBuf,
     pools: Mutex<BTreeMap<RepoId, Arc<Pool>>>,
@@ -71,6 +74,7 @@ impl Checks {
         replicas: &Arc<Replicas>,
         containers: &Arc<Containers>,
         environments: &Arc<Environments>,
+        gate: &Arc<ConsentGate>,
         folders: &WorkspaceFolders,
     ) -> Arc<Self> {
         let (context, replicas) = (context.clone(), Arc::clone(replicas));
@@ -79,6 +83,7 @@ impl Checks {
             replicas,
             containers: Arc::clone(containers),
             environments: Arc::clone(environments),
+            gate: Arc::clone(gate),
             folder: folders.checks.clone(),
             pools: Mutex::default(),
             memories: Mutex::default(),
@@ -117,6 +122,7 @@ impl Checks {
         &self,
         repo: &RepoId,
         branch: Option<&str>,
+        task: TaskId,
         commits: [&CommitId; 2],
         fence: &Fence,
     ) -> Result<Option<Check>, RepoError> {
@@ -124,7 +130,7 @@ impl Checks {
             return Ok(None);
         }
         let ([base, commit], fence) = (commits, Some(fence));
-        let slot = self.pool(repo).for_task().await;
+        let slot = self.pool(repo).for_task().await.with_tasks(vec![task]);
         let target = target_of(&self.context.cluster, repo, branch)?;
         match self.once(repo, &target, &slot, commit, fence).boxed().await? {
             Some(failed) if !failed.passed() => {
@@ -244,11 +250,11 @@ impl Checks {
     }
 
     /// Like [`Self::commands`], for this state of the target branch, whose head it fetches.
-    pub(crate) async fn commands_at(
-        &self,
-        repo: &RepoId,
-        target: &Target,
-    ) -> Result<Commands, RepoError> {
+    ///
+    /// # Errors
+    /// As [`Self::commands`].
+    #[boxed]
+    pub async fn commands_at(&self, repo: &RepoId, target: &Target) -> Result<Commands, RepoError> {
         self.replicas.fetch_stored(repo, &target.head).await?;
         let (replica, own) = (self.replicas.open(repo).await?, target.clone());
         let read = move || Commands::read(&replica, &own);
@@ -279,9 +285,10 @@ impl Checks {
         slot: &Slot,
         fence: Option<&'a Fence>,
     ) -> Result<Runner<'a>, RepoError> {
+        let (admission, tasks) = (self.gate.admit(repo, target)?, slot.tasks.clone());
         let commands = self.commands_at(repo, target).boxed().await?;
         let workspace = self.workspace(repo, slot.clone()).await?;
-        Ok(Runner { checks: self, repo, target, commands, workspace, fence })
+        Ok(Runner { checks: self, repo, target, admission, tasks, commands, workspace, fence })
     }
 
     fn memory<T>(&self, repo: &RepoId, access: impl FnOnce(&mut Memory) -> T) -> T {
@@ -353,6 +360,7 @@ impl Checks {
             return Ok(());
         }
         let head = target(&self.context.cluster, repo)?.head;
+        self.gate.require_target(repo, None)?;
         self.replicas.fetch_stored(repo, &head).await?;
         self.workspace(repo, slot).await?.reset(&head.commit).await
     }

@@ -2,8 +2,10 @@
 //!
 //! A [`ContainerPlan`] comes from the log, which any machine can change. It is limited here by the
 //! [`Rules`] of this machine's owner. If a container is planned and cannot start, the work does not
-//! run. `devcontainer` reads the file of that name, and `images` finds or builds the image.
+//! run. `devcontainer` reads the file of that name, `images` finds the image, and `builds` builds
+//! it.
 
+mod builds;
 mod devcontainer;
 mod images;
 
@@ -11,12 +13,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use nexus_agents::containers::{self, Container, Contents, Engine, ResourceLimits, Rules};
+pub(crate) use devcontainer::dockerfile_at;
+use nexus_agents::containers::{self, Container, Contents, Engine, ResourceLimits, Rules, Tool};
+use nexus_agents::programs::Programs;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::RepoId;
 use nexus_domain::command::repos::WorkerProblem;
 use nexus_domain::repos::{self, NetworkAccess};
-use nexus_node_config::{LocalTrust, Settings};
+use nexus_node_config::{LocalTrust, Settings, search_path};
 use nexus_node_core::Context;
 use nexus_rt::{boxed, error_chain};
 use nexus_vendors::Homes;
@@ -73,6 +77,8 @@ pub struct Containers {
     context: Context,
     replicas: Arc<Replicas>,
     homes: Homes,
+    /// Finds the agents that nexus brings into images.
+    programs: Programs,
     folder: PathBuf,
     /// The containers of an earlier node process.
     leftovers: Vec<PathBuf>,
@@ -80,8 +86,10 @@ pub struct Containers {
     cleaned: OnceCell<()>,
     /// The engine, and the setting with which it was found.
     engine: Mutex<Option<(Option<PathBuf>, Engine)>>,
-    /// The contents of images, by their id and `PATH`.
+    /// The contents of images, by their id, user and `PATH`, and the host's agents.
     contents: Mutex<BTreeMap<String, Contents>>,
+    /// The engine's `Config` object of each dev container's image, by its id.
+    configs: Mutex<BTreeMap<String, serde_json::Value>>,
     /// Serializes builds.
     building: Mutex<()>,
 }
@@ -94,11 +102,13 @@ impl Containers {
             context: context.clone(),
             replicas: Arc::clone(replicas),
             homes: homes.clone(),
+            programs: Programs::new(homes.clone(), Some(search_path()), &homes.user),
             leftovers: containers::leftovers(&folder),
             folder,
             cleaned: OnceCell::new(),
             engine: Mutex::default(),
             contents: Mutex::default(),
+            configs: Mutex::default(),
             building: Mutex::default(),
         })
     }
@@ -142,12 +152,13 @@ impl Containers {
     ) -> Result<Option<Container>, RepoError> {
         let Some(plan) = plan else { return Ok(None) };
         let has_network = plan.wanted.network == NetworkAccess::All;
-        let (mut container, rules) = Box::pin(self.prepare(plan)).await?.limited(plan, has_network);
+        let (prepared, _) = Box::pin(self.inspect(plan)).await?;
+        let (mut container, rules) = prepared.limited(plan, has_network);
         container.variables.0.extend(rules.command_variables().0);
         Ok(Some(container))
     }
 
-    /// Describes the container for an agent, which shows `nexus-client`.
+    /// Describes the container for an agent, which has that agent and `nexus-client`.
     ///
     /// # Errors
     /// As [`Self::for_commands`], and if the agent or the client cannot run in the image.
@@ -157,8 +168,10 @@ impl Containers {
         plan: &ContainerPlan,
         agent: AgentKind,
     ) -> Result<(Container, Rules), RepoError> {
-        let (prepared, contents) = Box::pin(self.inspect(plan)).await?;
+        let (mut prepared, contents) = Box::pin(self.inspect(plan)).await?;
         contents.check(agent, &prepared.name).map_err(RepoError::Unavailable)?;
+        let added = contents.add_agent(&mut prepared.container, agent);
+        added.map_err(|error| RepoError::Unavailable(error.to_string()))?;
         Ok(prepared.limited(plan, plan.wanted.network != NetworkAccess::None))
     }
 
@@ -173,8 +186,7 @@ impl Containers {
         match Box::pin(self.inspect_if_built(plan)).await {
             Ok(inspected) => {
                 let (prepared, contents) = inspected?;
-                let is_passed = prepared.rules.logins.contains(&agent);
-                let login = if is_passed { self.check_login(agent) } else { Ok(()) };
+                let login = containers::check_login(&self.homes, agent, &prepared.rules);
                 let why = contents.check(agent, &prepared.name).and(login).err()?;
                 Some(WorkerProblem { why, agent: Some(name.to_owned()) })
             }
@@ -185,10 +197,18 @@ impl Containers {
     /// Returns the agents that can start in a container, as far as that is known without a build.
     #[boxed]
     pub async fn agents(&self, plan: &ContainerPlan) -> Vec<AgentKind> {
-        let Ok(Some((_, contents))) = Box::pin(self.inspect_if_built(plan)).await else {
+        let Ok(Some((prepared, contents))) = Box::pin(self.inspect_if_built(plan)).await else {
             return Vec::new();
         };
-        AgentKind::ALL.into_iter().filter(|agent| contents.check(*agent, "").is_ok()).collect()
+        // An agent that is merely installed on the host would have no login.
+        let is_meant = |it: &AgentKind| contents.has(*it) || prepared.rules.logins.contains(it);
+        let meant = AgentKind::ALL.into_iter().filter(is_meant);
+        meant.filter(|agent| contents.check(*agent, "").is_ok()).collect()
+    }
+
+    /// Returns whether an image is being prepared for its first start.
+    pub(crate) fn is_preparing_image(&self) -> bool {
+        self.contents.try_lock().is_err()
     }
 
     /// Removes the containers of an earlier node process, once.
@@ -201,9 +221,10 @@ impl Containers {
         self.cleaned.get_or_init(remove).await;
     }
 
-    /// Checks that an agent's login can be passed to containers.
-    pub(crate) fn check_login(&self, agent: AgentKind) -> Result<(), String> {
-        containers::check_login(&self.homes, agent)
+    /// Tells the owner which login an agent's containers get.
+    pub(crate) fn describe_login(&self, agent: AgentKind) -> Vec<String> {
+        let describe = |rules: Rules| containers::describe_login(&self.homes, agent, &rules);
+        self.rules().map(describe).unwrap_or_default()
     }
 
     /// Returns the file with the owner's rules.
@@ -236,21 +257,36 @@ impl Containers {
         let engine = self.engine(plan, &rules).await?;
         let image = self.image(plan, &rules).await?;
         let id = Box::pin(self.obtain(&engine, &image)).await?;
-        let mut container = Container::new(engine, id, self.folder.clone());
-        container.variables.0 = image.variables;
+        let container = Box::pin(self.container_of(&engine, &image, id)).await?;
         Ok(Prepared { container, rules, name: image.description })
     }
 
-    /// Prepares a container with the client, and looks into its image unless that was done before.
+    /// Adds to the error about a missing image that another engine has that image.
+    async fn with_engine_advice(&self, plan: &ContainerPlan, error: RepoError) -> RepoError {
+        let known = self.engine.lock().await.clone();
+        if let Some(((None, engine), image)) = known.zip(plan.wanted.image.as_deref())
+            && matches!(error, RepoError::Unavailable(_))
+            && engine.image_id(image).await == Ok(None)
+            && let Some(advice) = engine.suggest_other(image).await
+        {
+            return RepoError::Unavailable(format!("{error}; {advice}"));
+        }
+        error
+    }
+
+    /// Prepares a container with its image's user and home. Each image is inspected once.
     async fn inspect(&self, plan: &ContainerPlan) -> Result<(Prepared, Contents), RepoError> {
-        let mut prepared = self.prepare(plan).await?;
+        let mut prepared = match Box::pin(self.prepare(plan)).await {
+            Ok(prepared) => prepared,
+            Err(error) => return Err(self.with_engine_advice(plan, error).await),
+        };
         let Prepared { container, name, .. } = &mut prepared;
-        container.show_client().map_err(|error| RepoError::Unavailable(error.to_string()))?;
-        let key = format!("{} {:?}", container.image(), container.variables.0.get("PATH"));
+        let (agents, path) = (Tool::agents(&self.programs), container.variables.0.get("PATH"));
+        let key = format!("{} {:?} {path:?} {agents:?}", container.image(), container.user);
         let mut known = self.contents.lock().await;
-        let contents = match known.get(&key).cloned() {
+        let contents = match known.get(&key).filter(|it| it.is_usable()).cloned() {
             Some(contents) => contents,
-            None => Box::pin(Contents::read(container.clone())).await.map_err(|why| {
+            None => Contents::read(container.clone(), agents).await.map_err(|why| {
                 RepoError::Unavailable(format!("cannot start a shell in {name}: {why}"))
             })?,
         };
@@ -258,16 +294,23 @@ impl Containers {
             known.clear();
         }
         known.insert(key, contents.clone());
+        contents.equip(container);
         Ok((prepared, contents))
+    }
+
+    /// Returns whether a plan's image has yet to be built.
+    #[boxed]
+    pub(crate) async fn awaits_build(&self, plan: &ContainerPlan) -> Result<bool, RepoError> {
+        let rules = self.rules()?;
+        let engine = self.engine(plan, &rules).await?;
+        self.image(plan, &rules).await?.awaits_build(&engine).await
     }
 
     async fn inspect_if_built(
         &self,
         plan: &ContainerPlan,
     ) -> Result<Option<(Prepared, Contents)>, RepoError> {
-        let rules = self.rules()?;
-        let engine = self.engine(plan, &rules).await?;
-        if self.image(plan, &rules).await?.awaits_build(&engine).await? {
+        if self.awaits_build(plan).await? {
             return Ok(None);
         }
         Box::pin(self.inspect(plan)).await.map(Some)

@@ -51,6 +51,12 @@ pub(crate) struct Local {
     pub(crate) allow: WorkerRules,
     /// The setup and check commands that were last tried with these settings, and their result.
     pub(crate) baseline: Option<([Option<String>; 2], Baseline)>,
+    /// The description of that trial's container, if it had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) container: Option<String>,
+    /// True if that trial failed while the head had no consent to run outside the sandbox.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) trial_lacked_consent: bool,
 }
 
 /// The replacement for the sandbox of agents. Setup and check then run on the host.
@@ -75,10 +81,15 @@ pub struct Environments {
     unreachable: Mutex<BTreeMap<RepoId, (String, String, Instant)>>,
     /// Wakes the worker when the result of [`Self::check_usable`] may have changed.
     pub changed: Notify,
+    /// Wakes the job that tells the log whether this machine's work is confined.
+    pub(crate) exposure_changed: Notify,
 }
 
 impl Environments {
     pub(crate) fn new(context: &Context, containers: &Arc<Containers>, home: &Path) -> Arc<Self> {
+        // A restricted run is kept only from the folders that exist when it starts. A failure
+        // shows in `nexus secret set`.
+        nexus_rt::secrets::Store::of(&context.data).create().ok();
         Arc::new(Self {
             context: context.clone(),
             containers: Arc::clone(containers),
@@ -86,6 +97,7 @@ impl Environments {
             writing: Mutex::default(),
             unreachable: Mutex::default(),
             changed: Notify::new(),
+            exposure_changed: Notify::new(),
         })
     }
 
@@ -114,8 +126,8 @@ impl Environments {
         Ok(if applies { self.read(repo)?.fallback } else { None })
     }
 
-    /// Returns whether this machine tries setup and check before the first task. It does unless its
-    /// owner has chosen a container or the host.
+    /// Returns whether this machine tries setup and check in the background. It does unless its
+    /// owner has chosen the host, or a container, whose trial may have to wait for a build.
     ///
     /// # Errors
     /// As [`Self::isolation`].
@@ -161,7 +173,7 @@ impl Environments {
     }
 
     pub(crate) fn host(&self, repo: &RepoId) -> Result<Executor, RepoError> {
-        Ok(Executor::Host { path: Some(self.path(repo)?) })
+        Ok(Executor::Host { path: Some(self.path(repo)?), variables: self.rules(repo)?.variables })
     }
 
     /// Describes a repository's sandbox.
@@ -231,6 +243,8 @@ impl Environments {
             path: path.or_else(|| old.path.clone()),
             allow: allow.map_err(RepoError::Invalid)?,
             baseline: old.baseline.clone(),
+            container: old.container.clone(),
+            trial_lacked_consent: old.trial_lacked_consent,
         };
         Ok(if new == old { new } else { Local { baseline: None, ..new } })
     }
@@ -269,6 +283,7 @@ impl Environments {
         fs::create_dir_all(&folder)
             .and_then(|()| nexus_rt::write_atomic(&file, &serde_json::to_vec_pretty(&new)?, 0o600))
             .map_err(file_error(&file))?;
+        self.exposure_changed.notify_one();
         Ok(())
     }
 
@@ -306,8 +321,17 @@ impl Environments {
     /// [`RepoError::Unavailable`] while the sandbox, a tool or the network is missing.
     #[boxed]
     pub async fn check_usable(&self, repo: &RepoId) -> Result<(), RepoError> {
+        if self.image_problem(repo).is_some() {
+            // The caller must not wait for a build. The next task tries the new image.
+            if let Some(plan) = self.containers.plan(repo, None)?
+                && self.containers.awaits_build(&plan).await?
+            {
+                return Ok(());
+            }
+            self.forget_trial_of_other_container(repo).await?;
+        }
         if !self.has_trial(repo)? {
-            return Ok(());
+            return self.image_problem(repo).map_or(Ok(()), Err);
         }
         if self.isolation(repo, None)? == Isolation::Sandbox {
             let probed = blocking(&self.context.jobs, || Ok(sandbox::probe())).await?;
@@ -334,6 +358,37 @@ impl Environments {
             "`{command}` needs {tool}, which is not in the PATH: install it, run `nexus repo add` \
              in a shell that has it, or add a --setup command that installs it"
         )))
+    }
+
+    /// Returns the error if the last trial has found that the container's image lacks a tool.
+    pub(crate) fn image_problem(&self, repo: &RepoId) -> Option<RepoError> {
+        let local = self.read(repo).ok().filter(|local| local.container.is_some())?;
+        let (_, Baseline { missing_tool, result, .. }) = local.baseline?;
+        let (tool, command) = (missing_tool?, result?.command);
+        Some(RepoError::Unavailable(format!(
+            "`{command:.200}` needs {tool}, which the container lacks: add it to the image, or \
+             have setup install it into the workspace or $HOME, because other changes do not \
+             last. If a command of devcontainer.json installs it, append `# nexus-build` to that \
+             command and use --allow-builds. Then run `nexus repo check`"
+        )))
+    }
+
+    /// Forgets the last trial if the image or the container's settings have changed since.
+    #[boxed]
+    pub(crate) async fn forget_trial_of_other_container(
+        &self,
+        repo: &RepoId,
+    ) -> Result<(), RepoError> {
+        let plan = self.containers.plan(repo, None)?;
+        let container = self.containers.for_commands(plan.as_ref()).await?.map(|it| {
+            // The variables show only their names, and a new PATH can fix a missing tool.
+            let path = it.variables.0.get("PATH");
+            format!("{:?}", (it.image(), &it.user, &it.network, it.limits, &it.variables, path))
+        });
+        if self.read(repo)?.container == container {
+            return Ok(());
+        }
+        self.update(repo, |local| Ok(Local { baseline: None, container, ..local? }))
     }
 
     /// Ends the wait for a host, which the repository may no longer need.

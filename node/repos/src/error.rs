@@ -21,6 +21,14 @@ pub enum RepoError {
     /// The request cannot succeed as it is.
     #[error("{0}")]
     Invalid(String),
+    /// This machine's owner has not consented. That is a wait, and never a failure.
+    #[error("{text}")]
+    NeedsConsent {
+        /// The missing consent, and how to give it.
+        text: String,
+        /// True if a task lacks the consent, rather than its repository.
+        is_for_task: bool,
+    },
 }
 
 impl RepoError {
@@ -28,7 +36,7 @@ impl RepoError {
     pub fn is_transient(&self) -> bool {
         match self {
             Self::Git(error) => error.is_transient(),
-            Self::Unavailable(_) => true,
+            Self::Unavailable(_) | Self::NeedsConsent { .. } => true,
             Self::Conflict(_) | Self::Invalid(_) => false,
         }
     }
@@ -81,9 +89,10 @@ impl From<RepoError> for ApiError {
             RepoError::Git(_) | RepoError::Unavailable(_) if error.is_transient() => {
                 Self::busy(error)
             }
-            RepoError::Git(_) | RepoError::Unavailable(_) | RepoError::Conflict(_) => {
-                Self::new(ErrorCode::Conflict, error)
-            }
+            RepoError::Git(_)
+            | RepoError::Unavailable(_)
+            | RepoError::Conflict(_)
+            | RepoError::NeedsConsent { .. } => Self::new(ErrorCode::Conflict, error),
             RepoError::Invalid(_) => Self::invalid(error),
         }
     }

@@ -131,8 +131,8 @@ pub(crate) trait Forge: Debug + Send + Sync {
     /// Returns the failed CI jobs of the latest commit, and the published comments of all people.
     fn feedback(&self, pull: &Pull) -> ForgeResult<Vec<Feedback>>;
 
-    /// Returns whether the author of a comment has write access.
-    fn can_write(&self, author: &str) -> ForgeResult<bool>;
+    /// Returns whether the author of a comment has write access; `None` if the login cannot tell.
+    fn can_write(&self, author: &str) -> ForgeResult<Option<bool>>;
 
     /// Returns an issue, unless the forge does not find it.
     fn issue(&self, number: u64) -> ForgeResult<Option<Issue>>;

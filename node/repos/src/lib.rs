@@ -6,12 +6,15 @@
 //! [`Repos`] only wires the components together. Start with [`Replicas`], which moves objects
 //! between machines and makes the replicas follow the log.
 //!
-//! Layers: repos → backups, queue, registry → `pull_requests` → forges, origins →
-//! reviews → checks → environments →
-//! containers → jobs, lease, replicas → log → error, text, fixture, `workspace_folders`.
+//! Layers: repos → backups, `consent_reports`, queue, registry → `pull_requests` →
+//! forges, origins → reviews → checks → `consent_gate` → environments →
+//! containers → consent, jobs, lease, replicas → log → error, text, fixture, `workspace_folders`.
 
 pub mod backups;
 mod checks;
+mod consent;
+mod consent_gate;
+mod consent_reports;
 mod containers;
 mod environments;
 mod error;
@@ -32,6 +35,7 @@ mod text;
 mod workspace_folders;
 
 pub use checks::{Checks, Commands, refused_hosts_note};
+pub use consent_gate::{Admission, ConsentGate};
 pub use containers::{ContainerPlan, Containers};
 pub use environments::Environments;
 pub use error::{RepoError, blocking};

@@ -3,7 +3,8 @@
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::repos::{self, Repository, Target};
 use nexus_domain::{
-    Actor, Command, Event, Fault, NodeId, Read, RepoId, TaskId, VERSION_CHANGES, system,
+    Actor, Command, Event, Fault, NodeId, Read, RepoId, TaskId, VERSION_CHANGES, VERSION_CONSENT,
+    system,
 };
 use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, Hint, Request, View};
@@ -46,13 +47,22 @@ fn subjects(recipient: TaskId, report: &Report) -> Vec<TaskId> {
     if let Report::Passed(batch) = report {
         return batch.candidates.iter().map(|candidate| candidate.task).collect();
     }
-    vec![if let Report::Decided { task, .. } = report { *task } else { recipient }]
+    if let Report::Decided { task, .. } | Report::Publishing { task, .. } = report {
+        return vec![*task];
+    }
+    vec![recipient]
 }
 
 /// Returns whether all machines can land tasks as changes, which needs state version 15.
 pub fn lands_changes(cluster: &Cluster) -> bool {
     let version = cluster.read_local(|view| system::state_version(view));
     version.is_ok_and(|version| version >= VERSION_CHANGES)
+}
+
+/// Returns whether the cluster has state version 16.
+pub(crate) fn has_consent_version(cluster: &Cluster) -> bool {
+    let version = cluster.read_local(|view| system::state_version(view));
+    version.is_ok_and(|version| version >= VERSION_CONSENT)
 }
 
 /// Removes the fields of state version 15 from a report that older machines know.
@@ -73,6 +83,7 @@ fn strip_new_fields(report: &mut Report) {
         | Report::Conflict { .. }
         | Report::FollowedUp { .. }
         | Report::Passed(_)
+        | Report::Publishing { .. }
         | Report::Decided { .. } => None,
     };
     if let Some(check) = check {
@@ -96,6 +107,8 @@ fn step_of(report: &Report) -> Option<&'static str> {
         Report::Checked { .. } => "result checked",
         Report::FollowedUp { .. } => "work resumed in the workspace",
         Report::Passed(_) => "batch passed",
+        Report::Publishing { branch: Some(_), .. } => "publishing the branch",
+        Report::Publishing { branch: None, .. } => "branch refused",
         Report::Decided { .. } => "merge ended",
     })
 }
@@ -206,13 +219,12 @@ pub(crate) async fn read_confirmed<T: Send>(
     Ok(fresh.value)
 }
 
-/// Returns the machines that may merge and push, whether they are up or not: a repository's
-/// workers, or if it has none, the machines that have added it.
+/// Returns the machines that work or merge in a repository, whether they are up or not.
 pub(crate) fn mergers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
-    let workers = repos::workers(state, repo)?;
-    if !workers.is_empty() {
-        return Ok(workers);
-    }
-    let holders = repos::repository(state, repo)?.map(|repo| repo.holders).unwrap_or_default();
-    Ok(holders.iter().filter(|holder| holder.is_added).map(|holder| holder.node).collect())
+    let Some(found) = repos::repository(state, repo)? else { return Ok(Vec::new()) };
+    let mut all = repos::workers(state, repo)?;
+    all.extend(repos::landing_machines(state, &found)?);
+    all.sort_unstable();
+    all.dedup();
+    Ok(all)
 }

@@ -7,6 +7,7 @@
 //! `fetches` reads origin, `relation` compares it with the head, and `advance` moves the head, with
 //! a `replay` of own changes. `problems` records what is stuck, and `upkeep` polls. `abandoned`
 //! ends the pushes of cancelled tasks, and `dropped` records the tasks that a rewrite has removed.
+//! `temporary` follows origin on behalf of temporary machines.
 
 mod abandoned;
 mod advance;
@@ -15,6 +16,7 @@ mod fetches;
 mod problems;
 mod relation;
 mod replay;
+mod temporary;
 mod upkeep;
 
 use std::collections::BTreeMap;
@@ -108,6 +110,9 @@ impl Origins {
         }
         let attempt = async {
             let target = self.ensure_target(repo, branch).await?;
+            if self.is_restricted()? {
+                return Ok(None);
+            }
             self.try_follow(repo, &target.branch, WORKSPACE_TIMEOUT).await
         };
         let note = match attempt.await {
@@ -240,6 +245,9 @@ impl Origins {
             (Some(name), Err(missing)) if lands_changes(cluster) => (name, missing),
             (_, found) => return found,
         };
+        if self.is_restricted()? {
+            return Box::pin(self.wait_for_target(repo, name)).await;
+        }
         let origin_tip = self.fetch_branch(repo, name).await?;
         let mut start = origin_tip.clone();
         if start.is_none() && !origin_decides(target_of(cluster, repo, None)?.settings.land) {

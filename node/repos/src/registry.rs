@@ -5,6 +5,7 @@
 //! repeated after it was interrupted.
 
 mod add;
+mod approvers;
 mod choices;
 mod container;
 mod environment;
@@ -14,6 +15,7 @@ mod proposal;
 mod push;
 mod remove;
 mod reviewer;
+mod token_access;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
@@ -191,7 +193,8 @@ impl Registry {
         let Some(transfer) = transfer else { return Progress::default() };
         let (repository, replica) = (Some(transfer.name.clone()), transfer.replica.clone());
         let bytes = blocking(&self.context.jobs, move || Ok(replica.disk_bytes())).await;
-        Progress { repository, bytes: bytes.unwrap_or_default() }
+        let is_preparing_image = self.containers.is_preparing_image();
+        Progress { repository, bytes: bytes.unwrap_or_default(), is_preparing_image }
     }
 
     /// Opens a replica, and reports its growth as progress until the result is dropped.

@@ -13,6 +13,7 @@ mod failures;
 mod plan;
 mod protocol;
 mod purges;
+mod relays;
 mod server;
 mod sync;
 mod withheld;
@@ -39,7 +40,7 @@ pub(crate) use protocol::CheckRequest;
 use protocol::Request;
 use serde::Serialize;
 use server::Server;
-use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, RwLock, Semaphore};
+use tokio::sync::{Mutex as AsyncMutex, Notify, OwnedMutexGuard, RwLock, Semaphore};
 pub use withheld::with_withheld_note;
 
 use crate::error::{RepoError, blocking};
@@ -70,6 +71,8 @@ pub struct Replicas {
     /// Held while a replica is repacked.
     maintenance: AsyncMutex<()>,
     check_requests: CheckRequests,
+    /// Wakes the job that deletes relay copies.
+    has_relayed: Notify,
 }
 
 /// The locks of one repository.
@@ -83,6 +86,8 @@ struct Locks {
     publishing: Arc<RwLock<()>>,
     /// Shared while such commits arrive. With one lock for both, two machines could deadlock.
     receiving: Arc<RwLock<()>>,
+    /// Shared while a token fetches or pushes.
+    relaying: Arc<RwLock<()>>,
 }
 
 impl Replicas {
@@ -98,6 +103,7 @@ impl Replicas {
             locks: Mutex::default(),
             maintenance: AsyncMutex::default(),
             check_requests: CheckRequests::new(),
+            has_relayed: Notify::new(),
         });
         context.cluster.set_stream_handler(Arc::new(Server(Arc::downgrade(&replicas))));
         replicas

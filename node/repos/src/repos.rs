@@ -15,6 +15,8 @@ use nexus_rt::boxed;
 use nexus_vendors::Homes;
 use tokio_util::sync::CancellationToken;
 
+use crate::consent_gate::ConsentGate;
+use crate::consent_reports::ConsentReports;
 use crate::registry::check_person;
 use crate::reviews::ReviewChecks;
 use crate::{
@@ -34,6 +36,8 @@ pub struct Repos {
     pub containers: Arc<Containers>,
     /// Decides where commands run.
     pub environments: Arc<Environments>,
+    /// Refuses work to which this machine's owner has not consented.
+    pub gate: Arc<ConsentGate>,
     /// The parents of workspaces.
     pub folders: WorkspaceFolders,
     /// Runs a repository's setup and check commands.
@@ -56,7 +60,8 @@ impl Repos {
         let containers = Containers::new(context, &replicas, homes);
         let environments = Environments::new(context, &containers, &homes.user);
         let folders = WorkspaceFolders::prepare(&context.data, &homes.user);
-        let checks = Checks::new(context, &replicas, &containers, &environments, &folders);
+        let gate = ConsentGate::new(&context.cluster, &containers, &environments);
+        let checks = Checks::new(context, &replicas, &containers, &environments, &gate, &folders);
         let origins = Origins::new(context, &replicas, &checks);
         let pull_requests = PullRequests::new(context, &replicas, &origins);
         let queue = MergeQueue::new(context, &replicas, &checks, &origins, &pull_requests);
@@ -66,6 +71,7 @@ impl Repos {
             replicas,
             containers,
             environments,
+            gate,
             folders,
             checks,
             origins,
@@ -90,12 +96,24 @@ impl Repos {
         let jobs = futures::future::join5(
             Box::pin(reviews.run()),
             Box::pin(self.registry.update_launcher()),
-            Box::pin(self.replicas.run()),
+            Box::pin(futures::future::join(
+                self.replicas.run(),
+                self.registry.delete_relay_copies(),
+            )),
             Box::pin(self.origins.run()),
             Box::pin(self.queue.run()),
         );
-        let jobs = futures::future::join4(
+        let consent = ConsentReports {
+            context: &self.context,
+            gate: &self.gate,
+            containers: &self.containers,
+            environments: &self.environments,
+            replicas: &self.replicas,
+            origins: &self.origins,
+        };
+        let jobs = futures::future::join5(
             jobs,
+            Box::pin(consent.run()),
             Box::pin(self.pull_requests.run()),
             Box::pin(futures::future::join3(
                 self.checks.keep_baselines(),

@@ -147,7 +147,7 @@ impl ReviewChecks<'_> {
         };
         self.replicas.fetch_stored(&job.repo, &base).await?;
         let commits = [&base.commit, &job.result.commit];
-        let check = self.checks.run(&job.repo, branch, commits, fence).await?;
+        let check = self.checks.run(&job.repo, branch, job.task, commits, fence).await?;
         Ok(Report::Checked { check })
     }
 }

@@ -29,12 +29,12 @@ const GROUPS: [Group; 6] = [
     Group {
         heading: "Control coding agents",
         everyday: &["runs", "attach", "move"],
-        rare: &["agents", "sessions", "profile", "usage"],
+        rare: &["agents", "consent", "sessions", "profile", "usage"],
     },
     Group {
         heading: "Manage machines",
         everyday: &["up", "down", "invite", "upgrade", "logs"],
-        rare: &["restart", "service", "node", "lan", "token"],
+        rare: &["restart", "service", "node", "lan", "token", "secret"],
     },
     Group {
         heading: "Manage data",

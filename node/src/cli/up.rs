@@ -63,6 +63,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     if args.detach {
         return detach::run(&folder, out).await;
     }
+    nexus_rt::secrets::Store::of(folder.path()).activate();
     // Caches the binary's path before an upgrade can replace the file.
     binaries::own_path().map_err(anyhow::Error::new)?;
     let mut signals = Signals::listen();

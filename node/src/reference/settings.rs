@@ -28,9 +28,10 @@ const VARIABLES: [(&str, &str); 14] = [
 ];
 
 /// The variables that only nexus itself or its tests set.
-const INTERNAL_VARIABLES: [&str; 12] = [
+const INTERNAL_VARIABLES: [&str; 13] = [
     "NEXUS_CONVERSATION_FILE",
     "NEXUS_CXX",
+    "NEXUS_FEATURE_COMMANDS",
     "NEXUS_GATE",
     "NEXUS_NOTIFY_FROM",
     "NEXUS_NOTIFY_KIND",

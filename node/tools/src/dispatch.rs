@@ -119,6 +119,7 @@ impl Tools {
             call.known_caller().is_some_and(|caller| self.context.presence.is_watched(&caller.id));
         let names = GivenNames::of(&request.args);
         let mut args = request.args;
+        nexus_rt::secrets::redact_json(&mut args);
         meetings::short_ids::expand_arguments(&self.context, &mut args).await;
         let result = run(self, &call, args).await;
         let result = result.map_err(|error| names.suggest(&self.context, &call, error));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use nexus_contract::ApiError;
 use nexus_contract::chat::GLOBAL;
-use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
+use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RefusedTask, RepositoryAlert};
 use nexus_domain::command::Room;
 use nexus_domain::{Fault, Read, chat, repos, rooms};
 use nexus_node_coding::Approver;
@@ -17,6 +17,7 @@ use nexus_node_repos::shown_alerts;
 use nexus_rt::boxed;
 use nexus_rt::terminal::plain;
 
+use crate::consent;
 use crate::people::{self, DirectMessageView};
 use crate::work::decisions;
 
@@ -64,6 +65,10 @@ impl Inbox {
                 .cluster
                 .read_local(|view| paused_workers(view))
                 .map_err(errors::read_failed)?,
+            consent_requests: context
+                .cluster
+                .read_local(|view| consent::requests(view, context.cluster.node()))
+                .map_err(errors::read_failed)?,
             repository_alerts: context
                 .cluster
                 .read_local(|view| repository_alerts(view))
@@ -100,6 +105,11 @@ fn repository_alerts(state: &dyn Read) -> Result<Vec<RepositoryAlert>, Fault> {
         task: alert.task.map(|task| task.to_string()),
         is_stuck: alert.is_stuck,
         text: alert.text,
+        refused: alert
+            .refused
+            .iter()
+            .map(|(id, epoch)| RefusedTask { id: id.to_string(), epoch: epoch.0 })
+            .collect(),
     });
     Ok(alerts.collect())
 }
@@ -147,6 +157,7 @@ fn load_times(
             }
             Subject::Approval(_)
             | Subject::AccessRequest(_)
+            | Subject::Consent(_)
             | Subject::Task(_)
             | Subject::Repository(_)
             | Subject::Worker(_) => None,

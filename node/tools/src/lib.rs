@@ -5,8 +5,9 @@
 //! list it in the table in [`dispatch`].
 //!
 //! Layers: directory, inbox → dispatch, people → `token_rules` → work → messaging, content, events,
-//! visitors → deadlines, pagination, suggestions.
+//! visitors → consent, deadlines, pagination, suggestions.
 
+pub mod consent;
 pub mod content;
 mod deadlines;
 pub mod directory;

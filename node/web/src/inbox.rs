@@ -2,6 +2,7 @@
 
 mod approval;
 mod batch;
+mod consent;
 mod empty;
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ pub(crate) use approval::approval_card;
 use maud::{Markup, html};
 use nexus_contract::approvals::ApprovalView;
 use nexus_contract::browsers::PERSON;
+use nexus_contract::consent::Answer;
 use nexus_contract::inbox::{Item, ItemKind, Pending};
 use nexus_contract::mail::{Read, ReadInput};
 use nexus_contract::rights::Access;
@@ -97,12 +99,15 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     Ok(View::new(strings::title(), body).actions(actions).full_width())
 }
 
-/// Answers an approval, approves tasks, or marks messages as read.
+/// Answers an approval or a request for consent, approves tasks, or marks messages as read.
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     match form.get("do") {
         "allow" | "allow_session" | "allow_repository" | "deny" => {
             approval::answer(visit, form).await?;
         }
+        "consent_once" => consent::answer(visit, form, Answer::Once).await?,
+        "consent_always" => consent::answer(visit, form, Answer::Always).await?,
+        "consent_decline" => consent::answer(visit, form, Answer::Decline).await?,
         "approve_tasks" => Box::pin(batch::approve(visit, form)).await?,
         "read" => read_upto(visit, form).await?,
         action => return Err(pages::unknown_action(action)),
@@ -121,6 +126,7 @@ pub(crate) fn headline(item: &Item) -> String {
         ItemKind::Escalation => strings::escalation().to_owned(),
         ItemKind::Confirmation => strings::confirmation().to_owned(),
         ItemKind::AccessRequest => strings::access_request(from),
+        ItemKind::Consent => strings::consent(from),
         ItemKind::Review => match item.outcome {
             None => strings::review().to_owned(),
             Some(board::Outcome::Answer) => strings::answered(from),
@@ -136,7 +142,7 @@ pub(crate) fn headline(item: &Item) -> String {
 
 fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Markup {
     let (symbol, tone) = match item.kind {
-        ItemKind::Approval => (lucide::LuShieldAlert, Tone::Attention),
+        ItemKind::Approval | ItemKind::Consent => (lucide::LuShieldAlert, Tone::Attention),
         ItemKind::Question => (lucide::LuCircleHelp, Tone::Attention),
         ItemKind::Escalation => (lucide::LuTriangleAlert, Tone::Attention),
         ItemKind::Confirmation => (lucide::LuCirclePause, Tone::Attention),
@@ -172,7 +178,7 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
             | Subject::Repository(_),
         )
         | Content::Message(..) => true,
-        Content::Pending(Subject::Draft(_) | Subject::Task(_)) => false,
+        Content::Pending(Subject::Consent(_) | Subject::Draft(_) | Subject::Task(_)) => false,
     };
     html! {
         li.inbox-item id=(item.key) data-row data-opens {
@@ -211,6 +217,7 @@ async fn contents(visit: &Visit<'_>, content: &Content<'_>) -> Result<Markup, Ap
             a.small.inbox-link href=(ui::profile_link(&id)) { (strings::open_agent()) }
         },
         Content::Pending(Subject::AccessRequest(it)) => more::access_request_form(visit, it),
+        Content::Pending(Subject::Consent(request)) => consent::card(visit, request),
         Content::Pending(Subject::Draft(it)) => Box::pin(chat::draft_form(visit, it)).await?,
         Content::Pending(Subject::Task(task)) => tasks::inbox_actions(visit, task),
         Content::Pending(Subject::Vote(vote)) => chat::vote_form(visit, vote),
@@ -224,6 +231,8 @@ async fn contents(visit: &Visit<'_>, content: &Content<'_>) -> Result<Markup, Ap
                 a.small.inbox-link href=(link(&["tasks", id])) {
                     (crate::strings::tasks::open_other(id))
                 }
+            } @else if !alert.refused.is_empty() {
+                (batch::retry_form(&alert.refused))
             } @else {
                 a.small.inbox-link href="/repositories" { (strings::open_repositories()) }
             }

@@ -205,6 +205,7 @@ fn target(target: &TargetView) -> Markup {
             }
             div.actions {
                 (ui::chip(lucide::LuBraces, kind))
+                (ui::chip(lucide::LuServer, &strings::added_on(&target.machine)))
                 (ui::chip(lucide::LuLink, &strings::links_to(&target.link)))
                 @if target.no_text { (ui::chip(lucide::LuEyeOff, strings::without_text())) }
             }

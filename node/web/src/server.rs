@@ -17,6 +17,7 @@ use nexus_contract::approvals::PATH_ASK;
 use nexus_contract::board::PATH_TASKS;
 use nexus_contract::browsers::PATH_BROWSERS;
 use nexus_contract::coding::{PATH_CODING, PATH_SOCKET};
+use nexus_contract::consent::PATH_CONSENT;
 use nexus_contract::directory::PATH_DIRECTORY;
 use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
@@ -201,6 +202,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_DIRECTORY,
         PATH_RECEIPTS,
         PATH_INBOX,
+        PATH_CONSENT,
         PATH_SEARCH_ALL,
         PATH_CLUSTER,
         PATH_DIGEST,

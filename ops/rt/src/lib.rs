@@ -22,6 +22,7 @@
 //! - [`write_atomic`]: replaces a file atomically.
 //! - [`state_file`]: small files that are replaced atomically, and set aside when damaged.
 //! - [`JsonFile`]: a state file with a typed JSON value.
+//! - [`secrets`]: the variables of `nexus secret`, and their redaction.
 //! - [`no_follow`]: opens untrusted files without following symbolic links.
 //! - [`process_table`]: the processes of this user.
 //! - [`platform`]: everything else that differs between Linux and macOS.
@@ -44,6 +45,7 @@ pub mod no_follow;
 pub mod platform;
 pub mod process_table;
 mod random;
+pub mod secrets;
 #[cfg(feature = "testing")]
 pub mod simulation;
 pub mod state_file;

@@ -110,6 +110,19 @@ pub fn own_executable() -> io::Result<PathBuf> {
     Ok(path.canonicalize().unwrap_or(path))
 }
 
+/// The file name of the host's dynamic loader in a container whose own C library is too old.
+pub const LOADER: &str = "ld.so";
+
+/// Returns the path that starts this program again, also if it was started through [`LOADER`].
+///
+/// # Errors
+/// If the system cannot report the path.
+pub fn own_command() -> io::Result<PathBuf> {
+    let path = std::env::current_exe()?;
+    let script = std::env::args_os().next().filter(|_| path.ends_with(LOADER));
+    Ok(script.map_or(path, PathBuf::from))
+}
+
 /// Returns a path at which this process's binary can be read. If the file has been replaced, that
 /// is still the running binary on Linux, but the new one on macOS.
 ///

@@ -17,6 +17,7 @@ use crate::NodeId;
 pub(crate) use crate::agents::approvals::timer;
 pub use crate::agents::approvals::{Answer, Approval, approval, approvals, waiting};
 pub(crate) use crate::agents::approvals::{close_all, expire};
+pub(crate) use crate::agents::permissions::steering_grantees;
 pub use crate::agents::permissions::{
     Grant, access_levels, grants, level, level_at, permanent_grants,
 };
@@ -33,13 +34,13 @@ use crate::people::{check_person, is_person};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Fault;
-use crate::{limits, texts};
+use crate::{consent, limits, texts};
 
 pub(crate) fn run(
     context: &mut Context<'_>,
     command: &AgentCommand,
 ) -> Result<Reply, CommandError> {
-    match command {
+    let reply = match command {
         AgentCommand::Allow { who, level } => permissions::allow(context, who, *level),
         AgentCommand::Permit { who, terms } => permissions::permit(context, who, terms),
         AgentCommand::AllowFor { who, terms, millis, deadline, afterwards } => {
@@ -61,7 +62,9 @@ pub(crate) fn run(
         AgentCommand::MoveSession { agent, session, from, to } => {
             session_owners::move_session(context, (agent, session), *from, *to)
         }
-    }
+    }?;
+    consent::on_grant(context, command)?;
+    Ok(reply)
 }
 
 /// Deletes a removed member's data: the grants that it gave and received, and its approvals.

@@ -10,7 +10,8 @@
 //! 5. the entry is not too late;
 //! 6. the actor may propose this command through this node;
 //! 7. there is room to record the answer;
-//! 8. if the actor belongs to an agent token, that token is valid and within its limits;
+//! 8. if the actor belongs to an agent token, that token is valid and within its limits; and the
+//!    sender has the permission ([`senders`]), or else the audit log records the refusal;
 //! 9. the command runs on an overlay of its own; if it is refused, its writes and events are
 //!    discarded. Otherwise the moderated meetings that it changed take their next step.
 //!
@@ -32,9 +33,9 @@ use crate::reply::Reply;
 use crate::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
-    NodeId, agents, bus, chat, cluster, codec, decisions, documents, limits, mail, meetings,
-    notifications, principles, profiles, projects, reminders, repos, retention, revisions, rooms,
-    system, tasks, tokens,
+    NodeId, agents, audit, bus, chat, cluster, codec, consent, decisions, documents, limits, mail,
+    meetings, notifications, principles, profiles, projects, reminders, repos, retention,
+    revisions, rooms, senders, system, tasks, tokens,
 };
 
 /// Applies one entry to the state.
@@ -193,7 +194,13 @@ fn run_command(
     if let Some(refusal) = tokens::refuse_actor(context)? {
         return Ok(Err(refusal));
     }
-    let done = match &entry.proposal.command {
+    let command = &entry.proposal.command;
+    if let Some(refusal) = senders::refusal(context, command)? {
+        let record = audit::refusal_of(context, command)?;
+        audit::keep_refusal(store, &record)?;
+        return Ok(Err(refusal));
+    }
+    let done = match command {
         Command::System(command) => system::run(context, command),
         Command::Cluster(command) => cluster::run(context, command),
         Command::Conversation(command) => conversations::run(context, command),
@@ -214,11 +221,13 @@ fn run_command(
         Command::Bus(command) => bus::run(context, command),
         Command::Repo(command) => repos::run(context, command),
         Command::Notification(command) => notifications::run(context, command),
+        Command::Consent(command) => consent::run(context, command),
         Command::Token(command) => tokens::run(context, command),
         Command::Profile(command) => profiles::run(context, command),
     };
     match done.and_then(|reply| meetings::moderate_changed(context).map(|()| reply)) {
         Ok(reply) => {
+            audit::record_command(context, command)?;
             let changes = state.into_changes();
             store.write_changes(changes)?;
             events.append(&mut caused);

@@ -9,6 +9,7 @@ pub mod board;
 pub mod bus;
 mod chat;
 mod cluster;
+pub mod consent;
 mod conversations;
 pub mod decisions;
 pub mod documents;
@@ -38,6 +39,7 @@ pub use crate::command::board::BoardCommand;
 pub use crate::command::bus::BusCommand;
 pub use crate::command::chat::{Category, ChatCommand, Room};
 pub use crate::command::cluster::{ClusterCommand, Reuse, Role, Timing};
+pub use crate::command::consent::ConsentCommand;
 pub use crate::command::conversations::{Change, Client, ConversationCommand, Status};
 pub use crate::command::decisions::DecisionCommand;
 pub use crate::command::documents::DocumentCommand;
@@ -55,6 +57,7 @@ pub use crate::command::rooms::RoomCommand;
 pub use crate::command::system::{DueKind, SystemCommand};
 pub use crate::command::tasks::TaskCommand;
 pub use crate::command::tokens::TokenCommand;
+use crate::{CommitId, RepoId, TaskId};
 
 /// A command, by family.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -125,6 +128,9 @@ pub enum Command {
     /// The periods after which finished work is deleted.
     #[n(21)]
     Retention(#[n(0)] RetentionCommand),
+    /// Consent to the code that other machines chose.
+    #[n(22)]
+    Consent(#[n(0)] ConsentCommand),
 }
 
 /// The kind of sender that may propose a command to the leader.
@@ -153,7 +159,7 @@ impl Command {
             Self::Board(command) => command.origin(),
             Self::Repo(command) => command.origin(),
             Self::Notification(command) => command.origin(),
-            Self::Token(_) => Origin::Member,
+            Self::Token(_) | Self::Consent(_) => Origin::Member,
             Self::Profile(command) => command.origin(),
             Self::Chat(_)
             | Self::Document(_)
@@ -205,14 +211,43 @@ impl Command {
             | Self::Repo(_)
             | Self::Token(_)
             | Self::Profile(_)
+            | Self::Consent(_)
             | Self::Notification(_) => Cow::Borrowed(self),
         }
+    }
+
+    /// Returns the action on a task, also if it arrives through the bus.
+    pub(crate) fn task_move(&self) -> Option<(TaskId, &board::Move)> {
+        use bus::BusAction;
+        let (Self::Board(BoardCommand::Move { task, what, .. })
+        | Self::Bus(BusCommand::Send { action: BusAction::Move { task, what, .. }, .. })) = self
+        else {
+            return None;
+        };
+        Some((*task, what))
+    }
+
+    /// Returns the repository, branch and commit of a `git push` to a target branch.
+    pub(crate) fn direct_push(&self) -> Option<(&RepoId, Option<&str>, &CommitId)> {
+        if let Self::Repo(RepoCommand::MoveHead { repo, to, .. }) = self {
+            return Some((repo, None, &to.commit));
+        }
+        let Self::Repo(RepoCommand::Follow(it)) = self else { return None };
+        if let Some(pushed) = &it.pushed {
+            return Some((&it.repo, Some(it.branch.as_str()), pushed));
+        }
+        let is_push = it.origin_tip.is_none() && *it.from.as_ref()? != it.to.commit;
+        is_push.then_some((&it.repo, Some(it.branch.as_str()), &it.to.commit))
     }
 
     /// Returns the state version that this command needs; a proposal states at least this one.
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Repo(RepoCommand::Follow(it)) if it.pushed.is_some() => crate::VERSION_CONSENT,
+            Self::Token(TokenCommand::Create(it)) if it.repos.is_some() => crate::VERSION_CONSENT,
+            Self::Consent(_) => crate::VERSION_CONSENT,
+            Self::Repo(RepoCommand::PushResult { token: Some(_), .. }) => crate::VERSION_CONSENT,
             Self::Agents(command) if command.needs_temporary_grants_version() => {
                 crate::VERSION_TEMPORARY_GRANTS
             }
@@ -226,6 +261,8 @@ impl Command {
                 | MeetingCommand::TakeTurn { .. },
             ) => crate::VERSION_INVITATIONS,
             Self::Board(BoardCommand::Create(it)) if it.change.is_some() => crate::VERSION_CHANGES,
+            Self::Repo(command) if command.names_approvers() => crate::VERSION_CONSENT,
+            Self::Repo(command) if command.announces_pull_request() => crate::VERSION_CONSENT,
             Self::Repo(command) if command.needs_changes_version() => crate::VERSION_CHANGES,
             Self::Board(command) if command.names_profile() => crate::VERSION_CONTAINERS,
             Self::Token(_)
@@ -299,6 +336,7 @@ impl Command {
             Self::Repo(command) => command.kind(),
             Self::Notification(command) => command.kind(),
             Self::Token(command) => command.kind(),
+            Self::Consent(command) => command.kind(),
             Self::Profile(command) => command.kind(),
         }
     }

@@ -78,6 +78,10 @@ pub struct CallerRow {
     /// True if the conversation waits for messages at the end of its turns; `None` means false.
     #[n(13)]
     pub listens: Option<bool>,
+    /// For a person who has moved: the first permanent member that was their home. State version
+    /// 16.
+    #[n(14)]
+    pub first_home: Option<NodeId>,
 }
 
 impl CallerRow {

@@ -6,6 +6,7 @@
 
 mod agents;
 mod board;
+mod consent;
 mod inboxes;
 mod meetings;
 mod notifications;
@@ -49,6 +50,7 @@ pub fn check(state: &dyn Read) -> Result<Vec<String>, Fault> {
     tasks::check(state, &mut found)?;
     board::check(state, &mut found)?;
     repos::check(state, &mut found)?;
+    consent::check(state, &mut found)?;
     team::check(state, &mut found)?;
     inboxes::check(state, &mut found)?;
     agents::check(state, &mut found)?;

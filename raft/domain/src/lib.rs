@@ -17,7 +17,8 @@
 //! 1. [`entry`], [`command`], [`reply`], [`rejection`], [`event`]: the inputs and outputs.
 //! 2. [`store`]: the ordered key-value space and its overlays; `keys` and `tables`: its layout.
 //! 3. [`apply`](mod@apply): the fixed order of checks; [`requests`]: one effect for each request
-//!    id; `context`: the environment of a command.
+//!    id; `context`: the environment of a command; [`senders`]: the permissions of temporary
+//!    machines, tokens and approvers; [`audit`]: the record of approvals, settings and refusals.
 //! 4. [`clock`], [`due`], [`system`]: ticks, timers, state versions.
 //! 5. The families: [`cluster`], [`conversations`], [`chat`], [`events`], [`projects`],
 //!    [`documents`], [`meetings`], [`tasks`], [`mail`], [`notices`] and [`agents`]; and [`bodies`],
@@ -28,6 +29,7 @@
 //!    agents of 0xAgent take part in them. [`repos`] holds the refs of replicated repositories,
 //!    [`notifications`] the webhooks of people, [`tokens`] the agent tokens, and [`profiles`]
 //!    the named settings of agents. [`retention`] deletes finished work early, on request.
+//!    [`consent`] decides which machines run and push the code that others chose.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share;
 //!    `wording`: the texts of notifications and history entries.
@@ -37,7 +39,8 @@
 //! 1. Define it in [`command`], in its family's file: a variant with the next number, who may
 //!    propose it (`origin`), its name in logs (`kind`), and the state version that it needs
 //!    (`needs`). If clusters with the current version are in use, that has to be a new version:
-//!    raise [`SUPPORTED`], so that no node gets a command that it does not know.
+//!    raise [`SUPPORTED`], so that no node gets a command that it does not know. If temporary
+//!    machines or tokens need the command, list it in [`senders`].
 //! 2. Give it storage, if it needs any: a table in `tables`, with an unused number from the range
 //!    of the content or of the bookkeeping, and a bound with its reason in [`limits`] for
 //!    everything that can grow.
@@ -72,6 +75,7 @@ extern crate alloc;
 pub mod agents;
 mod alarms;
 pub mod apply;
+pub mod audit;
 pub mod bodies;
 pub mod bus;
 mod calendar;
@@ -80,6 +84,7 @@ pub mod clock;
 pub mod cluster;
 pub mod codec;
 pub mod command;
+pub mod consent;
 mod context;
 pub mod conversations;
 pub mod decisions;
@@ -110,6 +115,7 @@ pub mod requests;
 pub mod retention;
 mod revisions;
 pub mod rooms;
+pub mod senders;
 pub mod store;
 pub mod system;
 mod tables;
@@ -198,5 +204,9 @@ pub const VERSION_INVITATIONS: u32 = 14;
 /// and pull requests are followed.
 pub const VERSION_CHANGES: u32 = 15;
 
+/// The state version in which a machine's owner consents to the code of other machines, temporary
+/// machines and tokens have fewer permissions, and approvals and settings are audited.
+pub const VERSION_CONSENT: u32 = 16;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_CHANGES;
+pub const SUPPORTED: u32 = VERSION_CONSENT;

@@ -5,6 +5,8 @@
 //! `assertions` checks the relations between them.
 
 mod assertions;
+pub mod audit;
+pub mod consent;
 pub mod moderation;
 pub mod notifications;
 pub mod profiles;

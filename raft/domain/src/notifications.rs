@@ -19,7 +19,9 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
-use crate::{NodeId, cluster, conversations, people, tally, texts};
+use crate::{
+    NodeId, VERSION_CONSENT, cluster, consent, conversations, people, system, tally, texts,
+};
 
 /// A person's webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -152,7 +154,7 @@ pub fn seen(state: &dyn Read, person: &str) -> Result<Marks, Fault> {
 }
 
 /// Returns the node that sends the items which all nodes know: the machine on which the webhook was
-/// added, or while that one is away, the oldest member that is up.
+/// added, or while that one is away, the oldest member that is up and may send to it.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -161,7 +163,103 @@ pub fn sender(state: &dyn Read, target: &Target) -> Result<Option<NodeId>, Fault
     let is_up =
         |node: &NodeId| recorded.iter().all(|row| row.node != *node || row.state == NodeState::Up);
     let up = cluster::members(state)?.into_iter().map(|member| member.id).filter(is_up);
-    Ok(up.min_by_key(|node| (*node != target.node, *node)))
+    let mut up: Vec<_> = up.collect();
+    up.sort_by_key(|node| (*node != target.node, *node));
+    for node in up {
+        if may_send(state, node, target)? {
+            return Ok(Some(node));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns whether a machine sends to a webhook: it has to trust the machine that added it.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn may_send(state: &dyn Read, node: NodeId, target: &Target) -> Result<bool, Fault> {
+    Ok(system::state_version(state)? < VERSION_CONSENT
+        || consent::trusts(state, node, target.node)?)
+}
+
+/// Deletes the webhooks that a removed machine has added.
+pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
+    for target in targets(context.state)? {
+        if context.version >= VERSION_CONSENT && target.node == node {
+            delete(context, target.id)?;
+        }
+    }
+    Ok(())
+}
+
+/// Moves the webhooks of the owner's machines to the only member of a restored cluster. Those
+/// machines have `steer` on the former member `name`, or without one, on all permanent members.
+/// Other webhooks keep their former machine, so the new member sends to them only with trust.
+pub(crate) fn inherit(context: &mut Context<'_>, name: &str) -> Result<(), Fault> {
+    let mut owners = cluster::members(context.state)?;
+    owners.retain(|member| member.temporary.is_none());
+    let mut own: Vec<NodeId> = owners.iter().map(|member| member.id).collect();
+    if owners.iter().any(|member| member.name == name) {
+        owners.retain(|member| member.name == name);
+    }
+    let mut moved = targets(context.state)?;
+    for owner in owners {
+        let grantees = crate::agents::steering_grantees(context.state, owner.id)?;
+        let denied = consent::standing(context.state, owner.id)?.denied;
+        own.retain(|node| {
+            let has_steer = grantees.iter().any(|who| who.includes(*node, None));
+            *node == owner.id || (has_steer && !denied.contains(node))
+        });
+    }
+    moved.retain(|target| own.contains(&target.node));
+    for mut target in moved {
+        target.node = context.node;
+        NOTIFICATION_TARGETS.put(context.state, target.id, &target)?;
+    }
+    Ok(())
+}
+
+/// Deletes the webhooks that a denied machine has added for the people of `machine`. `None` stands
+/// for every machine that it does not trust.
+pub(crate) fn forget_denied(
+    context: &mut Context<'_>,
+    machine: NodeId,
+    denied: Option<NodeId>,
+) -> Result<(), Fault> {
+    for target in targets(context.state)? {
+        if denied.is_none_or(|denied| denied == target.node)
+            && !may_send(context.state, machine, &target)?
+            && people::own_machine(context.state, &target.person)? == Some(machine)
+        {
+            delete(context, target.id)?;
+        }
+    }
+    Ok(())
+}
+
+fn delete(context: &mut Context<'_>, id: u64) -> Result<(), Fault> {
+    NOTIFICATION_TARGETS.delete(context.state, id)?;
+    SENT_ITEMS.delete(context.state, id)?;
+    context.events.push(Event::Team);
+    Ok(())
+}
+
+/// Checks that the proposing machine may change a person's webhooks.
+fn check_machine(context: &Context<'_>, person: &str) -> Result<(), CommandError> {
+    if context.version >= VERSION_CONSENT
+        && let Some(own) = people::own_machine(context.state, person)?
+        && !consent::trusts(context.state, own, context.node)?
+    {
+        let name = person.strip_prefix(people::PERSON).unwrap_or(person);
+        let own = cluster::display_name(context.state, own)?;
+        let sender = cluster::display_name(context.state, context.node)?;
+        let what = format!(
+            "webhook: {name} works on {own}, which does not trust {sender}; run this command on \
+             {own}, or run `nexus consent always {sender}` there if both machines are yours"
+        );
+        return Err(Rejection::forbidden(what).into());
+    }
+    Ok(())
 }
 
 /// Returns whether a text is the key of an Inbox item.
@@ -189,6 +287,7 @@ pub(crate) fn run(
 
 fn add(context: &mut Context<'_>, webhook: &Webhook) -> Result<Reply, CommandError> {
     let person = people::check_person(context)?;
+    check_machine(context, person)?;
     check_url("url", &webhook.url.0)?;
     check_url("link", &webhook.link)?;
     let all = targets(context.state)?;
@@ -219,14 +318,15 @@ fn add(context: &mut Context<'_>, webhook: &Webhook) -> Result<Reply, CommandErr
 
 fn remove(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
     let person = people::check_person(context)?;
-    if require(context.state, id)?.person != person {
+    let target = require(context.state, id)?;
+    if target.person != person {
         let what = format!("webhook {id}: belongs to another person, who alone may remove it");
         return Err(Rejection::forbidden(what).into());
     }
-    NOTIFICATION_TARGETS.delete(context.state, id)?;
-    SENT_ITEMS.delete(context.state, id)?;
-    context.events.push(Event::Team);
-    Ok(())
+    if target.node != context.node {
+        check_machine(context, person)?;
+    }
+    Ok(delete(context, id)?)
 }
 
 fn mark_seen(context: &mut Context<'_>, person: &str, keys: &[String]) -> Result<(), CommandError> {

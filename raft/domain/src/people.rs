@@ -9,7 +9,7 @@ use crate::conversations::{CallerRow, by_address, caller_row, shown_address};
 use crate::entry::Actor;
 use crate::rejection::{EntityKind, Rejection};
 use crate::store::{Fault, Read};
-use crate::{profiles, tables};
+use crate::{NodeId, profiles, tables};
 
 /// The prefix of a person's id.
 pub(crate) const PERSON: &str = "person:";
@@ -29,6 +29,18 @@ pub(crate) fn check_person<'a>(context: &Context<'a>) -> Result<&'a str, Rejecti
              person:)",
         )),
     }
+}
+
+/// Returns a person's own machine: the first permanent member on which they acted. Their home
+/// cannot tell, because it follows every `--as`.
+pub(crate) fn own_machine(state: &dyn Read, person: &str) -> Result<Option<NodeId>, Fault> {
+    let Some(row) = caller_row(state, person)? else { return Ok(None) };
+    for node in row.first_home.into_iter().chain([row.home]) {
+        if tables::MEMBERS.get(state, node)?.is_some_and(|member| member.temporary.is_none()) {
+            return Ok(Some(node));
+        }
+    }
+    Ok(None)
 }
 
 /// Finds a conversation or person by id or address. A person's name also resolves while they are

@@ -25,7 +25,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{MEMBERS, PROFILES};
-use crate::{NodeId, RepoId, chat, cluster, events, people, repos, tasks, texts, tokens};
+use crate::{NodeId, RepoId, chat, cluster, consent, events, people, repos, tasks, texts, tokens};
 
 /// The prefix of the id under which a profile posts and reviews. No client can register such an id.
 pub const PREFIX: &str = "profile:";
@@ -62,6 +62,17 @@ pub struct Author {
     /// The machine that proposed the change.
     #[n(1)]
     pub node: NodeId,
+    /// The log index and time of that machine's last change. State version 16.
+    #[n(2)]
+    pub changed: Option<(u64, u64)>,
+}
+
+impl Author {
+    fn of(context: &Context<'_>) -> Result<Self, CommandError> {
+        let is_source = context.version >= crate::VERSION_CONSENT;
+        let changed = is_source.then_some((context.index, context.now.at));
+        Ok(Self { person: people::check_person(context)?.into(), node: context.node, changed })
+    }
 }
 
 /// Returns the id under which a profile posts and reviews.
@@ -151,7 +162,7 @@ fn add(
     name: &str,
     settings: &ProfileSettings,
 ) -> Result<(), CommandError> {
-    let author = Author { person: people::check_person(context)?.into(), node: context.node };
+    let author = Author::of(context)?;
     check_name(name)?;
     let settings = validated(context.state, settings, None)?;
     if PROFILES.has(context.state, name)? {
@@ -183,7 +194,7 @@ fn set(
     revision: u64,
     settings: &ProfileSettings,
 ) -> Result<(), CommandError> {
-    let author = Author { person: people::check_person(context)?.into(), node: context.node };
+    let author = Author::of(context)?;
     let mut profile = at_revision(context.state, name, revision)?;
     let settings = validated(context.state, settings, Some(&profile.settings))?;
     if settings == profile.settings {
@@ -262,6 +273,7 @@ fn set_reviewer(
 fn save(context: &mut Context<'_>, profile: &Profile, action: &str) -> Result<(), Fault> {
     PROFILES.put(context.state, &profile.name, profile)?;
     context.events.push(Event::Team);
+    consent::reroute(context)?;
     events::record(context, action, Some(profile.name.clone()), None)
 }
 

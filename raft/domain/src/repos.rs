@@ -15,6 +15,8 @@ mod refs;
 mod targets;
 mod truncation;
 
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -23,14 +25,17 @@ use minicbor::{Decode, Encode};
 use crate::command::RepoCommand;
 use crate::command::landing::Batch;
 pub use crate::command::repos::{Container, NetworkAccess};
-use crate::command::repos::{RepoSettings, Stored, WorkerProblem};
+use crate::command::repos::{LandMode, RepoSettings, Stored, WorkerProblem};
+use crate::consent::{self, Backlog, Mover, ProposedSettings, SharedSettings};
 use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-pub use crate::repos::alerts::{Alert, alerts};
+pub use crate::repos::alerts::{Alert, alerts, permanent_merger_advice};
 pub use crate::repos::containers::is_image_name;
-pub(crate) use crate::repos::holders::{detach_offer, forget_member, release_unused};
+pub(crate) use crate::repos::holders::{
+    detach_offer, follow_settings, forget_member, release_unused,
+};
 pub(crate) use crate::repos::refs::{
     check_branch, check_commit, check_holder, check_stored, move_head,
 };
@@ -76,6 +81,9 @@ pub struct Repository {
     /// The log index at which the forge's latest problem began. State version 15.
     #[n(8)]
     pub forge_problem_index: Option<u64>,
+    /// The settings that wait for consent. State version 16.
+    #[n(9)]
+    pub proposed: Option<Box<ProposedSettings>>,
 }
 
 impl Repository {
@@ -83,6 +91,11 @@ impl Repository {
     #[must_use]
     pub fn holder(&self, node: NodeId) -> Option<&Holder> {
         self.holders.iter().find(|holder| holder.node == node)
+    }
+
+    /// Returns whether a machine has reported that it confines this repository's commands.
+    pub(crate) fn is_confined_on(&self, node: NodeId) -> bool {
+        self.holder(node).is_some_and(|holder| holder.is_confined == Some(true))
     }
 
     /// Returns the reason why a machine can neither prepare workspaces nor run checks.
@@ -169,6 +182,16 @@ pub struct Holder {
     /// True if the machine only keeps a copy, without a clone. State version 15.
     #[n(6)]
     pub is_copy: Option<bool>,
+    /// True if all commands run in a sandbox or container without credentials, as the machine last
+    /// reported. State version 16, as are those below.
+    #[n(7)]
+    pub is_confined: Option<bool>,
+    /// The changes of settings that are in force without the machine's consent.
+    #[n(8)]
+    pub unaccepted_settings: Option<Box<Backlog<SharedSettings>>>,
+    /// The moves of each target branch that lack the machine's consent.
+    #[n(9)]
+    pub unaccepted_heads: Option<BTreeMap<String, Backlog<CommitId>>>,
 }
 
 /// Returns a repository.
@@ -224,6 +247,38 @@ pub fn workers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
     Ok(workers.map(|(node, _)| node).collect())
 }
 
+/// Returns the machines that follow origin, whether they are up or not: the workers, or else the
+/// machines that have added the repository. Temporary machines are left out, because their origin
+/// may be a fork.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn origin_followers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
+    let mut added = Vec::new();
+    for holder in repository(state, repo)?.unwrap_or_default().holders {
+        if holder.is_added && !crate::senders::is_restricted(state, holder.node)? {
+            added.push(holder.node);
+        }
+    }
+    let mut workers = workers(state, repo)?;
+    workers.retain(|worker| added.contains(worker));
+    Ok(if workers.is_empty() { added } else { workers })
+}
+
+/// Returns the machines that may merge, whether they are up or not. A temporary machine is among
+/// them only if it is a worker, and landing does not involve origin.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn landing_machines(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>, Fault> {
+    let land = repo.target.as_ref().map(|target| target.settings.land);
+    let workers = workers(state, &repo.id)?;
+    if workers.is_empty() || matches!(land, Some(LandMode::Push | LandMode::PullRequest)) {
+        return origin_followers(state, &repo.id);
+    }
+    Ok(workers)
+}
+
 /// Returns a repository, or a `NotFound` refusal.
 pub(crate) fn existing(state: &dyn Read, id: &RepoId) -> Result<Repository, CommandError> {
     Ok(repository(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Repository, id))?)
@@ -240,6 +295,7 @@ pub(crate) fn save(context: &mut Context<'_>, repo: &Repository) -> Result<(), F
         None => REPOS.delete(context.state, &repo.id)?,
     }
     context.events.push(Event::Repo { id: repo.id.clone() });
+    consent::schedule_settling(context, repo)?;
     tasks::schedule_release(context)
 }
 
@@ -253,9 +309,12 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
         RepoCommand::SetAgents { repo, other_agents } => {
             tasks::set_other_agents(context, &repo, other_agents)
         }
-        RepoCommand::MoveHead { repo, from, to } => move_head(context, &repo, None, &from, &to),
-        RepoCommand::PushResult { task, from, base, result } => {
-            tasks::push_result(context, task, from.as_ref(), &base, &result)
+        RepoCommand::MoveHead { repo, from, to } => {
+            let movers = [Mover::Machine(context.node)];
+            move_head(context, &repo, None, &from, &to, &movers)
+        }
+        RepoCommand::PushResult { task, from, base, result, token } => {
+            tasks::push_result(context, task, from.as_ref(), &base, &result, token.as_deref())
         }
         RepoCommand::SetOrigin { repo, tip, problem } => {
             refs::set_origin(context, &repo, tip, problem)

@@ -196,7 +196,7 @@ fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
     if to == VERSION_CALLER_INDEXES {
         meetings::begin_index(context.state)?;
     }
-    if to == crate::VERSION_CHANGES {
+    if to == crate::VERSION_CHANGES || to == crate::VERSION_CONSENT {
         // The rule for choosing a merger changes.
         tasks::schedule_failover(context)?;
     }

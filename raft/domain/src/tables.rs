@@ -14,12 +14,14 @@ use core::marker::PhantomData;
 use minicbor::{Decode, Encode};
 
 use crate::agents::{Approval, SessionOwner, TemporaryGrant};
+use crate::audit::AuditRecord;
 use crate::bodies::{Chunk, Storage, Upload};
 use crate::bus::Agent;
 use crate::chat::{Cursor, Message, Pruning, RoomState};
 use crate::clock::Clock;
 use crate::cluster::{ClusterRow, Invite, Member, Signers, Voters};
 use crate::command::agents::{Grantee, Level, Terms};
+use crate::consent::Choices;
 use crate::conversations::nodes::NodeRow;
 use crate::conversations::turns::{EndedTurns, Watch};
 use crate::conversations::{CallerRow, Totals};
@@ -61,6 +63,8 @@ pub(crate) const CLIENT_COUNTS: Table<String, u32> = Table::new(0x06);
 pub(crate) const CLIENT_HOURS: Table<(u64, String, String), ()> = Table::new(0x07);
 /// Timers: tick, kind, id, generation.
 pub(crate) const DUE: Table<(u64, u8, String, u64), ()> = Table::new(0x08);
+/// The audit records of refused commands, by number.
+pub(crate) const REFUSALS: Table<u64, AuditRecord> = Table::new(0x09);
 /// The digests, one raw row; in neither digest.
 pub(crate) const DIGESTS: u8 = 0x0e;
 /// Digests at multiples of 64; in neither digest.
@@ -289,6 +293,13 @@ pub(crate) const PROFILE_TASKS: Table<(String, TaskId), ()> = Table::new(0x92);
 
 /// The retention periods and the position of their cleanup; one row, missing if both are off.
 pub(crate) const RETENTION: Table<(), Schedule> = Table::new(0x98);
+/// The audit records of accepted commands, by number.
+pub(crate) const AUDIT: Table<u64, AuditRecord> = Table::new(0x99);
+
+/// The trust of each machine in others. It is one row, because a removal changes all of it.
+pub(crate) const TRUST: Table<(), BTreeMap<NodeId, Choices>> = Table::new(0xa0);
+/// The tasks that may wait for consent: the comma-separated ids of their sources, the task.
+pub(crate) const TASK_SOURCES: Table<(String, TaskId), ()> = Table::new(0xa1);
 
 /// A room in a key: its kind and its id (empty for the global chat).
 pub(crate) type RoomKey = (u8, String);

@@ -29,7 +29,7 @@
 //! `profile_choice` applies the profile that a task names, and `first_review` that of a repository.
 //! `change` has the state of a change on its way to the branch, `landing` the outcomes of a merge,
 //! `stacks` and `holds` the reasons to wait, `pull_requests` the forge's news, and `undo` reverts
-//! and purges.
+//! and purges. `routing` keeps a task away from the machines that do not consent to it.
 //!
 //! # Rationale (decision 152)
 //!
@@ -64,6 +64,7 @@ mod remarks;
 mod reports;
 mod result_checks;
 mod review;
+mod routing;
 mod rows;
 mod scheduler;
 mod stacks;
@@ -120,6 +121,7 @@ pub use crate::tasks::queue::{first_in_queue, mergeable};
 pub use crate::tasks::remarks::{Outcome, Remarks};
 pub(crate) use crate::tasks::reports::report;
 pub use crate::tasks::result_checks::checker;
+pub(crate) use crate::tasks::routing::{Routing, save_answer};
 pub(crate) use crate::tasks::rows::History;
 pub use crate::tasks::rows::{Commits, Promise, PromiseStatus, Started, Step, StepKind, Work};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};

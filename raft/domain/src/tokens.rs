@@ -9,6 +9,7 @@
 //! is how a secret is rotated.
 
 mod callers;
+mod repositories;
 
 use alloc::format;
 use alloc::string::String;
@@ -30,6 +31,8 @@ pub use crate::tokens::callers::{caller_id, conversation_of_process, online_agen
 pub(crate) use crate::tokens::callers::{
     count_caller, forget_caller, is_counted, may_be_online, refuse_actor, token_at_version,
 };
+pub use crate::tokens::repositories::claimed_repository;
+pub(crate) use crate::tokens::repositories::{check_push, refuse_task};
 use crate::{NodeId, chat, conversations, events, people, profiles};
 
 /// The number of hex digits of a SHA-256 hash.
@@ -98,7 +101,7 @@ pub fn listener(state: &dyn Read, node: NodeId) -> Result<Option<Vec<String>>, F
 }
 
 /// Returns the token that holds a name. It may have ended since, until its alarm closes it.
-fn by_name(state: &dyn Read, name: &str) -> Result<Option<Token>, Fault> {
+pub(crate) fn by_name(state: &dyn Read, name: &str) -> Result<Option<Token>, Fault> {
     TOKEN_NAMES.get(state, name)?.map(|hash| TOKENS.require(state, &hash)).transpose()
 }
 
@@ -179,6 +182,7 @@ fn check_spec(context: &Context<'_>, spec: &TokenSpec) -> Result<(), CommandErro
 
 fn create(context: &mut Context<'_>, spec: &TokenSpec) -> Result<(), CommandError> {
     check_spec(context, spec)?;
+    repositories::check_list(context.state, spec)?;
     let count = TOKEN_NAMES.count(context.state, TOKEN_NAMES.all(), limits::TOKENS_MAX)?;
     match by_name(context.state, &spec.name)? {
         Some(earlier) if earlier.is_valid(context.now.at) => {

@@ -23,6 +23,7 @@ async fn tell_anna(node: &Node, text: &str) {
 async fn webhook_keeps_working_after_the_leader_that_added_it_is_killed() {
     let [mut first, second, third] = three_voters(["first", "second", "third"]).await;
     wait_upgraded(&first).await;
+    tokio::join!(second.trust_all(), third.trust_all());
     let webhook = Webhook::start(&[]).await;
     let added = notify(&first, &["add", &webhook.url]).await.success();
     for part in ["title or first line", "--no-text", "the local address"] {
@@ -42,6 +43,30 @@ async fn webhook_keeps_working_after_the_leader_that_added_it_is_killed() {
     assert_eq!(webhook.texts(3).await, ["one", "two", "three"]);
     for node in [&first, &second, &third] {
         assert!(!node.log().contains(SECRET));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_machines_webhook_needs_trust_and_ends_with_deny_or_removal() {
+    let desk = Node::bootstrap("desk").await;
+    wait_upgraded(&desk).await;
+    let lap = Node::join("lap", &desk, &["--learner"]).await;
+    let (own, foreign) = (Webhook::start(&[]).await, Webhook::start(&[]).await);
+    let _added = notify(&desk, &["add", &own.url]).await.success();
+    for arguments in [["add", foreign.url.as_str()], ["remove", "1"]] {
+        let refused = notify(&lap, &arguments).await;
+        assert!(refused.stderr.contains("does not trust lap"), "{refused}");
+    }
+    let machines = async || {
+        let list = notify(&desk, &["list", "--json"]).await.success().json();
+        Vec::from_iter(list["targets"].as_array().unwrap().iter().map(|it| it["machine"].clone()))
+    };
+    for ending in [&["agents", "deny", "lap"][..], &["node", "remove", "lap"]] {
+        let _trusted = desk.nexus(&["consent", "always", "lap"]).await.success();
+        let _added = notify(&lap, &["add", &foreign.url]).await.success();
+        assert_eq!(machines().await, ["desk", "lap"]);
+        let _ended = desk.nexus(ending).await.success();
+        assert_eq!(machines().await, ["desk"]);
     }
 }
 

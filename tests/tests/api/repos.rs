@@ -4,6 +4,7 @@ mod add;
 mod clone;
 mod git;
 mod remove;
+mod tokens;
 mod web;
 
 use std::path::{Path, PathBuf};
@@ -41,6 +42,7 @@ impl Machine {
     async fn lap(desk: &Self) -> Self {
         let mut lap = Self::new("lap");
         lap.node.join_via(&desk.node, &["--learner"]).await;
+        tokio::join!(desk.node.trust_all(), lap.node.trust_all());
         lap
     }
 

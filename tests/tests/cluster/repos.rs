@@ -6,6 +6,8 @@ mod approvals;
 mod bases;
 mod batches;
 mod checks;
+mod colleagues;
+mod consent_gate;
 mod copies;
 mod failover;
 mod faults;

@@ -2,21 +2,23 @@
 
 use std::path::Path;
 
-use super::{Container, Engine, Mount, RUN_FOLDER};
+use super::{Container, Mount, RUN_FOLDER};
 use crate::runs::environment::ENV_RUN;
 
 /// The limit of processes if nobody has set one, which stops a fork bomb.
 const PROCESSES_DEFAULT: u32 = 4_096;
 
 /// The options of every container. Transcripts must not reach the engine's log. `SELinux` would
-/// deny access to the mounts and to the node's socket.
-const FIXED: [&str; 11] = [
+/// deny access to the mounts and to the node's socket. Browsers crash with the default 64 MB of
+/// shared memory.
+const FIXED: [&str; 12] = [
     "--rm",
     "--interactive",
     "--pull=never",
     "--log-driver=none",
     "--stop-timeout=0",
     "--no-healthcheck",
+    "--shm-size=2g",
     "--cap-drop=ALL",
     "--security-opt=no-new-privileges",
     "--security-opt=label=disable",
@@ -40,6 +42,23 @@ pub(super) struct Start<'a> {
 
 /// Returns the arguments up to the command that the container runs.
 pub(super) fn of_run(container: &Container, start: &Start<'_>) -> Vec<String> {
+    let mut all = common(container, start);
+    all.extend(container.account.options(&container.engine, start.user));
+    all.extend(container.mounts.iter().map(mount_option));
+    all.extend(container.overlay.clone());
+    all.extend(["--".to_owned(), container.image.clone(), format!("{RUN_FOLDER}/entry.sh")]);
+    all
+}
+
+/// Returns the arguments that start a shell as the image's user, without any mount.
+pub(super) fn of_plain_shell(container: &Container, start: &Start<'_>) -> Vec<String> {
+    let mut all = common(container, start);
+    all.extend(container.user.iter().map(|user| format!("--user={user}")));
+    all.extend(["--".to_owned(), container.image.clone()]);
+    all
+}
+
+fn common(container: &Container, start: &Start<'_>) -> Vec<String> {
     let Container { engine, limits, .. } = container;
     let mut all: Vec<String> = std::iter::once("run").chain(FIXED).map(str::to_owned).collect();
     all.extend([
@@ -51,7 +70,6 @@ pub(super) fn of_run(container: &Container, start: &Start<'_>) -> Vec<String> {
     if engine.is_podman {
         all.extend(["--http-proxy=false", "--env-host=false"].map(str::to_owned));
     }
-    all.extend(user_options(engine, start.user));
     all.extend(container.network.iter().map(|network| format!("--network={network}")));
     if let Some(millicores) = limits.millicores {
         // Docker refuses more than the machine has.
@@ -64,20 +82,23 @@ pub(super) fn of_run(container: &Container, start: &Start<'_>) -> Vec<String> {
     if engine.has_controller("pids") {
         all.push(format!("--pids-limit={}", limits.processes.unwrap_or(PROCESSES_DEFAULT)));
     }
-    all.extend(container.mounts.iter().map(mount_option));
-    all.extend(["--".to_owned(), container.image.clone(), format!("{RUN_FOLDER}/entry.sh")]);
     all
 }
 
-/// Returns the options with which the container's processes are the node's user on the host.
-fn user_options(engine: &Engine, (user, group): (u32, u32)) -> Vec<String> {
-    let own = format!("--user={user}:{group}");
-    match (engine.is_rootless, engine.is_podman) {
-        (true, true) => vec!["--userns=keep-id".to_owned(), own],
-        (true, false) => vec!["--user=0:0".to_owned()],
-        // The daemon may otherwise map users to another range.
-        (false, _) => vec!["--userns=host".to_owned(), own],
-    }
+/// Returns the mounts of the workspace, moved to its alias. An alias may neither hide a mount,
+/// nor create folders in one that has the host's path.
+pub(super) fn alias_mounts(container: &Container) -> Vec<Mount> {
+    let Container { mounts, workspace_alias: Some(alias), .. } = container else {
+        return Vec::new();
+    };
+    let has_alias = |it: &Mount| it.source == it.target && alias.starts_with(&it.target);
+    let is_free = !mounts.iter().any(|it| it.target.starts_with(alias) || has_alias(it));
+    let workspace = mounts.iter().find(|it| is_free && it.is_writable && it.source == it.target);
+    let moved = |mount: &Mount| {
+        let inside = mount.target.strip_prefix(&workspace?.target).ok()?;
+        Some(Mount { target: alias.iter().chain(inside).collect(), ..mount.clone() })
+    };
+    mounts.iter().filter_map(moved).collect()
 }
 
 fn mount_option(Mount { source, target, is_writable }: &Mount) -> String {
@@ -91,12 +112,11 @@ fn mount_option(Mount { source, target, is_writable }: &Mount) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ResourceLimits;
+    use super::super::{Engine, ResourceLimits};
     use super::*;
 
     fn container(is_podman: bool, is_rootless: bool) -> Container {
-        let controllers = vec!["pids".to_owned()];
-        let engine = Engine { program: "engine".into(), is_podman, is_rootless, controllers };
+        let engine = Engine::stub(is_podman, is_rootless);
         Container::new(engine, "abc".into(), "/data/containers".into())
     }
 
@@ -122,15 +142,6 @@ mod tests {
     }
 
     #[test]
-    fn files_belong_to_the_user_with_every_engine() {
-        assert!(line(&container(true, true)).contains("--userns=keep-id --user=1000:100"));
-        assert!(line(&container(true, false)).contains("--userns=host --user=1000:100"));
-        assert!(line(&container(false, false)).contains("--userns=host --user=1000:100"));
-        let rootless_docker = line(&container(false, true));
-        assert!(rootless_docker.contains("--user=0:0") && !rootless_docker.contains("--env-host"));
-    }
-
-    #[test]
     fn limits_become_options() {
         let mut container = container(false, false);
         container.limits =
@@ -139,6 +150,23 @@ mod tests {
         assert!(line(&container).contains(expected));
         container.limits.millicores = Some(64_000);
         assert!(line(&container).contains("--cpus=4.000"));
+    }
+
+    #[test]
+    fn workspace_alias_keeps_read_only_files_and_hides_no_mount() {
+        let mut container = container(true, false);
+        container.share(Path::new("/shop"));
+        container.show("/shop/.git", "/shop/.git");
+        container.show("/data/run", "/other/run");
+        container.workspace_alias = Some("/src".into());
+        let moved = alias_mounts(&container);
+        container.mounts.extend(moved);
+        assert!(line(&container).contains(r#""source=/shop","target=/src" "#));
+        assert!(line(&container).contains(r#""target=/src/.git",readonly"#));
+        for taken in ["/shop", "/shop/inner", "/other"] {
+            container.workspace_alias = Some(taken.into());
+            assert!(alias_mounts(&container).is_empty(), "{taken}");
+        }
     }
 
     #[test]

@@ -18,7 +18,7 @@ use super::ResourceLimits;
 const PROGRAMS: [&str; 2] = ["podman", "docker"];
 /// The timeout of a call other than a build.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-const BUILD_TIMEOUT: Duration = Duration::from_secs(3_600);
+pub(super) const BUILD_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// The size of the end of a failed build's output, which has to fit into a task's note.
 const BUILD_OUTPUT_BYTES_MAX: u64 = 1_000;
 /// The number of builds of one image that are kept. A task may be about to start the previous one.
@@ -33,6 +33,8 @@ pub struct Engine {
     pub(super) is_podman: bool,
     /// True if root inside a container is the node's user outside.
     pub(super) is_rootless: bool,
+    /// True if it can map the node's user to any user of a container, as Podman 4.3 can.
+    pub(super) maps_users: bool,
     /// The cgroup controllers that it can use.
     pub(super) controllers: Vec<String>,
 }
@@ -74,7 +76,9 @@ impl Engine {
                 Ok(output) if !output.status.success() => return Err(failed(error_of(&output))),
                 Ok(output) => {
                     let info: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-                    return Self::from_info(program, &info).map_err(failed);
+                    let engine = Self::from_info(program, &info).map_err(failed)?;
+                    engine.check_endpoint().await.map_err(failed)?;
+                    return Ok(engine);
                 }
             }
         }
@@ -86,6 +90,31 @@ impl Engine {
             ),
             None => "no container engine is installed: install podman or docker".to_owned(),
         })
+    }
+
+    /// Returns the advice to change the engine, if another installed one has an image.
+    #[boxed]
+    pub async fn suggest_other(&self, image: &str) -> Option<String> {
+        let name = PROGRAMS.into_iter().find(|name| !self.program.ends_with(name))?;
+        let other = Self { program: name.into(), ..self.clone() };
+        other.image_id(image).await.ok()??;
+        Some(format!("{name} has it, so you can set containerEngine to {name:?} in settings.json"))
+    }
+
+    /// Refuses a Docker daemon behind TCP or SSH, whose mounts would be another machine's.
+    async fn check_endpoint(&self) -> Result<(), String> {
+        if self.is_podman {
+            return Ok(());
+        }
+        let inspect = ["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"];
+        let printed = call(&self.program, &inspect).await.map(|it| it.stdout).unwrap_or_default();
+        match String::from_utf8_lossy(&printed).split_once("://") {
+            Some((scheme, _)) if scheme != "unix" => Err(format!(
+                "its daemon is reached over {scheme}, where nexus cannot mount workspaces or \
+                 suspend containers: set DOCKER_HOST or the Docker context to a local socket"
+            )),
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Reads the output of `info`. The name says little, because `docker` may be podman.
@@ -109,7 +138,10 @@ impl Engine {
             let has_cgroup = !is_rootless || manager != Some("cgroupfs");
             let controllers =
                 if has_cgroup { texts("/host/cgroupControllers") } else { Vec::new() };
-            return Ok(Self { program, is_podman: true, is_rootless, controllers });
+            let version = info.pointer("/version/Version").and_then(Value::as_str);
+            let parts = version.unwrap_or_default().split('.');
+            let maps_users = parts.map_while(|part| part.parse::<u32>().ok()).ge([4_u32, 3]);
+            return Ok(Self { program, is_podman: true, is_rootless, maps_users, controllers });
         }
         if system.is_none_or(str::is_empty) {
             let error = texts("/ServerErrors").pop();
@@ -121,6 +153,7 @@ impl Engine {
             program,
             is_podman: false,
             is_rootless: texts("/SecurityOptions").iter().any(|it| it == "name=rootless"),
+            maps_users: false,
             controllers: supported.map(|(_, controller)| controller.to_owned()).collect(),
         })
     }
@@ -171,6 +204,18 @@ impl Engine {
         Err(failed(error))
     }
 
+    /// Returns an image's `Config` object, which has its user, variables and labels.
+    ///
+    /// # Errors
+    /// A message, if the engine fails or lacks the image.
+    #[boxed]
+    pub async fn image_config(&self, name: &str) -> Result<Value, String> {
+        let failed = |why: String| format!("cannot inspect the image {name}: {why}");
+        let inspect = ["image", "inspect", "--format", "{{json .Config}}", "--", name];
+        let output = call(&self.program, &inspect).await.map_err(|it| failed(it.to_string()))?;
+        serde_json::from_slice(&output.stdout).ok().ok_or_else(|| failed(error_of(&output)))
+    }
+
     /// Builds an image, and removes its older builds. `log` gets the output.
     ///
     /// # Errors
@@ -180,22 +225,26 @@ impl Engine {
         if !self.run_build(build, log).await.map_err(|error| error.to_string())? {
             return Err(tail(log).unwrap_or_default());
         }
-        let list = ["image", "ls", "--format", "{{.Repository}}:{{.Tag}}", build.name];
+        self.remove_older_builds(build.name, build.tag).await;
+        Ok(())
+    }
+
+    pub(super) async fn remove_older_builds(&self, name: &str, tag: &str) {
+        let list = ["image", "ls", "--format", "{{.Repository}}:{{.Tag}}", name];
         let listed = call(&self.program, &list).await.map(|it| it.stdout).unwrap_or_default();
-        let (listed, new) = (String::from_utf8_lossy(&listed), tagged(build));
-        let prefix = format!("{}:", build.name);
+        let (listed, new) = (String::from_utf8_lossy(&listed), format!("{name}:{tag}"));
+        let prefix = format!("{name}:");
         let older: Vec<&str> =
             listed.lines().filter(|it| it.starts_with(&prefix) && **it != new).collect();
         for image in older.into_iter().skip(BUILDS_KEPT - 1) {
             // An image that is in use stays.
             call(&self.program, &["rmi", image]).await.ok();
         }
-        Ok(())
     }
 
     async fn run_build(&self, build: &Build<'_>, log: &Path) -> io::Result<bool> {
         let mut command = Command::new(&self.program);
-        command.arg("build").arg(format!("--tag={}", tagged(build)));
+        command.arg("build").arg(format!("--tag={}:{}", build.name, build.tag));
         command.args(build.arguments.iter().map(|(name, it)| format!("--build-arg={name}={it}")));
         command.args(build.target.map(|target| format!("--target={target}")));
         command.args(build.network.map(|network| format!("--network={network}")));
@@ -205,10 +254,6 @@ impl Engine {
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).kill_on_drop(true);
         Ok(timeout(BUILD_TIMEOUT, command.status()).await??.success())
     }
-}
-
-fn tagged(build: &Build<'_>) -> String {
-    format!("{}:{}", build.name, build.tag)
 }
 
 async fn call(program: &Path, arguments: &[&str]) -> io::Result<Output> {
@@ -224,7 +269,7 @@ pub(super) fn error_of(output: &Output) -> String {
     line.chars().skip(line.chars().count().saturating_sub(ERROR_CHARS_MAX)).collect()
 }
 
-fn tail(log: &Path) -> io::Result<String> {
+pub(super) fn tail(log: &Path) -> io::Result<String> {
     let (mut file, mut bytes) = (File::open(log)?, Vec::new());
     let start = file.metadata()?.len().saturating_sub(BUILD_OUTPUT_BYTES_MAX);
     file.seek(SeekFrom::Start(start))?;
@@ -237,6 +282,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    impl Engine {
+        /// Returns an engine whose every call succeeds.
+        pub(crate) fn stub(is_podman: bool, is_rootless: bool) -> Self {
+            let (program, controllers) = ("true".into(), vec!["pids".to_owned()]);
+            Self { program, is_podman, is_rootless, maps_users: is_podman, controllers }
+        }
+    }
 
     fn read(info: &Value) -> Result<Engine, String> {
         Engine::from_info(Path::new("docker"), info)

@@ -14,9 +14,41 @@ trap 'exit 137' USR1
 { read -r _ <&4; kill -USR1 1; kill -9 -1; } >/dev/null 2>&1 &
 exec 4<&-
 
-out_of_memory=
+out_of_memory='' image_home='' has_overlay=false
+IFS=: read -r USER _ </nexus/run/passwd
+export USER LOGNAME="$USER" LANG="${LANG:-C.UTF-8}"
+if [ -f /nexus/certificates.pem ]; then
+  export SSL_CERT_FILE="${SSL_CERT_FILE:-/nexus/certificates.pem}"
+fi
 # shellcheck source=/dev/null
 . /nexus/run/environment
+export PATH="$PATH:/nexus/bin"
+# A login shell restores the PATH from this variable, because /etc/profile replaces it.
+export CONTAINER_PATH="$PATH"
+
+# A home starts with the files of the image's home.
+marker=$HOME/.nexus-image-$image_home-$has_overlay
+if [ -n "$image_home" ]; then
+  for from in /nexus/image-home/* /nexus/image-home/.[!.]*; do
+    [ -e "$from" ] || [ -L "$from" ] || continue
+    entry=${from##*/}
+    # The node follows no link to the agent's files, so their folders are always copied.
+    if [ -e "/nexus/run/home/$entry" ]; then may_link=false; else may_link=$has_overlay; fi
+    if [ -e "$marker" ]; then
+      if [ ! -L "$HOME/$entry" ] || [ "$may_link" = "$has_overlay" ]; then continue; fi
+    fi
+    if [ -L "$HOME/$entry" ]; then rm "$HOME/$entry"; fi
+    if "$may_link" && [ -d "$from" ] && [ ! -e "$HOME/$entry" ]; then
+      ln -s "$from" "$HOME"
+    else
+      cp -RPpf "$from" "$HOME"
+    fi || {
+      echo "Error: cannot copy $entry from the image's home" >&2
+      exit 125
+    }
+  done
+  : >"$marker"
+fi
 if [ -d /nexus/run/home ]; then cp -Rf /nexus/run/home/. "$HOME" || exit; fi
 
 "$@"

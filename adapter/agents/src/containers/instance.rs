@@ -5,10 +5,10 @@
 //! killed too, the container's folder remains, and the next node removes both.
 
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 use super::arguments::{self, Start};
 use super::engine::CALL_TIMEOUT;
-use super::{Container, HOME, Mount, RUN_FOLDER, is_variable_name, user_folder};
+use super::{BINARY_FOLDER, Container, HOME, Mount, RUN_FOLDER, is_variable_name, user_folder};
 use crate::runs::environment::ENV_RUN;
 
 /// The start of the name of each container, and of its folder.
@@ -37,11 +37,13 @@ const KILLED: i32 = 137;
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Removes the container `$2` with the engine `$1`, and then its folder `$3`. The secrets go first.
-/// The first try fails if the engine is just removing the container itself.
+/// The first try fails if the engine is just removing the container itself. The work folder of an
+/// overlay can belong to a subordinate user.
 const REMOVE: &str = r#"
 rm -rf "$3/run"
 remove() { "$1" rm --force --volumes "$2" 3<&- 4>&- 5>&-; }
-{ remove "$@" || { sleep 1; remove "$@"; }; } && chmod -R u+rwX "$3" && rm -rf "$3"
+{ remove "$@" || { sleep 1; remove "$@"; }; } &&
+    { chmod -R u+rwX "$3" && rm -rf "$3" || "$1" unshare rm -rf "$3" 3<&- 4>&- 5>&-; }
 "#;
 
 /// A container that is removed when this is dropped.
@@ -72,7 +74,6 @@ impl Instance {
         fs::write(folder.join(ENGINE_FILE), container.engine.program.as_os_str().as_bytes())?;
         let (guard_input, guard_output) = start_guard(&container, &name, &folder)?;
         fs::write(run.join("entry.sh"), include_str!("entry.sh"))?;
-        fs::write(run.join("environment"), environment(&container))?;
         let pipe = run.join("alive");
         // rustix cannot create a pipe on macOS.
         if !Command::new("mkfifo").arg(&pipe).output()?.status.success() {
@@ -84,6 +85,15 @@ impl Instance {
                 container.show(&path, &path);
             }
         }
+        let ids = container.account.ids_with(&container.engine, node_user());
+        let moved = arguments::alias_mounts(&container);
+        container.mounts.extend(moved);
+        add_files(&mut container, &run, ids)?;
+        let mut variables = environment(&container);
+        if let Some(image_home) = container.image_home.take() {
+            variables += &image_home.mount(&mut container, (&home, &folder), ids.0 == 0);
+        }
+        fs::write(run.join("environment"), variables)?;
         container.show(run, RUN_FOLDER);
         container.mounts.push(Mount {
             source: home.clone(),
@@ -111,18 +121,29 @@ impl Instance {
     /// Returns the command that starts the container in a folder. The caller appends the program
     /// and its arguments. The container's processes get `mark`, and the engine's do not.
     pub(crate) fn command(&self, mark: &str, folder: &Path) -> Command {
+        self.engine_command(arguments::of_run(&self.container, &self.start(mark, folder)))
+    }
+
+    /// Returns the command that runs a script as `podman run` would: as the image's user, and
+    /// without nexus's mounts and variables. The caller appends the arguments.
+    pub(super) fn plain_script(&self, script: &str) -> Command {
+        let start = self.start("inspection", Path::new("/"));
+        let mut command = self.engine_command(arguments::of_plain_shell(&self.container, &start));
+        command.args(["-c", script, "sh"]).stdin(Stdio::null());
+        command
+    }
+
+    fn start<'a>(&'a self, mark: &'a str, folder: &'a Path) -> Start<'a> {
         let cores = std::thread::available_parallelism().map_or(usize::MAX, usize::from);
-        let start = Start {
-            name: &self.name,
-            mark,
-            folder,
-            user: (geteuid().as_raw(), getegid().as_raw()),
-            cores: cores.try_into().unwrap_or(u32::MAX),
-        };
+        let cores = cores.try_into().unwrap_or(u32::MAX);
+        Start { name: &self.name, mark, folder, user: node_user(), cores }
+    }
+
+    fn engine_command(&self, arguments: Vec<String>) -> Command {
         let mut command = Command::new(&self.container.engine.program);
         // Podman leaves a file `oom` in its working directory, and would mount systemd's socket.
         command.current_dir(&self.folder).env_remove("NOTIFY_SOCKET");
-        command.args(arguments::of_run(&self.container, &start));
+        command.args(arguments);
         command
     }
 
@@ -135,6 +156,36 @@ impl Instance {
             tracing::warn!(container = name, "the engine has not removed a container yet");
         }
     }
+}
+
+fn node_user() -> (u32, u32) {
+    (geteuid().as_raw(), getegid().as_raw())
+}
+
+/// Writes and mounts the entries of the user with these ids, and the scripts that start the tools.
+fn add_files(container: &mut Container, run: &Path, ids: (u32, u32)) -> io::Result<()> {
+    let restore_path = "export PATH=\"${CONTAINER_PATH:-$PATH}\"\n".to_owned();
+    for (name, folder, text) in [
+        ("passwd", "/etc", container.account.passwd(ids)),
+        ("group", "/etc", container.account.group(ids.1)),
+        ("00-nexus.sh", "/etc/profile.d", restore_path),
+    ] {
+        fs::write(run.join(name), text)?;
+        container.show(run.join(name), Path::new(folder).join(name));
+    }
+    let scripts = run.join("bin");
+    fs::create_dir(&scripts)?;
+    for tool in std::mem::take(&mut container.tools) {
+        let (script, target) = (scripts.join(tool.name), Path::new(BINARY_FOLDER).join(tool.name));
+        fs::write(&script, tool.script())?;
+        fs::set_permissions(&script, Permissions::from_mode(0o700))?;
+        // An inspection tries the client both with and without its script.
+        if container.mounts.iter().all(|mount| mount.target != target) {
+            container.show(script, target);
+        }
+        container.mounts.extend(tool.mounts);
+    }
+    Ok(())
 }
 
 /// Starts the shell that removes a container at the end of its input. It is not a child of the
@@ -191,6 +242,23 @@ pub(crate) fn explain_exit(code: Option<i32>, errors: &str) -> Option<String> {
     explained.or_else(killed).filter(|_| code != Some(0)).map(str::to_owned)
 }
 
+/// Returns advice for a failed command whose output shows that it needs root privileges.
+pub(crate) fn privilege_hint(output: &str) -> Option<&'static str> {
+    const REFUSALS: [&str; 5] =
+        ["no new privileges", "sudo: ", "are you root", "superuser privilege", "setgroups"];
+    const FOLDERS: [&str; 5] = ["/usr/local", "/usr/share", "/opt/", "/etc/", "/var/lib/"];
+    let needs_root = |line: &str| {
+        let has = |all: &[&str]| all.iter().any(|words| line.contains(words));
+        (has(&REFUSALS) && !line.starts_with("skipped "))
+            || (has(&["permission denied"]) && has(&FOLDERS))
+    };
+    output.to_lowercase().lines().any(needs_root).then_some(
+        "commands in a container have no root privileges: install system software in the image. \
+         A command of devcontainer.json can use sudo if you append `# nexus-build` to it and run \
+         `nexus repo add --allow-builds`",
+    )
+}
+
 /// Returns the folders of the containers that an earlier node has left in `instances`. Call it
 /// before the first container is created.
 pub fn leftovers(instances: &Path) -> Vec<PathBuf> {
@@ -220,8 +288,7 @@ mod tests {
     use super::*;
 
     fn container(instances: &Path) -> Container {
-        let (program, controllers) = ("true".into(), Vec::new());
-        let engine = Engine { program, is_podman: true, is_rootless: false, controllers };
+        let engine = Engine::stub(true, false);
         Container::new(engine, "abc".into(), instances.into())
     }
 
@@ -247,6 +314,18 @@ mod tests {
         drop(instance);
         File::open(&lock).unwrap().lock().unwrap();
         assert_eq!(leftovers(folder.path()), Vec::<PathBuf>::new());
+    }
+
+    #[test]
+    fn only_a_lack_of_root_privileges_gets_the_hint() {
+        for (output, has_hint) in [
+            ("sudo: The \"no new privileges\" flag is set", true),
+            ("cp: cannot create regular file '/usr/local/bin/tool': Permission denied", true),
+            ("skipped sudo: it ran when the image was built", false),
+            ("/bin/sh: 1: ./check: Permission denied", false),
+        ] {
+            assert_eq!(privilege_hint(output).is_some(), has_hint, "{output}");
+        }
     }
 
     #[test]

@@ -26,9 +26,9 @@ const USER_AGENT: &str = concat!("nexus/", env!("CARGO_PKG_VERSION"));
 /// Looks up an environment variable.
 pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 
-/// Looks up a variable in the environment of this process.
+/// Looks up a variable among the secrets and in the environment of this process.
 pub(super) fn process_variable(name: &str) -> Option<OsString> {
-    std::env::var_os(name)
+    nexus_rt::secrets::variable(name)
 }
 
 /// Builds the client for a base URL. Certificates are loaded only if TLS is used.

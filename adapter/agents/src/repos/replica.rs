@@ -214,6 +214,16 @@ impl Replica {
         git.run(&["cat-file", "blob", id]).map(Some)
     }
 
+    /// Returns the paths of a commit's files that are at or below one of these paths.
+    ///
+    /// # Errors
+    /// If the commit is not here.
+    pub fn files_in(&self, commit: &CommitId, paths: &[&str]) -> Result<Vec<String>, GitError> {
+        let list = ["ls-tree", "-r", "--name-only", "-z", check_id(commit)?, "--"];
+        let names = self.git().run(&[&list[..], paths].concat())?;
+        Ok(records(&names).map(|name| String::from_utf8_lossy(name).into()).collect())
+    }
+
     /// Returns the id of a folder in a commit; `None` if it has none. The empty path is the top.
     ///
     /// # Errors

@@ -36,7 +36,8 @@ const IN_TURN: &str = "this session has an unfinished turn: if an agent is still
 
 /// Shown when a run that keeps the owner's settings cannot be kept from the node's keys.
 const NO_SANDBOX: &str = "no sandbox is available for this agent here: its commands can read the \
-                          node's keys (Claude Code needs bubblewrap, and Codex a current version)";
+                          node's keys (Claude Code needs a working bubblewrap, which `nexus \
+                          doctor` checks, and Codex a current version)";
 
 /// Runs a task. Falls back to a new session if the agent does not have the requested one.
 pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
@@ -194,9 +195,13 @@ impl Runner<'_> {
             context: context.as_ref(),
             ..turn(task, &folder, session, text, false)
         };
-        let arguments = preparation::arguments(shared, task, (driver, &turn), &mut environment)
+        let mut arguments = preparation::arguments(shared, task, (driver, &turn), &mut environment)
             .map_err(cannot_start)?;
-        let (mut listener, input) = RunListener::new(shared, task, driver.protocol(&turn));
+        let mut protocol = driver.protocol(&turn);
+        if task.request.container.is_none() && task.request.endpoint.is_none() {
+            arguments.splice(..0, protocol.log_in(shared.programs.homes().of(agent), &environment));
+        }
+        let (mut listener, input) = RunListener::new(shared, task, protocol);
         let (run, fence) = (task.run.as_str(), &*task.fence);
         let mut launch = Launch {
             run,

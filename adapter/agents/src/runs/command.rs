@@ -1,7 +1,8 @@
 //! Runs a repository's `setup` or `check` command, with a timeout and bounded output.
 //!
 //! The command runs code that an agent wrote, and every machine can read its output. So it gets
-//! none of the node's secrets, and none of its processes outlives it.
+//! only the secrets that the owner passes, its output is redacted, and none of its processes
+//! outlives it.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,6 +11,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use nexus_rt::boxed;
+use nexus_rt::secrets::Redactor;
 use process_wrap::tokio::{CommandWrap, ProcessSession};
 use rustix::process::Pid;
 use tokio::io::AsyncReadExt as _;
@@ -19,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use super::fence::Fence;
 use super::process::guard;
 use super::process_tree::ProcessTree;
-use crate::containers::explain_exit;
+use crate::containers::{explain_exit, privilege_hint};
 use crate::executor::{Executor, Started};
 
 /// Time between `SIGTERM` and `SIGKILL`.
@@ -81,7 +83,7 @@ pub async fn run_command(
     let _guard = group.and_then(guard);
     let mut cleanup = KillOnDrop { tree: ProcessTree { run: &mark, group }, is_needed: true };
     let mut pipe = child.stdout().take().ok_or_else(|| io::Error::other("it has no output"))?;
-    let mut excerpt = Excerpt::new(output_chars_max);
+    let mut excerpt = Excerpt::new(output_chars_max, executor.redactor());
     let status = {
         let reading = async {
             excerpt.read(&mut pipe).await;
@@ -106,8 +108,8 @@ pub async fn run_command(
     if let Some(error) = failure {
         return Err(io::Error::other(error));
     }
-    if let Some(reason) = explain_exit(exit_code, &errors).filter(|_| has_engine) {
-        excerpt.push(format!("\nnexus: {reason}\n").as_bytes());
+    if has_engine && exit_code != Some(0) {
+        excerpt.explain_container_failure(exit_code, &errors);
     }
     Ok(CommandOutput {
         exit_code,
@@ -167,11 +169,13 @@ struct Excerpt {
     end: VecDeque<u8>,
     bytes_max: usize,
     bytes_cut: usize,
+    /// Sees the output before it is cut, because a cut can split a secret.
+    redactor: Redactor,
 }
 
 impl Excerpt {
-    fn new(bytes_max: usize) -> Self {
-        Self { start: Vec::new(), end: VecDeque::new(), bytes_max, bytes_cut: 0 }
+    fn new(bytes_max: usize, redactor: Redactor) -> Self {
+        Self { start: Vec::new(), end: VecDeque::new(), bytes_max, bytes_cut: 0, redactor }
     }
 
     /// Reads until the pipe closes. Cancelling it loses nothing.
@@ -183,6 +187,20 @@ impl Excerpt {
     }
 
     fn push(&mut self, bytes: &[u8]) {
+        let redacted = self.redactor.push(bytes, false);
+        self.keep(&redacted);
+    }
+
+    /// Appends the reason for a failure, if the container is its cause.
+    fn explain_container_failure(&mut self, exit_code: Option<i32>, errors: &str) {
+        let kept: Vec<u8> = self.start.iter().chain(&self.end).copied().collect();
+        let hint = privilege_hint(&String::from_utf8_lossy(&kept));
+        if let Some(reason) = explain_exit(exit_code, errors).as_deref().or(hint) {
+            self.push(format!("\nnexus: {reason}\n").as_bytes());
+        }
+    }
+
+    fn keep(&mut self, bytes: &[u8]) {
         let room = self.bytes_max / 4 - self.start.len();
         let (first, rest) = bytes.split_at(room.min(bytes.len()));
         self.start.extend(first);
@@ -197,6 +215,8 @@ impl Excerpt {
     }
 
     fn into_text(mut self) -> String {
+        let rest = self.redactor.push(&[], true);
+        self.keep(&rest);
         if self.bytes_cut > 0 {
             self.cut(CUT_NOTE_BYTES_MAX);
             self.start.extend(format!("\n[{} bytes omitted]\n", self.bytes_cut).bytes());

@@ -2,9 +2,9 @@
 //!
 //! The driver speaks over the engine's pipes, so the rest of a run is the same as on the host.
 
+use std::convert::Infallible;
 use std::ffi::OsString;
-use std::fs;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,18 +16,18 @@ use nexus_rt::no_follow::Folder;
 use nexus_vendors::Homes;
 use nexus_vendors::driver::{Event, McpServer};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::gate::Gate;
 use super::listening::{Controls, Listener};
 use super::process::{Ended, Launch, run_process};
 use super::sandboxed::Sandboxed;
 use super::table::Task;
-use super::{Limits, Shared, environment};
+use super::{Limits, Shared};
 use crate::containers::sessions::SessionCopy;
 use crate::containers::{
-    Container, Instance, RUN_FOLDER, Rules, Variables, check_login, client_path, engine_error,
-    explain_exit,
+    Container, HostAgent, Instance, PassedLogin, RUN_FOLDER, Rules, Variables, check_login,
+    client_path, engine_error, explain_exit,
 };
 use crate::executor::Started;
 
@@ -35,12 +35,13 @@ use crate::executor::Started;
 pub const SOCKET_FOLDER: &str = "/nexus/socket";
 /// The interval for copying the session. A checkpoint waits longer than this after a tool call.
 const COPY_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval for copying the login, which another agent on the host may have renewed.
+const LOGIN_INTERVAL: Duration = Duration::from_millis(500);
 /// Variables of every agent. Claude Code needs the last one to skip approvals as root.
 const VARIABLES: [(&str, &str); 3] = [("NO_COLOR", "1"), ("CI", "1"), ("IS_SANDBOX", "1")];
 
 /// Connects the agent `$2` to the node with the client `$1`, and runs the further arguments.
 const CONNECT: &str = r#"
-PATH=$PATH:${1%/*}
 if ! said=$("$1" install "$2" 2>&1 </dev/null); then
     echo "nexus: cannot connect the agent in the container: $(echo "$said" | tr '\n' ' ')" >&2
     exit 1
@@ -78,22 +79,8 @@ impl RunContainer {
 
     /// Returns those of the node's variables that the agent gets.
     pub(super) fn environment(&self, homes: &Homes, agent: AgentKind) -> Vec<(OsString, OsString)> {
-        let mut all = Vec::new();
-        if self.rules.logins.contains(&agent) {
-            all = environment::of_login(homes, agent, std::env::vars_os());
-        }
-        all.extend(self.rules.passed_variables());
-        all
-    }
-
-    /// Returns the files that the agent gets, each with its path relative to the container's home.
-    fn passed_files(&self, homes: &Homes, agent: AgentKind) -> Vec<(PathBuf, PathBuf)> {
-        let vendor = homes.vendor(agent);
-        let logins = vendor.login_files().iter().filter(|_| self.rules.logins.contains(&agent));
-        let own = Path::new(vendor.info().home);
-        let logins = logins.map(|name| (homes.of(agent).join(name), own.join(name)));
-        let others = self.rules.files.iter().map(|name| (homes.user.join(name), name.clone()));
-        logins.chain(others).collect()
+        let variables = PassedLogin::find(homes, agent, &self.rules).variables.0;
+        variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
     }
 }
 
@@ -118,6 +105,32 @@ struct Copier {
     applied: Option<Event>,
 }
 
+/// The state of keeping a container's credentials current.
+struct Renewal {
+    login: Mutex<PassedLogin>,
+    run_folder: PathBuf,
+    host: Option<HostAgent>,
+    /// The files to delete from the container's home at the end.
+    written: Vec<PathBuf>,
+}
+
+impl Renewal {
+    async fn update(self: &Arc<Self>, shared: &Shared) -> io::Result<()> {
+        let (own, now) = (Arc::clone(self), shared.clock.wall_millis() / 1_000);
+        let update = move || lock(&own.login).update(&own.run_folder, own.host.as_ref(), now);
+        shared.jobs.blocking("renew a login", update).await.map_err(io::Error::other)?
+    }
+
+    async fn keep_updating(self: &Arc<Self>, shared: &Shared) -> Infallible {
+        loop {
+            sleep(LOGIN_INTERVAL).await;
+            if let Err(error) = self.update(shared).await {
+                tracing::debug!(%error, "cannot renew the login of a container");
+            }
+        }
+    }
+}
+
 impl Place<'_> {
     /// Like [`run_process`]. In a container, the launch's program is a name in the image.
     pub(super) async fn run(
@@ -140,19 +153,18 @@ impl Place<'_> {
                 .await;
         };
         let agent = task.request.agent;
-        let passed = wanted.passed_files(shared.programs.homes(), agent);
         let homes = shared.programs.homes();
-        let logins = homes.vendor(agent).login_files();
-        // `containerFiles` can name a login too.
-        if passed.iter().any(|(file, _)| logins.iter().any(|name| file.ends_with(name))) {
-            check_login(homes, agent).map_err(io::Error::other)?;
-        }
+        check_login(homes, agent, &wanted.rules).map_err(io::Error::other)?;
         let container = self.describe(wanted, std::mem::take(&mut launch.environment));
-        let (instance, copy) = self.create(container, &wanted.folder, passed.clone()).await?;
+        let (instance, copy, renewal) = Box::pin(self.create(container, wanted)).await?;
+        renewal.update(shared).await?;
         let (copy, home) = (Arc::new(Mutex::new(copy)), instance.home().to_owned());
         let instance = Started::Container(Box::new(instance));
         let mut copier = Copier { copy, home, applied: None };
-        let mut arguments: Vec<OsString> = ["-c", CONNECT, "sh"].map(OsString::from).into();
+        // The login and the session are in the default folder, whatever the image says.
+        let unset = homes.vendor(agent).info().home_variable.map(|name| format!("unset {name}"));
+        let script = format!("{}\n{CONNECT}", unset.unwrap_or_default());
+        let mut arguments: Vec<OsString> = ["-c", script.as_str(), "sh"].map(OsString::from).into();
         arguments.extend([client_path().into(), agent.id().into(), launch.program.clone().into()]);
         arguments.append(&mut launch.arguments);
         let launch =
@@ -160,10 +172,11 @@ impl Place<'_> {
         let ended = tokio::select! {
             ended = Box::pin(run_process(launch, controls, limits, listener)) => ended,
             error = self.keep_copying(&mut copier) => Err(error),
+            never = renewal.keep_updating(shared) => match never {},
         };
         let copied = self.copy_session(&mut copier).await;
         if let Ok(home) = Folder::open(&copier.home) {
-            for (_, name) in &passed {
+            for name in &renewal.written {
                 // The file may not have existed.
                 home.remove(name).ok();
             }
@@ -193,9 +206,8 @@ impl Place<'_> {
     async fn create(
         &self,
         container: Container,
-        folder: &Path,
-        passed: Vec<(PathBuf, PathBuf)>,
-    ) -> io::Result<(Instance, SessionCopy)> {
+        wanted: &RunContainer,
+    ) -> io::Result<(Instance, SessionCopy, Arc<Renewal>)> {
         let (request, homes) = (&self.task.request, self.shared.programs.homes());
         if request.endpoint.is_some() && container.network.as_deref() != Some("host") {
             return Err(io::Error::other(
@@ -204,25 +216,20 @@ impl Place<'_> {
             ));
         }
         let (vendor, host) = (homes.vendor(request.agent), homes.of(request.agent).to_owned());
-        let mut copy = SessionCopy::new(vendor, host, folder.to_owned());
+        let mut copy = SessionCopy::new(vendor, host, wanted.folder.clone());
         let (session, is_fork) = (self.session.map(str::to_owned), request.fork_of.is_some());
-        let create = move || -> io::Result<(Instance, SessionCopy)> {
+        let login = PassedLogin::find(homes, request.agent, &wanted.rules);
+        let host = self.shared.programs.cli(request.agent).map(|program| {
+            let environment = self.shared.environment(request.agent, &program);
+            (program, environment)
+        });
+        let create = move || -> io::Result<(Instance, SessionCopy, Arc<Renewal>)> {
             let instance = Instance::create(container)?;
             let home = instance.initial_home();
-            fs::create_dir_all(vendor.default_home(&home))?;
-            for (source, name) in passed {
-                let target = home.join(name);
-                fs::create_dir_all(target.parent().unwrap_or(&home))?;
-                match fs::copy(&source, target) {
-                    Err(error) if error.kind() != ErrorKind::NotFound => {
-                        let text = format!("cannot pass {}: {error}", source.display());
-                        return Err(io::Error::other(text));
-                    }
-                    Ok(_) | Err(_) => {}
-                }
-            }
+            let (written, run_folder) = (login.install(&home)?, instance.run_folder());
+            let renewal = Renewal { login: Mutex::new(login), run_folder, host, written };
             session.map_or(Ok(()), |session| copy.put(&session, &home, is_fork))?;
-            Ok((instance, copy))
+            Ok((instance, copy, Arc::new(renewal)))
         };
         self.shared.jobs.blocking("create a container", create).await.map_err(io::Error::other)?
     }

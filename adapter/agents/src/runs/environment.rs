@@ -1,8 +1,10 @@
 //! The environment of a run: the node's own, without unrelated secrets.
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 
 use nexus_contract::agents::AgentKind;
+use nexus_rt::secrets;
 use nexus_vendors::Homes;
 pub(crate) use nexus_vendors::hooks::ENV_RUN;
 
@@ -25,8 +27,21 @@ const FOREIGN_NAMES: [&str; 2] = ["SSH_AUTH_SOCK", "GPG_AGENT_INFO"];
 /// Always passed on: the agent needs D-Bus for its keyring, and its `nexus` needs the data folder.
 const NEEDED: [&str; 2] = ["DBUS_SESSION_BUS_ADDRESS", "NEXUS_ROOT"];
 
+/// Returns the environment of an agent on the host. Of the stored secrets it gets its own, the
+/// proxies, and those that its provider's settings name.
+pub(super) fn on_host(homes: &Homes, agent: AgentKind) -> Vec<(OsString, OsString)> {
+    let mut own = own_prefixes(homes, agent, &Vec::from_iter(secrets::environment()));
+    own.extend(secrets::PROXIES);
+    let ours = BTreeMap::from_iter(std::env::vars_os().chain(secrets::with_prefixes(&own)));
+    let mut all = of_agent(homes, agent, ours.into_iter());
+    if let Some(login) = homes.vendor(agent).login() {
+        all.extend(secrets::named(&login.provider(homes.of(agent)).needed));
+    }
+    all
+}
+
 /// Returns the environment of an agent, given ours.
-pub(super) fn of_agent(
+fn of_agent(
     homes: &Homes,
     agent: AgentKind,
     ours: impl Iterator<Item = (OsString, OsString)>,
@@ -42,7 +57,7 @@ pub(super) fn of_agent(
 }
 
 /// Returns the agent's own variables among ours, for a container. Paths would mean nothing there.
-pub(super) fn of_login(
+pub(crate) fn of_login(
     homes: &Homes,
     agent: AgentKind,
     ours: impl Iterator<Item = (OsString, OsString)>,
@@ -51,7 +66,8 @@ pub(super) fn of_login(
     let own = own_prefixes(homes, agent, &kept);
     kept.retain(|(name, value)| {
         own.iter().any(|prefix| name.to_string_lossy().starts_with(prefix))
-            && !value.to_string_lossy().starts_with(['/', '~'])
+            // An AWS key can start with a slash.
+            && (name == "AWS_SECRET_ACCESS_KEY" || !value.to_string_lossy().starts_with(['/', '~']))
     });
     kept
 }

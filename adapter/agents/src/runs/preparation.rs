@@ -5,6 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use nexus_rt::secrets;
 use nexus_vendors::driver::{Driver, RunContext, Turn};
 
 use super::Shared;
@@ -28,6 +29,7 @@ pub(super) async fn locate(
     }
     let program = program(shared, task).await?;
     let (folder, mut environment) = (confine()?, shared.environment(agent, &program));
+    environment.extend(secrets::named(&task.request.passed));
     if let Some(mut path) = task.request.path.clone() {
         // The agent may be a script beside its interpreter.
         path.extend([":".into(), program.with_file_name("").into_os_string()]);
@@ -89,8 +91,7 @@ pub(super) fn arguments(
     let mut arguments = driver.arguments(turn);
     if let Some(added) = &task.request.acp_agent {
         arguments.extend(added.arguments.iter().map(OsString::from));
-        let inherited = |name: &String| Some((OsString::from(name), std::env::var_os(name)?));
-        environment.extend(added.variables.iter().filter_map(inherited));
+        environment.extend(secrets::named(&added.variables));
     }
     let prepared = driver.prepare(turn, environment)?;
     arguments.extend(prepared.arguments);

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus};
+use nexus_rt::secrets::redact;
 use nexus_vendors::driver::Event;
 use tokio::sync::watch;
 
@@ -49,7 +50,16 @@ impl Record {
     }
 
     /// Applies an event of the agent.
-    pub(super) fn apply(&mut self, event: Event) {
+    pub(super) fn apply(&mut self, mut event: Event) {
+        if let Event::Delta(text)
+        | Event::Message(text)
+        | Event::Answer(text)
+        | Event::Tool { text, .. }
+        | Event::Warning(text)
+        | Event::Finished(Ok(text)) = &mut event
+        {
+            *text = redact(text);
+        }
         match event {
             Event::Session { id, model } => {
                 self.run.resumed = !id.is_empty() && id == self.run.asked_session_id;
@@ -132,7 +142,9 @@ impl Record {
         };
         self.run.status = status;
         self.run.outage = self.run.outage.filter(|_| status == RunStatus::Failed);
-        self.run.error = error.trim().chars().take(ERROR_CHARACTERS_MAX).collect();
+        // A secret can span the deltas of an unfinished message.
+        (self.run.output, self.message) = (redact(&self.run.output), None);
+        self.run.error = redact(&error).trim().chars().take(ERROR_CHARACTERS_MAX).collect();
         let kind = if status == RunStatus::Done { RunEventKind::Done } else { RunEventKind::Error };
         let driver = nexus_vendors::driver_of(self.run.agent);
         let has_answer =

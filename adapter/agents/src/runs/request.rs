@@ -52,6 +52,8 @@ pub struct RunRequest {
     pub sandbox: Option<Box<RunSandbox>>,
     /// The `PATH` of an agent that has neither; `None` for the node's.
     pub path: Option<OsString>,
+    /// The names of the further variables and secrets that such an agent gets.
+    pub passed: Vec<String>,
     /// True if nexus has built the prompt, which may then be longer.
     pub is_built_prompt: bool,
     /// A remark that is shown as the first step of the run.

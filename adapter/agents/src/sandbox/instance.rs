@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use nexus_git::preserve::is_folder;
-use nexus_rt::platform;
+use nexus_rt::{platform, secrets};
 use nexus_vendors::driver::task_sandbox::{AGENT_FILES, PROXY_SOCKET};
 use nexus_vendors::driver::{SandboxNeeds, TaskSandbox};
 use tokio::io::AsyncWriteExt as _;
@@ -278,7 +278,7 @@ fn fastest_helper(nexus: &Path) -> PathBuf {
 
 fn upstream_proxy() -> Option<(String, String)> {
     let read = |name: &str| {
-        let value = std::env::var_os(name).or_else(|| std::env::var_os(name.to_uppercase()))?;
+        let value = secrets::variable(name).or_else(|| secrets::variable(&name.to_uppercase()))?;
         value.into_string().ok().filter(|value| !value.trim().is_empty())
     };
     Some((read("https_proxy")?, read("no_proxy").unwrap_or_default()))

@@ -131,8 +131,7 @@ impl Settings {
         set("UV_LINK_MODE", "copy");
         set("PNPM_HOME", &sandbox.home.join(".cache/pnpm-home").to_string_lossy());
         set("pnpm_config_store_dir", &store);
-        let own = Variables::from_iter(std::env::vars_os()).0.into_iter();
-        all.extend(own.filter(|(name, _)| sandbox.rules.variables.contains(name)));
+        all.extend(Variables::from_iter(nexus_rt::secrets::named(&sandbox.rules.variables)).0);
         all
     }
 }

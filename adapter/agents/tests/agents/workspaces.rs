@@ -7,5 +7,6 @@ mod commits;
 mod containers;
 mod merges;
 mod owner_clone;
+mod secrets;
 mod snapshots;
 pub(crate) mod support;

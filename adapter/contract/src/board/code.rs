@@ -137,6 +137,8 @@ pub enum HoldKind {
     Conflict,
     /// Another task has to land first.
     Dependency,
+    /// No machine that could merge the task consents to it.
+    Consent,
 }
 
 /// The end of a turn that left nothing to check or merge.

@@ -23,7 +23,7 @@ pub(super) type Request = (&'static str, Value);
 pub(super) struct Handshake {
     acp: Acp,
     is_strict: bool,
-    /// The parameters that `session/new` and `session/load` share.
+    /// The parameters that `session/new`, `session/load` and `session/resume` share.
     opening: Value,
     stage: Stage,
     /// The remaining requests, each with its setting for an error message.
@@ -120,13 +120,15 @@ impl Handshake {
         if self.session.is_empty() {
             return Ok(("session/new", params));
         }
-        if result.pointer("/agentCapabilities/loadSession") != Some(&Value::Bool(true)) {
+        let can_load = result.pointer("/agentCapabilities/loadSession") == Some(&Value::Bool(true));
+        let resume = result.pointer("/agentCapabilities/sessionCapabilities/resume");
+        if !can_load && !resume.is_some_and(Value::is_object) {
             return Err(UNKNOWN_SESSION.to_owned());
         }
         if let Some(fields) = params.as_object_mut() {
             fields.insert("sessionId".to_owned(), json!(self.session));
         }
-        Ok(("session/load", params))
+        Ok((if can_load { "session/load" } else { "session/resume" }, params))
     }
 
     /// Queues the requests that set the mode and the model of the session that was opened.

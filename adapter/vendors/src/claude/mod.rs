@@ -3,6 +3,7 @@
 pub(crate) mod driver;
 mod hooks;
 mod install;
+mod login;
 mod sessions;
 mod status;
 mod transfer;
@@ -12,6 +13,7 @@ use nexus_contract::agents::AgentKind;
 use crate::driver::Driver;
 use crate::hooks::Hooks;
 use crate::install::Installer;
+use crate::login::Login;
 use crate::sessions::SessionReader;
 use crate::transfer::Transfer;
 use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
@@ -82,6 +84,10 @@ impl Vendor for Claude {
 
     fn login_files(&self) -> &'static [&'static str] {
         &[".credentials.json"]
+    }
+
+    fn login(&self) -> Option<&'static dyn Login> {
+        Some(&login::ClaudeLogin)
     }
 
     fn hooks(&self) -> Option<&'static dyn Hooks> {

@@ -23,6 +23,7 @@ use nexus_contract::agents::{PermissionMode, Phase, Usage};
 use nexus_rt::platform;
 use serde_json::{Value, json};
 
+use super::login;
 use crate::driver::events::{count_at, step_text, text_at};
 use crate::driver::{
     BackgroundWork, Confinement, Decision, Driver, Event, Protocol, Sandbox, SandboxNeeds,
@@ -107,6 +108,8 @@ impl Driver for CodexDriver {
 struct AppServerTurn {
     /// The request that opens the thread after initialisation.
     open: (&'static str, Value),
+    /// The parameters of the login that precedes it.
+    login: Option<Value>,
     /// The pending requests, by id.
     requests: BTreeMap<u64, Request>,
     last_request: u64,
@@ -141,6 +144,7 @@ struct AppServerTurn {
 #[derive(Debug)]
 enum Request {
     Initialize,
+    Login,
     /// The hooks, among which is the gate.
     Hooks,
     /// The environment outside the task's sandbox, which must not exist.
@@ -187,6 +191,7 @@ impl AppServerTurn {
         };
         Self {
             open: (method, thread),
+            login: None,
             requests: BTreeMap::new(),
             last_request: 0,
             thread: String::new(),
@@ -223,6 +228,9 @@ impl AppServerTurn {
 
     /// Returns the request that opens the thread, or first reads what a confined one overrides.
     fn prepare_thread(&mut self) -> String {
+        if let Some(params) = self.login.take() {
+            return self.request(Request::Login, "account/login/start", &params);
+        }
         if let Some(params) = self.sandbox.as_deref().map(sandboxed::environment) {
             return self.request(Request::Environment, "environment/add", &params);
         }
@@ -319,6 +327,8 @@ impl AppServerTurn {
                 self.hook_trust = listed.ok().and_then(trust);
                 vec![Event::Send(self.prepare_thread())]
             }
+            // Without the login, the turn fails as logged out.
+            (Request::Login, _) => vec![Event::Send(self.prepare_thread())],
             (Request::Environment, Ok(_)) => {
                 let local = json!({"environmentId": "local"});
                 vec![Event::Send(self.request(
@@ -464,6 +474,11 @@ impl AppServerTurn {
 }
 
 impl Protocol for AppServerTurn {
+    fn log_in(&mut self, home: &Path, environment: &[(OsString, OsString)]) -> Vec<OsString> {
+        self.login = login::with_api_key(home, environment);
+        self.login.iter().flat_map(|_| login::EPHEMERAL).map(Into::into).collect()
+    }
+
     fn start(&mut self) -> Option<String> {
         self.last_request += 1;
         self.requests.insert(self.last_request, Request::Initialize);

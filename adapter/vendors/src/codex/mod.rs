@@ -4,6 +4,7 @@ pub(crate) mod driver;
 mod endpoints;
 mod hooks;
 mod install;
+mod login;
 mod sessions;
 mod transfer;
 
@@ -12,6 +13,7 @@ use nexus_contract::agents::AgentKind;
 use crate::driver::{Driver, Endpoints};
 use crate::hooks::Hooks;
 use crate::install::Installer;
+use crate::login::Login;
 use crate::sessions::SessionReader;
 use crate::transfer::Transfer;
 use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
@@ -60,6 +62,10 @@ impl Vendor for Codex {
 
     fn login_files(&self) -> &'static [&'static str] {
         &["auth.json"]
+    }
+
+    fn login(&self) -> Option<&'static dyn Login> {
+        Some(&login::CodexLogin)
     }
 
     fn hooks(&self) -> Option<&'static dyn Hooks> {

@@ -100,6 +100,11 @@ pub(crate) fn entries(text: &str, root: &DeTable<'_>, path: &[&str]) -> Vec<Stri
     table.map(|entry| copied(text, entry)).collect()
 }
 
+/// Returns the entry at a path as `KEY = VALUE`, with only the last key.
+pub(crate) fn copy_of(text: &str, root: &DeTable<'_>, path: &[&str]) -> Option<String> {
+    entry(root, path).map(|entry| copied(text, entry))
+}
+
 fn copied(text: &str, (key, value): Entry<'_, '_>) -> String {
     let value = match value.get_ref().as_table() {
         Some(table) => {

@@ -1,6 +1,6 @@
-//! `nexus agents audit`: shows the audit log of access to agents, on and from this machine.
+//! `nexus agents audit`: shows the use of this machine's agents, and changes of the cluster.
 
-use nexus_contract::audit::{Audit, AuditEntry, PATH_AUDIT};
+use nexus_contract::audit::{ALL_MACHINES, Audit, AuditEntry, PATH_AUDIT};
 use nexus_node_config::value;
 
 use crate::out::{Out, date_cell};
@@ -36,7 +36,8 @@ pub(super) async fn show(args: &AuditArgs, out: &mut Out) -> Result<Exit, Failur
 }
 
 fn row(entry: AuditEntry) -> Vec<String> {
-    let text: String = entry.text.replace('\n', " ").chars().take(TEXT_CHARS).collect();
+    let chars_max = if entry.on == ALL_MACHINES { usize::MAX } else { TEXT_CHARS };
+    let text: String = entry.text.replace('\n', " ").chars().take(chars_max).collect();
     let mut about = vec![entry.agent, entry.session, entry.run, text];
     about.retain(|part| !part.is_empty());
     let at = date_cell(&entry.at);

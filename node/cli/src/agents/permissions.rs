@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::AgentMachine;
+use nexus_contract::consent::{ConsentList, PATH_CONSENT};
 use nexus_contract::rights::{
     Access, Grant, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
 };
@@ -13,7 +14,7 @@ use nexus_node_format::time::local_text;
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
-use crate::{Exit, Failure, hint_restart_if_outdated};
+use crate::{Exit, Failure, consent, hint_restart_if_outdated};
 
 const AFTER_HELP: &str = "\
 Permissions:
@@ -82,7 +83,7 @@ pub(super) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failur
     grant(&args.machine, request, out).await
 }
 
-/// Revokes all permissions of a grantee.
+/// Revokes all permissions of a grantee, and withdraws the consent to a machine.
 pub(super) async fn deny(args: DenyArgs, out: &mut Out) -> Result<Exit, Failure> {
     grant(&args.machine, RightsRequest { who: args.who, ..RightsRequest::default() }, out).await
 }
@@ -168,7 +169,22 @@ async fn grant(
     if request.rights.is_empty() && !stays {
         out.line(&format!("Revoked the permissions granted to {who} {location}."));
     }
-    if list.grants.is_empty() {
+    // An older node has no such route, and the permissions are revoked all the same.
+    let standing: ConsentList = match request.rights.is_empty() && machine.on.is_none() {
+        true => node.get(PATH_CONSENT).await.unwrap_or_default(),
+        false => ConsentList::default(),
+    };
+    let is_listed = |names: &[String]| names.iter().any(|name| name.eq_ignore_ascii_case(who));
+    if is_listed(&standing.denied) && !is_listed(&standing.trusted) {
+        out.line(&format!(
+            "Tasks, settings and pushes from {who} now need your consent. Its pending settings \
+             and its webhooks for this machine's people are deleted."
+        ));
+    }
+    consent::show_trusted(&standing, out);
+    if list.grants.is_empty() && (standing.trusts_all || !standing.trusted.is_empty()) {
+        out.line("No permissions are granted, but those machines can run tasks here.");
+    } else if list.grants.is_empty() {
         out.line("No permissions are granted. Other machines cannot see or control these agents.");
     } else {
         show(&list, location, out);

@@ -23,8 +23,10 @@ use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Failure, hint_restart_if_outdated, prompt};
 
-const ACCESS_WARNING: &str = "every machine in the cluster can read this repository and push to it";
-const WORKER_WARNING: &str = "Every person in the cluster can make an agent run commands here";
+const ACCESS_WARNING: &str = "every machine in the cluster can read this repository";
+const WORKER_WARNING: &str = "Tasks from any machine can make an agent run commands here";
+const CONSENT_NOTE: &str = "Outside a sandbox, or with your credentials, the code of other \
+                            machines runs only with your consent";
 const COPY_WARNING: &str =
     "If the repository has no worker, this machine runs its checks and merges";
 const SANDBOX_WARNING: &str = "Those commands run in a sandbox, with the task's files, your \
@@ -34,11 +36,15 @@ const HOST_WARNING: &str =
 const CONTAINER_WARNING: &str = "Those commands run in containers, with the logins that you pass";
 
 const AFTER_HELP: &str = "\
-Every machine in the cluster can read the repository, and every person in the
-cluster can make an agent run commands on this machine. Those commands, setup,
+Every machine in the cluster can read the repository, and can add tasks that
+make an agent run commands on this machine. Those commands, setup,
 check and commit hooks run in a sandbox, and need no approval. With --full, they
 run as you. With --image or --devcontainer, they and the agents run in containers
 (podman or docker). There, --full gives no access to this machine.
+
+Code that another machine chose runs as you, or with your credentials, only with
+your consent. Likewise, your changes to shared settings wait for the owners of
+the other machines. See `nexus help consent`.
 
 Run it again to change a setting, or after you have moved the clone. Settings
 that you leave out stay as they are. --setup, --check, --check-timeout, --cache,
@@ -93,6 +99,9 @@ pub(super) struct AddArgs {
     /// (open a pull request), branch (do not merge) [default: merge]
     #[arg(long, value_name = "MODE", value_parser = land_parser())]
     land: Option<LandMode>,
+    /// Let only these people approve tasks, each on their machine; repeatable; "" for anyone
+    #[arg(long = "approver", value_name = "NAME@MACHINE")]
+    approvers: Option<Vec<String>>,
     /// Have this read-only profile review each task before its approver, on all machines; "" for
     /// none
     #[arg(long, value_name = "PROFILE")]
@@ -131,6 +140,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         land: args.land,
         container: args.container.request(),
         environment: Some(args.sandbox.request()?),
+        approvers: args.approvers,
         reviewer: args.reviewer,
     };
     let node = caller.local.node()?;
@@ -285,7 +295,7 @@ pub(super) fn show(added: &Added, out: &mut Out) {
     } else {
         HOST_WARNING
     };
-    out.warning(&format!("{ACCESS_WARNING}. {commands}. {sandbox}"));
+    out.warning(&format!("{ACCESS_WARNING}. {commands}. {sandbox}. {CONSENT_NOTE}"));
     if let Some(container) = repository.container.as_ref().filter(|it| !it.ignored.is_empty()) {
         out.warning(&format!(
             "nexus ignores {} in devcontainer.json",
@@ -326,7 +336,9 @@ fn describe_commands(repository: &RepoView) -> Vec<String> {
         format!("Caches of checks: {}", revealed(&list))
     });
     let serial = repository.serial_checks.then(|| "Checks run one at a time.".to_owned());
-    lines.into_iter().chain([caches, serial]).flatten().collect()
+    let approvers = Some(&repository.approvers).filter(|approvers| !approvers.is_empty());
+    let approvers = approvers.map(|approvers| format!("Approvers: {}", approvers.join(", ")));
+    lines.into_iter().chain([caches, serial, approvers]).flatten().collect()
 }
 
 fn describe_landing(RepoView { land, branch, .. }: &RepoView) -> String {

@@ -58,7 +58,10 @@ fn show(found: &Baseline, out: &mut Out) {
     show_command("", result, out);
     if let Some(tool) = &found.missing_tool {
         out.warning(&format!("{tool} is not in the PATH, so this machine starts no task"));
-        out.hint("install it, or run `nexus repo add` in a shell that has it, or with --setup CMD");
+        out.hint(
+            "install it, or run `nexus repo add` in a shell that has it, or with --setup CMD; a \
+             container needs it in its image",
+        );
     } else if !result.passed {
         out.warning("it fails before any agent has worked, so each task has to fix that first");
     }

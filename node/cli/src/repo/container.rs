@@ -31,10 +31,10 @@ pub(super) struct ContainerArgs {
     /// Pass this agent's login to its containers on this machine (repeatable); "" for none
     #[arg(long, value_name = "AGENT")]
     pass_login: Vec<String>,
-    /// Pass this variable of the node to the sandbox or containers here (repeatable); "" for none
+    /// Pass this secret or node variable to agents, setup and check (repeatable); "" for none
     #[arg(long, value_name = "NAME")]
     pass_env: Vec<String>,
-    /// Let this machine build the Dockerfile of any devcontainer.json; --allow-builds=false undoes
+    /// Let this machine build the image of any devcontainer.json; --allow-builds=false undoes
     /// this
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]

@@ -39,7 +39,10 @@ pub(super) async fn follow<T>(
             progress = next_progress => progress,
         };
         match progress {
-            Ok(Progress { repository: Some(name), bytes }) => {
+            Ok(Progress { is_preparing_image: true, .. }) => {
+                out.note("Preparing the image for its first start, which can take minutes …");
+            }
+            Ok(Progress { repository: Some(name), bytes, .. }) => {
                 out.note(&format!("Copying {name}: {}", ByteSize(bytes).display().iec()));
             }
             Ok(_) | Err(ClientError::Refused(_)) => out.note("Waiting for the other machines …"),

@@ -18,7 +18,7 @@ pub(super) struct Unit<'a> {
 }
 
 /// Variables that all agents need to find tools and the network. None is a secret.
-const INHERITED: [&str; 13] = [
+const INHERITED: [&str; 19] = [
     "PATH",
     "LANG",
     "CARGO_HOME",
@@ -32,7 +32,15 @@ const INHERITED: [&str; 13] = [
     "SSL_CERT_FILE",
     "SSL_CERT_DIR",
     "NODE_EXTRA_CA_CERTS",
+    "DOCKER_HOST",
+    "DOCKER_CONTEXT",
+    "GH_HOST",
+    "GITLAB_HOST",
+    "GITEA_HOST",
+    "SSH_AUTH_SOCK",
 ];
+/// Parts of the paths of ssh agents that end with a login session.
+const SESSION_SOCKETS: [&str; 5] = ["/tmp/", "/T/", "/.ssh/agent/", "com.apple.launchd", "vscode"];
 
 /// Selects the variables that the service inherits from the installing shell. URLs that contain
 /// credentials are left out, because other users can read the unit.
@@ -44,10 +52,12 @@ pub(super) fn inherited(
     let mut kept: Vec<_> = texts
         .filter(|(name, value)| {
             let name = name.to_uppercase();
-            let is_url = name.ends_with("_PROXY") || name.ends_with("_URL");
+            let is_url = ["_PROXY", "_URL", "_HOST"].iter().any(|end| name.ends_with(end));
             let is_unsafe =
                 value.contains(char::is_control) || (is_url && value.contains(['@', '?']));
-            is_inherited(&name) && !is_unsafe
+            let is_temporary =
+                name == "SSH_AUTH_SOCK" && SESSION_SOCKETS.iter().any(|part| value.contains(part));
+            is_inherited(&name) && !is_unsafe && !is_temporary
         })
         .collect();
     kept.sort();
@@ -159,6 +169,18 @@ fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn service_inherits_hosts_and_only_a_lasting_ssh_agent() {
+        for (name, value, count) in [
+            ("DOCKER_HOST", "unix:///run/user/1000/docker.sock", 1),
+            ("GH_HOST", "git.example.com", 1),
+            ("SSH_AUTH_SOCK", "/run/user/1000/keyring/ssh", 1),
+            ("SSH_AUTH_SOCK", "/tmp/ssh-abc/agent.7", 0),
+        ] {
+            assert_eq!(inherited([(name.into(), value.into())].into_iter()).len(), count, "{name}");
+        }
+    }
 
     #[test]
     fn paths_are_escaped() {

@@ -15,9 +15,9 @@ const WARNING: &str = "any person in the cluster can add a task to make an agent
                        this machine";
 
 const AFTER_HELP: &str = "\
-A worker starts agents for tasks that people add on any machine, so every person
-in the cluster can make an agent run commands on it. A task that an agent
-created waits for `nexus task approve-start`.";
+A worker starts agents for tasks that people add on any machine. They have no
+sandbox, so a task from another machine needs your consent: see `nexus consent`.
+A task that an agent created waits for `nexus task approve-start`.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]

@@ -7,8 +7,8 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
-    INCOMPLETE_DIFF_NOTE, check_text, overlap_files, owner_text, placement_text, step_text,
-    summary_heading, unchecked_warning,
+    INCOMPLETE_DIFF_NOTE, check_text, overlap_files, owner_text, placement_text, step_author,
+    step_text, summary_heading, unchecked_warning,
 };
 use nexus_node_format::time::{local_text, local_times};
 
@@ -168,7 +168,7 @@ fn details(found: BoardOutput, resolution: Option<String>, out: &mut Out) {
     out.line(&task.display_title());
     out.line(&summary(&found.message, Some(task)));
     let steps = found.steps.iter().map(|step| {
-        let by = participant_name(&step.by);
+        let by = step_author(participant_name(&step.by), step);
         format!("{}  {by} {}\n", local_text(&step.at), step_text(step))
     });
     let overlaps =

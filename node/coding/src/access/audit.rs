@@ -4,7 +4,8 @@
 //! of a prompt, but no agent output. Every command is recorded. Reads and refusals are deduplicated
 //! and capped per machine, so that they cannot push out other entries.
 //!
-//! The audit stays out of the replicated log, because every member can read that.
+//! These entries stay out of the replicated log, because every member can read that. The log has
+//! the changes that affect all machines, and a listing merges both.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -17,9 +18,10 @@ use std::sync::{Arc, Mutex};
 use data_encoding::HEXLOWER;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Run};
-use nexus_contract::audit::AuditEntry;
+use nexus_contract::audit::{ALL_MACHINES, AuditEntry};
 use nexus_contract::error::coding::CodingCode;
 use nexus_contract::limits::FOLDER_CHARS_MAX;
+use nexus_domain::audit::{self, AuditRecord};
 use nexus_node_core::Context;
 use nexus_node_format::time;
 use nexus_rt::state_file::StateFile;
@@ -155,16 +157,38 @@ impl AuditLog {
     /// Returns the latest entries, newest first.
     ///
     /// # Errors
-    /// If the node stops.
+    /// If the node stops, or the local state cannot be read.
     pub async fn latest(self: &Arc<Self>, limit: usize) -> Result<Vec<AuditEntry>, ApiError> {
         let this = Arc::clone(self);
         let read = self.context.jobs.blocking("read audit", move || this.file.latest(limit));
-        read.await.map_err(internal_error)
+        let mut entries = read.await.map_err(internal_error)?;
+        let shared = self.context.read(|view| audit::entries(view)).await?.value;
+        entries.extend(shared.into_iter().rev().map(cluster_entry));
+        entries.sort_by(|one, other| other.at.cmp(&one.at));
+        entries.truncate(limit);
+        Ok(entries)
     }
 
     pub(crate) fn record(&self, entry: AuditEntry, from: String, on: String) {
-        let entry = if from == on { self.task_authors.attribute(entry) } else { entry };
-        self.file.record(AuditEntry { from, on, ..entry }, self.context.clock.wall_millis());
+        let entry = AuditEntry { from, on, ..entry };
+        let entry = if entry.from == entry.on { self.task_authors.attribute(entry) } else { entry };
+        self.file.record(entry, self.context.clock.wall_millis());
+    }
+}
+
+/// Converts a change of the cluster, or a refused attempt at one.
+fn cluster_entry(record: AuditRecord) -> AuditEntry {
+    let mut parts = vec![record.subject, record.detail];
+    parts.retain(|part| !part.is_empty());
+    AuditEntry {
+        at: time::text(record.at),
+        by: record.by,
+        from: record.machine,
+        on: ALL_MACHINES.to_owned(),
+        action: record.action,
+        text: parts.join(": "),
+        outcome: if record.is_refused { "refused" } else { OUTCOME_OK }.to_owned(),
+        ..AuditEntry::default()
     }
 }
 

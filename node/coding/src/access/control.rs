@@ -235,7 +235,12 @@ impl AccessControl {
             by,
             access,
         };
-        self.requests.pending().into_iter().map(named).collect()
+        let mut pending = self.requests.pending();
+        if !pending.is_empty() {
+            let members = self.cluster.local_status().members;
+            pending.retain(|request| members.iter().any(|member| member.id == request.node));
+        }
+        pending.into_iter().map(named).collect()
     }
 
     /// Denies an access request, and suppresses repeats of it for a limited time.

@@ -136,27 +136,35 @@ impl Dialogs {
         waiting.find(|dialog| dialog.call.session_id == session).map(|dialog| dialog.call.clone())
     }
 
-    /// Returns a dialog's folder and tool input.
+    /// Returns a dialog's folder and tool input, without secrets.
     pub(crate) fn details(&self, id: &str) -> Option<(String, Value)> {
-        self.get(id).map(|dialog| (dialog.call.cwd, dialog.call.input))
+        let mut call = self.get(id)?.call;
+        nexus_rt::secrets::redact_json(&mut call.input);
+        Some((call.cwd, call.input))
     }
 
     /// Stores a person's reply until the log decides which answer came first.
     ///
     /// # Errors
     /// If the dialog has gone, or if only some of its questions are answered.
-    pub(crate) fn store_reply(&self, id: &str, by: &str, reply: Reply) -> Result<(), ApiError> {
-        let answers = &reply.answers;
+    pub(crate) fn store_reply(&self, id: &str, by: &str, mut reply: Reply) -> Result<(), ApiError> {
+        let answers = &mut reply.answers;
         let Some(dialog) = self.get(id).filter(|dialog| dialog.end.is_none()) else {
             return Err(ApiError::invalid("the agent is no longer waiting for this answer"));
         };
         let questions = dialog.call.input.get("questions").and_then(Value::as_array);
-        let mut texts =
-            questions.into_iter().flatten().filter_map(|it| it.get("question")?.as_str());
-        let is_open = |text: &&str| answers.get(*text).is_none_or(|answer| answer == "");
-        if let Some(open) = texts.find(is_open).filter(|_| !answers.is_empty()) {
-            let text = format!("{open:?} has no answer: give one for each question");
-            return Err(ApiError::of_field(ErrorCode::InvalidArguments, "answers", text));
+        for asked in questions.into_iter().flatten().filter_map(|it| it.get("question")?.as_str()) {
+            // The person saw the redacted question, and the agent expects its own text.
+            let shown = nexus_rt::secrets::redact(asked);
+            if shown != asked
+                && let Some(answer) = answers.remove(&shown)
+            {
+                answers.insert(asked.to_owned(), answer);
+            }
+            if !answers.is_empty() && answers.get(asked).is_none_or(|answer| answer == "") {
+                let text = format!("{shown:?} has no answer: give one for each question");
+                return Err(ApiError::of_field(ErrorCode::InvalidArguments, "answers", text));
+            }
         }
         self.update(id, |dialog| drop(dialog.replies.insert(by.to_owned(), reply)));
         Ok(())

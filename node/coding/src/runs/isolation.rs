@@ -106,6 +106,7 @@ impl RunIsolation {
         if isolation != Isolation::Sandbox || !nexus_vendors::takes_sandbox(request.agent) {
             let environments = &self.repos.environments;
             request.path = environments.path(&repo).ok();
+            request.passed = environments.rules(&repo).unwrap_or_default().variables;
             if let (Some(protected), PermissionMode::Edit) =
                 (&mut request.protected, request.freedom)
             {

@@ -124,6 +124,7 @@ impl RunLauncher {
             container: None,
             sandbox: None,
             path: None,
+            passed: Vec::new(),
             is_built_prompt: self.audit.task_authors.is_pending(&request.text),
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,

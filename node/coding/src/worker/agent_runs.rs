@@ -11,6 +11,7 @@ use nexus_contract::coding::{SendRequest, Stopped};
 use nexus_contract::{ErrorCode, Reason};
 use nexus_domain::command::board::Observation;
 use nexus_domain::{Epoch, conversations, tasks};
+use nexus_node_repos::ConsentGate;
 use nexus_raft::Cluster;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -19,6 +20,7 @@ use super::attempt::{Attempt, TaskError};
 use super::settings::WorkerSettings;
 use super::{dependencies, prompt};
 use crate::access::audit::AuditLog;
+use crate::access::task_authors::author_machine;
 use crate::approvals::pending::Approvals;
 use crate::components::Components;
 use crate::models::Models;
@@ -36,6 +38,7 @@ const SLOT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 #[derive(Debug)]
 pub(crate) struct AgentRuns {
     cluster: Cluster,
+    gate: Arc<ConsentGate>,
     runs: Runs,
     models: Arc<Models>,
     audit: Arc<AuditLog>,
@@ -54,6 +57,7 @@ impl AgentRuns {
     ) -> Arc<Self> {
         Arc::new(Self {
             cluster: components.context.cluster.clone(),
+            gate: Arc::clone(&components.repos.gate),
             runs: components.runs.clone(),
             models: Arc::clone(&components.models),
             audit: Arc::clone(&components.audit),
@@ -110,8 +114,11 @@ impl AgentRuns {
             freedom: self.permission_mode(attempt),
             ..SendRequest::default()
         };
-        self.audit.task_authors.register(&request.text, &task.created_by);
+        let machine = author_machine(&self.cluster, task.id);
+        self.audit.task_authors.register_from(&request.text, &task.created_by, machine);
         while self.assignments.is_current(&attempt.assignment) {
+            // This follows the reading of the brief, so that it covers all comments in it.
+            attempt.require_consent(&self.gate)?;
             let send = AgentRequest::send(None, request.clone());
             match Box::pin(self.router.ask::<Run>(&attempt.by, None, send)).await {
                 Ok(run) => return Ok(run),
@@ -128,6 +135,15 @@ impl AgentRuns {
             }
         }
         Err(TaskError::Abandoned)
+    }
+
+    /// Fails if the task itself lacks consent, as after a denial or another machine's comment. A
+    /// wait for the repository's settings is left to the next step.
+    pub(crate) fn require_consent_to_continue(&self, attempt: &Attempt) -> Result<(), TaskError> {
+        match attempt.require_consent(&self.gate) {
+            Err(TaskError::Transient(_)) => Ok(()),
+            result => result,
+        }
     }
 
     /// Returns the permission mode of an attempt. Its `--full` may have been meant for a container
@@ -158,6 +174,10 @@ impl AgentRuns {
         let mut waiting_since = None;
         while self.assignments.is_current(assignment) {
             let run = self.runs.get(id).ok_or(TaskError::Abandoned)?;
+            if let Err(refusal) = self.require_consent_to_continue(attempt) {
+                Box::pin(self.stop(&attempt.by, id)).await;
+                return Err(refusal);
+            }
             let request = self.approvals.dialogs.waiting_in(&run.session_id);
             waiting_since = request.as_ref().map(|request| {
                 let same = waiting_since.take().filter(|(id, _)| *id == request.id);

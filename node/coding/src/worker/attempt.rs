@@ -7,7 +7,7 @@ use nexus_domain::RepoId;
 use nexus_domain::command::board::{Evidence, Offer, Placement};
 use nexus_domain::limits::team;
 use nexus_domain::profiles::Profile;
-use nexus_node_repos::RepoError;
+use nexus_node_repos::{ConsentGate, RepoError};
 use nexus_raft::ReadError;
 
 use super::assignments::Assignment;
@@ -55,6 +55,12 @@ impl Attempt {
         }
     }
 
+    /// Fails unless this machine's owner lets the task's agent and its commit hooks run.
+    pub(crate) fn require_consent(&self, gate: &ConsentGate) -> Result<(), TaskError> {
+        let Assignment { task, work } = &self.assignment;
+        Ok(gate.require_task(work.repo(), task.id, self.agent(), self.image())?)
+    }
+
     /// Returns the added repository of the task.
     pub(crate) fn repo(&self) -> Result<&RepoId, TaskError> {
         self.assignment.work.repo().ok_or(TaskError::Abandoned)
@@ -90,6 +96,8 @@ pub(crate) enum TaskError {
     Permanent(String),
     /// The agent cannot be started on this machine.
     NotStarted(String),
+    /// The task lacks the consent of this machine's owner, and has to wait for a worker again.
+    NeedsConsent(String),
     /// The agent failed, or was stopped.
     Run(Box<Run>),
 }
@@ -106,6 +114,9 @@ impl TaskError {
 
 impl From<RepoError> for TaskError {
     fn from(error: RepoError) -> Self {
+        if let RepoError::NeedsConsent { text, is_for_task: true } = error {
+            return Self::NeedsConsent(text);
+        }
         // After a conflict, a retry reads the new state, or finds that the assignment is over.
         if error.is_transient() || matches!(error, RepoError::Conflict(_)) {
             Self::Transient(error.to_string())

@@ -33,6 +33,7 @@ use tokio::time::sleep;
 use super::assignments::{POLL_INTERVAL, RETRY_DELAY, wait_for_event};
 use super::settings::WorkerSettings;
 use crate::access::audit::AuditLog;
+use crate::access::task_authors::author_machine;
 use crate::components::Components;
 use crate::log_entries::propose_while;
 use crate::profiles::apply;
@@ -233,8 +234,10 @@ impl FirstReviews {
     /// Starts the agent with the permissions of this worker's owner, like that of a task.
     async fn start(&self, job: &Job, request: SendRequest) -> Result<Run, String> {
         let by = self.settings.own().by;
-        self.audit.task_authors.register(&request.text, &job.author);
+        let machine = author_machine(&self.context.cluster, job.task);
+        self.audit.task_authors.register_from(&request.text, &job.author, machine);
         while self.is_current(job) {
+            self.require_consent(job).map_err(|error| error.to_string())?;
             let send = AgentRequest::send(None, request.clone());
             match Box::pin(self.router.ask::<Run>(&by, None, send)).await {
                 Err(error) if error.code == ErrorCode::Busy => sleep(RETRY_DELAY).await,
@@ -242,6 +245,11 @@ impl FirstReviews {
             }
         }
         Err("it was not started in time".to_owned())
+    }
+
+    fn require_consent(&self, job: &Job) -> Result<(), RepoError> {
+        let (gate, profile) = (&self.repos.gate, &job.profile.settings);
+        gate.require_task(Some(&job.repo), job.task, &profile.agent, profile.image.as_deref())
     }
 
     fn is_current(&self, job: &Job) -> bool {

@@ -69,6 +69,7 @@ pub(super) async fn run(
     agents: &AgentRuns,
     attempt: &Attempt,
 ) -> Result<(), TaskError> {
+    agents.require_consent_to_continue(attempt)?;
     if Box::pin(policy.submit_follow_up(attempt)).await? {
         return Ok(());
     }

@@ -1,6 +1,7 @@
 //! The agents whose login has expired on this machine.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -24,12 +25,15 @@ struct Expired {
 #[derive(Debug)]
 pub(crate) struct Logins {
     programs: Arc<Programs>,
+    /// The node's settings, which say what containers get.
+    settings_file: PathBuf,
     expired: Mutex<BTreeMap<String, Expired>>,
 }
 
 impl Logins {
-    pub(crate) fn new(programs: &Arc<Programs>) -> Self {
-        Self { programs: Arc::clone(programs), expired: Mutex::default() }
+    pub(crate) fn new(programs: &Arc<Programs>, data: &Path) -> Self {
+        let settings_file = data.join("settings.json");
+        Self { programs: Arc::clone(programs), settings_file, expired: Mutex::default() }
     }
 
     pub(crate) fn mark_expired(&self, agent: &str, kind: AgentKind) {
@@ -47,7 +51,9 @@ impl Logins {
         let (agent, login) = expired.get_key_value(usual).or_else(|| expired.first_key_value())?;
         let command = self.programs.homes().vendor(login.kind).info().login_command;
         let why = format!(
-            "the login of {agent} was refused: run `{command}` there, or renew its API key"
+            "the login of {agent} was refused: run `{command}` there, or renew its API key with \
+             `nexus secret set NAME`; containers also need `nexus repo add --pass-login {}`",
+            login.kind.id()
         );
         Some(WorkerProblem { why, agent: Some(agent.clone()) })
     }
@@ -55,6 +61,8 @@ impl Logins {
     fn written_at(&self, kind: AgentKind) -> Option<SystemTime> {
         let homes = self.programs.homes();
         let files = homes.vendor(kind).login_files().iter().map(|name| homes.of(kind).join(name));
-        files.filter_map(|file| file.metadata().ok()?.modified().ok()).max()
+        let files = files.chain([self.settings_file.clone()]);
+        let written = files.filter_map(|file| file.metadata().ok()?.modified().ok());
+        written.chain(nexus_rt::secrets::changed_at()).max()
     }
 }

@@ -311,7 +311,7 @@ impl OfferTasks {
         Ok(())
     }
 
-    /// Commits the agent's work. During an unfinished merge, returns the task to the agent instead.
+    /// Commits the agent's work. An unfinished merge or a secret returns the task to the agent.
     async fn commit(
         &self,
         attempt: &Attempt,
@@ -322,22 +322,36 @@ impl OfferTasks {
         let (jobs, assignment) = (&self.context.jobs, &attempt.assignment);
         let tree = self.folders.worktree(&assignment.task, &prepared.folder);
         let (own, message) = (tree.clone(), attempt.title().to_owned());
-        if self.assignments.has_repositories()
+        let why = if self.assignments.has_repositories()
             && let Some(operation) = blocking(jobs, move || own.unfinished_operation()).await?
         {
-            let why = format!(
+            format!(
                 "cannot commit during the unfinished {operation} in {}: finish or abort it",
                 prepared.folder.display()
-            );
-            let why = prompt::refusal_with_answer(&why, &run.output);
-            if prepared.repo.is_none() {
-                // Without a repository, the log cannot count the tries.
-                return Err(TaskError::Permanent(why));
+            )
+        } else {
+            let collect = move || {
+                let changes = tree.collect(&message, team::DIFF_BYTES_MAX)?;
+                tree.has_secret(&changes.base, &changes.commit).map(|has| (changes, has))
+            };
+            let (changes, has_secret) = blocking(jobs, collect).await?;
+            if !has_secret {
+                return Ok(changes);
             }
-            self.assignments.report_code(assignment, tokens, Report::NotCommitted { why }).await?;
-            return Err(TaskError::Abandoned);
+            format!(
+                "the commits in {} contain the value of a secret: run `git reset {}`, and remove \
+                 the value from the files",
+                prepared.folder.display(),
+                changes.base
+            )
+        };
+        let why = prompt::refusal_with_answer(&why, &run.output);
+        if prepared.repo.is_none() {
+            // Without a repository, the log cannot count the tries.
+            return Err(TaskError::Permanent(why));
         }
-        Ok(blocking(jobs, move || tree.collect(&message, team::DIFF_BYTES_MAX)).await?)
+        self.assignments.report_code(assignment, tokens, Report::NotCommitted { why }).await?;
+        Err(TaskError::Abandoned)
     }
 
     /// Publishes the result as a commit, and reports it.

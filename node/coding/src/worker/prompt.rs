@@ -116,7 +116,7 @@ pub(crate) fn unanswered(request: &AskCall) -> String {
             request.tool
         )
     } else {
-        questions.join("\n")
+        nexus_rt::secrets::redact(&questions.join("\n"))
     };
     format!("{text}\nOutcome: question")
 }

@@ -251,6 +251,7 @@ impl RepositoryTasks {
             resumed.notes
         } else {
             let commit = Box::pin(self.choose_base(attempt, repo, &mut prepared.notes)).await?;
+            self.repos.gate.require_target(repo, attempt.branch())?;
             let base = self.repos.replicas.publish(repo, &commit, None).await?;
             // The log must know the base before a workspace depends on it.
             let notes = prepared.notes.clone();
@@ -284,7 +285,7 @@ impl RepositoryTasks {
             }
         };
         // A retry would delay the report, and the files stay in the workspace in any case.
-        if matches!(result, Err(TaskError::Run(_)))
+        if matches!(result, Err(TaskError::Run(_) | TaskError::NeedsConsent(_)))
             && let Err(error) = Box::pin(self.save(attempt, repo)).await
         {
             tracing::warn!(?error, run = %run.id, "cannot checkpoint a failed run");

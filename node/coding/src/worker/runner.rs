@@ -166,6 +166,15 @@ impl TaskRunner {
             TaskError::Transient(why) | TaskError::Permanent(why) | TaskError::NotStarted(why) => {
                 self.assignments.finish(assignment, None, failure(why)).await;
             }
+            TaskError::NeedsConsent(why) => {
+                // The log must first learn that this machine is no longer confined.
+                sleep(RETRY_DELAY).await;
+                self.deliver(assignment, || {
+                    let report = Report::Interrupted { why: why.clone() };
+                    self.assignments.report_code(assignment, None, report)
+                })
+                .await;
+            }
             TaskError::Run(run) => Box::pin(self.report_run(attempt, &run)).await,
         }
     }

@@ -44,7 +44,7 @@ impl WorkerSettings {
             models: Arc::clone(&components.models),
             usage: Arc::clone(&components.usage),
             containers: Arc::clone(&components.repos.containers),
-            logins: Logins::new(&components.programs),
+            logins: Logins::new(&components.programs, &components.context.data),
         })
     }
 

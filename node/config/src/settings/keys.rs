@@ -92,7 +92,7 @@ pub(super) const KEYS: &[&str] = &[
     "containerMemoryMib",
     // The most processes that one container may have. Default: the repository's limit, or 4096.
     "containerProcesses",
-    // Build the Dockerfile of a repository's `devcontainer.json`. Default: `false`.
+    // Build the image of a repository's `devcontainer.json`. Default: `false`.
     "containerBuilds",
     // The agents whose login their containers get. Default: `[]`.
     "containerLogins",

@@ -298,6 +298,7 @@ mod tests {
             last_active_at: 0,
             last_active_tick: 7,
             listens: None,
+            first_home: None,
         }
     }
 

@@ -51,6 +51,7 @@ fn request(text: &str) -> RunRequest {
         container: None,
         sandbox: None,
         path: None,
+        passed: Vec::new(),
         is_built_prompt: false,
         remark: None,
         by: "a test".to_owned(),

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use nexus_agents::Executor;
+use nexus_agents::repos::Isolation;
 use nexus_agents::sandbox::{Sandbox, remove_folder};
 use nexus_contract::board::Check;
 use nexus_contract::repos::Baseline;
@@ -13,6 +14,7 @@ use nexus_rt::boxed;
 
 use super::workspace::CheckWorkspace;
 use super::{Checks, Commands, faults};
+use crate::consent_gate::Admission;
 use crate::environments::{Local, file_error};
 use crate::error::{RepoError, blocking};
 use crate::log::{target, wait_for_event};
@@ -22,6 +24,7 @@ struct Attempt<'a> {
     checks: &'a Checks,
     repo: &'a RepoId,
     head: &'a CommitId,
+    admission: Admission<'a>,
     commands: &'a Commands,
     workspace: CheckWorkspace,
 }
@@ -34,6 +37,16 @@ impl Checks {
     /// If the workspace or the sandbox cannot be prepared, or a registry is unreachable.
     #[boxed]
     pub async fn baseline(&self, repo: &RepoId, may_reuse: bool) -> Result<Baseline, RepoError> {
+        let may_reuse = may_reuse && !self.gate.is_trial_due(repo)?;
+        if let Err(error) = self.environments.forget_trial_of_other_container(repo).await {
+            // Otherwise `keep_baselines` would repeat a failed build after every event.
+            if matches!(error, RepoError::Invalid(_))
+                && self.environments.image_problem(repo).is_some()
+            {
+                self.environments.update(repo, |now| Ok(Local { baseline: None, ..now? }))?;
+            }
+            return Err(error);
+        }
         // A running trial must not hold up those who can do with the last one.
         if may_reuse
             && let Some(known) =
@@ -43,22 +56,38 @@ impl Checks {
         }
         let slot = self.pool(repo).for_baseline().await;
         let target = target(&self.context.cluster, repo)?;
+        let admission = self.gate.admit(repo, &target)?;
         let commands = self.commands_at(repo, &target).await?;
         let before = self.environments.read(repo)?;
         if let Some(known) = commands.baseline_in(&before).filter(|_| may_reuse) {
             return Ok(known.clone());
         }
         let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
-        let attempt = Attempt { checks: self, repo, head, commands: &commands, workspace };
+        let attempt =
+            Attempt { checks: self, repo, head, admission, commands: &commands, workspace };
         let found = Box::pin(attempt.run()).await;
         attempt.workspace.delete().await?;
         let found = found?;
         let baseline = Some(([commands.setup.clone(), commands.check.clone()], found.clone()));
+        let trial_lacked_consent = !found.passed()
+            && !attempt.admission.has_head
+            && self.environments.isolation(repo, None)? == Isolation::Sandbox;
         self.environments.update(repo, |now| {
             // The owner may have changed the rules meanwhile.
-            now.map(|now| if now == before { Local { baseline, ..now } } else { now })
+            let now = now?;
+            Ok(if now == before { Local { baseline, trial_lacked_consent, ..now } } else { now })
         })?;
         Ok(found)
+    }
+
+    /// Tries setup and check in a repository's container, unless that was done before.
+    ///
+    /// # Errors
+    /// As [`Self::baseline`], and [`RepoError::Unavailable`] if the image lacks a tool.
+    #[boxed]
+    pub async fn try_container(&self, repo: &RepoId) -> Result<(), RepoError> {
+        self.baseline(repo, true).await?;
+        self.environments.image_problem(repo).map_or(Ok(()), Err)
     }
 
     /// Returns the place for one of a repository's commands. In a sandboxed repository, that is the
@@ -92,9 +121,11 @@ impl Checks {
     async fn still_fails_in(&self, repo: &RepoId, sandbox: Executor) -> Result<bool, RepoError> {
         let slot = self.pool(repo).for_baseline().await;
         let target = target(&self.context.cluster, repo)?;
+        let admission = self.gate.admit(repo, &target)?;
         let commands = self.commands_at(repo, &target).await?;
         let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
-        let attempt = Attempt { checks: self, repo, head, commands: &commands, workspace };
+        let attempt =
+            Attempt { checks: self, repo, head, admission, commands: &commands, workspace };
         let result = Box::pin(attempt.run_in(sandbox)).await;
         attempt.workspace.delete().await?;
         let found = Baseline { result: result?, ..Baseline::default() };
@@ -113,7 +144,9 @@ impl Checks {
             let configs = cluster.read_local(|view| tasks::worker_configs(view));
             let own = configs.unwrap_or_default().remove(&cluster.node()).unwrap_or_default();
             for repo in own.offers.into_iter().filter_map(|offer| offer.repo) {
-                if matches!(self.environments.has_trial(&repo), Ok(true))
+                // No task would start the next trial of an image that lacks a tool.
+                let lacks_tool = self.environments.image_problem(&repo).is_some();
+                if (lacks_tool || matches!(self.environments.has_trial(&repo), Ok(true)))
                     && let Err(error) = self.baseline(&repo, true).await
                 {
                     tracing::debug!(%repo, %error, "cannot try the setup and the check");
@@ -143,8 +176,9 @@ impl Attempt<'_> {
             return Ok(first);
         };
         if let Some(tool) = faults::missing_tool(failed.exit_code, &failed.output)
-            && environments.has_trial(self.repo)?
-            && !environments.has_tool(self.repo, tool)?
+            && (matches!(executor, Executor::Container(_))
+                || (environments.has_trial(self.repo)?
+                    && !environments.has_tool(self.repo, tool)?))
         {
             return Ok(Baseline { missing_tool: Some(tool.to_owned()), ..first });
         }
@@ -152,7 +186,11 @@ impl Attempt<'_> {
         if has_caches && let Some(passed) = self.retry_with_new_caches(&sandbox).await? {
             return Ok(passed);
         }
-        let outside = self.run_in(environments.host(self.repo)?).await?.filter(|it| it.passed);
+        let outside = match self.run_in(environments.host(self.repo)?).await {
+            // The commands stay in the sandbox, and the trial is repeated after the consent.
+            Err(RepoError::NeedsConsent { .. }) if !self.admission.has_head => None,
+            ran => ran?.filter(|it| it.passed),
+        };
         if outside.is_none() {
             return Ok(first);
         }
@@ -183,9 +221,10 @@ impl Attempt<'_> {
             return Ok(None);
         }
         self.workspace.delete().await?;
-        let workspace = self.workspace.clone().with_executor(executor);
+        let workspace = self.workspace.clone().with_executor(executor.clone());
         let checkout = workspace.check_out(self.head, commands).await?;
         let _turn = self.checks.pool(self.repo).turn(commands.is_serial).await;
+        self.admission.require(&[], &executor)?;
         let ran = Box::pin(workspace.check(self.head, &checkout, commands, None)).await?;
         // The host has other caches and temporary files, so the commands might pass there.
         if !ran.passed() && faults::is_disk_full(&ran.output) {

@@ -44,7 +44,7 @@ impl Commands {
         replica: &Replica,
         target: &Target,
     ) -> Result<Result<Self, String>, GitError> {
-        let (file, branch) = (read_file(replica, &target.head.commit)?, &target.branch);
+        let (file, branch) = (read_project_file(replica, &target.head.commit)?, &target.branch);
         Ok(Self::resolve(&target.settings, file).map_err(|why| {
             let share = match target.settings.land {
                 LandMode::Push | LandMode::PullRequest => "push it to origin".to_owned(),
@@ -83,8 +83,8 @@ pub(super) fn validate_file(
     head: &CommitId,
     commit: &CommitId,
 ) -> Result<Option<Check>, GitError> {
-    let Err(why) = read_file(replica, commit)? else { return Ok(None) };
-    if read_file(replica, head)?.is_err_and(|before| before == why) {
+    let Err(why) = read_project_file(replica, commit)? else { return Ok(None) };
+    if read_project_file(replica, head)?.is_err_and(|before| before == why) {
         return Ok(None);
     }
     Ok(Some(Check {
@@ -97,7 +97,7 @@ pub(super) fn validate_file(
 }
 
 /// Reads a commit's project file. A missing one counts as empty, and an oversized one as invalid.
-fn read_file(
+pub(crate) fn read_project_file(
     replica: &Replica,
     commit: &CommitId,
 ) -> Result<Result<ProjectFile, String>, GitError> {

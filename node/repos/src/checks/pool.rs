@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::select_all;
+use nexus_domain::TaskId;
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 
 /// The maximum number of tasks of one repository that a machine checks at once.
@@ -16,16 +17,25 @@ const TURNS: u16 = 64;
 
 /// The exclusive use of a workspace's folder, until the last clone is dropped.
 #[derive(Debug, Clone)]
-pub(crate) struct Slot(Arc<OwnedMutexGuard<PathBuf>>);
+pub(crate) struct Slot {
+    folder: Arc<OwnedMutexGuard<PathBuf>>,
+    /// The tasks whose code runs in the workspace. Each command needs consent for all of them.
+    pub(super) tasks: Vec<TaskId>,
+}
 
 impl Slot {
+    /// Names the tasks whose code will run.
+    pub(crate) fn with_tasks(self, tasks: Vec<TaskId>) -> Self {
+        Self { tasks, ..self }
+    }
+
     pub(super) fn folder(&self) -> &Path {
-        self.0.as_path()
+        self.folder.as_path()
     }
 
     /// Returns whether this is the queue's workspace, in which only approved code runs.
     pub(super) fn is_for_queue(&self) -> bool {
-        self.0.ends_with("queue")
+        self.folder.ends_with("queue")
     }
 }
 
@@ -79,7 +89,7 @@ impl Pool {
 
 fn take(folder: &Arc<Mutex<PathBuf>>) -> impl Future<Output = Slot> + use<> {
     let folder = Arc::clone(folder);
-    async move { Slot(Arc::new(folder.lock_owned().await)) }
+    async move { Slot { folder: Arc::new(folder.lock_owned().await), tasks: Vec::new() } }
 }
 
 #[cfg(test)]

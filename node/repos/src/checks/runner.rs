@@ -13,12 +13,13 @@ use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::Target;
-use nexus_domain::{CommitId, RepoId};
+use nexus_domain::{CommitId, RepoId, TaskId};
 
 use super::memory::Inputs;
 use super::pauses::Cause;
 use super::workspace::CheckWorkspace;
 use super::{Checks, Commands, faults};
+use crate::consent_gate::Admission;
 use crate::error::{RepoError, blocking};
 use crate::log::lands_changes;
 
@@ -41,6 +42,9 @@ pub(super) struct Runner<'a> {
     pub(super) checks: &'a Checks,
     pub(super) repo: &'a RepoId,
     pub(super) target: &'a Target,
+    pub(super) admission: Admission<'a>,
+    /// The tasks whose code runs.
+    pub(super) tasks: Vec<TaskId>,
     pub(super) commands: Commands,
     pub(super) workspace: CheckWorkspace,
     pub(super) fence: Option<&'a Fence>,
@@ -66,6 +70,7 @@ impl Runner<'_> {
             return Ok(Check { commit: commit.to_owned(), ..passed });
         }
         let _turn = checks.pool(repo).turn(commands.is_serial || mode == Mode::Alone).await;
+        self.admission.require(&self.tasks, &executor)?;
         let workspace = self.workspace.clone().with_executor(executor);
         let ran = workspace.check(commit, &inputs.checkout, commands, self.fence).boxed().await?;
         let ran = checks.explain(repo, &workspace, ran)?;
@@ -168,6 +173,7 @@ impl Runner<'_> {
             self.workspace.pre_push_command(hooks, executor, push, commit).await?;
         let commands = Commands { check: Some(hook), ..self.commands.clone() };
         let _turn = self.checks.pool(self.repo).turn(is_alone).await;
+        self.admission.require(&self.tasks, &executor)?;
         let workspace = self.workspace.clone().with_executor(executor);
         let mut ran = workspace.check(commit, &checkout, &commands, self.fence).boxed().await?;
         if !commands.is_failed_setup(&ran) {

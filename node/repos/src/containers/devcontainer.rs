@@ -1,53 +1,80 @@
-//! The part of `devcontainer.json` that nexus supports: the image, variables and setup commands.
+//! Reads `devcontainer.json`: the image, features, user, variables and creation commands.
 //!
 //! The file is repository content, so nothing in it reaches the host: no mounts, options, host
-//! commands or variables. All keys that are not known to be harmless are reported as ignored.
+//! commands or variables. For that reason the reference CLI never sees the file, only its features.
+//! All keys that are not known to be harmless are reported as ignored.
+
+mod commands;
+mod environment;
+#[cfg(test)]
+mod tests;
+mod variables;
 
 use std::collections::BTreeMap;
 
+use commands::Step;
+use environment::Environment;
 use jsonc_parser::ParseOptions;
 use jsonc_parser::cst::CstRootNode;
 use nexus_agents::GitError;
-use nexus_agents::containers::is_variable_name;
 use nexus_agents::repos::Replica;
 use nexus_domain::CommitId;
-use nexus_vendors::install::quoted;
+use nexus_domain::repos::is_image_name;
 use serde_json::{Map, Value};
+use variables::Workspace;
 
-/// The places of the file, in the order of preference, each after its folder.
-const PLACES: [(&str, &str); 2] =
-    [(".devcontainer", ".devcontainer/devcontainer.json"), ("", ".devcontainer.json")];
-const FILE_BYTES_MAX: u64 = 64 * 1024;
-/// The commands that prepare a workspace, in their order.
-const COMMANDS: [&str; 3] = ["onCreateCommand", "updateContentCommand", "postCreateCommand"];
-/// The other keys that are used, and those that concern only editors.
-const KNOWN: [&str; 8] = [
+/// The folder with the file and its local features.
+pub(super) const FOLDER: &str = ".devcontainer";
+/// The place of a file that is meant only for nexus.
+const OWN_PLACE: &str = ".devcontainer/nexus/devcontainer.json";
+/// The places of the file, in the order of preference.
+const PLACES: [&str; 3] = [OWN_PLACE, ".devcontainer/devcontainer.json", ".devcontainer.json"];
+/// The size limit of the file, its lockfile, and the scripts that are searched for root steps.
+pub(super) const FILE_BYTES_MAX: u64 = 64 * 1024;
+/// The keys other than commands that are used, and those that concern only editors.
+const KNOWN: [&str; 15] = [
     "image",
     "build",
     "dockerFile",
     "context",
+    "features",
+    "overrideFeatureInstallOrder",
     "containerEnv",
+    "remoteEnv",
+    "containerUser",
+    "remoteUser",
+    "workspaceFolder",
+    "workspaceMount",
     "name",
     "customizations",
     "$schema",
 ];
 const KNOWN_IN_BUILD: [&str; 4] = ["dockerfile", "context", "args", "target"];
+/// The features that are useless without privileges or the engine's socket.
+const PRIVILEGED_FEATURES: [&str; 3] =
+    ["docker-in-docker", "docker-outside-of-docker", "docker-from-docker"];
 /// The number of ignored keys that are reported, and the characters of each.
 const IGNORED_MAX: usize = 20;
 const KEY_CHARS_MAX: usize = 60;
 
 /// A parsed `devcontainer.json`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct Devcontainer {
+    /// The file's path in the repository.
+    pub(super) path: String,
     pub(super) source: ImageSource,
-    pub(super) variables: BTreeMap<String, String>,
-    /// The shell commands that prepare a workspace.
-    commands: Vec<String>,
+    /// The options of each feature, by its id.
+    pub(super) features: Map<String, Value>,
+    /// The ids of the features that are installed first.
+    pub(super) feature_order: Vec<String>,
+    workspace: Workspace,
+    settings: environment::Settings,
+    steps: Vec<Step>,
     /// The keys that have no effect.
     pub(crate) ignored: Vec<String>,
 }
 
-/// The origin of the image.
+/// The origin of the base image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ImageSource {
     Name(String),
@@ -63,64 +90,100 @@ pub(super) struct Dockerfile {
     pub(super) target: Option<String>,
 }
 
+/// Returns the path of the Dockerfile that a commit's dev container is built from, if it has one.
+pub(crate) fn dockerfile_at(
+    replica: &Replica,
+    commit: &CommitId,
+) -> Result<Option<String>, GitError> {
+    match Devcontainer::read(replica, commit, "project") {
+        Ok(Ok(Devcontainer { source: ImageSource::Build(file), .. })) => Ok(Some(file.path)),
+        Ok(_) | Err(GitError::Rejected(_)) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 impl Devcontainer {
-    /// Reads the file of a commit. The inner error describes a missing or invalid one.
+    /// Reads the file of a commit in the repository `name`. The inner error describes a missing or
+    /// invalid file.
     pub(super) fn read(
         replica: &Replica,
         commit: &CommitId,
+        name: &str,
     ) -> Result<Result<Self, String>, GitError> {
-        for (folder, path) in PLACES {
-            if let Some(bytes) = replica.read_file(commit, path, FILE_BYTES_MAX)? {
-                let parsed = Self::parse(&String::from_utf8_lossy(&bytes), folder);
-                return Ok(parsed.map_err(|why| format!("{path}: {why}")));
+        let paths = replica.files_in(commit, &[FOLDER, ".devcontainer.json"])?;
+        let path = match choose(&paths) {
+            Ok(path) => path,
+            Err(why) => return Ok(Err(why)),
+        };
+        let bytes = replica.read_file(commit, path, FILE_BYTES_MAX)?.unwrap_or_default();
+        let mut file = match Self::parse(&String::from_utf8_lossy(&bytes), path, name) {
+            Ok(file) => file,
+            Err(why) => return Ok(Err(format!("{path}: {why}"))),
+        };
+        let list = |paths: &[&str]| replica.files_in(commit, paths);
+        file.read_named_files(list, |path| {
+            match replica.read_file(commit, path, FILE_BYTES_MAX) {
+                // The file is too large for a script.
+                Err(GitError::Rejected(_)) => Ok(None),
+                read => read,
             }
-        }
-        Ok(Err("the repository has no .devcontainer/devcontainer.json".to_owned()))
+        })?;
+        Ok(Ok(file))
     }
 
-    /// Parses the file, which lies in `folder`.
-    fn parse(text: &str, folder: &str) -> Result<Self, String> {
+    fn parse(text: &str, path: &str, name: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
         let root = CstRootNode::parse(text, &ParseOptions::default());
         let value = root.map_err(|error| error.to_string())?.value();
-        let Some(Value::Object(file)) = value.and_then(|value| value.to_serde_value()) else {
+        let Some(Value::Object(mut file)) = value.and_then(|value| value.to_serde_value()) else {
             return Err("the file must contain a JSON object".to_owned());
         };
         if file.contains_key("dockerComposeFile") {
-            return Err("dockerComposeFile is not supported: use image or build".to_owned());
+            return Err(format!(
+                "dockerComposeFile is not supported: use image or build, here or in {OWN_PLACE}"
+            ));
         }
-        let is_known = |key: &&String| KNOWN.iter().chain(&COMMANDS).any(|it| *it == key.as_str());
+        let is_known = |key: &str| KNOWN.contains(&key) || commands::KEYS.contains(&key);
         let mut ignored: Vec<String> = file.keys().filter(|key| !is_known(key)).cloned().collect();
+        let workspace = Workspace::of(&file, name, &mut ignored);
+        workspace.substitute(&mut file);
+        let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
         let source = source(&file, folder, &mut ignored)?;
-        let variables = variables(file.get("containerEnv"), "containerEnv", &mut ignored);
-        let mut commands = Vec::new();
-        for (key, value) in COMMANDS.into_iter().filter_map(|key| Some((key, file.get(key)?))) {
-            let all = value.as_object().map_or_else(|| vec![value], |it| it.values().collect());
-            let invalid = || format!("{key} must be a string, or a list or an object of strings");
-            for value in all {
-                commands.push(command(value).ok_or_else(invalid)?);
-            }
-        }
-        commands.retain(|command| !command.trim().is_empty());
+        let features = features(&file, folder, &mut ignored)?;
+        let order = file.get("overrideFeatureInstallOrder").and_then(Value::as_array);
+        let order = order.into_iter().flatten().filter_map(Value::as_str);
+        let order = order.filter(|id| features.keys().any(|known| known.starts_with(*id)));
+        let feature_order = order.map(str::to_owned).collect();
+        let settings = environment::Settings::of(&file, &mut ignored);
+        let steps = commands::steps(&file)?;
         let shown =
             |key: &String| format!("{:.KEY_CHARS_MAX$}", key.replace(char::is_control, "?"));
         ignored.sort();
         let ignored = ignored.iter().take(IGNORED_MAX).map(shown).collect();
-        Ok(Self { source, variables, commands, ignored })
+        let path = path.to_owned();
+        Ok(Self { path, source, features, feature_order, workspace, settings, steps, ignored })
     }
 
-    /// Returns the command that runs the file's commands, and then the repository's own setup.
-    pub(crate) fn before(self, setup: Option<String>) -> Option<String> {
-        let mut all = self.commands;
-        all.extend(setup);
-        if all.len() <= 1 {
-            return all.pop();
-        }
-        // Inside another shell, only the last line of a command would count.
-        let lines = all.pop_if(|last| last.trim().contains('\n'));
-        let separate: Vec<_> = all.iter().map(|it| format!("/bin/sh -c {}", quoted(it))).collect();
-        let first = separate.join(" && ");
-        Some(lines.map(|lines| format!("{first}\n{lines}")).unwrap_or(first))
+    /// Returns the path at which the file expects the top of the workspace.
+    pub(super) fn workspace_mount(&self) -> &str {
+        &self.workspace.mount
+    }
+}
+
+/// Chooses the file among a commit's paths.
+fn choose(paths: &[String]) -> Result<&str, String> {
+    if let Some(place) = PLACES.into_iter().find(|place| paths.iter().any(|it| it == place)) {
+        return Ok(place);
+    }
+    let is_named = |it: &&str| it.ends_with("/devcontainer.json") && it.split('/').count() == 3;
+    let named: Vec<&str> = paths.iter().map(String::as_str).filter(is_named).collect();
+    match *named.as_slice() {
+        [] => Err("the repository has no .devcontainer/devcontainer.json".to_owned()),
+        [only] => Ok(only),
+        [first, second, ..] => Err(format!(
+            "the repository has several dev containers, such as {first:?} and {second:?}: copy \
+             one to {OWN_PLACE}"
+        )),
     }
 }
 
@@ -134,7 +197,10 @@ fn source(
     let Some(path) = in_build("dockerfile").or(file.get("dockerFile")).and_then(Value::as_str)
     else {
         let name = file.get("image").and_then(Value::as_str);
-        return Ok(ImageSource::Name(name.ok_or("give image, or build.dockerfile")?.to_owned()));
+        let name = name.ok_or("give image, or build.dockerfile")?;
+        variables::refuse_host_variable("image", name)?;
+        check_image_name(name)?;
+        return Ok(ImageSource::Name(name.to_owned()));
     };
     let others = build.into_iter().flat_map(Map::keys);
     let others = others.filter(|key| !KNOWN_IN_BUILD.contains(&key.as_str()));
@@ -143,33 +209,45 @@ fn source(
     Ok(ImageSource::Build(Dockerfile {
         path: resolve(folder, path)?,
         context: resolve(folder, context.unwrap_or("."))?,
-        arguments: variables(in_build("args"), "build.args", ignored),
+        arguments: variables::literal(in_build("args"), "build.args", ignored),
         target: in_build("target").and_then(Value::as_str).map(str::to_owned),
     }))
 }
 
-/// Returns the literal variables of an object. `${…}` would need the host's environment or paths.
-fn variables(
-    object: Option<&Value>,
-    key: &str,
-    ignored: &mut Vec<String>,
-) -> BTreeMap<String, String> {
-    let mut literal = BTreeMap::new();
-    for (name, value) in object.and_then(Value::as_object).into_iter().flatten() {
-        let is_literal = |text: &&str| !text.contains("${") && !text.contains('\0');
-        match value.as_str().filter(is_literal).filter(|_| is_variable_name(name)) {
-            Some(text) => drop(literal.insert(name.clone(), text.to_owned())),
-            None => ignored.push(format!("{key}.{name}")),
-        }
+pub(super) fn check_image_name(name: &str) -> Result<(), String> {
+    if is_image_name(name) {
+        return Ok(());
     }
-    literal
+    Err(format!("invalid image {name:.100?}: use a name such as registry.example.com/shop/dev:1"))
 }
 
-/// Returns a string as it is, and a list as the words of one command.
-fn command(value: &Value) -> Option<String> {
-    let Some(words) = value.as_array() else { return value.as_str().map(str::to_owned) };
-    let words: Option<Vec<_>> = words.iter().map(|word| word.as_str().map(quoted)).collect();
-    Some(words?.join(" "))
+/// Returns the features that can be installed, without options that need the host's variables.
+fn features(
+    file: &Map<String, Value>,
+    folder: &str,
+    ignored: &mut Vec<String>,
+) -> Result<Map<String, Value>, String> {
+    let mut usable = Map::new();
+    for (id, options) in file.get("features").and_then(Value::as_object).into_iter().flatten() {
+        variables::refuse_host_variable("features", id)?;
+        if id.starts_with(['.', '/']) && !resolve(folder, id)?.starts_with(".devcontainer/") {
+            return Err(format!("the feature {id:?} must be in a folder below {FOLDER}"));
+        }
+        let name = id.rsplit('/').next().and_then(|it| it.split([':', '@']).next());
+        let (name, mut options) = (name.unwrap_or_default(), options.clone());
+        let needs_host = |value: &Value| variables::host_variable(&value.to_string()).is_some();
+        if let Some(options) = options.as_object_mut() {
+            let dropped = options.iter().filter(|(_, value)| needs_host(value));
+            ignored.extend(dropped.map(|(option, _)| format!("features.{name}.{option}")));
+            options.retain(|_, value| !needs_host(value));
+        }
+        if PRIVILEGED_FEATURES.contains(&name) || needs_host(&options) {
+            ignored.push(format!("features.{name}"));
+        } else {
+            usable.insert(id.clone(), options);
+        }
+    }
+    Ok(usable)
 }
 
 /// Resolves a path against a folder of the repository, which it must not leave.
@@ -187,66 +265,4 @@ fn resolve(folder: &str, path: &str) -> Result<String, String> {
         }
     }
     Ok(parts.join("/"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(text: &str) -> Result<Devcontainer, String> {
-        Devcontainer::parse(text, ".devcontainer")
-    }
-
-    #[test]
-    fn devcontainer_cannot_reach_the_host() {
-        let file = parse(
-            r#"{
-                // A comment, and trailing commas.
-                "name": "Shop", "image": "shop/dev:1", "privileged": true, "features": {},
-                "mounts": ["source=/,target=/host,type=bind"], "runArgs": ["--pid=host"],
-                "initializeCommand": "touch /tmp/ran",
-                "containerEnv": {"MODE": "test", "KEY": "${localEnv:API_KEY}", "A B": "c",},
-            }"#,
-        )
-        .unwrap();
-        assert_eq!(file.source, ImageSource::Name("shop/dev:1".into()));
-        assert_eq!(file.variables, BTreeMap::from([("MODE".to_owned(), "test".to_owned())]));
-        let ignored = "containerEnv.A B, containerEnv.KEY, features, initializeCommand, mounts, \
-                       privileged, runArgs";
-        assert_eq!(file.ignored.join(", "), ignored);
-        assert_eq!(file.before(None), None);
-    }
-
-    #[test]
-    fn build_paths_are_relative_to_the_file() {
-        let text = r#"{"build": {"dockerfile": "./Dockerfile", "context": "..", "target": "dev",
-            "args": {"NODE": "22"}, "options": ["--volume=/:/host"]}}"#;
-        let file = parse(text).unwrap();
-        let ImageSource::Build(build) = &file.source else { panic!("{file:?}") };
-        assert_eq!((build.path.as_str(), build.context.as_str()), (".devcontainer/Dockerfile", ""));
-        assert_eq!((build.arguments.len(), build.target.as_deref()), (1, Some("dev")));
-        assert_eq!(file.ignored, ["build.options"]);
-    }
-
-    #[test]
-    fn commands_run_in_order_before_the_setup() {
-        let text = r#"{"image": "dev", "postCreateCommand": {"a": ["npm", "ci"]},
-            "onCreateCommand": "make # all"}"#;
-        let expected = "/bin/sh -c 'make # all' && /bin/sh -c 'npm ci' && /bin/sh -c true";
-        assert_eq!(parse(text).unwrap().before(Some("true".into())).unwrap(), expected);
-    }
-
-    #[test]
-    fn unusable_files_are_refused_with_the_reason() {
-        for (text, reason) in [
-            (r#"{"dockerComposeFile": "compose.yml", "image": "dev"}"#, "not supported"),
-            (r#"{"name": "Shop"}"#, "give image"),
-            (r#"{"build": {"dockerfile": "../../Dockerfile"}}"#, "not a path inside"),
-            (r#"{"dockerFile": "Dockerfile", "context": "/home"}"#, "not a path inside"),
-            (r#"{"image": "dev", "postCreateCommand": 1}"#, "must be a string"),
-        ] {
-            assert!(parse(text).unwrap_err().contains(reason), "{text}");
-        }
-        parse("[").unwrap_err();
-    }
 }

@@ -72,7 +72,7 @@ fn parse_path(text: &str, data: &Path) -> Result<String, String> {
     Ok(format!("{}{suffix}", path.display()))
 }
 
-/// Returns a warning for each rule that exposes logins, or has no effect.
+/// Returns a warning for each rule that exposes logins.
 pub(super) fn warnings(rules: &WorkerRules, home: &Path) -> Vec<String> {
     let exposes_logins = |rule: &&String| {
         let path = Path::new(rule.strip_suffix(":rw").unwrap_or(rule));
@@ -81,10 +81,7 @@ pub(super) fn warnings(rules: &WorkerRules, home: &Path) -> Vec<String> {
     let paths = rules.paths.iter().filter(exposes_logins).map(|path| {
         format!("--allow-path {path} gives every task your keys or logins: allow a smaller folder")
     });
-    let unset = rules.variables.iter().filter(|name| std::env::var_os(name).is_none());
-    let unset =
-        unset.map(|name| format!("the node has no {name} to pass: restart it with that set"));
-    paths.chain(unset).collect()
+    paths.collect()
 }
 
 fn parse_command(text: &str) -> Result<String, String> {

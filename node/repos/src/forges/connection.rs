@@ -14,7 +14,7 @@ use nexus_agents::repos::OwnerClone;
 use nexus_domain::RepoId;
 use nexus_git::Git;
 use nexus_node_core::Context;
-use nexus_rt::lock;
+use nexus_rt::{lock, secrets};
 use reqwest::Method;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -124,6 +124,11 @@ impl Forges {
         result.map(|(_, value)| value)
     }
 
+    /// Makes the next call read the token again.
+    pub(crate) fn disconnect(&self, repo: &RepoId) {
+        lock(&self.links).entry(repo.clone()).or_default().connection = None;
+    }
+
     /// Returns the number of requests for a repository since the last call of this function.
     pub(crate) fn take_request_count(&self, repo: &RepoId) -> u32 {
         self.link(repo).requests.swap(0, Ordering::Relaxed)
@@ -230,7 +235,7 @@ impl Connector {
     fn detect(&self, address: &Address) -> ForgeResult<&'static str> {
         let authority = address.authority();
         let (host, authority) = (address.host.as_str(), authority.as_str());
-        let is_in = |variable: &str| std::env::var_os(variable).is_some_and(|value| value == host);
+        let is_in = |variable: &str| secrets::variable(variable).is_some_and(|value| value == host);
         if host == "gitlab.com" || is_in("GITLAB_HOST") {
             return Ok("gitlab");
         }
@@ -286,9 +291,9 @@ impl Connector {
         let field =
             |name: &str| answer.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
         Ok(field("username=").zip(field("password=")).or_else(|| {
-            let host = std::env::var_os("GITEA_HOST")?;
+            let host = secrets::variable("GITEA_HOST")?;
             let is_its_host = host.eq_ignore_ascii_case(address.authority());
-            let token = std::env::var_os("GITEA_TOKEN").filter(|_| is_its_host)?;
+            let token = secrets::variable("GITEA_TOKEN").filter(|_| is_its_host)?;
             Some(("nexus".to_owned(), token.into_string().ok()?))
         }))
     }

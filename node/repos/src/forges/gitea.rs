@@ -11,18 +11,30 @@ use super::{Feedback, Forge, ForgeError, ForgeResult, Issue, Proposal, Pull};
 pub(super) struct Gitea(pub(super) GitHub);
 
 impl Gitea {
-    /// Returns whether a user is in a team that may push. A hidden membership does not count.
-    fn is_in_writing_team(&self, teams: &[Value], user: &str) -> ForgeResult<bool> {
+    /// Returns whether a user is in a team that may push; `None` if such a team is hidden.
+    fn is_in_writing_team(&self, teams: &[Value], user: &str) -> ForgeResult<Option<bool>> {
+        let is_visible = |path: &str| match self.0.api.get(path) {
+            Err(ForgeError::Refused { status: 403, .. }) => Ok(false),
+            result => result.map(|found| found.is_some()),
+        };
+        let mut answer = Some(false);
         for team in teams {
             if matches!(text(team, "/units_map/repo.code"), "write" | "admin" | "owner") {
-                match self.0.api.get(&format!("teams/{}/members/{}", id(team), encoded(user))) {
-                    Ok(Some(_)) => return Ok(true),
-                    Ok(None) | Err(ForgeError::Refused { status: 403, .. }) => {}
-                    Err(error) => return Err(error),
+                let path = format!("teams/{}", id(team));
+                if is_visible(&format!("{path}/members/{}", encoded(user)))? {
+                    return Ok(Some(true));
+                }
+                if answer.is_some() && !is_visible(&path)? {
+                    answer = None;
                 }
             }
         }
-        Ok(false)
+        Ok(answer)
+    }
+
+    /// Returns whether a user can be assigned. All writers can, and an organization's readers too.
+    fn is_assignee(&self, user: &str) -> ForgeResult<bool> {
+        Ok(self.0.list("assignees", "")?.iter().any(|it| text(it, "/login") == user))
     }
 }
 
@@ -83,21 +95,26 @@ impl Forge for Gitea {
         Ok(found)
     }
 
-    fn can_write(&self, author: &str) -> ForgeResult<bool> {
-        match self.0.can_write(author) {
-            // Only a repository's administrators may ask for another person's permission, and
+    fn can_write(&self, author: &str) -> ForgeResult<Option<bool>> {
+        let sees_collaborators = match self.0.can_write(author) {
             // Gitea answers "read" for a person who has write access through a team.
-            Ok(false) | Err(ForgeError::Refused { status: 403, .. }) => {}
+            Ok(Some(false)) => true,
+            // Only a repository's administrators may ask for another person's permission.
+            Err(ForgeError::Refused { status: 403, .. }) => false,
             result => return result,
-        }
-        match self.0.list("teams", "") {
-            // A user owns the repository. An organization's assignees would include its readers.
+        };
+        let is_in_team = match self.0.list("teams", "") {
+            // A user owns the repository.
             Err(ForgeError::Refused { status: 405, .. }) => {
-                Ok(self.0.list("assignees", "")?.iter().any(|user| text(user, "/login") == author))
+                return self.is_assignee(author).map(Some);
             }
-            Err(ForgeError::Refused { status: 403 | 404, .. }) => Ok(false),
-            teams => self.is_in_writing_team(&teams?, author),
+            Err(ForgeError::Refused { status: 403 | 404, .. }) => None,
+            teams => self.is_in_writing_team(&teams?, author)?,
+        };
+        if is_in_team.is_some_and(|is_member| is_member || sees_collaborators) {
+            return Ok(is_in_team);
         }
+        Ok((!self.is_assignee(author)?).then_some(false))
     }
 
     fn issue(&self, number: u64) -> ForgeResult<Option<Issue>> {

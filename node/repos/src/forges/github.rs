@@ -155,9 +155,10 @@ impl Forge for GitHub {
         Ok(found)
     }
 
-    fn can_write(&self, author: &str) -> ForgeResult<bool> {
+    fn can_write(&self, author: &str) -> ForgeResult<Option<bool>> {
         let found = self.get(&format!("collaborators/{}/permission", encoded(author)))?;
-        Ok(found.is_some_and(|it| matches!(text(&it, "/permission"), "write" | "admin" | "owner")))
+        let permission = found.as_ref().map(|it| text(it, "/permission"));
+        Ok(Some(matches!(permission, Some("write" | "admin" | "owner"))))
     }
 
     fn issue(&self, number: u64) -> ForgeResult<Option<Issue>> {

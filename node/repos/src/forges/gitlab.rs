@@ -111,9 +111,9 @@ impl Forge for GitLab {
         Ok(failure.into_iter().chain(notes.filter_map(read_note)).collect())
     }
 
-    fn can_write(&self, author: &str) -> ForgeResult<bool> {
+    fn can_write(&self, author: &str) -> ForgeResult<Option<bool>> {
         let member = self.api.get(&format!("{}/members/all/{author}", self.path))?;
-        Ok(member.and_then(|member| number(&member, "/access_level")) >= Some(DEVELOPER))
+        Ok(Some(member.and_then(|member| number(&member, "/access_level")) >= Some(DEVELOPER)))
     }
 
     fn issue(&self, number: u64) -> ForgeResult<Option<Issue>> {

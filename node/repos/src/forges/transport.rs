@@ -102,6 +102,9 @@ impl Transport for Program {
 /// Runs a program without prompts or colours. It runs outside the clone, whose other remotes could
 /// select another host.
 pub(super) fn run(command: &mut Command, input: &str) -> io::Result<GitOutput> {
+    let mut secrets = nexus_rt::secrets::for_forges();
+    secrets.retain(|(name, _)| command.get_envs().all(|(set, _)| set != name.as_os_str()));
+    command.envs(secrets);
     for name in ["GH_PROMPT_DISABLED", "GH_NO_UPDATE_NOTIFIER", "NO_COLOR"] {
         command.env(name, "1");
     }

@@ -13,8 +13,9 @@ use super::fetches::Fetched;
 use super::relation::Relation;
 use super::replay::{FailedReplay, Replay};
 use super::{Origins, abandoned, moved, origin_decides, staying};
+use crate::consent::is_head_declined;
 use crate::error::{RepoError, blocking};
-use crate::log::{lands_changes, read_confirmed};
+use crate::log::{lands_changes, on_this_machine, read_confirmed};
 use crate::text::git_command;
 
 /// The start of the reason for rescuing a head that origin once had in full.
@@ -84,7 +85,11 @@ impl Advance<'_> {
         }
         let why = format!("{branch} had commits that origin lacked, and {REWRITTEN}");
         let lost = lost.map(|lost| Rescue { why, ..lost });
-        let cause = if self.target.settings.land == LandMode::Push {
+        let is_pushed = self.target.settings.land == LandMode::Push;
+        let cluster = &self.origins.context.cluster;
+        let cause = if is_pushed && is_head_declined(cluster, self.repo, branch)? {
+            on_this_machine(cluster, "the owner declined to push them")
+        } else if is_pushed {
             match Box::pin(replay.run(failed)).await? {
                 Ok(commit) => match Box::pin(self.push_own(&commit)).await? {
                     Ok(()) => return self.move_to([&commit, &commit], lost).await,
@@ -186,6 +191,8 @@ impl Advance<'_> {
         if tip == Some(commit) {
             return Ok(Ok(()));
         }
+        let admission = origins.checks.gate.admit(repo, target)?;
+        admission.require_push()?;
         let slot = origins.checks.queue_slot(repo).await;
         let hook = origins.checks.pre_push(repo, target, &slot, branch, tip, commit, None);
         if let Some(failed) = Box::pin(hook).await? {
@@ -200,6 +207,7 @@ impl Advance<'_> {
         if !now.is_some_and(|now| is_same_state(&now, target)) {
             return Err(moved(branch));
         }
+        admission.require_push()?;
         match origins.push(repo, branch, commit, tip).await? {
             PushOutcome::Pushed => Ok(Ok(())),
             PushOutcome::Moved => Err(moved(branch)),

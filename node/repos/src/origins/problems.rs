@@ -8,14 +8,14 @@ use std::time::Duration;
 use nexus_domain::RepoId;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
-use nexus_domain::repos::Target;
+use nexus_domain::repos::{Target, origin_followers};
 use nexus_rt::lock;
 use tokio::time::Instant;
 
 use super::advance::Followed;
 use super::{Origins, is_push_due, origin_decides};
 use crate::error::RepoError;
-use crate::log::{lands_changes, mergers, on_this_machine, propose, target};
+use crate::log::{lands_changes, on_this_machine, propose, target};
 use crate::text::{QUEUE_PROBLEM, clipped, login_problem};
 
 /// The time for which attempts have to fail before people are told.
@@ -34,7 +34,7 @@ impl Origins {
         let (cluster, now) = (&self.context.cluster, self.target(repo, name)?);
         let known = now.problem.as_deref().unwrap_or_default();
         let is_own = *lock(&self.branch(repo, name).recorded) == now.problem
-            || cluster.read_local(|view| mergers(view, repo))? == [cluster.node()];
+            || cluster.read_local(|view| origin_followers(view, repo))? == [cluster.node()];
         let is_about_merger =
             known.starts_with(QUEUE_PROBLEM) || (known.starts_with(FAILURE) && !is_own);
         let is_over = match followed {
@@ -69,7 +69,9 @@ impl Origins {
             let is_over = now.problem.as_ref().is_some_and(|known| known.starts_with(FAILURE));
             return if is_over { self.record(repo, &now, None).await } else { Ok(()) };
         }
-        if matches!(error, RepoError::Conflict(_)) || (now.queue.is_empty() && !is_push_due(&now)) {
+        if matches!(error, RepoError::Conflict(_) | RepoError::NeedsConsent { .. })
+            || (now.queue.is_empty() && !is_push_due(&now))
+        {
             return Ok(());
         }
         let since = *lock(&self.branch(repo, name).failing_since).get_or_insert(began);

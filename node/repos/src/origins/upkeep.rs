@@ -10,8 +10,9 @@ use nexus_domain::{Event, Fault, NodeId, Read, RepoId};
 use nexus_rt::Backoff;
 
 use super::{Origins, origin_decides};
+use crate::error::RepoError;
 use crate::jobs::run_due;
-use crate::log::{mergers, wait_for_new_target};
+use crate::log::{wait_for_event, wait_for_new_target};
 
 /// The delay before the first worker's turn, in which a merger usually settles its own push.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
@@ -38,7 +39,8 @@ impl Origins {
             due
         };
         let is_relevant = |event: &Event| matches!(event, Event::Repo { .. } | Event::Task { .. });
-        run_due(cluster.background_hints(), is_relevant, due).await;
+        let polls = run_due(cluster.background_hints(), is_relevant, due);
+        tokio::join!(polls, self.follow_for_temporary_machines());
     }
 
     /// Returns this machine's turn among the workers, if polling is due.
@@ -56,7 +58,15 @@ impl Origins {
                 return;
             }
             let before = self.target(repo, name).ok();
-            if let Err(error) = self.follow_strictly(repo, name).await {
+            let mut hints = self.context.cluster.background_hints();
+            let followed = self.follow_strictly(repo, name).await;
+            if matches!(followed, Err(RepoError::NeedsConsent { .. })) {
+                let answered =
+                    wait_for_event(&mut hints, |it| matches!(it, Event::Repo { .. } | Event::Team));
+                tokio::time::timeout(POLL_DELAYS.1, answered).await.ok();
+                continue;
+            }
+            if let Err(error) = followed {
                 tracing::debug!(%repo, %error, "cannot synchronize with origin");
             }
             if self.turn(repo, name).is_some() {
@@ -91,7 +101,7 @@ fn turn(state: &dyn Read, repo: &RepoId, name: &str, node: NodeId) -> Result<Opt
     if !is_due {
         return Ok(None);
     }
-    let mut workers = mergers(state, repo)?;
+    let mut workers = repos::origin_followers(state, repo)?;
     let copies = &target.head.copies;
     workers.sort_by_key(|worker| copies.iter().position(|it| it == worker).unwrap_or(usize::MAX));
     Ok((0..).zip(workers).find(|(_, worker)| *worker == node).map(|(turn, _)| turn))

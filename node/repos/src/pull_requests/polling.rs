@@ -18,14 +18,14 @@ use super::{PullRequests, pull_of, read_pull, texts};
 use crate::error::RepoError;
 use crate::forges::{Connection, Feedback, Forge, ForgeError, ForgeResult, Pull};
 use crate::jobs::run_due;
-use crate::log::{propose, read_confirmed, target};
+use crate::log::{has_consent_version, propose, read_confirmed, target};
 
 /// The requests of one machine in one poll interval, on average. That is 1,800 an hour, of the
 /// 5,000 that GitHub allows a user.
 const REQUESTS_PER_INTERVAL: u32 = 15;
 
-/// A pull request, unless it was deleted, and its new feedback.
-type Observation = (Option<Pull>, Vec<Feedback>);
+/// A pull request, unless it was deleted, its new feedback, and the commenters of unknown access.
+type Observation = (Option<Pull>, Vec<Feedback>, Vec<String>);
 
 impl PullRequests {
     /// Polls while that is due. Never returns.
@@ -80,7 +80,7 @@ impl PullRequests {
             let Some(known) = pull_of(&task).cloned() else { continue };
             let is_idle = task.stage() == Stage::Done;
             let read = move |it: &Connection| observe(&*it.forge, &known, is_idle);
-            let (mut pull, feedback) = match self.forges.call(repo, read).await {
+            let (mut pull, feedback, unconfirmed) = match self.forges.call(repo, read).await {
                 Ok(observation) => observation,
                 // One pull request that cannot be read must not hide the others.
                 Err(error @ (ForgeError::Refused { .. } | ForgeError::Unavailable(_))) => {
@@ -95,7 +95,12 @@ impl PullRequests {
                 conflicts.insert(task.id);
                 pull.has_conflict = earlier.contains(&task.id).then_some(true);
             }
-            if let Err(error) = Box::pin(self.report_changes(repo, &task, (pull, feedback))).await {
+            if !unconfirmed.is_empty() {
+                // The Inbox asks for another token.
+                self.forges.disconnect(repo);
+            }
+            let observation = (pull, feedback, unconfirmed);
+            if let Err(error) = Box::pin(self.report_changes(repo, &task, observation)).await {
                 tracing::debug!(task = task.id.0, %error, "cannot report on the pull request");
             }
         }
@@ -107,7 +112,7 @@ impl PullRequests {
         &self,
         repo: &RepoId,
         task: &Task,
-        (pull, feedback): Observation,
+        (pull, feedback, unconfirmed): Observation,
     ) -> Result<(), RepoError> {
         let Some(known) = pull_of(task) else { return Ok(()) };
         let state = pull.as_ref().map_or(PullRequestState::Closed, |pull| pull.state);
@@ -125,14 +130,16 @@ impl PullRequests {
         // A known conflict stays until the forge says that the pull request is mergeable.
         let had_conflict = known.problem.as_ref() == Some(&conflict);
         let has_conflict = is_idle && pull.and_then(|it| it.has_conflict).unwrap_or(had_conflict);
+        let cluster = &self.context.cluster;
+        let ignored = texts::unconfirmed(&unconfirmed).filter(|_| has_consent_version(cluster));
+        let problem = has_conflict.then_some(conflict).or(ignored);
         // Other problems come from the log, which also ends them.
-        let has_changed = match &known.problem {
-            Some(_) => had_conflict && !has_conflict,
-            None => has_conflict,
-        };
+        let is_polled = |text: &str| had_conflict || text.starts_with(texts::UNCONFIRMED);
+        let has_changed =
+            known.problem.as_deref().is_none_or(is_polled) && known.problem != problem;
         // The merge queue reports a pull request that it has reopened itself.
         if (has_changed || state != known.state) && task.stage() != Stage::Merging {
-            self.report(task, PullRequestNews::Open(has_conflict.then_some(conflict))).await?;
+            self.report(task, PullRequestNews::Open(problem)).await?;
         }
         Ok(())
     }
@@ -174,18 +181,19 @@ fn observe(forge: &dyn Forge, known: &PullRequest, is_idle: bool) -> ForgeResult
     // Beyond these limits, feedback would be marked as seen unread, or reach the agent twice.
     let is_due =
         is_idle && known.rounds <= FEEDBACK_ROUNDS_MAX && known.seen.len() < FEEDBACK_KEYS_MAX;
+    let mut writers = BTreeMap::<String, Option<bool>>::new();
     if let Some(open) = pull.as_ref().filter(|it| is_due && it.state == PullRequestState::Open) {
-        let mut writers = BTreeMap::<String, bool>::new();
         for item in forge.feedback(open)?.into_iter().filter(|it| !known.seen.contains(&it.key)) {
             if let Some(author) = item.author.as_ref().filter(|it| !writers.contains_key(*it)) {
                 writers.insert(author.clone(), forge.can_write(author)?);
             }
-            if item.author.as_ref().is_none_or(|author| writers.get(author) == Some(&true)) {
+            if item.author.as_ref().is_none_or(|author| writers.get(author) == Some(&Some(true))) {
                 new.push(item);
             }
         }
     }
-    Ok((pull, new))
+    writers.retain(|_, can_write| can_write.is_none());
+    Ok((pull, new, writers.into_keys().collect()))
 }
 
 /// Returns a machine's repositories that have a pull request to follow, or a forge's problem.

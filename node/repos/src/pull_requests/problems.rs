@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::error::RepoError;
 use crate::forges::ForgeError;
-use crate::log::{lands_changes, mergers, propose, repository};
+use crate::log::{lands_changes, propose, repository};
 
 /// The number of poll intervals for which a failure that may end by itself is not reported.
 const QUIET_POLLS: u32 = 4;
@@ -112,7 +112,8 @@ pub(super) fn reporter(state: &dyn Read, repo: &Repository) -> Result<Option<Nod
 
 /// Returns the online machines that may merge a repository's tasks.
 pub(super) fn online_mergers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
-    let (mut found, nodes) = (mergers(state, repo)?, conversations::nodes(state)?);
+    let mut found = nexus_domain::repos::origin_followers(state, repo)?;
+    let nodes = conversations::nodes(state)?;
     found.retain(|node| nodes.iter().all(|it| it.node != *node || it.state == NodeState::Up));
     Ok(found)
 }

@@ -61,7 +61,9 @@ pub(super) fn description(
 fn approval(state: &dyn Read, task: &Task, work: &Work) -> Result<String, Fault> {
     let approved = work.code.as_ref().and_then(|code| code.approved.as_ref());
     let by = approved.map(|approved| format!(" by {}", approved.by)).unwrap_or_default();
-    let mut lines = vec![format!("Approved{by} in nexus as task {}.", task.id)];
+    let machine = approved.and_then(|approved| approved.machine.as_ref());
+    let machine = machine.map(|name| format!(" on {name}")).unwrap_or_default();
+    let mut lines = vec![format!("Approved{by}{machine} in nexus as task {}.", task.id)];
     for needed in &work.needs {
         let code = tasks::task(state, *needed)?.and_then(|task| task.work?.code);
         let url = code.filter(|it| Some(&it.repo) == work.repo()).and_then(|it| it.pull_request);
@@ -115,6 +117,24 @@ pub(super) fn conflict(branch: &str) -> String {
          {branch}, and push the result to origin. If git finds no conflict, push an empty commit, \
          so that the forge checks again"
     )
+}
+
+/// The start of the problem that [`unconfirmed`] returns.
+pub(super) const UNCONFIRMED: &str = "the agent did not get the comments of ";
+
+/// Returns the problem of a pull request with commenters whose access is unknown, if it has any.
+pub(super) fn unconfirmed(authors: &[String]) -> Option<String> {
+    let names = match authors {
+        [] => return None,
+        [only] => format!("{only:.40}"),
+        [first, second] => format!("{first:.40} and {second:.40}"),
+        [first, others @ ..] => format!("{first:.40} and {} others", others.len()),
+    };
+    Some(format!(
+        "{UNCONFIRMED}{names}, because the forge login cannot confirm their write access. Use a \
+         token of an organization owner with the scope read:organization, or pass the comments on \
+         with `nexus task reopen`"
+    ))
 }
 
 /// Prepares an issue for a task. Every line is quoted, so the issue cannot end the quotation.

@@ -54,6 +54,11 @@ pub(super) struct Link {
     pub(super) commit: CommitId,
 }
 
+/// Returns the tasks of a chain.
+pub(super) fn task_ids(chain: &[Link]) -> Vec<TaskId> {
+    chain.iter().map(|link| link.entry.task).collect()
+}
+
 impl Round<'_> {
     /// Returns the chain that starts with `first`. Tasks that are approved meanwhile join it.
     pub(super) async fn gather(&mut self, first: &Link) -> Result<Vec<Link>, RepoError> {

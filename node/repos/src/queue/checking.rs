@@ -7,7 +7,7 @@ use nexus_domain::CommitId;
 use nexus_domain::command::repos::{Check, LandMode};
 use nexus_node_core::replica_peers::Peer;
 
-use super::chain::{Entry, Link};
+use super::chain::{Entry, Link, task_ids};
 use super::job::wait_until;
 use super::round::{Round, are_queued, outdated};
 use super::search::{Mark, Step, next_step};
@@ -57,7 +57,7 @@ impl<'a> Round<'a> {
     async fn take_steps(&mut self, onto: &CommitId, chain: &[Link]) -> Result<Finding, RepoError> {
         let (first, rest) = chain.split_first().ok_or_else(outdated)?;
         loop {
-            self.memory.involved = chain.iter().map(|link| link.entry.task).collect();
+            self.memory.involved = task_ids(chain);
             let marks: Vec<Mark> = chain.iter().map(|it| self.memory.mark(&it.commit)).collect();
             match next_step(&marks, self.workers.len() + 1) {
                 Step::Check(positions) => self.check_all(chain, &positions).await?,
@@ -82,7 +82,7 @@ impl<'a> Round<'a> {
         let mut runs = FuturesUnordered::new();
         for (number, link) in positions.iter().filter_map(|at| chain.get(*at)).enumerate() {
             let worker = number.checked_sub(1).and_then(|at| self.workers.get(at)).cloned();
-            runs.push(self.check(worker, link.commit.clone()));
+            runs.push(self.check(worker, chain, link.commit.clone()));
         }
         while let Some(run) = runs.next().await {
             self.note(run)?;
@@ -103,17 +103,17 @@ impl<'a> Round<'a> {
     ) -> Result<Check, RepoError> {
         let mut next = None;
         if let Some(worker) = self.workers.first().cloned() {
-            let rest: Vec<Entry> = rest.iter().map(|link| link.entry.clone()).collect();
-            let tip = self.chain(rest).await?.pop().map(|link| link.commit);
+            let entries: Vec<Entry> = rest.iter().map(|link| link.entry.clone()).collect();
+            let tip = self.chain(entries).await?.pop().map(|link| link.commit);
             let tip = tip.filter(|tip| self.memory.mark(tip) == Mark::Unchecked);
-            next = tip.map(|tip| self.check(Some(worker), tip));
+            next = tip.map(|tip| self.check(Some(worker), rest, tip));
         }
         self.memory.involved = vec![first.entry.task];
         let failed = self.memory.check(&first.commit).ok_or_else(outdated)?;
         let (checks, repo) = (&self.queue.checks, &self.job.repo);
         let (target, fence) = (&self.target, Some(self.fence));
         let again = async move {
-            let slot = checks.queue_slot(repo).await;
+            let slot = checks.queue_slot(repo).await.with_tasks(vec![first.entry.task]);
             checks.confirm(repo, target, &slot, onto, failed, fence).boxed().await
         };
         let (check, next) = futures::future::join(again, OptionFuture::from(next)).await;
@@ -123,16 +123,17 @@ impl<'a> Round<'a> {
         check
     }
 
-    fn check(&self, worker: Option<Peer>, commit: CommitId) -> BoxFuture<'a, Run> {
+    /// Checks a commit that has some of the changes of a chain.
+    fn check(&self, worker: Option<Peer>, chain: &[Link], commit: CommitId) -> BoxFuture<'a, Run> {
         let (queue, fence, timeout) = (self.queue, self.fence, self.timeout);
-        let (repo, target) = (self.job.repo.clone(), self.target.clone());
+        let (repo, target, tasks) = (self.job.repo.clone(), self.target.clone(), task_ids(chain));
         Box::pin(async move {
             let result = if let Some(worker) = &worker {
                 let (branch, head) = (target.branch, target.head.commit);
                 let request = CheckRequest { repo, branch, head, commit: commit.clone() };
                 queue.replicas.check_on(worker, &request, timeout).await
             } else {
-                let slot = queue.checks.queue_slot(&repo).await;
+                let slot = queue.checks.queue_slot(&repo).await.with_tasks(tasks);
                 queue.checks.once(&repo, &target, &slot, &commit, Some(fence)).boxed().await
             };
             Run { commit, worker, result }

@@ -9,7 +9,7 @@ use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::{self, Target};
 use nexus_domain::tasks::{self, Task};
-use nexus_domain::{Epoch, Fault, NodeId, Read, RepoId, TaskId};
+use nexus_domain::{Epoch, Event, Fault, NodeId, Read, RepoId, TaskId};
 use nexus_raft::Cluster;
 use nexus_rt::{Backoff, lock};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -20,9 +20,7 @@ use super::round::Round;
 use super::{MergeQueue, may_change_queue};
 use crate::error::RepoError;
 use crate::lease::hold_lease;
-use crate::log::{
-    lands_changes, mergers, on_this_machine, propose, repository, target_of, wait_for_event,
-};
+use crate::log::{lands_changes, on_this_machine, propose, repository, target_of, wait_for_event};
 use crate::text::{QUEUE_PROBLEM, clipped, login_problem};
 
 /// The first delay before a failed round is repeated.
@@ -151,6 +149,15 @@ impl Job {
                     self.set_problem(cluster, None).await;
                 }
                 Err(RepoError::Conflict(_)) if now != before => {}
+                Err(RepoError::NeedsConsent { text, .. }) => {
+                    // The request for consent is the Inbox item, so this is no queue problem.
+                    let why = Some(on_this_machine(cluster, &text));
+                    self.report(cluster, Report::Blocked { why }).await.ok();
+                    reported_at = Instant::now();
+                    let mut hints = cluster.background_hints();
+                    let answered = wait_for_event(&mut hints, |it| matches!(it, Event::Team));
+                    timeout(backoff.next(), answered).await.ok();
+                }
                 Err(error) => {
                     memory.note_error();
                     failures = failures.saturating_add(1);
@@ -212,7 +219,9 @@ impl Job {
     fn may_pass_on(&self, queue: &MergeQueue) -> bool {
         let cluster = &queue.context.cluster;
         let Some(first) = self.task_ids(cluster).first().copied() else { return false };
-        cluster.read_local(|view| mergers(view, &self.repo)).is_ok_and(|all| all.len() > 1)
+        let Ok(repo) = repository(cluster, &self.repo) else { return false };
+        let all = cluster.read_local(|view| repos::landing_machines(view, &repo));
+        all.is_ok_and(|all| all.len() > 1)
             && lock(&queue.passed_on).insert(self.clone(), first) != Some(first)
     }
 

@@ -6,11 +6,11 @@
 use futures::FutureExt as _;
 use nexus_agents::repos::PushOutcome;
 use nexus_domain::CommitId;
-use nexus_domain::command::landing::{Batch, Candidate, Verdict};
+use nexus_domain::command::landing::{Batch, Candidate, PUSH_REFUSED, Verdict};
 use nexus_domain::command::repos::{Check, LandMode, Landing, Report, Stored};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 
-use super::chain::Link;
+use super::chain::{Link, task_ids};
 use super::round::{Round, outdated};
 use crate::error::RepoError;
 use crate::text::clipped;
@@ -23,7 +23,7 @@ impl Round<'_> {
         }
         let (origins, repo, branch) = (&self.queue.origins, &self.job.repo, &self.job.branch);
         let (head, last) = (&self.target.head.commit, links.last().ok_or_else(outdated)?);
-        if let Some(failed) = self.pre_push(branch, Some(head), &last.commit).await? {
+        if let Some(failed) = self.pre_push(branch, Some(head), links).await? {
             return Ok(Some(Verdict::Failed(failed)));
         }
         let tip = self.queue.replicas.publish(repo, &last.commit, None).await?;
@@ -61,15 +61,16 @@ impl Round<'_> {
         self.report_passed(links, &tip).await
     }
 
-    /// Runs the clone's `pre-push` hook, and returns its failure.
+    /// Runs the clone's `pre-push` hook on the tip of a chain, and returns its failure.
     pub(super) async fn pre_push(
         &self,
         branch: &str,
         old: Option<&CommitId>,
-        commit: &CommitId,
+        links: &[Link],
     ) -> Result<Option<Check>, RepoError> {
+        let commit = &links.last().ok_or_else(outdated)?.commit;
         let (checks, repo, fence) = (&self.queue.checks, &self.job.repo, Some(self.fence));
-        let slot = checks.queue_slot(repo).await;
+        let slot = checks.queue_slot(repo).await.with_tasks(task_ids(links));
         checks.pre_push(repo, &self.target, &slot, branch, old, commit, fence).boxed().await
     }
 
@@ -97,7 +98,7 @@ fn candidate(Link { entry, commit }: &Link) -> Candidate {
 
 /// Returns the verdict on a change whose push origin has rejected.
 pub(super) fn refusal(branch: &str, why: &str) -> Verdict {
-    let text = format!("origin refused the push to {branch}: {why}");
+    let text = format!("{PUSH_REFUSED}{branch}: {why}");
     Verdict::Refused(clipped(&text, NOTE_CHARS_MAX))
 }
 

@@ -2,11 +2,13 @@
 //!
 //! Each push adds one commit to a history that origin has, and never replaces a commit. A merger
 //! that follows a crashed one finds the change on the branch, and arrives at the same pull request.
+//! The branch is logged first, so that people are told if the task ends before that is recorded.
 
 use futures::FutureExt as _;
 use nexus_agents::repos::{Merged, PushOutcome};
 use nexus_domain::CommitId;
 use nexus_domain::command::landing::Verdict;
+use nexus_domain::command::repos::Report;
 use nexus_domain::tasks::{self, PullRequestState};
 use nexus_node_format::tasks::short_commit;
 
@@ -15,6 +17,7 @@ use super::checking::Finding;
 use super::landing::{moved, refusal};
 use super::round::{Round, outdated};
 use crate::error::RepoError;
+use crate::log::has_consent_version;
 
 /// A task's branch on origin.
 struct Branch {
@@ -134,9 +137,10 @@ impl Round<'_> {
     ) -> Result<Option<Verdict>, RepoError> {
         let (queue, job, old) = (self.queue, self.job, branch.tip.as_ref());
         if old == Some(&link.commit) {
+            self.announce(&link.entry, Some(branch.name.clone())).await?;
             return Ok(None);
         }
-        if let Some(failed) = self.pre_push(&branch.name, old, &link.commit).await? {
+        if let Some(failed) = self.pre_push(&branch.name, old, std::slice::from_ref(link)).await? {
             return Ok(Some(Verdict::Failed(failed)));
         }
         if old.is_none() {
@@ -147,11 +151,27 @@ impl Round<'_> {
             }
         }
         self.require_current(std::slice::from_ref(link)).await?;
-        match queue.origins.push(&job.repo, &branch.name, &link.commit, old).boxed().await? {
+        let began = queue.context.clock.boot_millis();
+        self.announce(&link.entry, Some(branch.name.clone())).await?;
+        match queue.origins.push_since(began, &job.repo, &branch.name, &link.commit, old).await? {
             PushOutcome::Pushed => Ok(None),
             PushOutcome::Moved => Err(moved(&branch.name)),
-            PushOutcome::Rejected(why) => Ok(Some(refusal(&branch.name, &why))),
+            PushOutcome::Rejected(why) => {
+                if old.is_none() {
+                    self.announce(&link.entry, None).await?;
+                }
+                Ok(Some(refusal(&branch.name, &why)))
+            }
         }
+    }
+
+    /// Logs the branch of origin that may have a change from now on, or that none has it.
+    async fn announce(&self, entry: &Entry, branch: Option<String>) -> Result<(), RepoError> {
+        if !has_consent_version(self.cluster) {
+            return Ok(());
+        }
+        let (task, result) = (entry.task, entry.result.commit.clone());
+        self.report(entry, Report::Publishing { task, result, branch }).boxed().await
     }
 
     async fn publish(&self, link: &Link, branch: String) -> Result<Verdict, RepoError> {

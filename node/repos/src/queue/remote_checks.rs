@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use nexus_domain::command::repos::Check;
-use nexus_domain::{NodeId, repos};
+use nexus_domain::{NodeId, VERSION_CONSENT, consent, repos, system};
 
 use super::MergeQueue;
 use super::job::Job;
@@ -62,8 +62,18 @@ impl MergeQueue {
             let why = "only the queue's merger may ask for a check, and only a worker runs it";
             return Err(RepoError::Invalid(why.to_owned()));
         }
+        // The merger chooses the commit, so consent to its tasks is not enough.
+        let (tasks, is_trusted) = cluster.read_local(|view| {
+            let is_trusted = system::state_version(view)? < VERSION_CONSENT
+                || consent::trusts(view, cluster.node(), from)?;
+            Ok((job.tasks(view)?.iter().map(|task| task.id).collect::<Vec<_>>(), is_trusted))
+        })?;
+        if !is_trusted && !self.checks.gate.is_confined(&repo) {
+            return Err(RepoError::Unavailable("it does not trust the merger".to_owned()));
+        }
         // The commands come from this machine's log, never from the request.
         let target = job.target(cluster)?;
+        self.checks.gate.admit(&repo, &target)?;
         self.replicas.fetch(&repo, &[target.head.commit.clone(), commit.clone()], &[from]).await?;
         if target.head.commit != head || !self.checks.is_ancestor(&repo, &head, &commit).await? {
             return Err(outdated());
@@ -73,6 +83,7 @@ impl MergeQueue {
         }
         let slot = tokio::time::timeout(SLOT_TIMEOUT, self.checks.queue_slot(&repo)).await;
         let slot = slot.map_err(|_elapsed| RepoError::Unavailable("it is busy".to_owned()))?;
+        let slot = slot.with_tasks(tasks);
         let check = self.checks.once(&repo, &target, &slot, &commit, None).boxed().await?;
         if check.as_ref().is_some_and(|check| check.exit_code == Some(NOT_FOUND)) {
             return Err(RepoError::Unavailable("it may lack a program of the check".to_owned()));

@@ -14,10 +14,11 @@ use nexus_node_core::replica_peers::Peer;
 use nexus_raft::Cluster;
 
 use super::MergeQueue;
-use super::chain::{Entry, Link};
+use super::chain::{Entry, Link, task_ids};
 use super::checking::Finding;
 use super::job::Job;
 use super::memory::Memory;
+use crate::consent::require_push;
 use crate::error::{RepoError, blocking};
 use crate::log::{lands_changes, on_this_machine, propose, read_confirmed};
 
@@ -59,6 +60,7 @@ impl<'a> Round<'a> {
         if matches!(target.settings.land, LandMode::Push | LandMode::PullRequest) {
             target = queue.origins.sync(repo, Some(job.branch.as_str())).boxed().await?;
         }
+        queue.checks.gate.admit(repo, &target)?;
         let commands = queue.checks.commands_at(repo, &target).boxed().await?;
         let (timeout, lands_changes) = (commands.timeout, lands_changes(cluster));
         let can_split = lands_changes && commands.check.is_some();
@@ -192,7 +194,7 @@ impl<'a> Round<'a> {
             Ok(job.is_merger(view, node)? && are_queued(view, job, links)?)
         });
         if is_current.await? && job.target(self.cluster)?.settings == self.target.settings {
-            return Ok(());
+            return require_push(self.cluster, &job.repo, &task_ids(links));
         }
         Err(outdated())
     }

@@ -11,7 +11,7 @@ use nexus_agents::repos::{OwnerClone, ProjectFile, Replica};
 use nexus_contract::repos::{self as contract, AddRequest, Added};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::landing::Follow;
-use nexus_domain::command::repos::{AddRepo, LandMode, RepoCommand};
+use nexus_domain::command::repos::{AddRepo, Approver, LandMode, RepoCommand, RepoSettings};
 use nexus_domain::repos::Target;
 use nexus_domain::{
     CommitId, Rejection, RepoId, VERSION_NOTIFICATIONS, VERSION_REPOSITORIES, system, tasks,
@@ -62,6 +62,7 @@ impl Registry {
     ) -> Result<Added, ApiError> {
         check_person(&request.by)?;
         self.check_reviewer(&request).await?;
+        let approvers = Box::pin(self.choose_approvers(&request)).await?;
         let _change = self.changes.lock().await;
         let (clone, identity) = self.identify(&request).await?;
         let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
@@ -81,16 +82,14 @@ impl Registry {
 
         let transfer = self.begin_transfer(&identity.id, &identity.name).await?;
         let start = self.obtain_head(&request, &identity, &clone, &transfer.replica).await?;
+        if request.container.as_ref().is_some_and(|asked| asked.devcontainer) {
+            let (replica, names) = (&transfer.replica, (&*identity.name, &*identity.branch));
+            Box::pin(self.containers.check_devcontainer(replica, &start.head, names)).await?;
+        }
         let remote = self.install_remote(&identity.id).await?;
         // Another machine may have changed the settings during the transfer.
         let target = repository(cluster, &identity.id).ok().and_then(|repo| repo.target);
-        let current = target.as_ref().map(|target| target.settings.clone()).unwrap_or_default();
-        let settings = choices::settings(&request, &current);
-        let land = settings.as_ref().map(|new| new.land).filter(|land| *land != current.land);
-        let version = cluster.read_local(|view| system::state_version(view));
-        if land.is_some() && !version.is_ok_and(|version| version >= VERSION_NOTIFICATIONS) {
-            check_queue_is_empty(target.as_ref())?;
-        }
+        let settings = self.choose_settings(&request, approvers, &identity.id, target.as_ref())?;
         let pause = configs.get(&node).and_then(|config| config.pause_of(&agents.agent));
         let add = AddRepo {
             repo: identity.id.clone(),
@@ -117,16 +116,39 @@ impl Registry {
             propose(cluster, RepoCommand::Unpause { agent: pause.agent.clone() }).await.ok();
         }
 
-        let entry = self.connect(&identity.id, &clone, remote).await.map_err(|error| {
-            error.wrap(format!(
-                "the repository was added, but its remote `nexus` is not ready: {error}; run \
-                 `nexus repo add` again"
-            ))
-        })?;
-        let published = land.zip(target).and_then(|(land, target)| mode_note(land, &target));
+        let entry = self.connect(&identity.id, &clone, remote).await;
+        let entry = entry.map_err(|error| remote_not_ready(&error))?;
+        let land = entry.target.settings.land;
+        let switched = target.filter(|before| before.settings.land != land);
+        let published = switched.and_then(|before| mode_note(land, &before));
         let notes = moved.into_iter().chain(published).chain(login).collect();
         let added = Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes));
         Ok(Added { updated: holder.is_some(), ..added.await? })
+    }
+
+    /// Returns the shared settings to propose. A request extends this machine's pending change.
+    fn choose_settings(
+        &self,
+        request: &AddRequest,
+        approvers: Option<Vec<Approver>>,
+        id: &RepoId,
+        target: Option<&Target>,
+    ) -> Result<Option<RepoSettings>, ApiError> {
+        let cluster = &self.context.cluster;
+        let (pending, version) = cluster
+            .read_local(|view| {
+                let pending = nexus_domain::consent::pending_settings(view, id)?;
+                Ok((pending, system::state_version(view)?))
+            })
+            .map_err(errors::read_failed)?;
+        let own = pending.filter(|it| it.from == cluster.node()).map(|it| it.settings);
+        let current = own.or_else(|| target.map(|it| it.settings.clone())).unwrap_or_default();
+        let settings = choices::settings(request, approvers, &current);
+        let changes_land = settings.as_ref().is_some_and(|new| new.land != current.land);
+        if changes_land && version < VERSION_NOTIFICATIONS {
+            check_queue_is_empty(target)?;
+        }
+        Ok(settings)
     }
 
     /// Checks the login for pull requests, and returns a warning. Only an explicit `--land pr` is
@@ -162,6 +184,7 @@ impl Registry {
         proposal.setup.take_if(|_| chosen.setup.is_some() || repository.setup.is_some());
         proposal.check.take_if(|_| chosen.check.is_some() || repository.check.is_some());
         let proposal = Some(proposal).filter(|it| it.setup.is_some() || it.check.is_some());
+        let proposal = proposal.filter(|_| repository.pending_settings.is_none());
         let mut added = Added { repository, notes, updated: false, proposal };
         Box::pin(self.advise_on_container(&mut added)).await;
         Ok(added)
@@ -260,6 +283,13 @@ impl Registry {
         self.replicas.sync(id).await?;
         self.current_entry(id).await
     }
+}
+
+fn remote_not_ready(error: &ApiError) -> ApiError {
+    error.wrap(format!(
+        "the repository was added, but its remote `nexus` is not ready: {error}; run `nexus repo \
+         add` again"
+    ))
 }
 
 /// Returns whether nexus has made a checkout. An agent may have written its config and hooks, which

@@ -4,7 +4,7 @@ use nexus_contract::agents::AgentKind;
 use nexus_contract::repos::{self as contract, AddRequest};
 use nexus_contract::{ApiError, Hint, Reason};
 use nexus_domain::command::board::Offer;
-use nexus_domain::command::repos::{LandMode, RepoSettings};
+use nexus_domain::command::repos::{Approver, LandMode, RepoSettings};
 
 /// Checks that this machine can start an agent, with or without full access, and returns the other
 /// agents that it can start.
@@ -49,12 +49,17 @@ pub(super) fn agents(
 }
 
 /// Returns the new shared settings, or `None` if the request changes none.
-pub(super) fn settings(request: &AddRequest, current: &RepoSettings) -> Option<RepoSettings> {
+pub(super) fn settings(
+    request: &AddRequest,
+    approvers: Option<Vec<Approver>>,
+    current: &RepoSettings,
+) -> Option<RepoSettings> {
     let mut caches = request.caches.clone().or_else(|| current.caches.clone());
     if let Some(patterns) = &mut caches {
         patterns.retain(|pattern| !pattern.trim().is_empty());
     }
     let settings = RepoSettings {
+        approvers: approvers.or_else(|| current.approvers.clone()).filter(|it| !it.is_empty()),
         caches,
         has_serial_checks: request.serial_checks.or(current.has_serial_checks),
         setup: request.setup.as_ref().or(current.setup.as_ref()).cloned(),
@@ -121,9 +126,9 @@ mod tests {
             land: LandMode::Push,
             ..RepoSettings::default()
         };
-        assert_eq!(settings(&AddRequest::default(), &current), None);
+        assert_eq!(settings(&AddRequest::default(), None, &current), None);
         let request = AddRequest { check: Some(String::new()), ..AddRequest::default() };
-        let changed = settings(&request, &current);
+        let changed = settings(&request, None, &current);
         assert_eq!(changed, Some(RepoSettings { check: Some(String::new()), ..current }));
     }
 }

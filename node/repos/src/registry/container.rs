@@ -34,9 +34,6 @@ impl Registry {
         let had_container = holder.is_some_and(|holder| holder.needs_container == Some(true));
         let asked = request.container.clone().unwrap_or_default();
         check_names(&asked)?;
-        for agent in asked.logins.iter().flatten().filter_map(|name| name.parse().ok()) {
-            self.containers.check_login(agent).map_err(|why| invalid(&why))?;
-        }
         let choice = choice(asked, known.and_then(|known| known.container.as_ref()))?;
         let has_container =
             choice.as_ref().map_or(had_container, |it| *it != ContainerChoice::Remove);
@@ -80,6 +77,10 @@ impl Registry {
         let Ok(Some(plan)) = self.containers.plan(&RepoId(repository.id.clone()), None) else {
             return;
         };
+        if let Ok(rules) = self.containers.rules() {
+            notes.extend(proxy_note(&rules.variables));
+        }
+        notes.extend(Box::pin(self.containers.devcontainer_note(&plan)).await);
         let own = repository.machines.iter().find(|machine| machine.is_local);
         // The worker reports the problems of an added model.
         let Some(agent) = own.and_then(|own| own.agent.as_deref()?.parse::<AgentKind>().ok())
@@ -90,18 +91,18 @@ impl Registry {
             repository.problems.retain(|logged| !logged.text.ends_with(&problem.why));
             repository.problems.push(Problem { text: problem.why, fix: None });
         }
-        if self
-            .containers
-            .rules()
-            .is_ok_and(|rules| !rules.logins.contains(&agent) && rules.variables.is_empty())
-        {
-            notes.push(format!(
-                "containers on this machine get no login for {agent}: add --pass-login {} or \
-                 --pass-env NAME. Every task can then read what you pass",
-                agent.id()
-            ));
-        }
+        notes.extend(self.containers.describe_login(agent));
     }
+}
+
+/// Returns the advice for a node behind a proxy. Its URL may have a password, so only the owner
+/// passes it.
+fn proxy_note(passed: &[String]) -> Option<String> {
+    let is_set = |name: &&str| std::env::var_os(name).is_some_and(|url| !url.is_empty());
+    let name = ["HTTPS_PROXY", "https_proxy"].into_iter().find(is_set)?;
+    passed.iter().all(|it| !it.eq_ignore_ascii_case(name)).then(|| {
+        format!("containers do not get this node's proxy: add --pass-env {name} if they need it")
+    })
 }
 
 /// Merges a request with the repository's current container.

@@ -1,5 +1,6 @@
 //! The part of adding and listing a repository that concerns this machine's sandbox.
 
+use nexus_agents::containers::unset_variables;
 use nexus_agents::repos::{Isolation, OwnerClone};
 use nexus_agents::sandbox;
 use nexus_contract::ApiError;
@@ -98,6 +99,7 @@ impl Registry {
         let baseline = Commands { setup, check, ..Commands::default() }.baseline_in(&local);
         let sandbox = isolation == Isolation::Sandbox;
         let agent_sandbox = self.environments.fallback(&repo)? == Some(Fallback::BuiltIn);
+        warnings.extend(unset_variables(&local.allow.variables));
         if sandbox || agent_sandbox {
             warnings.extend(self.environments.warnings(&local.allow));
         }

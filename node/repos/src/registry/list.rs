@@ -8,16 +8,15 @@ use nexus_contract::repos::{self as contract, Problem, RepoList, RepoMachine, Re
 use nexus_domain::command::repos::LandMode;
 use nexus_domain::repos::{self, Holder, Target};
 use nexus_domain::tasks::{self, Stage, Work};
-use nexus_domain::{Fault, NodeId, Read, RepoId, TaskId};
+use nexus_domain::{Fault, NodeId, Read, RepoId, TaskId, consent};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::machines::{Machines, temporary_members};
 use nexus_node_core::{Call, errors};
 use nexus_rt::boxed;
 
-use super::{COMMAND, Entry, Registry, container};
+use super::{COMMAND, Entry, Registry, approvers, container};
 use crate::checks::Commands;
 use crate::error::{RepoError, blocking};
-use crate::log::mergers;
 
 impl Registry {
     /// Returns the cluster's repositories.
@@ -101,8 +100,9 @@ impl Registry {
     /// Returns the reason why this machine cannot land tasks on origin, if it may have to.
     async fn landing_problem(&self, entry: &Entry) -> Option<Problem> {
         let (cluster, land) = (&self.context.cluster, entry.target.settings.land);
+        let followers = cluster.read_local(|view| repos::origin_followers(view, &entry.id)).ok()?;
         if !matches!(land, LandMode::Push | LandMode::PullRequest)
-            || !cluster.read_local(|view| mergers(view, &entry.id)).ok()?.contains(&cluster.node())
+            || !followers.contains(&cluster.node())
         {
             return None;
         }
@@ -205,6 +205,7 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
     let alerts = crate::log::shown_alerts(state)?.into_iter().filter(|it| it.repo == entry.id);
     let others = entry.targets.iter().filter(|other| other.branch != entry.target.branch);
     let is_command = |command: &String| !command.trim().is_empty();
+    let pending = consent::pending_settings(state, &entry.id)?;
     Ok(RepoView {
         name: entry.name.clone(),
         id: entry.id.to_string(),
@@ -224,6 +225,12 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
         caches: settings.caches,
         serial_checks: settings.has_serial_checks.unwrap_or(false),
         reviewer,
+        approvers: approvers::names(&settings.approvers.unwrap_or_default(), &names),
+        pending_settings: pending.map(|pending| contract::PendingSettings {
+            from: names.name(pending.from),
+            waiting_for: names.names(&pending.waiting_for),
+            change: pending.change,
+        }),
         container: entry.container.as_ref().map(container::view),
         environment: None,
         queue: queue.iter().map(TaskId::to_string).collect(),

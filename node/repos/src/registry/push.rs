@@ -6,6 +6,7 @@
 use nexus_agents::repos::PushOutcome;
 use nexus_contract::ApiError;
 use nexus_contract::repos::PushRequest;
+use nexus_domain::command::landing::Follow;
 use nexus_domain::command::repos::{LandMode, RepoCommand};
 use nexus_domain::repos::Target;
 use nexus_domain::{CommitId, RepoId, TaskId, tasks};
@@ -13,8 +14,9 @@ use nexus_node_format::tasks::short_commit;
 use nexus_rt::boxed;
 
 use super::{Entry, Registry};
+use crate::consent::require_push;
 use crate::error::{RepoError, blocking};
-use crate::log::propose;
+use crate::log::{has_consent_version, propose};
 use crate::origins::{Rescue, dropped_heads, origin_decides, staying};
 use crate::text::git_command;
 
@@ -43,15 +45,19 @@ impl Registry {
         if let Update::Head(_, to) | Update::Task(_, to) = &update {
             self.check_pushed(repo, to).await?;
         }
+        // A push without permission must not reach origin. The log refuses and audits it.
+        let node = cluster.node();
+        let may_push = cluster.read_local(|view| nexus_domain::senders::may_push(view, node, repo));
+        let may_push = may_push.map_err(RepoError::from)?;
         let pushed = match &update {
-            Update::Head(target, to) if origin_decides(target.settings.land) => {
+            Update::Head(target, to) if may_push && origin_decides(target.settings.land) => {
                 Box::pin(self.push_through_origin(repo, &target.branch, to)).await
             }
             Update::Head(target, to) => {
                 Box::pin(self.push_head(repo, target, request.from.as_deref(), to)).await
             }
             Update::Task(task, to) => {
-                let command = Box::pin(self.result_command(&entry, *task, to)).await?;
+                let command = Box::pin(self.result_command(&entry, *task, to, None)).await?;
                 propose(cluster, command).await
             }
             Update::DropRescued(branch) => {
@@ -72,7 +78,7 @@ impl Registry {
     }
 
     /// Checks that an id names a commit with its whole history.
-    async fn check_pushed(&self, repo: &RepoId, to: &CommitId) -> Result<(), RepoError> {
+    pub(super) async fn check_pushed(&self, repo: &RepoId, to: &CommitId) -> Result<(), RepoError> {
         let (replica, commit) = (self.replicas.open(repo).await?, to.to_owned());
         if blocking(&self.context.jobs, move || replica.has(&commit)).await? {
             return Ok(());
@@ -136,11 +142,21 @@ impl Registry {
         let mut follow = staying(repo, &target);
         follow.to = self.replicas.publish(repo, to, None).await?;
         follow.origin_tip = Some(to.clone());
+        let pushed = has_consent_version(&self.context.cluster).then(|| to.clone());
+        follow.pushed.clone_from(&pushed);
+        require_push(&self.context.cluster, repo, &[])?;
         match self.origins.push(repo, branch, to, Some(head)).await? {
             PushOutcome::Pushed => match self.origins.record_move(follow).await {
                 // Another machine has followed origin since the push.
                 Err(RepoError::Conflict(_)) => {
-                    self.origins.sync(repo, Some(branch)).await.map(drop)
+                    let target = self.origins.sync(repo, Some(branch)).await?;
+                    let audited = Follow { pushed, ..staying(repo, &target) };
+                    if audited.pushed.is_some()
+                        && let Err(error) = self.origins.record_move(audited).await
+                    {
+                        tracing::warn!(%error, "origin accepted a push that the audit log lacks");
+                    }
+                    Ok(())
                 }
                 recorded => recorded,
             },
@@ -181,11 +197,12 @@ impl Registry {
     }
 
     /// Returns the command that sets a task's result. The log checks the task's stage and owner.
-    async fn result_command(
+    pub(super) async fn result_command(
         &self,
         entry: &Entry,
         task: TaskId,
         to: &CommitId,
+        token: Option<String>,
     ) -> Result<RepoCommand, RepoError> {
         let found = self.context.cluster.read_local(|view| tasks::task(view, task))?;
         let is_here = |work: &tasks::Work| {
@@ -210,7 +227,8 @@ impl Registry {
             }
         }
         let result = self.replicas.publish(&entry.id, to, None).await?;
-        Ok(RepoCommand::PushResult { task, from: previous.map(|it| it.commit), base, result })
+        let from = previous.map(|it| it.commit);
+        Ok(RepoCommand::PushResult { task, from, base, result, token })
     }
 
     /// Returns the commit from which a pushed result has started. Commits that came from origin are

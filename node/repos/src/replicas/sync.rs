@@ -181,6 +181,7 @@ impl Replicas {
         let _syncing = self.locks(repo).sync.lock_owned().await;
         let Some(plan) = self.plan(repo, scope).await? else { return Ok(None) };
         let replica = self.open(repo).await?;
+        self.adopt_relay_copy(repo)?;
         let missing = self.move_refs(&replica, &plan).await?;
         if missing.is_empty() {
             return Ok(None);

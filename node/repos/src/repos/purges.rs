@@ -90,6 +90,9 @@ fn not_erased(state: &dyn Read, task: TaskId) -> Result<Vec<String>, Fault> {
             places.push(kept.to_owned());
         }
         places.extend(code.pull_request.map(|url| format!("{url}, and its branch on origin")));
+        if let Some(branch) = code.unrecorded_branch {
+            places.push(format!("origin's branch {branch} and its pull request, if they exist"));
+        }
         if code.is_offered {
             places.push("the task's branch in the folder of `nexus task offer`".to_owned());
         }

@@ -297,6 +297,7 @@ mod tests {
             last_active_at: 1_000,
             last_active_tick: 0,
             listens: Some(true),
+            first_home: None,
         }
     }
 

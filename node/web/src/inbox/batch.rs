@@ -5,10 +5,11 @@
 
 use maud::{Markup, html};
 use nexus_contract::board::{Action, Board, BoardInput, Stage};
+use nexus_contract::inbox::RefusedTask;
 use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, ErrorCode};
 
-use crate::address::Form;
+use crate::address::{Form, link};
 use crate::strings::inbox as strings;
 use crate::tasks;
 use crate::ui::{self, lucide};
@@ -53,6 +54,19 @@ pub(super) fn dialog(candidates: &[&Task]) -> Markup {
         }
     };
     ui::dialog(DIALOG, strings::approve_several(), &form)
+}
+
+/// Renders links to the tasks that origin has refused, and a button that queues them all again.
+pub(super) fn retry_form(refused: &[RefusedTask]) -> Markup {
+    html! {
+        p { @for task in refused { a href=(link(&["tasks", &task.id])) { "#" (task.id) } " " } }
+        form method="post" action="/" {
+            @for task in refused {
+                input type="hidden" name={ "approve-" (task.id) "-" (task.epoch) } value="on";
+            }
+            button.primary name="do" value="approve_tasks" { (strings::retry_all()) }
+        }
+    }
 }
 
 /// Approves the selected tasks, oldest first. A task that has changed does not stop the others.

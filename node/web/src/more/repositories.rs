@@ -79,6 +79,10 @@ pub(super) fn card(repository: &RepoView, actions: &Markup) -> Markup {
                     @for machine in &repository.machines { (machine_line(machine, repository)) }
                 }
                 (commands(repository))
+                @if !repository.approvers.is_empty() {
+                    dt { (strings::repository_approvers()) }
+                    dd { (ui::text(&repository.approvers.join(", "))) }
+                }
                 dt { (strings::approved_tasks()) }
                 dd { (landing(repository.land)) }
                 dt { (strings::merge_queue()) }
@@ -100,6 +104,15 @@ fn problems(repository: &RepoView) -> Markup {
             (ui::callout(Tone::Danger, &html! {
                 p { (ui::text(text)) }
                 @if let Some(fix) = fix { p { (ui::text(fix)) } }
+            }))
+        }
+        @if let Some(pending) = &repository.pending_settings {
+            @let machines = ui::isolated(&pending.waiting_for.join(", "));
+            (ui::callout(Tone::Attention, &html! {
+                @let from = ui::isolated(&pending.from);
+                @if machines.is_empty() { p { (strings::settings_await_queue(&from)) } }
+                @else { p { (strings::pending_settings(&from, &machines)) } }
+                (ui::output(&revealed(&pending.change)))
             }))
         }
         @for text in repository.environment.iter().flat_map(|it| &it.warnings) {

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::board::{Code, Stage};
 use nexus_node_format::names::shown_name;
-use nexus_node_format::tasks::short_commit;
+use nexus_node_format::tasks::{short_commit, step_author};
 use nexus_node_tools::work::tasks::reviews::{Changes, Review};
 
 use super::comments;
@@ -130,7 +130,8 @@ fn outcome(page: &Page, code: Option<&Code>) -> Markup {
             }
         }
         @if let Some(verdict) = &shown.verdict {
-            @let by = ui::isolated(shown_name(&verdict.step.by.id, &verdict.step.by.name));
+            @let name = shown_name(&verdict.step.by.id, &verdict.step.by.name);
+            @let by = ui::isolated(&step_author(name, &verdict.step));
             @let tone = if verdict.is_approval { Tone::Success } else { Tone::Neutral };
             div #review-outcome {
                 (ui::callout(tone, &html! {

@@ -13,6 +13,7 @@ catalogue! {
     approve_several = "Approve several", "批量批准";
     approve_several_text = "Select the tasks that you have reviewed.", "请选择你已评审的任务。";
     approve_selected = "Approve selected tasks", "批准所选任务";
+    retry_all = "Retry all", "全部重试";
     none_selected = "select at least one task", "请至少选择一个任务";
     not_approved(tasks) = "any other selected tasks were approved, but not these: {tasks}",
         "以下任务未获批准（其余所选任务已批准）：{tasks}";
@@ -48,6 +49,26 @@ catalogue! {
         "让智能体在你的仓库中完成任务，由你评审并合并。";
     setup_text = "To connect the agents in your terminals, run:", "要连接终端中的智能体，请运行：";
     recently_answered = "Recently answered", "最近处理的请求";
+
+    consent(from) = "A change from {from} needs your consent", "来自 {from} 的更改需要你同意";
+    consent_task(from, machines) = "Run this task from {from} on {machines}? Its commands may \
+        have access to your files and logins.",
+        "要在 {machines} 上运行来自 {from} 的这项任务吗？其命令可能可以访问你的文件和登录凭据。";
+    consent_push(from, machines) = "This task was approved on {from}. Push it to origin with your \
+        credentials on {machines}?",
+        "此任务已在 {from} 上获得批准。要使用你在 {machines} 上的凭据将其推送到 origin 吗？";
+    consent_settings(from, machines) = "Use these repository settings from {from} on {machines}?",
+        "要在 {machines} 上使用来自 {from} 的这些仓库设置吗？";
+    consent_head(from, machines) = "The target branch has new commits from {from}. May {machines} \
+        run their code as you, and push them if tasks land on origin?",
+        "目标分支有来自 {from} 的新提交。是否允许 {machines} 以你的身份运行其代码，\
+        并在任务需合入 origin 时推送这些提交？";
+    consent_once = "Consent once", "仅同意这一次";
+    consent_always(from) = "Always for {from}", "始终同意 {from}";
+    consent_always_text(from) = "“Always” lets {from} run commands and push as you, until you run \
+        nexus agents deny.",
+        "选择“始终同意”后，{from} 可以以你的身份运行命令和推送，直到你运行 nexus agents deny。";
+    consent_decline = "Decline", "拒绝";
 
     tool = "Tool", "工具";
     command = "Command", "命令";

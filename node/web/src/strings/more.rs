@@ -293,11 +293,17 @@ catalogue! {
     setup_command = "Setup command", "准备命令";
     check_timeout = "Timeout of each command, such as 10m", "每条命令的超时时间，例如 10m";
     skip_approvals = "Let agents run any command without asking", "允许智能体无需审批即可运行任何命令";
-    repository_warning = "Every machine in the cluster can read this repository and push to it, \
-        and every person in the cluster can make this machine run commands. They run in a \
-        sandbox, unless this machine has none or you let agents run any command.",
-        "集群中的每台机器都可以读取此仓库并向其推送，集群中的每个人都可以让本机运行命令。\
-        这些命令在沙箱中运行，除非本机没有沙箱或你允许智能体运行任何命令。";
+    repository_warning = "Every machine in the cluster can read this repository, and add tasks \
+        that run commands here. Outside a sandbox, or with your credentials, the code of other \
+        machines runs only with your consent.",
+        "集群中的每台机器都可以读取此仓库，并添加在本机运行命令的任务。\
+        其他机器的代码只有在你同意后，才能在沙箱之外运行或使用你的凭据。";
+    repository_approvers = "Approvers", "批准人";
+    pending_settings(from, machines) = "These settings from {from} are not in force yet. They \
+        wait for consent on {machines}.",
+        "来自 {from} 的这些设置尚未生效，正在等待 {machines} 同意。";
+    settings_await_queue(from) = "These settings from {from} apply once the merge queue is empty.",
+        "来自 {from} 的这些设置将在合并队列清空后生效。";
     repository_ready(name) = "{name} is ready for tasks.", "{name} 已可接收任务。";
     open_project = "Open the project", "打开项目";
     clone_elsewhere = "Clone", "克隆";

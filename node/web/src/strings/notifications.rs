@@ -35,6 +35,7 @@ catalogue! {
         Until then, no notification leaves your network.",
         "添加 ntfy 主题或 Slack webhook，离开电脑时也能收到通知。在此之前，通知不会离开你的网络。";
     links_to(url) = "Links open {url}", "链接指向 {url}";
+    added_on(machine) = "Added on {machine}", "添加于 {machine}";
     command = "Command", "命令";
     without_text = "No names or titles", "不含名称和标题";
     sent = "Sent", "已发送";

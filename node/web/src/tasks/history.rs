@@ -5,7 +5,7 @@ use nexus_contract::board::Step;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::Task;
 use nexus_node_core::caller::display_name;
-use nexus_node_format::tasks::{started_agent_name, step_text};
+use nexus_node_format::tasks::{started_agent_name, step_author, step_text};
 use nexus_node_format::time::local_text;
 
 use super::{code, review_path};
@@ -65,7 +65,7 @@ fn entry(task: &Task, step: &Step) -> Markup {
     };
     html! {
         li {
-            (heading(&step.by.id, name, &did, &step.at))
+            (heading(&step.by.id, &step_author(name, step), &did, &step.at))
             @if !step.text.is_empty() {
                 @if text == Text::Written { div.card { (markdown::render(&step.text)) } }
                 @if text == Text::Generated { p.muted.small { (code::sentence(&step.text)) } }

@@ -19,7 +19,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-git", &["nexus-rt"]),
     ("nexus-agents", &["nexus-git", "nexus-ids", "nexus-vendors", "nexus-contract", "nexus-rt"]),
     ("nexus-adapter", &["nexus-vendors", "nexus-contract", "nexus-rt"]),
-    ("nexus-client", &["nexus-adapter", "nexus-vendors", "nexus-contract", "nexus-rt"]),
+    (
+        "nexus-client",
+        &["nexus-adapter", "nexus-vendors", "nexus-contract", "nexus-git", "nexus-rt"],
+    ),
     ("nexus-ops", &["nexus-rt"]),
     ("nexus-node-format", &["nexus-contract", "nexus-domain", "nexus-rt"]),
     (

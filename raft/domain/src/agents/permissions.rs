@@ -106,6 +106,16 @@ pub fn level_at(
     Ok(applying.filter_map(|(_, grant)| grant.terms.level()).max())
 }
 
+/// Returns the grantees that have `steer` on all agents of a machine. A temporary grant counts
+/// until its alarm removes it, so that work is rerouted in the same entry.
+pub(crate) fn steering_grantees(state: &dyn Read, machine: NodeId) -> Result<Vec<Grantee>, Fault> {
+    let mut all = permanent_grants(state, machine)?;
+    let temporary = temporary::temporary_grants(state, machine)?.into_iter();
+    all.extend(temporary.map(|(who, grant)| (who, grant.terms)));
+    all.retain(|_, terms| terms.level() == Some(Level::Steer));
+    Ok(all.into_keys().collect())
+}
+
 pub(super) fn allow(
     context: &mut Context<'_>,
     who: &Grantee,

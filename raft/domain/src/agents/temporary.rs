@@ -101,7 +101,7 @@ pub(crate) fn expire_grant(context: &mut Context<'_>, machine: NodeId) -> Result
     let target = permissions::grantee_name(context.state, &who)?;
     crate::events::record(context, "agents.expire", Some(target), Some(detail))?;
     context.events.push(Event::Agents { node: machine });
-    Ok(())
+    crate::consent::reroute(context)
 }
 
 /// Removes the temporary grants that a removed member gave or received.

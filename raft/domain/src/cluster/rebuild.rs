@@ -16,7 +16,7 @@ use crate::context::{CommandError, Context};
 use crate::entry::Actor;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
-use crate::{NodeId, clock, events, limits, names, requests, system, tables};
+use crate::{NodeId, clock, consent, events, limits, names, requests, system, tables};
 
 /// The new cluster, and its only member.
 #[derive(Clone, Copy, Debug)]
@@ -81,6 +81,8 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
     machine.check()?;
     crate::alarms::arm_timer(context)?;
     let old = members(context.state)?;
+    let trusted = consent::inherited_by(context.state, new.name)?;
+    crate::notifications::inherit(context, new.name)?;
     for member in &old {
         removal::forget(context, member.id)?;
     }
@@ -93,6 +95,7 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
     let member = machine.member(context, context.node, new.name.into(), Role::Voter);
     tables::MEMBERS.put(context.state, context.node, &member)?;
     requests::admit(context.state, context.node)?;
+    consent::inherit(context, &trusted)?;
     let voters = Voters { voters: Vec::from([context.node]) };
     tables::VOTERS.put(context.state, (), &voters)?;
     let names: Vec<String> = old.into_iter().map(|member| member.name).collect();

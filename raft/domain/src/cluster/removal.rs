@@ -37,7 +37,12 @@ pub(super) fn remove(
     // The event names the actor, so it has to be recorded before the row is deleted.
     let detail = format!("node {node}");
     events::record(context, action, Some(member.name), Some(detail))?;
+    if node == context.node {
+        crate::consent::record_departure(context, node)?;
+    }
     forget(context, node)?;
+    // This is not part of `forget`, because a restore keeps the webhooks.
+    crate::notifications::forget_member(context, node)?;
     Ok(Reply::Done)
 }
 
@@ -53,6 +58,7 @@ pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Faul
     repos::forget_member(context, node)?;
     tasks::forget_member(context, node)?;
     tokens::forget_member(context, node)?;
+    crate::consent::forget_member(context, node)?;
     let (due, id) = (context.now.tick, Walk::of(node).name());
     context.arm(&Due { due, kind: DueKind::Removal, id, generation: 1 })?;
     context.events.push(Event::Members { node });

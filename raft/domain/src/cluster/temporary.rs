@@ -64,6 +64,7 @@ pub(super) fn expire(context: &mut Context<'_>, node: NodeId) -> Result<Reply, C
         let what = format!("node {node}: its membership has not expired");
         return Err(Rejection::conflict(what).into());
     }
+    crate::consent::record_departure(context, node)?;
     removal::remove(context, node, "node.expire")
 }
 

@@ -10,6 +10,9 @@ use minicbor::{Decode, Encode};
 use super::repos::{Check, Stored};
 use crate::{CommitId, RepoId, TaskId};
 
+/// The start of a [`Verdict::Refused`] for a rejected push. The branch and origin's words follow.
+pub const PUSH_REFUSED: &str = "origin refused the push to ";
+
 /// The choices of a task's author about its change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ChangePlan {
@@ -132,6 +135,9 @@ pub struct Follow {
     /// The landed tasks whose changes the new head lacks: at most 16, and none with `accepted`.
     #[n(8)]
     pub dropped: Option<Vec<TaskId>>,
+    /// The commit that this machine has pushed to origin for a `git push`. State version 16.
+    #[n(9)]
+    pub pushed: Option<CommitId>,
 }
 
 /// An observation of a task's pull request.

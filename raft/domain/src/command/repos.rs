@@ -3,6 +3,7 @@
 //! The log holds refs, never objects. A commit is its id in lower-case hexadecimal digits.
 
 mod kinds;
+mod settings;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -10,104 +11,13 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+pub use self::settings::{
+    Approver, Container, ContainerChoice, LandMode, NetworkAccess, RepoSettings,
+};
 use super::board::Evidence;
 use super::landing::{Batch, Change, Follow, PullRequestNews, Verdict};
 use crate::tasks::Remarks;
 use crate::{CommitId, Epoch, NodeId, RepoId, TaskId};
-
-/// The way in which accepted work reaches the target branch.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum LandMode {
-    /// The merge queue moves the cluster's branch.
-    #[default]
-    #[n(0)]
-    Merge,
-    /// The merge queue moves the cluster's branch, which is then pushed to origin.
-    #[n(1)]
-    Push,
-    /// The merge queue pushes the task's branch to origin and opens a pull request.
-    #[n(2)]
-    PullRequest,
-    /// The result stays on the task's branch.
-    #[n(3)]
-    Branch,
-}
-
-/// The settings of a repository, which all of its machines share.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct RepoSettings {
-    /// The shell command that prepares a workspace.
-    #[n(0)]
-    pub setup: Option<String>,
-    /// The shell command that must pass before work is reviewed and before it lands.
-    #[n(1)]
-    pub check: Option<String>,
-    /// The timeout of these commands.
-    #[n(2)]
-    pub check_timeout_seconds: Option<u32>,
-    /// The way in which accepted work lands.
-    #[n(3)]
-    pub land: LandMode,
-    /// The patterns of ignored files that checks may reuse. State version 15.
-    #[n(4)]
-    pub caches: Option<Vec<String>>,
-    /// True if a machine runs one check at a time. State version 15.
-    #[n(5)]
-    pub has_serial_checks: Option<bool>,
-}
-
-/// The containers in which a repository's agents and commands run. State version 11.
-///
-/// Any machine can change this, so it only takes away from what a machine's owner allows.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Container {
-    /// The image's name. If absent, `devcontainer.json` on the target branch describes the image.
-    #[n(0)]
-    pub image: Option<String>,
-    /// The limit of processor time, in thousandths of a core.
-    #[n(1)]
-    pub millicores: Option<u32>,
-    /// The limit of memory.
-    #[n(2)]
-    pub memory_mib: Option<u32>,
-    /// The limit of processes and threads.
-    #[n(3)]
-    pub processes: Option<u32>,
-    /// The containers that get the machine's container network.
-    #[n(4)]
-    pub network: NetworkAccess,
-}
-
-/// The containers of a repository that have a network.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum NetworkAccess {
-    /// Those of agents, setup, commit hooks and checks.
-    #[default]
-    #[n(0)]
-    All,
-    /// Only those of agents, which have to reach their model.
-    #[n(1)]
-    Agent,
-    /// None.
-    #[n(2)]
-    None,
-}
-
-/// A person's choice about containers, made while adding a repository. State version 11.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum ContainerChoice {
-    /// The repository gets this container, and the proposing machine runs nothing outside one.
-    #[n(0)]
-    Set(#[n(0)] Container),
-    /// The repository stays as it is, and the proposing machine runs nothing outside a container.
-    #[n(1)]
-    Keep,
-    /// The repository loses its container, and the proposing machine may do without one.
-    #[n(2)]
-    Remove,
-}
 
 /// A commit, and the machines that had it on disk when a ref moved to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -373,6 +283,19 @@ pub enum Report {
         #[n(3)]
         verdict: Box<Verdict>,
     },
+    /// The merger is about to push a branch for a pull request, and to open it. State version 16.
+    #[n(14)]
+    Publishing {
+        /// A task of this task's queue.
+        #[n(0)]
+        task: TaskId,
+        /// Its approved result.
+        #[n(1)]
+        result: CommitId,
+        /// The branch; absent once origin has refused to create it.
+        #[n(2)]
+        branch: Option<String>,
+    },
 }
 
 /// A period in which a machine does not start one kind of agent, such as after a usage limit.
@@ -464,6 +387,9 @@ pub enum RepoCommand {
         /// The new result.
         #[n(3)]
         result: Stored,
+        /// The name of the agent token that pushes. State version 16.
+        #[n(4)]
+        token: Option<String>,
     },
     /// Records the state of the repository's origin.
     #[n(6)]

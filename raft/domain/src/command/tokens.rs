@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::RepoId;
+
 /// Commands about agent tokens.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum TokenCommand {
@@ -53,6 +55,9 @@ pub struct TokenSpec {
     /// The time at which it expires, in milliseconds since 1970.
     #[n(3)]
     pub expires_at: Option<u64>,
+    /// The repositories whose tasks its agents may claim, clone and push. State version 16.
+    #[n(4)]
+    pub repos: Option<Vec<RepoId>>,
 }
 
 impl TokenCommand {

@@ -15,7 +15,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Read;
-use crate::{chat, cluster, events, limits, mail, names, tables, tasks, texts, tokens};
+use crate::{chat, cluster, events, limits, mail, names, people, tables, tasks, texts, tokens};
 
 pub(crate) fn run(
     context: &mut Context<'_>,
@@ -86,10 +86,13 @@ fn register(
         let rule = "must have at most 4,096 bytes, and no NUL character";
         return Err(Rejection::invalid("cwd", rule).into());
     }
-    let (after, from) = match context.caller {
+    let (mut after, from) = match context.caller {
         Some(before) => (updated_row(context, before, registration)?, before.home),
         None => (new_row(context, id, registration)?, context.node),
     };
+    if context.version >= crate::VERSION_CONSENT && from != after.home && people::is_person(id) {
+        after.first_home = people::own_machine(context.state, id)?;
+    }
     save(context.state, context.caller, &after)?;
     context.caller.map_or(Ok(()), |before| tasks::on_status_change(context, before, &after))?;
     if from != after.home {
@@ -157,6 +160,7 @@ fn new_row(
         last_active_at: context.now.at,
         last_active_tick: context.now.tick,
         listens: None,
+        first_home: None,
     })
 }
 

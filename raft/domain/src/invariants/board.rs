@@ -32,6 +32,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         tables::STEPS.all(),
         tables::REPO_TASKS.all(),
         tables::PROFILE_TASKS.all(),
+        tables::TASK_SOURCES.all(),
     ] {
         for row in state.scan(range, Direction::Forward) {
             let (key, _) = row?;

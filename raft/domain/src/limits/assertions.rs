@@ -139,7 +139,9 @@ const _: () = assert!(
         + 2_048
         <= repos::SUBMISSION_BYTES_MAX
 );
-// Landing or releasing a task changes up to 38 rows, with its notifications and events.
-const _: () = assert!(repos::PUSHED_TASKS_MAX * 38 + 60 <= COMMAND_ROWS_MAX);
-const _: () = assert!(repos::RELEASED_MAX * 38 + 60 <= FIRE_ROWS_MAX);
+// Landing or releasing a task changes up to 39 rows, with its notifications and events.
+const _: () = assert!(repos::PUSHED_TASKS_MAX * 39 + 60 <= COMMAND_ROWS_MAX);
+const _: () = assert!(repos::RELEASED_MAX * 39 + 60 <= FIRE_ROWS_MAX);
 const _: () = assert!(repos::BATCH_MAX <= repos::PUSHED_TASKS_MAX);
+// Settings that come into force change their repository, and two rows of the audit log.
+const _: () = assert!(consent::SETTLED_MAX * 3 + 12 <= FIRE_ROWS_MAX);

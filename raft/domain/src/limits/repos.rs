@@ -62,3 +62,5 @@ pub const FEEDBACK_ROUNDS_MAX: u32 = 3;
 pub const FEEDBACK_KEYS_MAX: usize = 500;
 /// Bytes of such a key.
 pub const FEEDBACK_KEY_BYTES_MAX: usize = 100;
+/// The maximum number of approvers that a repository lists.
+pub const APPROVERS_MAX: usize = 32;

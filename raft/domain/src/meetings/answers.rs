@@ -109,5 +109,6 @@ fn speaker(context: &Context<'_>, id: &str) -> Result<CallerRow, CommandError> {
         last_active_at: context.now.at,
         last_active_tick: context.now.tick,
         listens: None,
+        first_home: None,
     })
 }

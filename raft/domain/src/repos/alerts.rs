@@ -1,15 +1,17 @@
 //! The problems of repositories that need a person. They are derived from the state, so an alert
 //! ends with its cause.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::{Repository, RescuedHead, Target, all, tasks_of};
+use super::{Repository, RescuedHead, Target, all, landing_machines, tasks_of, workers};
+use crate::command::landing::PUSH_REFUSED;
 use crate::limits::team::SCAN_MAX;
 use crate::store::{Fault, Read};
-use crate::tasks::{self, Hold};
-use crate::{RepoId, TaskId, cluster};
+use crate::tasks::{self, Hold, Routing, Stage};
+use crate::{Epoch, RepoId, TaskId, cluster, consent};
 
 /// A problem of a repository.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,12 +29,15 @@ pub struct Alert {
     pub is_stuck: bool,
     /// The problem and its fix.
     pub text: String,
+    /// The tasks that origin has refused for this reason, with their epochs.
+    pub refused: Vec<(TaskId, Epoch)>,
 }
 
 impl Alert {
     fn stuck(repo: &Repository, key: &str, text: String) -> Self {
         let (key, name) = (format!("{:.12}:{key}", repo.id), repo.name.clone());
-        Self { repo: repo.id.clone(), name, key, task: None, is_stuck: true, text }
+        let refused = Vec::new();
+        Self { repo: repo.id.clone(), name, key, task: None, is_stuck: true, text, refused }
     }
 
     fn warning(repo: &Repository, key: &str, text: String) -> Self {
@@ -53,7 +58,9 @@ pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
             found.extend(no_merger(state, repo, target)?);
             found.extend(target.rescued.iter().flatten().map(|it| rescued(repo, target, it)));
         }
+        found.extend(declined_changes(state, repo)?);
         found.extend(red_bases(state, repo)?);
+        found.extend(refusals(state, repo)?);
         let key = format!("forge:{}", repo.forge_problem_index.unwrap_or(0));
         found.extend(repo.forge_problem.clone().map(|text| Alert::stuck(repo, &key, text)));
         for task in tasks::followed_pull_requests(state, &repo.id)? {
@@ -79,18 +86,73 @@ fn rescued(repo: &Repository, target: &Target, head: &RescuedHead) -> Alert {
     Alert::warning(repo, &format!("{branch}:{name}"), text)
 }
 
+/// Returns the fix for a queue without a merger, if temporary workers may not merge its tasks.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn permanent_merger_advice(
+    state: &dyn Read,
+    repo: &Repository,
+) -> Result<Option<String>, Fault> {
+    let allowed = landing_machines(state, repo)?;
+    if workers(state, &repo.id)?.iter().all(|worker| allowed.contains(worker)) {
+        return Ok(None);
+    }
+    let name = allowed.first().map(|node| cluster::display_name(state, *node)).transpose()?;
+    let start = name.map(|name| format!("start {name}, or ")).unwrap_or_default();
+    Ok(Some(format!(
+        "temporary machines cannot push to origin; {start}run `nexus repo add` in a clone on a \
+         permanent machine"
+    )))
+}
+
 fn no_merger(state: &dyn Read, repo: &Repository, target: &Target) -> Result<Option<Alert>, Fault> {
     let Some(first) = tasks::first_in_queue(state, target)? else { return Ok(None) };
     let mergers = tasks::mergers(state, repo)?.into_iter();
     let problems: Option<Vec<&str>> = mergers.map(|node| repo.workspace_problem(node)).collect();
     let Some(problems) = problems else { return Ok(None) };
     let offline = "no worker is online; start one, or run `nexus repo add` on another machine";
+    let advice = permanent_merger_advice(state, repo)?;
+    let offline = advice.as_deref().unwrap_or(offline);
     let (branch, why) = (&target.branch, problems.first().copied().unwrap_or(offline));
     let text = format!("approved tasks cannot land on {branch}: {why}");
     // Each merger gets a new epoch. Faulty machines pass the merge around during one problem.
     let work = tasks::task(state, first)?.and_then(|task| task.work);
     let epoch = work.filter(|_| problems.is_empty()).map_or(0, |work| work.epoch.0);
     Ok(Some(Alert::stuck(repo, &format!("merger:{branch}:{first}:{epoch}"), text)))
+}
+
+/// Returns one alert for each declined head or change of settings that stops a task.
+fn declined_changes(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
+    let mut found: Vec<Alert> = Vec::new();
+    let has_decline = repo.stored_targets().any(|target| {
+        let branch = Some(target.branch.as_str());
+        repo.holders.iter().any(|it| consent::declined_change(repo, branch, it.node).is_some())
+    });
+    if !has_decline {
+        return Ok(found);
+    }
+    let routing = Routing::load(state)?;
+    let stages = [Stage::Ready, Stage::Review, Stage::Merging];
+    for task in stages.into_iter().flat_map(|it| tasks::in_stage(state, it).take(SCAN_MAX)) {
+        let task = task?;
+        let Some(work) = &task.work else { continue };
+        for node in routing.blockers(state, repo, &task, work)? {
+            let declined = consent::declined_change(repo, work.branch(), node);
+            let Some((change, revision)) = declined else { continue };
+            let machine = cluster::display_name(state, node)?;
+            let text = format!(
+                "tasks cannot continue, because {machine} declined the new {change}. To be asked \
+                 again, run `nexus repo add` in the clone on {machine}, then `nexus consent`; or \
+                 add a worker on another machine"
+            );
+            let alert = Alert::stuck(repo, &format!("declined:{node}:{revision}"), text);
+            if found.iter().all(|known| known.key != alert.key) {
+                found.push(Alert { task: Some(task.id), ..alert });
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// Returns one alert for each target on whose failing head a task waits.
@@ -111,6 +173,39 @@ fn red_bases(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
         if head.commit == *commit && found.iter().all(|known| known.key != alert.key) {
             found.push(Alert { task: Some(id), ..alert });
         }
+    }
+    Ok(found)
+}
+
+/// Returns one alert for each reason for which origin has refused several tasks of a target.
+fn refusals(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
+    let mut groups = BTreeMap::<_, Vec<(TaskId, Epoch, String)>>::new();
+    for task in tasks::in_stage(state, Stage::Escalated).take(SCAN_MAX) {
+        let task = task?;
+        let Some(work) = task.work.filter(|work| work.repo() == Some(&repo.id)) else { continue };
+        let why = work.attention_reason.as_ref().filter(|why| why.starts_with(PUSH_REFUSED));
+        let Some(why) = why.filter(|_| work.can_be_requeued()) else { continue };
+        // Sizes, commit ids, paths and the branches of pull requests differ from push to push.
+        let varies = |letter: char| letter.is_ascii_digit() || letter == '/';
+        let cause: String = why.split_whitespace().filter(|word| !word.contains(varies)).collect();
+        let group = groups.entry((work.branch().map(String::from), cause)).or_default();
+        group.push((task.id, work.epoch, why.clone()));
+    }
+    let mut found = Vec::new();
+    for mut group in groups.into_values() {
+        group.sort_by_key(|(id, ..)| *id);
+        let [(first, epoch, why), _, ..] = group.as_slice() else { continue };
+        let ids: Vec<String> = group.iter().map(|(id, ..)| id.to_string()).collect();
+        let text = format!(
+            "{} tasks cannot land, because {}.\nFix the cause, then retry them all with `nexus \
+             task approve {}`",
+            ids.len(),
+            why.trim_end_matches('.'),
+            ids.join(" ")
+        );
+        let alert = Alert::warning(repo, &format!("refused:{first}:{}", epoch.0), text);
+        let refused = group.iter().map(|(id, epoch, _)| (*id, *epoch)).collect();
+        found.push(Alert { refused, ..alert });
     }
     Ok(found)
 }

@@ -1,7 +1,8 @@
 //! A repository's container, and each machine's consent to working without one.
 //!
-//! Any person may change the container, like the check. Removing it does not move work onto the
-//! hosts of other machines: their holders still need a container, until their own owners remove it.
+//! A change of the container needs consent, like one of the check. Removing it does not move work
+//! onto the hosts of other machines: their holders still need a container, until their own owners
+//! remove it.
 
 use super::Repository;
 use crate::NodeId;

@@ -21,8 +21,8 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::{
-    NodeId, RepoId, VERSION_CHANGES, VERSION_NOTIFICATIONS, cluster, events, people, tables, tasks,
-    texts,
+    NodeId, RepoId, VERSION_CHANGES, VERSION_NOTIFICATIONS, cluster, consent, events, people,
+    tables, tasks, texts,
 };
 
 pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, CommandError> {
@@ -36,6 +36,7 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
     texts::check_line("folder", &add.folder, CWD_BYTES_MAX)?;
     check_target_branch(&add.branch)?;
     add.settings.as_ref().map_or(Ok(()), check_settings)?;
+    crate::senders::check_approvers(context.state, add)?;
     add.container.as_ref().map_or(Ok(()), containers::check)?;
     let mut repo = load_or_create(context.state, &add.repo, &name)?;
     check_name_is_free(context.state, &add.repo, &name)?;
@@ -51,6 +52,7 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
     if let Some(choice) = &add.container {
         containers::apply(&mut repo, context.node, choice);
     }
+    consent::on_add(context, &mut repo, &before, add)?;
     if context.version >= VERSION_CHANGES {
         follow_settings(&mut repo, &before, context.index);
     }
@@ -70,7 +72,7 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
 }
 
 /// Ends the holds and problems that arose under settings which have changed.
-fn follow_settings(repo: &mut Repository, before: &Repository, index: u64) {
+pub(crate) fn follow_settings(repo: &mut Repository, before: &Repository, index: u64) {
     let (Some(old), Some(new)) = (&before.target, &repo.target) else { return };
     if old.settings != new.settings || before.container != repo.container {
         repo.settings_revision = Some(index);
@@ -173,7 +175,7 @@ pub(super) fn remove(context: &mut Context<'_>, id: &RepoId) -> Result<Reply, Co
     repo.holders.retain(|holder| holder.node != node);
     if is_last {
         (repo.target, repo.container) = (None, None);
-        (repo.branches, repo.forge_problem) = (None, None);
+        (repo.branches, repo.forge_problem, repo.proposed) = (None, None, None);
         repo.holders.retain_mut(|it| it.is_copy.take().is_none() || !it.offers.is_empty());
     }
     save(context, &repo)?;

@@ -7,6 +7,7 @@ use alloc::string::String;
 use super::{Repository, Target, existing, save};
 use crate::command::presence::NodeState;
 use crate::command::repos::Stored;
+use crate::consent::{self, Mover};
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
 use crate::limits::MEMBERS_MAX;
@@ -99,6 +100,7 @@ pub(crate) fn move_head(
     branch: Option<&str>,
     from: &CommitId,
     to: &Stored,
+    movers: &[Mover],
 ) -> Result<Reply, CommandError> {
     let mut repo = existing(context.state, id)?;
     check_holder(&repo, context.node)?;
@@ -109,6 +111,7 @@ pub(crate) fn move_head(
     check_stored(context.state, &repo, to, &[])?;
     if to.commit != *from {
         repo.target_mut(branch)?.head = to.clone();
+        consent::record_move(context, &mut repo, branch, movers)?;
         save(context, &repo)?;
     }
     Ok(Reply::Done)

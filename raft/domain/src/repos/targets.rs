@@ -9,6 +9,7 @@ use super::{
     existing, save,
 };
 use crate::command::landing::{Batch, Follow};
+use crate::consent::{self, Mover};
 use crate::context::{CommandError, Context};
 use crate::limits::repos::{BATCH_MAX, BRANCHES_MAX, RESCUED_MAX};
 use crate::rejection::Rejection;
@@ -112,6 +113,13 @@ pub(super) fn follow(context: &mut Context<'_>, follow: &Follow) -> Result<Reply
         pushes.partition(|push| follow.accepted.contains(&push.tip.commit));
     pending.retain(|push| !follow.lost.contains(&push.tip.commit));
     target.pushes = (!pending.is_empty()).then_some(pending);
+    let landed = accepted.iter().flat_map(|batch| &batch.candidates);
+    let mut movers: Vec<Mover> = landed.map(|candidate| Mover::Task(candidate.task)).collect();
+    let is_batch = |it: &Batch| it.tip.commit == to.commit && from.as_ref() == Some(&it.onto);
+    if !accepted.iter().any(is_batch) {
+        movers.push(Mover::Machine(context.node));
+    }
+    consent::record_move(context, &mut repo, Some(branch.as_str()), &movers)?;
     save(context, &repo)?;
     for task in dropped {
         tasks::mark_dropped(context, (&follow.repo, branch.as_str()), *task)?;

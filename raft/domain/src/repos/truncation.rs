@@ -96,6 +96,7 @@ fn cut_report(report: &mut Report) {
             Verdict::Proposed { check, .. } => check.iter_mut().for_each(cut_check),
         },
         Report::Blocked { why: None }
+        | Report::Publishing { .. }
         | Report::Landed { check: None, .. }
         | Report::Checked { check: None } => {}
     }

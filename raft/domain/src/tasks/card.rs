@@ -9,7 +9,7 @@ use super::change::Group;
 use super::workers::is_machine_over_budget;
 use super::{
     Action, Stage, Step, StepKind, Work, code, dependents, holds, notifications, promises, queue,
-    scheduler, stacks,
+    routing, scheduler, stacks,
 };
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
@@ -21,7 +21,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tasks::{self, Task};
-use crate::{Epoch, TaskId, VERSION_REPOSITORIES, chat, people, repos, tables, tally};
+use crate::{Epoch, TaskId, VERSION_REPOSITORIES, chat, consent, people, repos, tables, tally};
 
 /// A task with criteria.
 pub(super) struct Card {
@@ -84,7 +84,7 @@ impl Card {
         text: &str,
         evidence: Option<&Evidence>,
     ) -> Result<(), Fault> {
-        let step = Step { evidence: evidence.cloned(), ..self.step(context.now.at, kind, text) };
+        let step = Step { evidence: evidence.cloned(), ..self.step(context, kind, text)? };
         self.push_step(context.state, &step)
     }
 
@@ -96,15 +96,20 @@ impl Card {
         text: &str,
         check: Option<&Check>,
     ) -> Result<(), Fault> {
-        let step = Step { check: check.cloned(), ..self.step(context.now.at, kind, text) };
+        let step = Step { check: check.cloned(), ..self.step(context, kind, text)? };
         self.push_step(context.state, &step)
     }
 
     /// Returns a step of the caller that has only a text.
-    pub(super) fn step(&self, at: u64, kind: StepKind, text: &str) -> Step {
+    pub(super) fn step(
+        &self,
+        context: &Context<'_>,
+        kind: StepKind,
+        text: &str,
+    ) -> Result<Step, Fault> {
         let (by, text) = (self.by.clone(), text.into());
-        Step {
-            at,
+        Ok(Step {
+            at: context.now.at,
             by,
             kind,
             text,
@@ -113,7 +118,15 @@ impl Card {
             line: None,
             check: None,
             commits: None,
-        }
+            machine: self.machine(context)?,
+        })
+    }
+
+    /// Returns the name of the caller's machine; `None` if nexus acts, or before state version 16.
+    pub(super) fn machine(&self, context: &Context<'_>) -> Result<Option<String>, Fault> {
+        let is_recorded = context.version >= crate::VERSION_CONSENT
+            && context.caller.is_some_and(|caller| caller.id == self.by);
+        is_recorded.then(|| crate::cluster::display_name(context.state, context.node)).transpose()
     }
 
     /// Appends a step to the history, and deletes the oldest one if there are too many.
@@ -155,8 +168,11 @@ impl Card {
     }
 
     /// Begins an assignment, and notifies the owner unless it is the caller or a machine runs the
-    /// task.
+    /// task. If an open agent's machine does not consent, the task waits instead.
     pub(super) fn begin(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
+        if self.work.started.is_none() && !routing::may_instruct(context.state, &self.work)? {
+            return self.enqueue(context);
+        }
         self.enter(Stage::InProgress, context.now.tick);
         let work = &mut self.work;
         (work.earlier_tokens, work.latest_tokens) = (work.tokens(), None);
@@ -188,6 +204,10 @@ impl Card {
     /// Moves a task without a worker to the stage that its dependencies allow.
     pub(super) fn enqueue(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
         self.enter(Stage::Ready, context.now.tick);
+        if context.version >= crate::VERSION_CONSENT {
+            // A task from an earlier state version may build on tasks that have sources.
+            self.work.consent.get_or_insert_default();
+        }
         for (needed, stage) in stacks::unmet_needs(context.state, &self.work)? {
             if stage == Stage::Cancelled {
                 let why = format!("it depends on task {needed}, which is cancelled");
@@ -212,7 +232,9 @@ impl Card {
     /// Queues the task, and begins it immediately if it is ready and has an owner.
     pub(super) fn enqueue_and_begin(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
         self.enqueue(context)?;
-        let may_begin = self.work.stage == Stage::Ready && self.work.started.is_none();
+        let may_begin = self.work.stage == Stage::Ready
+            && self.work.started.is_none()
+            && routing::may_instruct(context.state, &self.work)?;
         match self.work.owner.clone().filter(|_| may_begin) {
             Some(owner) if !is_machine_over_budget(context.state, &owner)? => {
                 self.assign_to(context, &owner)
@@ -271,6 +293,9 @@ impl Card {
     fn write_with_queue(&mut self, context: &mut Context<'_>) -> Result<(), CommandError> {
         promises::settle(context, self)?;
         code::forget_old_session(self);
+        if self.work.stage.status().is_finished() && !self.task.status.is_finished() {
+            notifications::notify_unrecorded_branch(context, self)?;
+        }
         let next_to_merge = queue::update(context, self)?;
         self.write(context)?;
         next_to_merge.map_or(Ok(()), |next| queue::advance(context, next, &self.task))
@@ -345,6 +370,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     );
     keys.extend(work.workers().iter().map(|worker| tables::IN_PROGRESS.key((worker, task.id))));
     keys.extend(work.needs.iter().map(|needed| tables::DEPENDENTS.key((*needed, task.id))));
+    keys.extend(consent::index_key(task.id, work));
     let profile = work.profile().filter(|_| !work.stage.status().is_finished());
     keys.extend(profile.map(|name| tables::PROFILE_TASKS.key((name, task.id))));
     if let Some(code) = &work.code {

@@ -12,7 +12,7 @@ use crate::limits::repos::CHANGE_ID_BYTES_MAX;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{STAGES, TASKS};
-use crate::{CommitId, TaskId};
+use crate::{CommitId, NodeId, TaskId};
 
 /// An approval, which holds for as long as the change stays the same.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -29,6 +29,12 @@ pub struct Approved {
     /// The task's reason once it has landed.
     #[n(3)]
     pub reason: String,
+    /// The machine that sent the approval. State version 16.
+    #[n(4)]
+    pub node: Option<NodeId>,
+    /// That machine's name at the time. State version 16.
+    #[n(5)]
+    pub machine: Option<String>,
 }
 
 /// The reason why a task waits, until it resumes by itself.
@@ -43,6 +49,9 @@ pub enum Hold {
     /// This task has to land first.
     #[n(2)]
     Dependency(#[n(0)] TaskId),
+    /// No machine that could merge the task consents to it. State version 16.
+    #[n(3)]
+    Consent,
 }
 
 /// The state of a pull request.

@@ -120,6 +120,10 @@ pub struct Code {
     /// The state machine's own notes. State version 15.
     #[n(29)]
     pub tracking: Option<Box<Tracking>>,
+    /// The branch that a merger may have pushed, until its pull request is recorded. State
+    /// version 16.
+    #[n(30)]
+    pub unrecorded_branch: Option<String>,
 }
 
 impl Code {
@@ -165,6 +169,15 @@ impl Work {
     #[must_use]
     pub fn repo(&self) -> Option<&RepoId> {
         self.code.as_ref().filter(|code| !code.is_offered).map(|code| &code.repo)
+    }
+
+    /// Returns the added repository in which the task was assigned, or else that of its project.
+    pub(crate) fn repository(&self, state: &dyn Read) -> Result<Option<repos::Repository>, Fault> {
+        match self.repo() {
+            Some(repo) => Ok(repos::repository(state, repo)?.filter(|it| it.target.is_some())),
+            None if self.project.is_empty() => Ok(None),
+            None => repos::by_name(state, &self.project),
+        }
     }
 
     /// Returns the commit of the task's branch: its newest work, but from review on its result.
@@ -314,6 +327,7 @@ pub(crate) fn push_result(
     from: Option<&CommitId>,
     base: &CommitId,
     result: &Stored,
+    token: Option<&str>,
 ) -> Result<Reply, CommandError> {
     repos::check_commit("base", base)?;
     let mut card = Card::load(context, task)?;
@@ -324,20 +338,74 @@ pub(crate) fn push_result(
     }
     // The repository may have been added after the task was assigned.
     bind_by_project(context.state, &mut card.work)?;
+    let pusher = match token {
+        Some(name) => crate::tokens::check_push(context, name, &card.work)?,
+        None => context.node,
+    };
+    // No machine runs a token's code for a task that no person has seen.
+    let may_check = token.is_none() || card.work.is_confirmed;
     // A push need not continue a checkpoint, which is kept as a rescued branch.
     let is_from_result = from == of(&mut card)?.result.as_ref().map(|it| &it.commit);
     if !is_from_result && from != card.work.branch_tip().map(|tip| &tip.commit) {
         return Err(card.conflict("its branch has moved, so fetch it and push again").into());
     }
     let code = of(&mut card)?;
-    repos::check_holder(&repos::existing(context.state, &code.repo)?, context.node)?;
+    let repo = repos::existing(context.state, &code.repo)?;
+    // A token's client may use any node, which passes the commit on to a holder.
+    if token.is_none() || result.copies.iter().all(|node| repo.holder(*node).is_none()) {
+        repos::check_holder(&repo, context.node)?;
+    }
     check_stored(context.state, code, result)?;
     code.set_result(base, result);
     code.change = None;
-    code.pushed_from = (context.version >= VERSION_NOTIFICATIONS).then_some(context.node);
+    code.pushed_from = (context.version >= VERSION_NOTIFICATIONS && may_check).then_some(pusher);
     code.retire_checkpoint(task);
+    crate::consent::record_work(context, &mut card.work, pusher);
     leases::renew(&mut card, context.now.tick);
     card.save(context)
+}
+
+/// Returns whether a diff of a person or open agent is in no commit of its repository's task.
+fn is_unpushed(context: &Context<'_>, work: &Work, diff: &str) -> Result<bool, Fault> {
+    Ok(context.version >= crate::VERSION_CONSENT
+        && work.started.is_none()
+        && !diff.trim().is_empty()
+        && !work.code.as_ref().is_some_and(Code::has_changes)
+        && work.repository(context.state)?.is_some())
+}
+
+/// Refuses the submission of a diff that an approval would neither check nor merge.
+pub(super) fn check_diff_is_pushed(
+    context: &Context<'_>,
+    card: &Card,
+    diff: &str,
+) -> Result<(), CommandError> {
+    if !is_unpushed(context, &card.work, diff)? {
+        return Ok(());
+    }
+    let push = match crate::tokens::token_of(&card.by) {
+        Some(_) => format!("nexus-client push {}", card.task.id),
+        None => format!("git push nexus HEAD:refs/heads/task/{}", card.task.id),
+    };
+    let why = format!("a diff is never merged, so commit the change, run `{push}`, and submit");
+    Err(card.conflict(&why).into())
+}
+
+/// Refuses the approval of such a diff, which can be from before state version 16.
+pub(super) fn check_submission_is_pushed(
+    context: &Context<'_>,
+    card: &Card,
+) -> Result<(), CommandError> {
+    if context.version < crate::VERSION_CONSENT {
+        return Ok(());
+    }
+    let step = tasks::last_submission(context.state, card.task.id)?;
+    let evidence = step.filter(|step| step.commits.is_none()).and_then(|step| step.evidence);
+    if is_unpushed(context, &card.work, &evidence.unwrap_or_default().diff)? {
+        let why = "its diff is in no pushed commit, so request changes or cancel the task";
+        return Err(card.conflict(why).into());
+    }
+    Ok(())
 }
 
 /// Keeps work that no checkpoint has under a branch. Repeating this changes nothing.

@@ -14,7 +14,7 @@ use crate::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{Epoch, TaskId, conversations, people, tasks, texts, wording};
+use crate::{Epoch, TaskId, consent, conversations, people, tasks, texts, wording};
 
 /// Changes the given fields. If they already have these values, nothing is recorded.
 pub(super) fn edit(
@@ -63,6 +63,7 @@ pub(super) fn edit(
         summary.push_str(&format!(" ({})", edit.reason));
     }
     card.add_step(context, StepKind::Edited, &summary, None)?;
+    consent::record_instructions(context, &mut card.work)?;
     notifications::notify_edited(context, &card, &summary)?;
     card.save(context)
 }
@@ -207,8 +208,10 @@ pub(super) fn comment(
         line: comment.line,
         check: None,
         commits: None,
+        machine: card.machine(context)?,
     };
     card.push_step(context.state, &step)?;
+    consent::record_instructions(context, &mut card.work)?;
     notifications::notify_commented(context, &card, &step)?;
     card.save(context)
 }

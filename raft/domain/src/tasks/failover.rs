@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::card::Card;
 use super::machines::Machines;
-use super::{Stage, Started, StepKind, Work, holds, moved_to, queue};
+use super::{Stage, Started, StepKind, Work, holds, moved_to, queue, routing};
 use crate::command::DueKind;
 use crate::command::presence::NodeState;
 use crate::context::{CommandError, Context};
@@ -20,9 +20,9 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{IN_PROGRESS, TASKS, WORKER_CONFIGS};
 use crate::wording::{Absence, RepoText};
-use crate::{NodeId, TaskId, agents, cluster, repos, tally};
+use crate::{NodeId, TaskId, VERSION_CONSENT, agents, cluster, consent, repos, tally};
 
-/// The id of the timer. Those of `holds` have the same kind.
+/// The id of the timer. Those of `holds` and of pending settings have the same kind.
 const TIMER: &str = "repos";
 
 /// Schedules a search for stranded tasks, if any repository is added.
@@ -35,8 +35,25 @@ pub(crate) fn schedule_failover(context: &mut Context<'_>) -> Result<(), Fault> 
 
 /// Moves a batch of stranded tasks, and sets the timer again if there are more.
 pub(crate) fn fail_over(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    if due.id == consent::TIMER {
+        return consent::settle_some(context);
+    }
     if due.id != TIMER {
         return holds::fire(context, due);
+    }
+    if context.version >= VERSION_CONSENT {
+        // Holds for consent and pending settings also depend on the machines that are up.
+        holds::schedule_release(context)?;
+        for repo in repos::all(context.state)? {
+            consent::schedule_settling(context, &repo)?;
+        }
+        if let Some(id) = routing::first_declined_by_all(context.state)? {
+            let mut card = Card::load(context, id)?;
+            card.escalate(context, "consent was declined on every machine that can take it")?;
+            card.save(context)?;
+            schedule_failover(context)?;
+            return Ok(Reply::fired(1));
+        }
     }
     let mut stranded = stranded(context.state)?;
     if stranded.len() > team::ASSIGNED_MAX {
@@ -50,6 +67,7 @@ pub(crate) fn fail_over(context: &mut Context<'_>, due: &Due) -> Result<Reply, C
             let why = context.render(&RepoText::Absent { machine: &machine, absence });
             interrupt(context, &mut card, why)?;
         }
+        holds::hold_for_consent(context.state, &mut card)?;
         // Saving the first task of a queue corrects its merger.
         card.save(context)?;
     }
@@ -109,7 +127,9 @@ pub(super) fn resume(
 ) -> Result<bool, Fault> {
     let last = card.work.started.as_ref().map(|started| started.node);
     let previous = moved_to(context.state, &card.work)?.or(last);
-    let Some((node, offer)) = machines.choose(&card.work, previous) else { return Ok(false) };
+    let Some((node, offer)) = machines.choose(context.state, &card.work, previous)? else {
+        return Ok(false);
+    };
     card.work.started = Some(Started { node, project: offer.project.clone() });
     if let Some(session) = card.work.owner.as_ref().and_then(|owner| owner.split_once(':')) {
         agents::follow_task(context, session, node)?;

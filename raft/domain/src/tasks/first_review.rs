@@ -9,6 +9,7 @@ use alloc::format;
 
 use super::card::Card;
 use super::machines::{Machines, Obstacle};
+use super::routing::Gate;
 use super::{Code, Step, StepKind, Work, edits, last_submission, leases, review};
 use crate::command::board::{Comment, Placement};
 use crate::command::profiles::{FirstReview, Verdict};
@@ -16,7 +17,7 @@ use crate::context::{CommandError, Context};
 use crate::limits::{profiles as limits, team};
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{Epoch, NodeId, TaskId, chat, profiles, repos, tally, texts, tokens};
+use crate::{Epoch, NodeId, TaskId, chat, consent, profiles, repos, tally, texts, tokens};
 
 /// Returns the machine that has to make a task's first review now, if there is one: a worker that
 /// has the profile's agent, preferably the task's own.
@@ -24,14 +25,21 @@ use crate::{Epoch, NodeId, TaskId, chat, profiles, repos, tally, texts, tokens};
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn first_review_machine(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+    choose_machine(state, work, work)
+}
+
+/// Chooses the machine of a first review among those that consent to `judged`.
+fn choose_machine(state: &dyn Read, work: &Work, judged: &Work) -> Result<Option<NodeId>, Fault> {
     let (Some(name), Some(repo)) = (&work.first_reviewer, work.repo()) else { return Ok(None) };
     let Some(profile) = profiles::profile(state, name)? else { return Ok(None) };
     let placement = Placement { agent: Some(profile.settings.agent), ..Placement::default() };
     let wanted = Work { placement: Some(placement), ..Work::default() };
     let (machines, own) = (Machines::load(state)?, work.started.as_ref().map(|it| it.node));
+    let gate = Gate::new(state, &machines.trust, judged)?;
     // A review does not count towards a worker's agents, or it would wait behind every task.
     let able = (machines.all.iter()).filter(|machine| {
         matches!(machine.check(&wanted, Some(repo)), Ok(_) | Err(Obstacle::Busy))
+            && gate.worker(machine.node, machines.repository(Some(repo))).consents()
     });
     Ok(able.map(|machine| machine.node).min_by_key(|node| (own != Some(*node), *node)))
 }
@@ -48,7 +56,13 @@ pub(super) fn request(context: &mut Context<'_>, card: &mut Card) -> Result<bool
     } else if tokens::token_of(&card.by).is_some() {
         "it was submitted with an agent token, which cannot start agents"
     } else if first_review_machine(context.state, &card.work)?.is_none() {
-        "no worker that has its agent is available"
+        let without_reviewer = Work { first_reviewer: None, ..card.work.clone() };
+        if choose_machine(context.state, &card.work, &without_reviewer)?.is_some() {
+            "an untrusted machine changed the profile; accept it with `nexus profile trust` on a \
+             worker"
+        } else {
+            "no worker that has its agent is available"
+        }
     } else {
         card.work.until_tick = Some(context.now.tick.saturating_add(limits::REVIEW_TICKS));
         return Ok(true);
@@ -83,6 +97,9 @@ pub(crate) fn report_first_review(
         record_failure(context, &mut card, &name, "it requested changes without naming any")?;
         ask_approver(context, &mut card)?;
         return card.save(context);
+    }
+    if has_comments || result.verdict == Verdict::ChangesRequested {
+        consent::record_work(context, &mut card.work, context.node);
     }
     let returns = card.work.first_review_returns.unwrap_or_default();
     let may_return =
@@ -122,7 +139,7 @@ fn add_comments(
     let room = edits::comments_left(context.state, card.task.id)?.min(limits::REVIEW_COMMENTS_MAX);
     let mut has_added = false;
     for comment in comments.iter().filter(|it| edits::check_comment(it).is_ok()).take(room) {
-        let step = card.step(context.now.at, StepKind::Commented, &comment.text);
+        let step = card.step(context, StepKind::Commented, &comment.text)?;
         let step = Step { file: comment.file.clone(), line: comment.line, ..step };
         card.push_step(context.state, &step)?;
         has_added = true;
@@ -137,7 +154,7 @@ fn record_failure(
     why: &str,
 ) -> Result<(), Fault> {
     let text = format!("No first review: {}.", why.trim_end_matches('.'));
-    let step = card.step(context.now.at, StepKind::Reviewed, &text);
+    let step = card.step(context, StepKind::Reviewed, &text)?;
     card.push_step(context.state, &Step { by: profiles::id_of(name), ..step })
 }
 

@@ -1,4 +1,5 @@
-//! Holds: a task waits for a failing branch, a conflict or a dependency, and resumes by itself.
+//! Holds: a task waits for a failing branch, a conflict, a dependency or consent, and resumes by
+//! itself.
 //!
 //! A hold needs no command to end. Any change of a repository or a task's stage sets a timer, whose
 //! entry compares the holds with the state, a few at a time. A second timer does the same for the
@@ -9,7 +10,9 @@ use alloc::vec::Vec;
 
 use super::card::Card;
 use super::change::Group;
-use super::{Hold, Stage, StepKind, Task, Work, code, dependents, queue, review, stacks};
+use super::{
+    Hold, Stage, StepKind, Task, Work, code, dependents, queue, review, routing, scheduler, stacks,
+};
 use crate::command::DueKind;
 use crate::context::{CommandError, Context};
 use crate::due::Due;
@@ -61,6 +64,11 @@ pub(super) fn on_saved(context: &mut Context<'_>, card: &Card) -> Result<(), Fau
     };
     if card.task.work.as_ref().map(progress) == Some(progress(&card.work)) {
         return Ok(());
+    }
+    let is_decided = card.task.stage().is_submitted() || card.work.stage.status().is_finished();
+    if is_decided && card.work.consent.is_some() {
+        // The tasks that build on this one may no longer need consent for its sources.
+        scheduler::schedule_assignment(context)?;
     }
     if !outdated_dependents(context.state, card.task.id)?.is_empty() {
         context.arm(&timer(card.task.id.to_string(), 1))?;
@@ -138,6 +146,7 @@ pub(crate) fn release_of(state: &dyn Read, work: &Work) -> Result<Option<Release
     let lasts = match hold {
         Hold::Conflict(first) => return release_after(state, *first),
         Hold::Dependency(needed) => blocker.is_some_and(|(id, _)| id == *needed),
+        Hold::Consent => routing::needs_hold(state, work)?,
         Hold::RedBase(commit) => repos::repository(state, &code.repo)?.is_some_and(|repo| {
             repo.settings_revision == code.tracking.as_ref().and_then(|it| it.settings_revision)
                 && repo.target_for(work.branch()).is_some_and(|it| it.head.commit == *commit)
@@ -172,7 +181,8 @@ pub(super) fn resume(context: &mut Context<'_>, card: &mut Card) -> Result<(), C
     Ok(review::give_back(context, card)?)
 }
 
-/// Holds a queued task if another has to land first, and otherwise leaves it without a hold.
+/// Holds a queued task if another has to land first or consent is missing, and otherwise leaves it
+/// without a hold.
 pub(super) fn hold_for_dependency(
     context: &mut Context<'_>,
     card: &mut Card,
@@ -180,6 +190,14 @@ pub(super) fn hold_for_dependency(
     match stacks::blocker(context.state, &card.work)? {
         Some((needed, Stage::Cancelled)) => escalate_orphan(context, card, needed)?,
         blocker => code::of(card)?.hold = blocker.map(|(needed, _)| Hold::Dependency(needed)),
+    }
+    hold_for_consent(context.state, card)
+}
+
+/// Holds a queued task that no machine may merge, so that it does not block the tasks behind it.
+pub(super) fn hold_for_consent(state: &dyn Read, card: &mut Card) -> Result<(), CommandError> {
+    if card.work.hold().is_none() && routing::needs_hold(state, &card.work)? {
+        code::of(card)?.hold = Some(Hold::Consent);
     }
     Ok(())
 }

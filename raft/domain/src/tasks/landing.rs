@@ -11,10 +11,11 @@ use alloc::vec::Vec;
 use super::card::Card;
 use super::{
     Approved, Stage, StepKind, code, holds, leases, notifications, pull_requests, queue,
-    result_checks, review,
+    result_checks, review, routing,
 };
 use crate::command::landing::{Batch, Candidate, Verdict};
 use crate::command::repos::{Check, LandMode};
+use crate::consent::{self, Mover, Trust};
 use crate::context::{CommandError, Context};
 use crate::limits::repos::{BATCH_MAX, PUSHED_TASKS_MAX, PUSHES_MAX};
 use crate::rejection::Rejection;
@@ -34,8 +35,14 @@ pub(super) fn passed(
     if batch.onto != target.head.commit {
         return Err(target.has_moved().into());
     }
+    let trust = Trust::load(context.state)?;
+    let mut movers = Vec::from([Mover::Merger(context.node)]);
     for Candidate { task, result, .. } in &batch.candidates {
-        queued(context, &target, *task, result)?;
+        let card = queued(context, &target, *task, result)?;
+        if !routing::may_run(context.state, &trust, &card.work, context.node)? {
+            return Err(card.conflict("it lacks this machine's consent, so merge again").into());
+        }
+        movers.push(Mover::Task(*task));
     }
     let results = batch.candidates.iter().map(|candidate| candidate.result.as_str());
     repos::check_stored(context.state, &repo, &batch.tip, &Vec::from_iter(results))?;
@@ -47,6 +54,7 @@ pub(super) fn passed(
         LandMode::Push => log_push(stored, batch),
         LandMode::PullRequest | LandMode::Branch => return Err(other_mode(&target.branch).into()),
     }
+    consent::record_move(context, &mut repo, Some(target.branch.as_str()), &movers)?;
     repos::save(context, &repo)?;
     let first = renew(context, first)?;
     if !has_commits || target.settings.land == LandMode::Merge {
@@ -176,6 +184,29 @@ pub(super) fn record(
     Ok(())
 }
 
+/// Logs the branch of a pull request before its push. `first` is the task that has the merger.
+pub(super) fn publishing(
+    context: &mut Context<'_>,
+    first: &Card,
+    (task, result): (TaskId, &CommitId),
+    branch: Option<&str>,
+) -> Result<Reply, CommandError> {
+    let (_, target) = queue::merged_here(context, first)?;
+    if target.settings.land != LandMode::PullRequest {
+        return Err(other_mode(&target.branch).into());
+    }
+    let mut card = queued(context, &target, task, result)?;
+    if let Some(branch) = branch {
+        repos::check_branch(branch)?;
+        if code::of(&mut card)?.unrecorded_branch.as_deref() != Some(branch) {
+            notifications::notify_unrecorded_branch(context, &mut card)?;
+        }
+    }
+    code::of(&mut card)?.unrecorded_branch = branch.map(Into::into);
+    card.save(context)?;
+    reply(context, first.task.id)
+}
+
 /// Applies the verdict on a task in the queue of `first`, which has the merger.
 pub(super) fn decided(
     context: &mut Context<'_>,
@@ -228,8 +259,9 @@ fn keep_approval(card: &mut Card) -> Result<(), Rejection> {
     let code = code::of(card)?;
     if code.approved.is_none() {
         let (by, reason) = (chat::CLUSTER.into(), code.approval_reason().unwrap_or_default());
+        let (change, node, machine) = (None, None, None);
         code.approved =
-            code.commits().map(|commits| Approved { change: None, commits, by, reason });
+            code.commits().map(|commits| Approved { change, commits, by, reason, node, machine });
     }
     Ok(())
 }

@@ -5,12 +5,15 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::routing::Gate;
 use super::rows::machine;
 use super::{Work, WorkerConfig, load, worker_configs};
 use crate::command::board::Offer;
 use crate::command::presence::NodeState;
 use crate::command::repos::WorkerProblem;
+use crate::consent::Trust;
 use crate::conversations::node_state;
+use crate::repos::Repository;
 use crate::store::{Fault, Read};
 use crate::{NodeId, RepoId, cluster, repos};
 
@@ -31,12 +34,19 @@ pub(super) enum Obstacle {
     Busy,
 }
 
+impl Obstacle {
+    /// Returns whether the machine can take the task later, without any change of its setup.
+    pub(super) fn is_temporary(self) -> bool {
+        matches!(self, Self::Offline | Self::Paused | Self::OverBudget | Self::Busy)
+    }
+}
+
 /// A worker machine.
 pub(super) struct Machine {
     pub(super) node: NodeId,
     pub(super) name: String,
     pub(super) config: WorkerConfig,
-    is_up: bool,
+    pub(super) is_up: bool,
     /// Its problems, by the repository's id.
     problems: BTreeMap<RepoId, WorkerProblem>,
     /// The number of its tasks in progress.
@@ -102,6 +112,8 @@ pub(super) struct Machines {
     pub(super) all: Vec<Machine>,
     /// The id of each added repository, by its name.
     pub(super) repos: BTreeMap<String, RepoId>,
+    added: Vec<Repository>,
+    pub(super) trust: Trust,
 }
 
 impl Machines {
@@ -120,8 +132,14 @@ impl Machines {
                 load: load(state, &machine(node))?,
             });
         }
-        let added = repos.into_iter().filter(|repo| repo.target.is_some());
-        Ok(Self { all, repos: added.map(|repo| (repo.name, repo.id)).collect() })
+        let added: Vec<_> = repos.into_iter().filter(|repo| repo.target.is_some()).collect();
+        let repos = added.iter().map(|repo| (repo.name.clone(), repo.id.clone())).collect();
+        Ok(Self { all, repos, added, trust: Trust::load(state)? })
+    }
+
+    /// Returns an added repository.
+    pub(super) fn repository(&self, id: Option<&RepoId>) -> Option<&Repository> {
+        self.added.iter().find(|repo| Some(&repo.id) == id)
     }
 
     pub(super) fn get(&self, node: NodeId) -> Option<&Machine> {
@@ -144,16 +162,26 @@ impl Machines {
         work.placement.is_some() || self.repo_of(work).is_some()
     }
 
-    /// Chooses the machine for a task. In this order, it prefers one that has not failed at the
-    /// task, the `previous` one, one with the same agent, one with the checkpoint, and a low load.
-    pub(super) fn choose(&self, work: &Work, previous: Option<NodeId>) -> Option<(NodeId, &Offer)> {
+    /// Chooses a machine that consents to a task. In this order, it prefers one that has not failed
+    /// at the task, the `previous` one, one with the same agent, one with the checkpoint, and a low
+    /// load.
+    pub(super) fn choose(
+        &self,
+        state: &dyn Read,
+        work: &Work,
+        previous: Option<NodeId>,
+    ) -> Result<Option<(NodeId, &Offer)>, Fault> {
+        let gate = Gate::new(state, &self.trust, work)?;
         let repo = self.repo_of(work);
         let code = work.code.as_ref();
         let is_handed_over = code.is_some_and(|code| code.is_handed_over);
         let checkpoint = code.and_then(|code| code.checkpoint.as_ref());
         let session_agent = work.owner.as_deref().and_then(|owner| Some(owner.split_once(':')?.0));
         let fitting = self.all.iter().filter_map(|it| Some((it, it.check(work, repo).ok()?)));
-        let best = fitting.min_by_key(|(it, offer)| {
+        let consenting = fitting.filter(|(it, offer)| {
+            gate.worker(it.node, self.repository(offer.repo.as_ref())).consents()
+        });
+        let best = consenting.min_by_key(|(it, offer)| {
             let is_previous = previous == Some(it.node);
             (
                 work.former.contains(&machine(it.node)),
@@ -164,6 +192,6 @@ impl Machines {
                 it.node,
             )
         });
-        best.map(|(it, offer)| (it.node, offer))
+        Ok(best.map(|(it, offer)| (it.node, offer)))
     }
 }

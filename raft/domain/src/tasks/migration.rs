@@ -6,7 +6,7 @@ use alloc::string::String;
 
 use super::card::Card;
 use super::machines::Machines;
-use super::{Stage, StepKind, Work, failover, leases, scheduler};
+use super::{Stage, StepKind, Work, failover, leases, routing, scheduler};
 use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::store::{Direction, Fault, Read};
@@ -58,6 +58,7 @@ pub(crate) fn follow_session(
     let machines = Machines::load(context.state)?;
     let has_capacity = if card.work.repo().is_some() {
         failover::follow(&machines, &mut card.work, to)
+            && routing::may_run(context.state, &machines.trust, &card.work, to)?
     } else {
         scheduler::find_capacity(context.state, &machines, &mut card.work)? == Some(true)
     };

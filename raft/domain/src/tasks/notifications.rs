@@ -1,10 +1,11 @@
 //! The board's notifications: their recipients, and which of them wake an agent. `wording` has
 //! their texts.
 
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Stage, Step, Work, comments_for_owner, steps};
+use super::{Stage, Step, StepKind, Work, comments_for_owner, routing, steps};
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
 use crate::context::Context;
@@ -12,8 +13,8 @@ use crate::limits::team;
 use crate::mail::{self, Subject};
 use crate::store::{Fault, Read};
 use crate::tasks::{self, Task};
-use crate::wording::{self, Brief, TaskNews, TaskNotification};
-use crate::{people, system, texts};
+use crate::wording::{self, Brief, ChangeText, TaskNews, TaskNotification};
+use crate::{chat, people, system, texts};
 
 /// Returns the brief for a task's owner: the latest feedback and comments, the text and the
 /// criteria.
@@ -64,6 +65,11 @@ pub(super) fn send(
     news: TaskNews<'_>,
 ) -> Result<(), Fault> {
     let (task, work) = (&card.task, &card.work);
+    if matches!(news, TaskNews::Edited { .. } | TaskNews::Commented { .. })
+        && !routing::may_instruct(context.state, work)?
+    {
+        return Ok(());
+    }
     let (subject, wakes) = match news {
         TaskNews::Assigned { .. } => (Subject::Work(task.id, work.epoch), true),
         TaskNews::Submitted { .. } => (Subject::Review(task.id), true),
@@ -78,7 +84,9 @@ pub(super) fn send(
         TaskNews::Unassigned { .. } | TaskNews::Approved => (Subject::Task(task.id), false),
     };
     let is_for_person = people::is_person(to);
-    let text = context.render(&TaskNotification { task, work, is_for_person, news });
+    let is_for_token =
+        context.version >= crate::VERSION_CONSENT && crate::tokens::token_of(to).is_some();
+    let text = context.render(&TaskNotification { task, work, is_for_person, is_for_token, news });
     mail::notify(context, to, &subject, &text, wakes)
 }
 
@@ -158,4 +166,29 @@ pub(super) fn notify_escalated(
     why: &str,
 ) -> Result<(), Fault> {
     send(context, card, &card.task.created_by, TaskNews::Escalated { why })
+}
+
+/// Warns that origin may have a task's branch, with a pull request that nexus does not follow. The
+/// warning goes to the history, the author, and the last person who acted on the task.
+pub(super) fn notify_unrecorded_branch(
+    context: &mut Context<'_>,
+    card: &mut Card,
+) -> Result<(), Fault> {
+    let branch = card.work.code.as_ref().and_then(|code| code.unrecorded_branch.as_deref());
+    let Some(branch) = branch else { return Ok(()) };
+    let task = card.task.id;
+    let text = context.render(&ChangeText::UnrecordedBranch { task, branch });
+    let by_person = steps(context.state, task)
+        .find(|step| !step.as_ref().is_ok_and(|step| !people::is_person(&step.by)))
+        .transpose()?;
+    let mut recipients = BTreeSet::from([card.task.created_by.clone()]);
+    recipients.extend(by_person.map(|step| step.by));
+    // An agent could take the command for an instruction.
+    let with_fix = [text.clone(), context.render(&ChangeText::WithdrawBranch(branch))].join(" ");
+    for to in recipients {
+        let message = if people::is_person(&to) { &with_fix } else { &text };
+        mail::notify(context, &to, &Subject::Task(task), message, false)?;
+    }
+    let step = card.step(context, StepKind::Commented, &text)?;
+    card.push_step(context.state, &Step { by: chat::CLUSTER.into(), machine: None, ..step })
 }

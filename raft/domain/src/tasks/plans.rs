@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
-use super::{Action, Stage, Work, dependents, profile_choice, stacks};
+use super::{Action, Stage, Work, dependents, profile_choice, scheduler, stacks};
 use crate::command::board::{Placement, Plan};
 use crate::command::landing::ChangePlan;
 use crate::context::{CommandError, Context};
@@ -15,7 +15,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tasks::{self, NewTask};
-use crate::{TaskId, VERSION_CHANGES, people, repos, tables, texts, tokens};
+use crate::{TaskId, VERSION_CHANGES, consent, people, repos, tables, texts, tokens};
 
 pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();
@@ -53,6 +53,7 @@ pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
     let mut card = Card { task: tasks::new(context, &wanted)?, work, by };
     let id = card.task.id;
     card.work.needs = needs(context.state, id, &plan.needs)?;
+    consent::record_creation(context, &mut card.work)?;
     if !plan.is_risky {
         card.enqueue_and_begin(context)?;
     }
@@ -76,6 +77,10 @@ pub(super) fn depend(
     }
     if matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
         card.enqueue_and_begin(context)?;
+    }
+    if card.work.consent.is_some() {
+        // A removed dependency may have been the one that needed consent.
+        scheduler::schedule_assignment_from(context, card.task.id)?;
     }
     Ok(())
 }

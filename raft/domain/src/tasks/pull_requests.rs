@@ -20,7 +20,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::wording::{ChangeText, RepoText};
-use crate::{RepoId, TaskId, repos, tally, texts};
+use crate::{RepoId, TaskId, consent, repos, tally, texts};
 
 /// Returns the tasks of a repository whose pull request is open, and the unfinished ones whose pull
 /// request is closed.
@@ -59,6 +59,7 @@ pub(super) fn open(
     if known.is_none() {
         tally::count(context.state, "tasks_landed")?;
     }
+    code.unrecorded_branch.take_if(|name| name.as_str() == branch);
     let known = known.unwrap_or_default();
     let (branch, tip, state) = (branch.into(), tip.clone(), PullRequestState::Open);
     code.pull = Some(PullRequest { number, branch, tip, state, problem: None, ..known });
@@ -146,6 +147,10 @@ fn keep_open(
     if pull.rounds <= FEEDBACK_ROUNDS_MAX {
         pull.problem = problem;
     }
+    if was_closed {
+        let branch = pull.branch.clone();
+        code::of(card)?.unrecorded_branch.take_if(|name| *name == branch);
+    }
     if was_closed
         && card.work.stage == Stage::Escalated
         && is_all_proposed(&card.work)
@@ -190,6 +195,7 @@ fn feed_back(
         return Ok(card.add_step(context, StepKind::Commented, text, None)?);
     }
     card.add_step(context, StepKind::Reopened, text, None)?;
+    consent::record_work(context, &mut card.work, context.node);
     code::reopen(context, &mut card.work)?;
     Ok(review::give_back(context, card)?)
 }

@@ -11,9 +11,10 @@ use alloc::vec::Vec;
 use super::card::Card;
 use super::change::Group;
 use super::landing::{check_passed, other_mode};
-use super::{Code, Stage, StepKind, Task, code, holds, leases, review};
+use super::{Code, Stage, StepKind, Task, code, failover, holds, leases, review, routing};
 use crate::command::presence::NodeState;
 use crate::command::repos::{Check, LandMode, Landing, Report};
+use crate::consent::{Mover, Trust};
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
 use crate::limits::TASK_URI_BYTES_MAX;
@@ -43,13 +44,23 @@ pub fn first_in_queue(state: &dyn Read, target: &Target) -> Result<Option<TaskId
     unheld(state, &target.queue).next().transpose()
 }
 
-/// Returns the next batch of a queue: its first 16 tasks without a hold, in order.
+/// Returns the next batch of a queue: its first 16 tasks without a hold, in order, except those
+/// that lack the consent of its merger.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn mergeable(state: &dyn Read, target: &Target) -> Result<Vec<Task>, Fault> {
     let batch = unheld(state, &target.queue).take(BATCH_MAX);
-    batch.map(|id| tables::TASKS.require(state, id?)).collect()
+    let (trust, mut merger, mut found) = (Trust::load(state)?, None, Vec::new());
+    for id in batch {
+        let task = tables::TASKS.require(state, id?)?;
+        let Some(work) = &task.work else { continue };
+        merger = merger.or(merger_of(work.code.as_ref()));
+        if merger.map_or(Ok(true), |node| routing::may_run(state, &trust, work, node))? {
+            found.push(task);
+        }
+    }
+    Ok(found)
 }
 
 /// Returns the target on which a task has to land before it is done, if there is one.
@@ -109,7 +120,15 @@ pub(super) fn update(context: &mut Context<'_>, card: &mut Card) -> Result<Optio
     }
     repos::save(context, &repo)?;
     if first == task && is_queued {
-        let candidates = if can_merge { mergers(context.state, &repo)? } else { Vec::new() };
+        let candidates = if can_merge {
+            routing::mergers(context.state, &repo, &card.work)?
+        } else {
+            Vec::new()
+        };
+        if can_merge && candidates.is_empty() && routing::needs_hold(context.state, &card.work)? {
+            // A timer holds the task, because every task behind it may need the same.
+            failover::schedule_failover(context)?;
+        }
         if !is_fitting(merger_of(card.work.code.as_ref()), &candidates) {
             choose_merger(card, &candidates, context.now.tick);
         }
@@ -144,14 +163,17 @@ pub(super) fn advance(
     card.save(context).map(drop)
 }
 
-/// Returns the first task of each queue whose merger is absent, or which lacks one needlessly.
+/// Returns the first task of each queue whose merger is absent, which lacks one needlessly, or
+/// which has to be held for consent.
 pub(super) fn needing_merger(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
     let mut found = Vec::new();
     for repo in repos::all(state)? {
         for target in repo.stored_targets() {
             let Some(first) = first_in_queue(state, target)? else { continue };
-            let code = tables::TASKS.require(state, first)?.work.and_then(|work| work.code);
-            if !is_fitting(merger_of(code.as_ref()), &mergers(state, &repo)?) {
+            let work = tables::TASKS.require(state, first)?.work.unwrap_or_default();
+            if !is_fitting(merger_of(work.code.as_ref()), &routing::mergers(state, &repo, &work)?)
+                || routing::needs_hold(state, &work)?
+            {
                 found.push(first);
             }
         }
@@ -167,14 +189,10 @@ fn is_fitting(merger: Option<NodeId>, candidates: &[NodeId]) -> bool {
     merger.map_or(candidates.is_empty(), |merger| candidates.contains(&merger))
 }
 
-/// Returns the machines that may merge now: the workers that are up, or in a repository without
-/// workers, the machines that have added it. From state version 15 on, those that cannot run checks
-/// are left out, unless that is all of them.
+/// Returns the machines that may merge now: the [`repos::landing_machines`] that are up. From state
+/// version 15 on, those that cannot run checks are left out, unless that is all of them.
 pub(crate) fn mergers(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>, Fault> {
-    let mut nodes = repos::workers(state, &repo.id)?;
-    if nodes.is_empty() {
-        nodes.extend(repo.holders.iter().filter(|it| it.is_added).map(|holder| holder.node));
-    }
+    let nodes = repos::landing_machines(state, repo)?;
     let mut up = Vec::new();
     for node in nodes {
         if node_state(state, node)? == NodeState::Up {
@@ -213,7 +231,8 @@ fn replace_merger(
     why: &str,
 ) -> Result<(), CommandError> {
     let repo = repos::existing(context.state, &code::of(card)?.repo)?;
-    choose_merger(card, &mergers(context.state, &repo)?, context.now.tick);
+    let candidates = routing::mergers(context.state, &repo, &card.work)?;
+    choose_merger(card, &candidates, context.now.tick);
     Ok(card.add_step(context, StepKind::Interrupted, why, None)?)
 }
 
@@ -281,6 +300,7 @@ pub(super) fn report(
         | Report::Submitted(_)
         | Report::Checked { .. }
         | Report::Passed(_)
+        | Report::Publishing { .. }
         | Report::Decided { .. }
         | Report::FollowedUp { .. }
         | Report::NotCommitted { .. } => Err(card.conflict("no agent works on it").into()),
@@ -296,6 +316,7 @@ fn land(
     check: Option<&Check>,
 ) -> Result<String, CommandError> {
     check_passed(check)?;
+    let movers = [Mover::Task(card.task.id), Mover::Merger(context.node)];
     let code = code::of(card)?;
     // Only a task that was approved before state version 15 can have pushed without logging it.
     if mode == LandMode::Push
@@ -307,7 +328,7 @@ fn land(
     match (landing, mode == LandMode::PullRequest) {
         // A result that the head already contains needs no pull request.
         (Landing::Head { from, to }, is_pull_request) if !is_pull_request || to.commit == *from => {
-            repos::move_head(context, &code.repo, Some(branch), from, to)?;
+            repos::move_head(context, &code.repo, Some(branch), from, to, &movers)?;
             code.landed = Some(to.commit.clone());
             Ok(context.render(&RepoText::Landed { branch, commit: &to.commit }))
         }

@@ -11,7 +11,7 @@ use crate::command::repos::{Checkpoint, Report, Stored, Submission};
 use crate::context::{CommandError, Context};
 use crate::reply::Reply;
 use crate::wording::RepoText;
-use crate::{Epoch, RepoId, TaskId, repos};
+use crate::{Epoch, RepoId, TaskId, consent, repos};
 
 /// Applies a report from a task's worker, checker or merger.
 pub(crate) fn report(
@@ -29,6 +29,9 @@ pub(crate) fn report(
     }
     if let Report::Passed(batch) = report {
         return landing::passed(context, card, batch);
+    }
+    if let Report::Publishing { task, result, branch } = report {
+        return landing::publishing(context, &card, (*task, result), branch.as_deref());
     }
     if let Report::Decided { task, result, onto, verdict } = report {
         return landing::decided(context, card, (*task, result), onto, verdict);
@@ -64,6 +67,9 @@ fn from_worker(
     card: &mut Card,
     report: &Report,
 ) -> Result<(), CommandError> {
+    if matches!(report, Report::Checkpoint(_) | Report::Submitted(_)) {
+        consent::record_work(context, &mut card.work, context.node);
+    }
     match report {
         Report::Prepared { repo, base, notes } => {
             if prepare(context, card, repo, base)? || !notes.is_empty() {
@@ -95,6 +101,7 @@ fn from_worker(
         | Report::Conflict { .. }
         | Report::MergeCheckFailed { .. }
         | Report::Passed(_)
+        | Report::Publishing { .. }
         | Report::Decided { .. } => {
             return Err(card.conflict("it is not in the merge queue").into());
         }
@@ -118,6 +125,7 @@ fn follow_up(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(
     card.add_step(context, StepKind::Returned, text, None)?;
     card.work.check_failures = None;
     card.work.withdraw_approval();
+    consent::record_instructions(context, &mut card.work)?;
     card.begin(context)?;
     code::of(card)?.is_follow_up = Some(true);
     // The machine may have stopped being a worker during the review.

@@ -5,6 +5,7 @@
 use alloc::vec::Vec;
 
 use super::card::Card;
+use super::routing::{self, Candidate};
 use super::{Stage, StepKind, Work, code, holds, leases, review};
 use crate::command::presence::NodeState;
 use crate::command::repos::{Check, Report};
@@ -12,6 +13,7 @@ use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
 use crate::limits::repos::CHECK_FAILURES_MAX;
 use crate::rejection::Rejection;
+use crate::repos::Repository;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::wording::{ChangeText, RepoText};
 use crate::{CommitId, NodeId, TaskId, VERSION_NOTIFICATIONS, repos, tables, tally};
@@ -34,6 +36,18 @@ impl Work {
 pub fn checker(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
     let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(None) };
     let Some(repo) = repos::repository(state, &code.repo)? else { return Ok(None) };
+    let all = routing::judge(state, &repo, work, &checkers(state, &repo, work)?)?;
+    Ok(all.into_iter().find(Candidate::consents).map(|candidate| candidate.node))
+}
+
+/// Returns the machines that could check a task's result now if they consent, the best one first.
+pub(super) fn checkers(
+    state: &dyn Read,
+    repo: &Repository,
+    work: &Work,
+) -> Result<Vec<NodeId>, Fault> {
+    let mut found = Vec::new();
+    let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(found) };
     let mut nodes = if work.is_confirmed { repos::workers(state, &repo.id)? } else { Vec::new() };
     nodes.sort_by_key(|node| code.pushed_from != Some(*node));
     for node in nodes.into_iter().chain(code.pushed_from) {
@@ -42,10 +56,10 @@ pub fn checker(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
             holder.is_added && holder.problem.as_ref().is_none_or(|it| it.agent.is_some())
         });
         if has_workspaces && node_state(state, node)? == NodeState::Up {
-            return Ok(Some(node));
+            found.push(node);
         }
     }
-    Ok(None)
+    Ok(found)
 }
 
 /// Requests the check of a result that is being submitted, unless a worker has made it.

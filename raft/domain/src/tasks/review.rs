@@ -17,7 +17,7 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::store::Fault;
 use crate::wording::{Approval, ChangeText, Reason, RepoText};
-use crate::{VERSION_CHANGES, VERSION_NOTIFICATIONS, people, tally, tokens};
+use crate::{VERSION_CHANGES, VERSION_NOTIFICATIONS, consent, people, tally, tokens};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -49,7 +49,7 @@ pub(super) fn submit(
     card.enter(Stage::Review, context.now.tick);
     result_checks::request(&mut card.work, context.version);
     (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
-    let step = card.step(context.now.at, StepKind::Submitted, text);
+    let step = card.step(context, StepKind::Submitted, text)?;
     let commits = card.work.code.as_ref().and_then(Code::commits);
     let commits = commits.filter(|_| context.version >= VERSION_NOTIFICATIONS);
     let step = Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, ..step };
@@ -77,6 +77,13 @@ pub(super) fn ask_approver(
     let author = Some(&card.task.created_by).filter(|id| id.contains(':') && **id != card.by);
     let author = author.filter(|id| tokens::token_at_version(context.version, id).is_none());
     card.work.reviewer = card.work.approver.as_ref().or(author).cloned();
+    if context.version >= crate::VERSION_CONSENT
+        && let Some(reviewer) = &card.work.reviewer
+        && !crate::senders::can_review(context.state, &card.task, &card.work, reviewer)?
+    {
+        // Without a reviewer, the review appears in every person's Inbox.
+        card.work.reviewer = None;
+    }
     if card.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
         card.set_deadline(context.now.tick);
     }
@@ -134,8 +141,10 @@ pub(super) fn accept(
         let why = "all its work is in a closed pull request, so reopen that or cancel the task";
         return Err(card.conflict(why).into());
     }
+    code::check_submission_is_pushed(context, card)?;
     let approval = reason(context, card, why)?;
     card.add_step(context, StepKind::Accepted, why, None)?;
+    consent::record_approval(context, &mut card.work, &card.by);
     let Some(target) = queue::target_to_land_on(context.state, card)? else {
         return Ok(finish(context, card, approval)?);
     };
@@ -144,10 +153,13 @@ pub(super) fn accept(
     }
     if context.version >= VERSION_CHANGES {
         let (by, reason) = (people::name_of(context.state, &card.by)?, approval.clone());
+        let machine = card.machine(context)?;
+        let node = machine.is_some().then_some(context.node);
         let is_result = card.work.outcome() == Outcome::Result;
         let code = code::of(card)?;
         let change = code.change.clone().filter(|_| is_result);
-        code.approved = code.commits().map(|commits| Approved { change, commits, by, reason });
+        code.approved =
+            code.commits().map(|commits| Approved { change, commits, by, reason, node, machine });
     }
     let text = context.render(&RepoText::Queued { branch: &target.branch });
     queue::enqueue(context, card, &target, approval, &text)

@@ -1,5 +1,6 @@
 //! The stored rows of tasks with criteria.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,6 +11,7 @@ use super::{Action, Code, Stage};
 use crate::command::board::{Evidence, Offer, Placement};
 use crate::command::landing::ChangePlan;
 use crate::command::repos::Check;
+use crate::consent::Ledger;
 use crate::limits::repos::MERGE_LEASE_TICKS;
 use crate::{CommitId, Epoch, NodeId, TaskId};
 
@@ -121,6 +123,9 @@ pub struct Work {
     /// The choices about the task's change. State version 15.
     #[n(34)]
     pub change: Option<ChangePlan>,
+    /// The machines that have changed the task, and the consents to it. State version 16.
+    #[n(35)]
+    pub consent: Option<Box<Ledger>>,
 }
 
 impl Work {
@@ -235,6 +240,9 @@ pub struct Step {
     /// The commits of a submission that has changes. State version 10.
     #[n(8)]
     pub commits: Option<Commits>,
+    /// The name of the machine through which a caller took the step. State version 16.
+    #[n(9)]
+    pub machine: Option<String>,
 }
 
 /// The two commits whose difference was submitted.

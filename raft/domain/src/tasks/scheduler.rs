@@ -12,8 +12,9 @@ use core::cmp::Reverse;
 
 use super::card::Card;
 use super::machines::Machines;
+use super::routing::{self, Gate};
 use super::workers::is_machine_over_budget;
-use super::{History, Stage, Started, StepKind, Work, failover, load, moved_to};
+use super::{History, Stage, Started, StepKind, Task, Work, failover, load, moved_to};
 use crate::command::presence::NodeState;
 use crate::command::{DueKind, Status};
 use crate::context::{CommandError, Context};
@@ -105,7 +106,8 @@ pub(super) fn find_capacity(
     started.node = moved.unwrap_or(started.node);
     let Some(machine) = machines.get(started.node) else { return Ok(None) };
     let offer = machine.config.offer_for(&started.project);
-    Ok(offer.map(|offer| machine.check_capacity(work, offer).is_ok()))
+    let consents = routing::may_run(state, &machines.trust, work, machine.node)?;
+    Ok(offer.map(|offer| consents && machine.check_capacity(work, offer).is_ok()))
 }
 
 /// Starts a new agent for a task. Returns `false` if no machine can do that now.
@@ -113,7 +115,9 @@ fn start(context: &mut Context<'_>, card: &mut Card, machines: &Machines) -> Res
     if !card.work.is_confirmed || card.work.owner.is_some() {
         return Ok(false);
     }
-    let Some((node, offer)) = machines.choose(&card.work, None) else { return Ok(false) };
+    let Some((node, offer)) = machines.choose(context.state, &card.work, None)? else {
+        return Ok(false);
+    };
     if let Some(repo) = &offer.repo {
         card.work.bind(repo, &offer.project);
     }
@@ -148,7 +152,7 @@ fn next(state: &dyn Read, stage: u8, first: TaskId) -> Result<Option<TaskId>, Fa
     tables::STAGES.keys(state, range, Direction::Forward).next().map(|key| Ok(key?.1)).transpose()
 }
 
-fn is_idle(row: &CallerRow) -> bool {
+pub(super) fn is_idle(row: &CallerRow) -> bool {
     row.status == Status::Listening
         && !people::is_person(&row.id)
         && !is_in_project(&row.cwd, WORKTREES)
@@ -222,29 +226,42 @@ impl Candidates {
     fn conversation_for(&self, state: &dyn Read, card: &Card) -> Result<Option<String>, Fault> {
         let Card { task, work, .. } = card;
         if let Some(owner) = &work.owner {
-            return Ok((!is_machine_over_budget(state, owner)?).then(|| owner.clone()));
+            let may_begin = !is_machine_over_budget(state, owner)?
+                && Gate::new(state, &self.machines.trust, work)?.admits(state, owner)?;
+            return Ok(may_begin.then(|| owner.clone()));
         }
         if self.machines.needs_worker(work) {
             return Ok(None);
         }
+        let gate = Gate::new(state, &self.machines.trust, work)?;
         for (row, load) in &self.conversations {
-            let judges = work.approver.as_ref().unwrap_or(&task.created_by) == &row.id;
             let is_free =
                 if work.former.is_empty() { *load == 0 } else { *load < team::IN_PROGRESS_MAX };
-            if judges
-                || !is_free
-                || work.former.contains(&row.id)
-                || !is_in_project(&row.cwd, &work.project)
-            {
-                continue;
-            }
-            let joined = |room: &String| tables::MEETING_MEMBERS.has(state, (room, &row.id));
-            if task.source_meeting.as_ref().map_or(Ok(true), joined)? {
+            if is_free && suits(state, task, work, row)? && gate.admits(state, &row.id)? {
                 return Ok(Some(row.id.clone()));
             }
         }
         Ok(None)
     }
+}
+
+/// Returns whether a task without an owner suits a conversation, apart from load and consent.
+pub(super) fn suits(
+    state: &dyn Read,
+    task: &Task,
+    work: &Work,
+    row: &CallerRow,
+) -> Result<bool, Fault> {
+    let judges = work.approver.as_ref().unwrap_or(&task.created_by) == &row.id;
+    if judges
+        || work.former.contains(&row.id)
+        || !is_in_project(&row.cwd, &work.project)
+        || crate::tokens::refuse_task(state, &row.id, work)?.is_some()
+    {
+        return Ok(false);
+    }
+    let joined = |room: &String| tables::MEETING_MEMBERS.has(state, (room, &row.id));
+    task.source_meeting.as_ref().map_or(Ok(true), joined)
 }
 
 /// Returns 100 − 10 · load + 10 · success, in hundredths. Without a history, success is a half.

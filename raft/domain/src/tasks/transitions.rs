@@ -17,7 +17,9 @@ use crate::reply::Reply;
 use crate::store::Read;
 use crate::tasks::Task;
 use crate::wording::Reason;
-use crate::{Epoch, TaskId, VERSION_OUTCOMES, conversations, people, repos, tables, texts};
+use crate::{
+    Epoch, TaskId, VERSION_OUTCOMES, consent, conversations, people, repos, tables, texts,
+};
 
 pub(super) fn run(
     context: &mut Context<'_>,
@@ -34,6 +36,12 @@ pub(super) fn run(
     if matches!(what, Move::Renew | Move::Release | Move::Submit(_)) {
         check_own(context.state, &card)?;
     }
+    if matches!(
+        what,
+        Move::Confirm | Move::Return | Move::Reopen | Move::Assign { .. } | Move::Depend(_)
+    ) {
+        consent::record_instructions(context, &mut card.work)?;
+    }
     match what {
         Move::Confirm => confirm(context, &mut card, text)?,
         Move::Claim => claim(context, &mut card)?,
@@ -44,7 +52,10 @@ pub(super) fn run(
                 automatically";
             return Err(card.conflict(why).into());
         }
-        Move::Submit(evidence) => review::submit(context, &mut card, text, evidence, None)?,
+        Move::Submit(evidence) => {
+            super::code::check_diff_is_pushed(context, &card, &evidence.diff)?;
+            review::submit(context, &mut card, text, evidence, None)?;
+        }
         Move::Accept => review::accept(context, &mut card, text)?,
         Move::Return => review::request_changes(context, &mut card, text)?,
         Move::Reopen => review::reopen(context, &mut card, text)?,
@@ -75,6 +86,9 @@ pub(super) fn follow_update(
         let what =
             "caller: only a person may change this task's title or text; create a new task instead";
         return Err(Rejection::forbidden(what).into());
+    }
+    if change.title.is_some() || change.text.is_some() {
+        consent::record_instructions(context, &mut card.work)?;
     }
     let is_own = card.work.workers().contains(&card.by);
     match change.status.status() {
@@ -140,6 +154,9 @@ fn claim(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError>
     }
     card.check_stage(Action::Claim, "only a ready task can be claimed")?;
     plans::check_owner(&card.work, Some(&by))?;
+    if let Some(refusal) = crate::tokens::refuse_task(context.state, &by, &card.work)? {
+        return Err(refusal.into());
+    }
     if !card.is_by_person() && load(context.state, &by)? >= team::IN_PROGRESS_MAX {
         return Err(Rejection::full(
             "caller: has 4 tasks in progress, which is the limit; submit or release one first",
@@ -151,6 +168,7 @@ fn claim(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError>
             "caller: its machine has reached its daily token limit; a person can raise the limit";
         return Err(Rejection::full(what).into());
     }
+    consent::record_claim(context, &mut card.work, &by);
     Ok(card.assign_to(context, &by)?)
 }
 

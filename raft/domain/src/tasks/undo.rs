@@ -19,7 +19,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::wording::ChangeText;
-use crate::{CommitId, RepoId, TaskId, events, people, repos, tables, tasks, texts};
+use crate::{CommitId, RepoId, TaskId, consent, events, people, repos, tables, tasks, texts};
 
 /// Creates a task that undoes a landed one, and queues it with the caller's approval.
 pub(crate) fn revert(
@@ -65,8 +65,9 @@ pub(crate) fn revert(
         text: None,
     };
     let mut card = Card { task: tasks::new(context, &wanted)?, work, by: landed.by.clone() };
-    let (id, step) = (card.task.id, card.step(context.now.at, StepKind::Submitted, &title));
+    let (id, step) = (card.task.id, card.step(context, StepKind::Submitted, &title)?);
     card.push_step(context.state, &Step { commits, ..step })?;
+    consent::record_creation(context, &mut card.work)?;
     review::accept(context, &mut card, "")?;
     card.save(context)?;
     code::of(&mut landed)?.tracking.get_or_insert_default().reverted_by = Some(id);
@@ -138,10 +139,15 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     card.enter(Stage::Cancelled, context.now.tick);
     card.add_step(context, StepKind::Cancelled, &why, None)?;
     (card.work.reason, card.work.base) = (Some(why), None);
-    let Code { repo, is_offered, pull_request, .. } = old;
+    let Code { repo, is_offered, pull_request, unrecorded_branch, .. } = old;
     context.events.push(Event::Repo { id: repo.clone() });
     let purged_at = Some(context.now.at);
-    card.work.code = Some(Code { repo, is_offered, pull_request, purged_at, ..Code::default() });
+    let erased = Code { repo, is_offered, purged_at, ..Code::default() };
+    card.work.code = Some(Code { pull_request, unrecorded_branch, ..erased });
+    if card.task.status.is_finished() {
+        // The earlier warning was erased, and saving warns only when a task finishes.
+        notifications::notify_unrecorded_branch(context, &mut card)?;
+    }
     events::record(context, "task.purge", Some(task.to_string()), card.task.title.clone())?;
     let reply = card.save_in_batch(context)?;
     // A machine that is away learns of the purge from this row, so its retention starts again.

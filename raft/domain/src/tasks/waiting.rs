@@ -7,8 +7,10 @@ use alloc::vec::Vec;
 
 use super::machines::{Machine, Machines, Obstacle};
 use super::queue::unheld;
+use super::routing::Gate;
 use super::{
-    Hold, Stage, Task, Work, checker, first_review_machine, is_in_project, moved_to, stacks,
+    Hold, Stage, Task, Work, checker, first_review_machine, is_in_project, moved_to, routing,
+    stacks,
 };
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
@@ -66,6 +68,10 @@ pub enum Waiting {
     NoMerger,
     /// The task's worker, checker or merger is retrying after this error.
     Blocked(String),
+    /// One of these machines has to consent to the task, its push, the settings or the head.
+    Consent(Vec<NodeId>),
+    /// These machines could take the task's next step, and have all declined.
+    Declined(Vec<NodeId>),
 }
 
 /// Returns why a task waits; `None` if it is being worked on, about to be assigned, checked and in
@@ -75,9 +81,14 @@ pub enum Waiting {
 /// A fault if the state cannot be read.
 pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fault> {
     let Some(work) = &task.work else { return Ok(None) };
+    if let Some(waiting) = routing::waiting(state, task, work)? {
+        return Ok(Some(waiting));
+    }
     if let Some(hold) = work.hold() {
         return Ok(Some(match hold {
             Hold::Conflict(id) | Hold::Dependency(id) => Waiting::Dependencies(Vec::from([*id])),
+            // The hold is about to end.
+            Hold::Consent => return Ok(None),
             Hold::RedBase(head) => {
                 Waiting::Blocked(format!("the check fails on its target branch at {head:.7}"))
             }
@@ -144,6 +155,11 @@ fn assignment(state: &dyn Read, work: &Work) -> Result<Option<Waiting>, Fault> {
     if !work.is_confirmed {
         return Ok(Some(Waiting::Confirmation));
     }
+    let gate = Gate::new(state, &machines.trust, work)?;
+    verdicts.retain(|(machine, offer, why)| {
+        why.is_some()
+            || gate.worker(machine.node, machines.repository(offer.repo.as_ref())).consents()
+    });
     let refusing: Option<Vec<Refusing<'_>>> =
         verdicts.into_iter().map(|(machine, offer, why)| Some((machine, offer, why?))).collect();
     refusing.map_or(Ok(None), |refusing| briefest(state, work, refusing))

@@ -2,6 +2,7 @@
 
 mod agents;
 mod changes;
+mod consent;
 mod meetings;
 mod moderation;
 mod notifications;
@@ -187,6 +188,9 @@ impl Sequence {
             let member = self.some_member();
             let command = self.fire();
             return self.wrap(member, Actor::Node, command);
+        }
+        if let Some(proposal) = self.consent_proposal() {
+            return proposal;
         }
         if let Some(proposal) = self.token_proposal().or_else(|| self.moderation_proposal()) {
             return proposal;

@@ -127,7 +127,7 @@ fn is_valid(context: &Context<'_>, name: &str) -> Result<bool, Fault> {
     Ok(by_name(context.state, name)?.is_some_and(|token| token.is_valid(context.now.at)))
 }
 
-fn ended(token: &str) -> Rejection {
+pub(super) fn ended(token: &str) -> Rejection {
     Rejection::forbidden(format!(
         "token {token}: was revoked, has expired or does not exist; create one with `nexus token \
          create`"

@@ -21,6 +21,8 @@ pub(crate) enum ChangeText<'a> {
     RevertCriterion(TaskId),
     Dropped { branch: &'a str, commit: &'a str },
     RevertsDropped(TaskId),
+    UnrecordedBranch { task: TaskId, branch: &'a str },
+    WithdrawBranch(&'a str),
     Purged,
 }
 
@@ -70,6 +72,14 @@ impl Text for ChangeText<'_> {
             Self::RevertsDropped(task) => {
                 format!("it reverts task {task}, whose commit the target branch has dropped")
             }
+            Self::UnrecordedBranch { task, branch } => format!(
+                "Task {task} may have left the branch {branch} on origin, and a pull request that \
+                 nexus does not follow: the push had already begun, and can take 10 minutes."
+            ),
+            Self::WithdrawBranch(branch) => format!(
+                "To withdraw the change, close that pull request, and run `git push origin \
+                 --delete {branch}`."
+            ),
             Self::Purged => "its work was purged".into(),
         }
     }

@@ -21,6 +21,8 @@ pub(crate) struct TaskNotification<'a> {
     pub(crate) work: &'a Work,
     /// True if the reader is a person, who needs no advice about tools.
     pub(crate) is_for_person: bool,
+    /// True if the reader delivers commits with an agent token. State version 16.
+    pub(crate) is_for_token: bool,
     pub(crate) news: TaskNews<'a>,
 }
 
@@ -101,6 +103,13 @@ impl TaskNotification<'_> {
             return String::new();
         };
         let first = if code.must_merge_head { "merge its target branch, " } else { "" };
+        if self.is_for_token {
+            return format!(
+                "\n\nGet {project} with `nexus-client clone {id}`, or in a clone with \
+                 `nexus-client fetch {id}`. Before you submit, commit your work, {first}and run \
+                 `nexus-client push {id}`. That commit is reviewed and merged."
+            );
+        }
         format!(
             "\n\nBefore you submit, commit your work in a clone of {project}, {first}and run `git \
              push nexus HEAD:refs/heads/task/{id}`. That commit is reviewed and merged."

@@ -87,20 +87,20 @@ fn number(command: &Command) -> usize {
         Command::Reminder(command) => COMMANDS + logs::v5::reminder(command),
         Command::Principle(command) => COMMANDS + logs::v5::principle(command),
         Command::Bus(command) => COMMANDS + logs::v5::COMMANDS + logs::bus::number(command),
-        Command::Repo(command) => {
-            COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS + logs::repos::number(command)
-        }
+        Command::Repo(command) => COMMANDS_BEFORE_9 + logs::repos::number(command),
         Command::Notification(command) => COMMANDS_BEFORE_10 + logs::notifications::number(command),
         Command::Profile(command) => 2_000 + logs::profiles::number(command),
+        Command::Consent(command) => 2_300 + logs::v16::number(command),
         Command::Token(command) => FIRST_TOKEN_NUMBER + logs::tokens::number(command),
     }
 }
 
 /// The number of commands, not counting those of teams.
 const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::v4::COMMANDS;
+/// The number of commands in the families that are older than state version 9.
+const COMMANDS_BEFORE_9: usize = COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS;
 /// The number of commands in the families that are older than state version 10.
-const COMMANDS_BEFORE_10: usize =
-    COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS + logs::repos::COMMANDS;
+const COMMANDS_BEFORE_10: usize = COMMANDS_BEFORE_9 + logs::repos::COMMANDS;
 /// The number of the first token command, far above those of other families.
 const FIRST_TOKEN_NUMBER: usize = 1_900;
 
@@ -160,7 +160,8 @@ fn every_command_keeps_its_bytes() {
             + logs::compat::COMMANDS
             + logs::profiles::COMMANDS
             + logs::tokens::COMMANDS
-            + logs::v14::COMMANDS,
+            + logs::v14::COMMANDS
+            + logs::v16::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -203,7 +204,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x70..0x80)
         .chain(0x80..0x85)
         .chain(0x90..0x93)
-        .chain([0x98])
+        .chain([0x09, 0x98, 0x99, 0xa0, 0xa1])
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }

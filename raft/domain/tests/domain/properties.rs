@@ -18,7 +18,12 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..28;
 
 /// The commands that must be done in them.
-const DONE: [&str; 123] = [
+const DONE: [&str; 128] = [
+    "consent_trust",
+    "consent_answer",
+    "consent_set_confined",
+    "consent_ask_head",
+    "consent_accept_head",
     "bus_arrive",
     "bus_depart",
     "bus_open",

@@ -43,6 +43,9 @@ impl Invariants {
         for (id, work) in &board.tasks {
             if let Some(origin) = origin {
                 self.check_on_origin(commits, origin, *id, work);
+                if work.stage == Stage::Cancelled && !board.warned.contains(id) {
+                    self.check_followed(origin, *id, work);
+                }
             }
             if let Some(assignment) = Assignment::of(*id, work) {
                 self.check_owner(assignment);
@@ -106,6 +109,16 @@ impl Invariants {
         }
         if code.landed.is_some() {
             self.ended.insert(task, "nothing lands twice");
+        }
+    }
+
+    /// Checks that the log knows a task's open pull request.
+    fn check_followed(&mut self, origin: &Origin, task: TaskId, work: &Work) {
+        let Some((number, _)) = origin.open_proposal(task) else { return };
+        let pull = work.code.as_ref().and_then(|code| code.pull.as_ref());
+        if pull.is_none_or(|pull| pull.number != number) {
+            let detail = format!("task {task} has left pull request {number}");
+            self.fail("a pull request is followed, or people are told", detail);
         }
     }
 

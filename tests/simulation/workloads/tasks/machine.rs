@@ -57,6 +57,8 @@ pub(super) struct Board {
     pub(super) mergeable: Vec<TaskId>,
     /// True if the Inbox says that the repository is stuck.
     pub(super) has_alert: bool,
+    /// The cancelled tasks whose history warns of their branch on origin.
+    pub(super) warned: BTreeSet<TaskId>,
 }
 
 impl Board {
@@ -66,9 +68,15 @@ impl Board {
         let first = target.map(|target| tasks::mergeable(state, target)).transpose()?;
         let mergeable = first.into_iter().flatten().map(|task| task.id).collect();
         let has_alert = repos::alerts(state)?.iter().any(|alert| alert.is_stuck);
-        let mut board = Self { repo, tasks: BTreeMap::new(), mergeable, has_alert };
+        let warned = BTreeSet::new();
+        let mut board = Self { repo, tasks: BTreeMap::new(), mergeable, has_alert, warned };
         for id in (1..u64::MAX).map(TaskId) {
             let Some(task) = tasks::task(state, id)? else { break };
+            if task.stage() == Stage::Cancelled {
+                for step in tasks::steps(state, id) {
+                    board.warned.extend(step?.text.contains("branch nexus/task-").then_some(id));
+                }
+            }
             board.tasks.extend(task.work.filter(|it| it.project == PROJECT).map(|it| (id, it)));
         }
         Ok(board)

@@ -18,6 +18,10 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
     let Some((board, head)) = board.as_ref().and_then(|it| Some((it, it.head()?))) else {
         return Ok(());
     };
+    if !board.mergeable.contains(&assignment.task) {
+        // A removal has ended this machine's consent, and the log is about to replace the merger.
+        return Ok(());
+    }
     fetch(machine, head).await?;
     let mode = machine.world().mode;
     let proposed = machine.fetch_proposal(assignment.task);
@@ -69,11 +73,14 @@ async fn land(
     let (mode, is_new) = (machine.world().mode, tip.commit != head.commit);
     let ended = machine.world().invariants.ended.clone();
     if mode == LandMode::PullRequest && is_new {
+        let Candidate { task, result, .. } = batch.candidates[0].clone();
+        let branch = format!("nexus/task-{task}");
+        let intent = Report::Publishing { task, result, branch: Some(branch.clone()) };
+        machine.report(assignment, intent).await?;
         confirm(machine, assignment).await?;
         let number = propose(machine, assignment.task, &onto, &tip.commit, &ended)?;
         machine.host.pause(10..1_500).await;
         let url = format!("https://forge.test/pulls/{number}");
-        let branch = format!("nexus/task-{}", assignment.task);
         return Ok(Some(Verdict::Proposed { url, number, branch, tip, check }));
     }
     let counter = if batch.candidates.len() > 1 { "batch passed" } else { "single task passed" };

@@ -2,16 +2,17 @@
 
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Move, Plan};
+use nexus_domain::command::consent::{Answer, ConsentCommand, Subject};
 use nexus_domain::command::landing::ChangePlan;
 use nexus_domain::command::repos::{AddRepo, LandMode, RepoCommand, RepoSettings, Stored};
 use nexus_domain::tasks::{Stage, Work};
-use nexus_domain::{Command, TaskId};
+use nexus_domain::{Command, TaskId, consent};
 
 use super::colleague;
 use super::commits::ROOT;
 use super::machine::{Board, CHECK_COMMAND, Machine, PROJECT};
 use super::replica::{fetch, publish};
-use crate::workloads::host::call_from;
+use crate::workloads::host::{call_from, read};
 
 /// The number of tasks at which people create no more.
 const TASKS_MAX: usize = 10;
@@ -36,6 +37,8 @@ async fn act(machine: &Machine, board: &Board) -> Result<(), String> {
     let Some(head) = board.head().filter(|_| is_holder) else {
         return propose(machine, add_repository(machine)).await;
     };
+    Box::pin(report_head(machine, head)).await?;
+    Box::pin(give_consent(machine)).await?;
     let mode = machine.world().mode;
     if machine.host.chance(40) {
         colleague::review(machine);
@@ -72,9 +75,51 @@ async fn act(machine: &Machine, board: &Board) -> Result<(), String> {
     propose(machine, Command::Board(BoardCommand::Create(Box::new(plan)))).await
 }
 
+/// Accepts an untrusted machine's head or asks about it, like `consent_reports` in `node/repos`.
+/// A declined head stops this worker, so its person asks again with `repo add`.
+async fn report_head(machine: &Machine, head: &Stored) -> Result<(), String> {
+    let (node, id, subject) = (&machine.host.node, machine.id(), Subject::Head(ROOT.into(), None));
+    if read(node, |view| consent::missing(view, id, &subject, false)).is_none_or(|it| it.is_empty())
+    {
+        return Ok(());
+    }
+    if read(node, |view| consent::is_declined(view, id, &subject)) == Some(true) {
+        return propose(machine, add_repository(machine)).await;
+    }
+    let (repo, branch, commit) = (ROOT.into(), None, head.commit.clone());
+    let is_on_origin = machine.world().origin.tip == commit;
+    let command = if is_on_origin && machine.host.chance(50) {
+        ConsentCommand::AcceptHead { repo, branch, commit }
+    } else {
+        ConsentCommand::AskHead { repo, branch, commit, text: "A file has changed.".to_owned() }
+    };
+    machine.propose(Command::Consent(command)).await.map(drop)
+}
+
+/// Answers this machine's requests for consent. No machine trusts another at first.
+async fn give_consent(machine: &Machine) -> Result<(), String> {
+    let requests = read(&machine.host.node, |view| consent::requests(view, machine.id()));
+    for consent::Request { subject, revision, .. } in requests.unwrap_or_default() {
+        let answer = if machine.has_setback(10) {
+            Answer::Decline
+        } else if machine.has_setback(50) {
+            Answer::Once
+        } else {
+            Answer::Always
+        };
+        let by = format!("user{}", machine.id());
+        let command = ConsentCommand::Answer { subject, revision, answer, by };
+        machine.propose(Command::Consent(command)).await?;
+        machine.host.node.trace.count("consent answered");
+    }
+    Ok(())
+}
+
 /// Answers a task's Inbox item, if it has one. Rarely, cancels or purges the task instead.
 async fn handle(machine: &Machine, board: &Board, task: TaskId, work: &Work) -> Result<(), String> {
-    let is_unwanted = machine.has_setback(1);
+    // The time between a push and the record of its pull request is short.
+    let is_pushing = work.code.as_ref().is_some_and(|code| code.unrecorded_branch.is_some());
+    let is_unwanted = machine.has_setback(if is_pushing { 15 } else { 1 });
     if is_unwanted && machine.host.chance(50) {
         propose(machine, Command::Repo(RepoCommand::Purge { task })).await?;
         machine.host.node.trace.count("task purged");

@@ -25,4 +25,9 @@ async fn approval_is_sent_without_its_command_to_those_who_may_answer() {
     assert_eq!(anna.wait_for(2).await[1].json()["kind"], "access_request");
     let _sent = desk.node.nexus(&["send", "ben", "hello", "--as", "anna"]).await.success();
     assert_eq!(ben.texts(1).await, ["hello"]);
+
+    let _removed = desk.node.nexus(&["node", "remove", "sofa"]).await.success();
+    let inbox = desk.node.http().get("/api/inbox?by=person:anna").await.unwrap();
+    let items = inbox["items"].as_array().unwrap();
+    assert!(items.iter().all(|item| item["kind"] != "access_request"), "{inbox}");
 }

@@ -58,6 +58,10 @@ async fn phone_cannot_add_a_repository_and_is_offered_no_grants() {
         let (status, shown) = phone.get(page).await;
         assert!(status == 200 && !shown.contains(&format!("value=\"{action}\"")), "{shown}");
     }
+    let (_, page) = phone.post("/", "do=consent_always&consent=task-1-1").await;
+    assert!(page.contains("A phone cannot"), "{page}");
+    let (_, page) = phone.post("/", "do=consent_once&consent=task-1-1").await;
+    assert!(page.contains("task-1-1 is not open"), "{page}");
     for form in ["do=steer&who=all", "do=always&machine=desk&access=steer"] {
         let answer = phone.request(Method::POST, "/permissions").body(form).send().await.unwrap();
         assert!(answer.text().await.unwrap().contains("A phone cannot"), "{form}");

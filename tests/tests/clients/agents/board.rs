@@ -6,7 +6,7 @@ use std::path::Path;
 
 use nexus_tests::agent::{git, repository};
 use nexus_tests::command;
-use nexus_tests::process::{Node, start_voters, text, wait_upgraded};
+use nexus_tests::process::{Node, start_voters, text};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -79,6 +79,7 @@ async fn work(new: Program, there: Program) {
     let judge = Model::start(folder, "lap", &judge).await;
     let lap = machine("lap", &clients, &other, &judge);
     let [mut leader, desk, lap] = start_voters([Node::new("leader"), desk, lap]).await;
+    tokio::join!(desk.trust_all(), lap.trust_all());
     let Some(mut phone) = Phone::at(&lap).await else { return };
     new.connect(&desk, &home).await;
     let client = TerminalClient::launch_in(&clients, there, "lap", (&other, judge), &lap).await;
@@ -161,7 +162,7 @@ async fn moves(of: Program) {
     };
     let ((desk, _one), (lap, _other)) = (made("desk", here).await, made("lap", there).await);
     let [desk, lap, _third] = start_voters([desk, lap, Node::new("third")]).await;
-    wait_upgraded(&desk).await;
+    tokio::join!(desk.trust_all(), lap.trust_all());
     let types = async |node: &Node, words: &[&str]| drop(node.nexus(words).await.success());
     let offers = async |node: &Node| {
         let shop = folder.join(node.name()).join("shop");

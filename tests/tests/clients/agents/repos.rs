@@ -9,6 +9,7 @@ mod built_in_sandbox;
 mod containers;
 mod failover;
 mod landing;
+mod logins;
 mod meetings;
 mod night;
 mod restricted;
@@ -65,6 +66,15 @@ impl RealTeam {
         programs: [Program; 3],
         scripts: impl FnOnce(&Path) -> [Value; 3],
     ) -> Option<Self> {
+        Box::pin(Self::adjusted(programs, scripts, |_| {})).await
+    }
+
+    /// As [`Self::without_project`], with a last change before the nodes start.
+    async fn adjusted(
+        programs: [Program; 3],
+        scripts: impl FnOnce(&Path) -> [Value; 3],
+        adjust: impl FnOnce(&mut TeamSetup),
+    ) -> Option<Self> {
         let clients = required("the real clients", Clients::find())?;
         let mut setup = TeamSetup::new(Link::proxy());
         let folder = setup.folder().to_owned();
@@ -85,6 +95,7 @@ impl RealTeam {
             path.insert_str(0, &format!("{}:", folder.join(WRAPPERS).display()));
             models.push(model);
         }
+        adjust(&mut setup);
         let team = Box::pin(setup.start()).await;
         for (at, machine) in team.machines.iter().enumerate() {
             programs[at].connect(&machine.node, &homes[at]).await;

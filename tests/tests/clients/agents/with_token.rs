@@ -1,12 +1,12 @@
 //! Real agents that have only an agent token and `nexus-client`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nexus_contract::client_url::ClientUrl;
 use nexus_contract::coding::PATH_SEND;
 use nexus_tests::command::{self, Running};
-use nexus_tests::containers::Engine;
+use nexus_tests::containers::{BASE_IMAGE, Engine};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::skip;
 use serde_json::{Value, json};
@@ -66,6 +66,8 @@ fn asks(folder: &Path) -> Value {
 struct Container {
     engine: Engine,
     name: String,
+    /// The binary of Claude Code, which is mounted too.
+    claude: PathBuf,
 }
 
 impl Container {
@@ -78,6 +80,7 @@ impl Container {
             .env("PATH", std::env::var_os("PATH").unwrap())
             .args(["run", "--rm", "--network=none", "--http-proxy=false", "--timeout=600"])
             .arg(format!("--volume={}:/usr/local/bin/nexus-client:ro", client.display()))
+            .arg(format!("--volume={}:/usr/local/bin/claude:ro", self.claude.display()))
             .args([format!("--volume={home}:{home}"), format!("--env=HOME={home}")])
             .arg(format!("--workdir={home}/project"));
         podman
@@ -101,7 +104,7 @@ impl Container {
             .arg(format!("--env=NEXUS_URL={}", inside.expose()))
             .arg(format!("--env=ANTHROPIC_BASE_URL=http://localhost:{MODEL_PORT}"))
             .arg(format!("--env=HTTPS_PROXY=http://{CREDENTIALS}@127.0.0.1:{PROXY_PORT}"))
-            .args(["--env=NO_PROXY=localhost", self.engine.agent_image(), "python3", "/forward.py"])
+            .args(["--env=NO_PROXY=localhost", BASE_IMAGE, "python3", "/forward.py"])
             .arg(format!("{MODEL_PORT}=/run/forwarded/model"))
             .arg(format!("{PROXY_PORT}=/run/forwarded/proxy"))
             .args(["--", "claude"])
@@ -149,10 +152,11 @@ async fn claude_code_in_a_container_is_woken_by_codex_also_after_its_node_stops(
     let _forwarder = forward(sockets.path(), &model, &proxy).await;
 
     let unique = folder.file_name().unwrap().to_string_lossy().replace('.', "");
-    let container = Container { engine, name: format!("nexus-token-{unique}") };
     let outside = clients.interactive_claude(&home, &model);
+    let name = format!("nexus-token-{unique}");
+    let container = Container { engine, name, claude: outside.get_program().into() };
     let mut install = container.run(&home);
-    install.args([container.engine.agent_image(), "nexus-client", "install", "claude"]);
+    install.args([BASE_IMAGE, "nexus-client", "install", "claude"]);
     let _installed = command::run(install).await.success();
     let inside = container.claude(&home, &outside, &url, sockets.path());
     let claude = TerminalClient::start(Program::Claude, "box", model, &inside).await;

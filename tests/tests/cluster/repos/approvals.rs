@@ -121,3 +121,36 @@ async fn task_add_on_another_branch_names_the_target() {
     let refused = desk.try_nexus(&["task", "add", "--issue", "7", "--project", "blog"]).await;
     assert_has(&refused.stderr, "needs a repository");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn protected_branch_or_full_quota_gives_one_item_that_retries_all_tasks() {
+    let team = team_with_clones(&[]).await;
+    let (desk, hook) = (&team.machines[DESK], team.origin().join("hooks/pre-receive"));
+    desk.add_repository(&["--land", "push"]).await;
+    let ids = ["1", "2"];
+    for id in ids {
+        team.add_task("Add a file", "echo new > $task.txt", &[]).await;
+        team.wait_for_stage(id, "review").await;
+    }
+    for words in ["pull requests only", "Disk quota exceeded"] {
+        write_script(&hook, &format!("#!/bin/sh\necho \"{words} (request $$)\"\nexit 1\n"));
+        let refused = desk.try_nexus(&["task", "approve", "1", "2", "--wait"]).await;
+        assert!(!refused.status.success(), "{refused}");
+        for id in ids {
+            let task = team.wait_for_stage(id, "escalated").await;
+            assert_has(&task.steps("escalated").concat(), words);
+        }
+        let inbox = desk.nexus(&["inbox"]).await;
+        assert_eq!(inbox.matches(words).count(), 1, "{inbox}");
+        assert_has(&inbox, "`nexus task approve 1 2`");
+    }
+    std::fs::remove_file(&hook).unwrap();
+    let session = sign_in(desk).await;
+    let page = page_with(&session, "/", "Retry all").await;
+    assert!(!page.contains("Approve again"), "{page}");
+    let fields: Vec<_> = page.split('"').filter(|it| it.starts_with("approve-")).collect();
+    session.post("/", &format!("{}=on&do=approve_tasks", fields.join("=on&"))).await;
+    for id in ids {
+        team.wait_for_stage(id, "done").await;
+    }
+}

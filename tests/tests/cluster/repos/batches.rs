@@ -279,3 +279,23 @@ async fn merge_queue_speed() {
     let bad = measure(&team, ["k", "l", "m", "n", "bad", "o", "p", "q", "r", "s"], "rule").await;
     println!("nine good tasks and a bad one, two workers: {bad:.2} checks (target: 6)");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_that_is_cancelled_during_its_push_warns_of_its_branch() {
+    let Some(server) = ForgeServer::start("gh").await else { return };
+    let team = team_with_clones(&[]).await;
+    let (desk, push) = (&team.machines[DESK], Trap::new(&team, "push"));
+    let hook = format!("#!/bin/sh\n{}\n", push.command());
+    write_script(&team.origin().join("hooks/post-receive"), &hook);
+    server.install(desk, "").await;
+    serve_github(&server, "nexus/task-1");
+    desk.add_repository(&["--land", "pr"]).await;
+    let ids = submit(&team, &["cart"]).await;
+    push.arm();
+    team.approve(&ids[0]).await;
+    push.caught().await;
+    desk.nexus(&["task", "cancel", &ids[0], "no longer needed"]).await;
+    push.release();
+    assert_has(&desk.nexus(&["inbox"]).await, "git push origin --delete nexus/task-1");
+    desk.git(&["push", "origin", "--delete", "nexus/task-1"]).await;
+}

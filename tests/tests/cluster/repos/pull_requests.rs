@@ -169,3 +169,23 @@ async fn pull_request_never_publishes_a_commit_that_origin_has_dropped() {
     let copy = mini.git(&["show", &format!("origin/nexus/task-{third}:copy.txt")]).await;
     assert_eq!(copy, "cart\nVAT");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn comment_of_unconfirmed_writer_is_reported_until_the_login_can_confirm_it() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team().await;
+    let mut shop = gitea.host(&team).await;
+    shop.move_to_organization(&team).await;
+    team.machines[DESK].add_repository(&["--land", "pr"]).await;
+    let id = team.add_task("Add a cart", ADD_LINE, &[]).await;
+    let pull = number(&team.land(&id).await);
+    shop.review(READER, pull, "COMMENT", "cart.txt", "IGNORED stranger").await;
+    shop.review(ADMIN, pull, "COMMENT", "cart.txt", "Add a total").await;
+    wait_for_alerts(&team, &["did not get the comments of carla, because"]).await;
+    assert_eq!(team.agent.turns(&id).len(), 1);
+
+    shop.call(ADMIN, &format!("PUT collaborators/{WORKER}"), json!({"permission": "admin"})).await;
+    let prompt = team.agent.wait_for_turn(&id, 2).await.prompt;
+    assert!(prompt.contains("Add a total") && !prompt.contains("IGNORED"), "{prompt}");
+    wait_for_alerts(&team, &[]).await;
+}

@@ -63,7 +63,8 @@ async fn commands_see_toolchains_and_tags_but_only_allowed_secrets() {
     assert!(!output.contains("secret-"), "{output}");
 
     let output = output_of(desk, &check, &["--allow-path=.ssh", "--pass-env=SHOP_KEY"]).await;
-    assert!(output.contains("secret-file") && output.contains("secret-variable"), "{output}");
+    assert!(output.contains("secret-file") && output.contains("[secret]"), "{output}");
+    assert!(!output.contains("secret-variable"), "{output}");
     assert_has(&desk.try_nexus(&["repo", "list"]).await.stderr, "your keys or logins");
     assert!(!output.contains(&desk.node.http().token()));
     assert!(!["new", ".nvm/new", ".ssh/new"].iter().any(|it| desk.home().join(it).exists()));
@@ -266,4 +267,41 @@ async fn proxy_reaches_a_private_address_only_by_its_exact_name() {
     assert_eq!(reached(&["--allow-host", "*.shop.test"]).await, public);
     let both = format!("{public} private.shop.test private.shop.test");
     assert_eq!(reached(&["--allow-host", "Private.Shop.Test"]).await, both);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn secret_reaches_commands_only_when_passed_and_is_stored_nowhere_else() {
+    const VALUE: &str = "pw-4f9c1e77";
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    let set = |name: &str, input: &str| {
+        let command = desk.node.command(&["secret", "set", name]);
+        Running::with_stdin(command, input.as_bytes()).wait(TIMEOUT)
+    };
+    for (name, input) in [(format!("A={VALUE}").as_str(), "x"), ("../a", "x"), ("A", "\n")] {
+        let refused = set(name, input).await;
+        assert!(refused.code() == 2 && !refused.stderr.contains(VALUE), "{refused}");
+    }
+    for name in ["NPM_TOKEN", "DATABASE_URL"] {
+        let _stored = set(name, &format!("{VALUE}\r\n")).await.success();
+    }
+    assert_eq!(desk.node.nexus(&["secret", "list"]).await.stdout, "DATABASE_URL\nNPM_TOKEN\n");
+    let (check, expected) = ("echo $NPM_TOKEN:${#NPM_TOKEN}:$DATABASE_URL.", "[secret]:11:.");
+    assert_has(&output_of(desk, check, &["--pass-env=NPM_TOKEN"]).await, expected);
+
+    desk.add_repository(&["--sandbox=false", "--agent=claude", "--max-agents=1"]).await;
+    let id = team.add_task("Add a cart", "echo ${#NPM_TOKEN} > cart.txt", &[]).await;
+    assert_has(&team.wait_for_stage(&id, "review").await.0.to_string(), expected);
+    team.land(&id).await;
+    desk.pull().await;
+    assert_eq!(desk.read("cart.txt").unwrap(), "11\n");
+
+    for name in ["NPM_TOKEN", "DATABASE_URL"] {
+        let _removed = desk.node.nexus(&["secret", "remove", name]).await.success();
+    }
+    assert_has(&desk.try_nexus(&["repo", "list"]).await.stderr, "nexus secret set NPM_TOKEN");
+    let mut search = Command::new("grep");
+    search.args(["-rl", VALUE]).arg(desk.node.data());
+    assert_eq!(command::run(search).await.stdout, "");
+    assert!(!desk.node.log().contains(VALUE));
 }

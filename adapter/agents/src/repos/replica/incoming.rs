@@ -2,8 +2,9 @@
 //!
 //! A pack that is cut off, corrupt, dangerous, incomplete or too large leaves nothing behind.
 
+use std::collections::BTreeSet;
 use std::fs;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, BufRead as _, BufReader, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use nexus_git::{GitError, at, check_space, quoted};
@@ -11,6 +12,7 @@ use nexus_ids::CommitId;
 use nexus_rt::disk::CHECK_INTERVAL_BYTES;
 use tempfile::TempDir;
 
+use super::packs::revisions;
 use super::{HARMLESS_FINDINGS, LargeFile, Replica, check_id, entries, lines, sync};
 
 /// The size limit of one pack, in GiB. A machine's first copy of a repository is one pack.
@@ -41,11 +43,59 @@ impl Replica {
         self.receive_at_most(commits, pack, PACK_GIB_MAX << 30)
     }
 
+    /// Like [`Self::receive`], for a sender that may read only the history of `readable`. Every
+    /// other object has to be in the pack, or the sender could refer to one and fetch it back.
+    ///
+    /// # Errors
+    /// As for [`Self::receive`], and if the pack is thin or relies on other objects.
+    pub fn receive_restricted(
+        &self,
+        commit: &CommitId,
+        readable: &[CommitId],
+        pack: &[u8],
+    ) -> Result<Incoming, GitError> {
+        let commits = std::slice::from_ref(commit);
+        let incoming = self.index_pack(commits, pack, PACK_GIB_MAX << 30, None)?;
+        let packed = self.git().env("GIT_OBJECT_DIRECTORY", incoming.quarantine.path());
+        let all = packed.clone().env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(&self.objects()));
+        let walk = ["rev-list", "--objects", "--no-object-names", "--stdin"];
+        let new = all.run_with_input(&walk, &revisions(commits, readable))?;
+        let found = packed.run_with_input(&["cat-file", "--batch-check"], &new)?;
+        let found = String::from_utf8_lossy(&found);
+        let mut absent: BTreeSet<&str> =
+            found.lines().filter_map(|line| line.strip_suffix(" missing")).collect();
+        if !absent.is_empty() {
+            // The first walk also lists objects that only older readable commits have.
+            all.stream(&walk, &self.cancel, lines(readable).as_slice(), |objects| {
+                for id in BufReader::new(objects).lines() {
+                    absent.remove(id.map_err(GitError::Interrupted)?.as_str());
+                }
+                Ok(())
+            })?;
+        }
+        if absent.is_empty() {
+            return Ok(incoming);
+        }
+        let why = "the commit needs objects that are neither in the push nor on the task's \
+                   branches: fetch, and push again";
+        Err(GitError::Rejected(why.to_owned()))
+    }
+
     pub(super) fn receive_at_most(
         &self,
         commits: &[CommitId],
         pack: impl Read + Send,
         bytes_max: u64,
+    ) -> Result<Incoming, GitError> {
+        self.index_pack(commits, pack, bytes_max, Some("--fix-thin"))
+    }
+
+    fn index_pack(
+        &self,
+        commits: &[CommitId],
+        pack: impl Read + Send,
+        bytes_max: u64,
+        option: Option<&str>,
     ) -> Result<Incoming, GitError> {
         commits.iter().try_for_each(|commit| check_id(commit).map(drop))?;
         let (quarantine, erasures) = (self.quarantine()?, self.erasures());
@@ -54,7 +104,9 @@ impl Replica {
             .env("GIT_OBJECT_DIRECTORY", quarantine.path())
             .env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(&self.objects()));
         let allowed = HARMLESS_FINDINGS.map(|id| format!("{id}=ignore")).join(",");
-        let index = ["index-pack", "--stdin", "--fix-thin", &format!("--strict={allowed}")];
+        let strict = format!("--strict={allowed}");
+        let mut index = vec!["index-pack", "--stdin", strict.as_str()];
+        index.extend(option);
         let mut intake =
             Intake { pack, folder: quarantine.path(), bytes: 0, bytes_max, refusal: None };
         let indexed = git.stream(&index, &self.cancel, &mut intake, |_| Ok(()));

@@ -4,11 +4,12 @@
 //! width, so that chunks sort in the file's order. Groups keep the trees that change small.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::io::Write as _;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use nexus_git::{Entries, Entry, Git};
+use nexus_rt::secrets::Redactor;
 use ring::digest::{SHA256, digest};
 
 use crate::transfer::{MoveError, Part, at, damaged};
@@ -31,19 +32,26 @@ pub(super) fn tail_hash(path: &Path, end: u64) -> Result<String, MoveError> {
 }
 
 /// Copies a file from the offset `from` into chunks below `folder`, and returns their paths there.
+/// Secrets are masked in the chunks.
 pub(super) fn split(part: &Part, from: u64, folder: &Path) -> Result<Vec<String>, MoveError> {
-    let mut file = File::open(&part.path).map_err(at(&part.path))?;
-    file.seek(SeekFrom::Start(from)).map_err(at(&part.path))?;
+    let file = File::open(&part.path).map_err(at(&part.path))?;
+    let redactor = Redactor::new(Vec::new());
+    // A secret can span two chunks.
+    let margin = redactor.longest() as u64;
+    let size = |bytes: u64| usize::try_from(bytes).unwrap_or_default();
     let (prefix, mut offset, mut names) = (hash(part.name.as_bytes()), from, Vec::new());
     while offset < part.bytes {
         let name = format!("{prefix}/{:08x}/{offset:012x}", offset / GROUP_BYTES);
         let (path, bytes) = (folder.join(&name), CHUNK_BYTES_MAX.min(part.bytes - offset));
-        let copied = fs::create_dir_all(path.parent().unwrap_or(folder))
-            .and_then(|()| File::create(&path))
-            .and_then(|mut chunk| io::copy(&mut (&file).take(bytes), &mut chunk));
-        if copied.map_err(at(&path))? != bytes {
-            return Err(at(&part.path)(io::ErrorKind::UnexpectedEof.into()));
-        }
+        let start = offset.saturating_sub(margin);
+        let mut chunk = vec![0; size(part.bytes.min(offset + bytes + margin) - start)];
+        file.read_exact_at(&mut chunk, start).map_err(at(&part.path))?;
+        redactor.mask(&mut chunk);
+        chunk.drain(..size(offset - start));
+        chunk.truncate(size(bytes));
+        fs::create_dir_all(path.parent().unwrap_or(folder))
+            .and_then(|()| fs::write(&path, chunk))
+            .map_err(at(&path))?;
         offset += bytes;
         names.push(name);
     }

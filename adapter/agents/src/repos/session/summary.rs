@@ -3,6 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use nexus_contract::agents::{AgentKind, Role, SessionMessage};
+use nexus_rt::secrets::redact;
 use nexus_vendors::sessions::text::one_line;
 
 use crate::sessions::{Page, Sessions};
@@ -30,9 +31,9 @@ fn last_lines(messages: &[SessionMessage]) -> String {
             Role::User => "Prompt",
             Role::Assistant => "Agent",
         };
-        let text = one_line(&message.plain_text(), MESSAGE_CHARS_MAX);
+        let text = one_line(&redact(&message.plain_text()), MESSAGE_CHARS_MAX);
         lines.extend((!text.is_empty()).then(|| format!("{speaker}: {text}")));
-        let steps = message.steps.iter().map(|step| one_line(step, STEP_CHARS_MAX));
+        let steps = message.steps.iter().map(|step| one_line(&redact(step), STEP_CHARS_MAX));
         lines.extend(steps.map(|step| format!("Tool call: {step}")));
     }
     let mut chars = 0;

@@ -159,7 +159,7 @@ impl Workspace {
         let configured = self.owner.hooks_setting()?;
         let hooks = Some(self.owner.root().join(&configured)).filter(|hooks| hooks.is_dir());
         let mut git = git.inherit(&["core.hooksPath"]).inherit(&HOOK_ENVIRONMENT);
-        if let Executor::Host { path: Some(path) } = &self.executor {
+        if let Executor::Host { path: Some(path), .. } = &self.executor {
             git = git.env("PATH", path);
         }
         Ok(git.set("core.hooksPath", hooks.unwrap_or(configured).to_string_lossy()))
@@ -173,6 +173,12 @@ impl Workspace {
         if let Some(names) = listed(paths.clone().filter(|path| included.contains(*path))) {
             return Ok(Some(format!(
                 "a commit hook added files of .worktreeinclude: ignore {names} in .gitignore"
+            )));
+        }
+        if let Some(names) = listed(git.files_with_secrets(parent, commit)?) {
+            return Ok(Some(format!(
+                "the value of a secret is in {names}: remove the value and read it from the \
+                 environment, or ignore the file in .gitignore"
             )));
         }
         // These are the only files whose content `git fsck` checks.

@@ -116,7 +116,7 @@ impl Workspace {
     }
 
     /// Returns the part of a history that may leave the workspace, after copying it to the replica.
-    /// `base` replaces a `HEAD` whose commits are invalid or contain a file of `.worktreeinclude`.
+    /// `base` replaces a `HEAD` whose commits are invalid, or contain a secret or an included file.
     pub(super) fn import_history(
         &self,
         history: &History,
@@ -141,13 +141,20 @@ impl Workspace {
         commit: &CommitId,
         base: &CommitId,
     ) -> Result<bool, GitError> {
-        if commit == base || self.replica.has(commit)? {
+        if commit == base {
             return Ok(true);
+        }
+        if self.replica.has(commit)? {
+            // A move to a new base commits the files in the replica.
+            return Ok(!self.replica.git().history_has_secret(base, commit)?);
         }
         let included = self.included()?;
         let touched = ["log", "-z", "--format=", "--name-only", "-c", commit, "--not", base, "--"];
         let import = || {
             if !included.is_empty() && !git.paths(&touched)?.is_disjoint(&included) {
+                return Ok(false);
+            }
+            if git.history_has_secret(base, commit)? {
                 return Ok(false);
             }
             self.replica.import_own(self.folder(), commit).map(|()| true)

@@ -17,7 +17,7 @@ use nexus_ids::{CommitId, RepoId};
 
 use super::private_git::{PrivateGit, Record};
 use super::{Workspace, borrowed_folder, exports, is_state_folder, state_folder, submodules};
-use crate::containers::Mount;
+use crate::containers::{Mount, changes_of_home};
 use crate::executor::Executor;
 use crate::repos::OwnerClone;
 use crate::sandbox::{NetworkLog, remove_folder};
@@ -200,7 +200,9 @@ impl Workspace {
     /// Deletes the containers' home.
     pub(super) fn remove_home(&self) -> Result<(), GitError> {
         let home = state_folder(self.folder()).join(HOME);
-        remove_folder(&home).map_err(at(&home))
+        remove_folder(&home)
+            .and_then(|()| remove_folder(&changes_of_home(&home)))
+            .map_err(at(&home))
     }
 }
 

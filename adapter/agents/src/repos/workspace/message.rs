@@ -36,8 +36,9 @@ impl Message<'_> {
         self.filter(compose(self, &own).replace('\0', ""))
     }
 
-    /// Applies the filter, if there is one.
+    /// Redacts secrets, and applies the filter if there is one.
     pub(super) fn filter(self, whole: String) -> String {
+        let whole = nexus_rt::secrets::redact(&whole);
         if let Self::Filtered(_, filter) = self { filter(&whole) } else { whole }
     }
 }

@@ -19,7 +19,7 @@ const LOG_BYTES_MAX: u64 = 4 << 20;
 /// The starts of the lines in a snapshot's message.
 const REF_LINE: &str = "Nexus-Ref: ";
 const HEAD_LINE: &str = "Nexus-Head: ";
-const LOST_LINE: &str = "Nexus-Lost: ";
+pub(super) const LOST_LINE: &str = "Nexus-Lost: ";
 /// The number of refs that a snapshot carries. Further ones are named as lost.
 const REFS_MAX: usize = 32;
 

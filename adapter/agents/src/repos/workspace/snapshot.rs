@@ -4,11 +4,12 @@
 //! merge or rebase in progress, and then its stashes and branches. Its message names their roles,
 //! and the base of the files.
 
-use nexus_git::{GitError, index};
+use nexus_git::{GitError, index, listed};
 use nexus_ids::CommitId;
 
 use super::Workspace;
 use super::history::History;
+use super::other_work::LOST_LINE;
 use super::private_git::Record;
 
 /// The message of a snapshot, up to the roles of its parents.
@@ -38,7 +39,7 @@ impl Workspace {
             Some((_, tip)) => self.merged_base(&history, &own, &tip)?,
             None => own.clone(),
         };
-        let tree = self.stage(&base)?;
+        let (tree, withheld) = self.without_secrets(&base, self.stage(&base)?)?;
         let History { head, merge, rebased, .. } = self.import_history(&history, &base)?;
         let (mut parents, mut message) = (Vec::new(), MESSAGE.to_owned());
         for (role, commit) in
@@ -58,12 +59,30 @@ impl Workspace {
             parents.push(&own);
         }
         message += &lines;
+        message.extend(withheld.map(|it| format!("\n{LOST_LINE}changes with a secret in {it}")));
         message += &self.save_draft(&own)?;
         let commit = self.commit_tree(&tree, &parents, &message)?;
         self.private.write(Record::Saved, commit.as_bytes())?;
         let changes = index::changes(&self.private.git(), &base, &tree)?;
         let changed = changes.iter().map(|it| it.path.to_string_lossy().into_owned()).collect();
         Ok(Snapshot { commit, changed })
+    }
+
+    /// Returns a tree in which the files with a secret are as in `base`, and their names. The
+    /// workspace keeps those files, and its removal sets them aside.
+    fn without_secrets(
+        &self,
+        base: &CommitId,
+        tree: String,
+    ) -> Result<(String, Option<String>), GitError> {
+        let names = self.private.git().files_with_secrets(base, &tree)?;
+        if names.is_empty() {
+            return Ok((tree, None));
+        }
+        let (git, _) = self.private.git().with_index(Some(&self.private.index()))?;
+        let old = git.tree(base)?;
+        index::set_entries(&git, names.iter().map(|name| (name, old.get(name))), base)?;
+        Ok((git.text(&["write-tree"])?, listed(&names)))
     }
 
     /// Returns the history that a snapshot has saved. Any other commit is its own head.

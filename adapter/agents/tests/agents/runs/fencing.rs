@@ -123,8 +123,8 @@ async fn command_runs_and_times_out_only_while_its_fence_is_open() {
         assert!(!is_gone(&process), "the command has continued");
         fence.allow_until(None);
     };
-    let ran =
-        Box::pin(run_command(command, folder.path(), &Executor::HOST, limit, 100, Some(&fence)));
+    let host = Executor::HOST;
+    let ran = Box::pin(run_command(command, folder.path(), &host, limit, 100, Some(&fence)));
     assert_eq!(tokio::join!(ran, steps).0.unwrap().exit_code, Some(0));
 }
 

@@ -176,6 +176,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
         container: None,
         sandbox: None,
         path: None,
+        passed: Vec::new(),
         is_built_prompt: false,
         remark: None,
         from_node: None,

@@ -56,10 +56,11 @@ async fn long_output_keeps_its_start_and_end() {
 #[tokio::test]
 async fn a_command_that_floods_and_ignores_sigterm_times_out() {
     let folder = tempfile::tempdir().unwrap();
+    let host = Executor::HOST;
     let ran = run_command(
         "trap '' TERM; yes",
         folder.path(),
-        &Executor::HOST,
+        &host,
         Duration::from_millis(200),
         200,
         None,
@@ -72,8 +73,9 @@ async fn a_command_that_floods_and_ignores_sigterm_times_out() {
 async fn dropping_a_command_kills_its_children() {
     let folder = tempfile::tempdir().unwrap();
     let command = "sleep 1000 & echo $! >child; wait";
+    let host = Executor::HOST;
     let id = tokio::select! {
-        ran = run_command(command, folder.path(), &Executor::HOST, TIMEOUT, 100, None) => {
+        ran = run_command(command, folder.path(), &host, TIMEOUT, 100, None) => {
             panic!("{ran:?}")
         }
         id = child(folder.path()) => id,

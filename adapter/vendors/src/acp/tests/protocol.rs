@@ -46,6 +46,16 @@ fn session_gets_the_mcp_server_and_an_added_agent_keeps_its_own_id() {
 }
 
 #[test]
+fn agent_without_load_session_resumes_its_session() {
+    let fixture = Fixture::new(AgentKind::Gemini);
+    let turn = Turn { session: Some("s"), ..fixture.turn() };
+    let mut response = initialized("1.0");
+    response["result"]["agentCapabilities"] = json!({"sessionCapabilities": {"resume": {}}});
+    let request = sent(&respond(&fixture, &turn, &[response])).remove(0);
+    assert_eq!([&request["method"], &request["params"]["sessionId"]], ["session/resume", "s"]);
+}
+
+#[test]
 fn another_protocol_version_and_a_missing_login_end_the_agent() {
     let fixture = Fixture::new(AgentKind::Gemini);
     let newer = respond(&fixture, &fixture.turn(), &[json!({"result": {"protocolVersion": 2}})]);

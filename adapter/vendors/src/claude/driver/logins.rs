@@ -36,7 +36,8 @@ fn user_setting(sandbox: &TaskSandbox, pointer: &str) -> Option<String> {
 pub(super) fn cloud_paths(sandbox: &TaskSandbox) -> Vec<PathBuf> {
     let variable = |name: &&str| {
         let configured = user_setting(sandbox, &format!("/env/{name}"));
-        configured.map(Into::into).or_else(|| std::env::var_os(name)).filter(|it| !it.is_empty())
+        let inherited = || nexus_rt::secrets::variable(name);
+        configured.map(Into::into).or_else(inherited).filter(|it| !it.is_empty())
     };
     let selected = CLOUDS.iter().filter(|(switch, ..)| variable(switch).is_some());
     let paths = selected

@@ -193,8 +193,7 @@ fn with_variables_as_arguments(mut server: Map<String, Value>) -> Value {
 }
 
 pub(super) fn read_json(file: &Path) -> Value {
-    let text = fs::read_to_string(file).unwrap_or_default();
-    serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_else(|_| json!({}))
+    crate::login::read_json(file).unwrap_or_else(|| json!({}))
 }
 
 #[cfg(test)]

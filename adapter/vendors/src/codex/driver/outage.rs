@@ -7,6 +7,12 @@ use crate::driver::events::text_at;
 
 /// Phrases of errors that have no code: those of `codex exec`, and of a broken connection.
 const LIMIT_PHRASES: [&str; 2] = ["hit your usage limit", "last status: 429"];
+const LOGIN_PHRASES: [&str; 4] = [
+    "unexpected status 401",
+    "Failed to refresh token",
+    "could not be refreshed",
+    "Missing environment variable",
+];
 const UNAVAILABLE_PHRASES: [&str; 3] =
     ["stream disconnected before completion", "unexpected status 5", "experiencing high demand"];
 
@@ -34,7 +40,7 @@ pub(super) fn of(error: &Value, resets_at: Option<u64>) -> Option<Outage> {
         ("internalServerError" | "serverOverloaded", _) | (_, Some(None | Some(500..))) => {
             Some(Outage::UNAVAILABLE)
         }
-        _ if mentions(&["unexpected status 401"]) => Some(Outage::LOGGED_OUT),
+        _ if mentions(&LOGIN_PHRASES) => Some(Outage::LOGGED_OUT),
         _ if mentions(&LIMIT_PHRASES) => Some(Outage::usage_limit(resets_at)),
         _ => mentions(&UNAVAILABLE_PHRASES).then_some(Outage::UNAVAILABLE),
     }
@@ -60,6 +66,7 @@ mod tests {
             (http(Value::Null), "", unavailable),
             (json!("other"), "stream disconnected before completion: error sending", unavailable),
             (http(json!(401)), "unexpected status 401 Unauthorized", logged_out),
+            (json!("other"), "Failed to refresh token: 400 Bad Request", logged_out),
             (json!("contextWindowExceeded"), "", None),
         ] {
             let error = json!({"codexErrorInfo": info, "message": message});

@@ -40,7 +40,7 @@ impl SharedServer for Daemon {
 }
 
 /// Returns the `initialize` request.
-pub(super) fn initialize() -> String {
+pub(crate) fn initialize() -> String {
     let version = env!("CARGO_PKG_VERSION");
     let us = json!({
         "clientInfo": {"name": "nexus", "title": "nexus", "version": version},

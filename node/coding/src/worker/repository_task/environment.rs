@@ -6,7 +6,7 @@ use nexus_agents::Executor;
 use nexus_agents::repos::{CommandOutput, Isolation, Workspace, run_command};
 use nexus_agents::runs::Fence;
 use nexus_domain::RepoId;
-use nexus_node_repos::{Commands, blocking, refused_hosts_note};
+use nexus_node_repos::{Commands, blocking, refused_hosts_note, target_of};
 
 use super::RepositoryTasks;
 use crate::worker::attachments;
@@ -26,17 +26,20 @@ impl RepositoryTasks {
         Ok(self.repos.environments.isolation(repo, attempt.image())?)
     }
 
-    /// Builds the image or tries the sandbox if necessary, and fails while the task cannot run
-    /// there.
+    /// Builds the image and tries the commands if necessary, and fails while the task cannot run.
     pub(super) async fn require_environment(
         &self,
         attempt: &Attempt,
         repo: &RepoId,
     ) -> Result<(), TaskError> {
+        self.repos.gate.require_target(repo, attempt.branch())?;
         let plan = self.repos.containers.plan(repo, attempt.image())?;
         if let Some((plan, agent)) = plan.zip(self.agents.kind(attempt)) {
             let check = self.repos.containers.for_agent(&plan, agent);
             self.steps.while_assigned(attempt, check).await??;
+            if attempt.image().is_none() {
+                self.steps.while_assigned(attempt, self.repos.checks.try_container(repo)).await??;
+            }
             return Ok(());
         }
         self.setup_executor(attempt, repo).await.map(drop)
@@ -132,7 +135,9 @@ impl RepositoryTasks {
         repo: &RepoId,
         workspace: &Workspace,
     ) -> Result<Option<String>, TaskError> {
-        let commands = self.repos.checks.commands(repo, attempt.branch()).await?;
+        let target = target_of(&self.context.cluster, repo, attempt.branch())?;
+        let admission = self.repos.gate.admit(repo, &target)?;
+        let commands = self.repos.checks.commands_at(repo, &target).await?;
         let Commands { setup: Some(setup), timeout, .. } = commands else { return Ok(None) };
         let (executor, own) = (self.setup_executor(attempt, repo).await?, workspace.clone());
         let executor = blocking(&self.context.jobs, move || own.mount(executor)).await?;
@@ -141,6 +146,7 @@ impl RepositoryTasks {
         let list_work = move || own.is_set_up().then(|| own.work_before_setup()).transpose();
         let work = blocking(&self.context.jobs, list_work).await?;
         workspace.clear_network_log();
+        admission.require(&[attempt.assignment.task.id], &executor)?;
         let run =
             run_command(&setup, folder, &executor, timeout, SETUP_OUTPUT_CHARS_MAX, Some(&fence));
         let ran = self.fenced(attempt, &fence, Box::pin(run)).await?.map_err(|error| {

@@ -73,7 +73,7 @@ impl RepositoryTasks {
         let commit = match steps.run(attempt, || self.commit(attempt, repo)).await? {
             Committed::Done { base, commit, notes } => Commit { base, id: commit, notes },
             Committed::Refused(why) => {
-                let why = prompt::refusal_with_answer(&why, answer);
+                let why = prompt::refusal_with_answer(&nexus_rt::secrets::redact(&why), answer);
                 let why = nexus_node_repos::with_withheld_note(attempt.assignment.task.id, why);
                 let (tokens, report) =
                     (self.tokens_used(attempt).await, Report::NotCommitted { why });
@@ -115,6 +115,7 @@ impl RepositoryTasks {
         let head = self.head(attempt, repo).await?;
         let executor = self.repos.environments.executor(repo, attempt.image()).await?;
         let message = self.stored_message(attempt)?;
+        attempt.require_consent(&self.repos.gate)?;
         let own = workspace.clone().with_executor(executor);
         // The agent may quote an untrusted issue.
         let has_issue =
@@ -149,7 +150,8 @@ impl RepositoryTasks {
         base_and_commit: [&CommitId; 2],
     ) -> Result<Option<Check>, TaskError> {
         let (fence, branch) = (Fence::new(&self.context.clock), attempt.branch());
-        let check = Box::pin(self.repos.checks.run(repo, branch, base_and_commit, &fence));
+        let task = attempt.assignment.task.id;
+        let check = Box::pin(self.repos.checks.run(repo, branch, task, base_and_commit, &fence));
         Ok(self.fenced(attempt, &fence, check).await??)
     }
 

@@ -39,6 +39,7 @@ impl RepositoryTasks {
             return Ok(Update { is_clean: false, paragraphs });
         }
         let newest = newest?;
+        self.repos.gate.require_target(repo, attempt.branch())?;
         let logged = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
         let workspace = self.workspace(attempt, repo).await?;
         let (old, new, message) = (logged.clone(), newest.clone(), self.stored_message(attempt)?);

@@ -189,6 +189,14 @@ fn outcome(
 ) -> Result<Option<BoardOutput>, Fault> {
     let Some(mut output) = details(state, request.task)? else { return Ok(None) };
     if request.what == Move::Claim {
+        let token = call.known_caller().and_then(|it| nexus_domain::tokens::token_of(&it.id));
+        if token.is_some() && output.task.as_ref().is_some_and(|task| task.code().is_some()) {
+            output.message.push_str(&format!(
+                " Get its code with `nexus-client clone {0}`. Before you submit, commit your work \
+                 and run `nexus-client push {0}`.",
+                request.task
+            ));
+        }
         diffs::mark_incomplete(&mut output, call.bytes_max);
     } else {
         (output.steps, output.evidence) = (Vec::new(), None);

@@ -86,6 +86,7 @@ fn hold(row: &tasks::Hold) -> Hold {
     let (kind, commit, task) = match row {
         tasks::Hold::RedBase(commit) => (HoldKind::RedBase, Some(commit.0.clone()), None),
         tasks::Hold::Conflict(task) => (HoldKind::Conflict, None, Some(task.to_string())),
+        tasks::Hold::Consent => (HoldKind::Consent, None, None),
         tasks::Hold::Dependency(task) => (HoldKind::Dependency, None, Some(task.to_string())),
     };
     Hold { kind, commit, task }

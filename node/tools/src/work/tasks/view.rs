@@ -270,11 +270,12 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
     for step in tasks::steps(state, task) {
         let step = step?;
         let text = full_text(&step);
-        let tasks::Step { at, by, kind, evidence, file, line, .. } = step;
+        let tasks::Step { at, by, kind, evidence, file, line, machine, .. } = step;
         last = last.or(evidence);
         steps.push(Step {
             at: time::text(at),
             by: participant(state, &by)?,
+            machine,
             did: step_label(kind).into(),
             text,
             file,

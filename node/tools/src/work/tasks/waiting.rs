@@ -10,7 +10,7 @@ use nexus_node_format::{join_names, time};
 
 /// Returns why a task waits, and what to do about it.
 pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
-    if let Some(hold) = work.code.as_ref().and_then(|code| code.hold.as_ref()) {
+    if let Some(hold) = work.hold().filter(|hold| **hold != Hold::Consent) {
         return held(state, task.id, hold).map(Some);
     }
     let dropped = work.code.as_ref().filter(|code| code.is_dropped());
@@ -44,17 +44,12 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
             "It starts when an agent finishes on {}. A higher `--max-agents` runs more at once.",
             names(state, &nodes, "or")?
         ),
-        Waiting::Paused(node, Pause { agent, until, why }) => format!(
-            "It starts at {}, when the pause of {agent} on {} ends ({why}).{}",
-            time::text(until),
-            names(state, &[node], "or")?,
-            // The task of an offer stays with its worktree.
-            if work.started.is_some() && work.repo().is_none() {
-                format!(" To start over on another machine, run `nexus task reassign {id}`.")
-            } else {
-                String::new()
-            }
+        Waiting::Paused(node, pause) => paused(id, work, &names(state, &[node], "or")?, &pause),
+        Waiting::Consent(nodes) => format!(
+            "It waits for consent on {}: the owner answers in `nexus inbox` there.",
+            names(state, &nodes, "or")?
         ),
+        Waiting::Declined(nodes) => declined(id, &names(state, &nodes, "and")?),
         Waiting::OverBudget(nodes) => format!(
             "The daily token limit is reached on {}: wait until tomorrow, or raise it there with \
              `nexus task limit`.",
@@ -73,13 +68,37 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
         Waiting::FirstReview(node) => pending_review(state, work, node)?,
         Waiting::Queue { ahead: 1 } => "It waits for the task before it.".to_owned(),
         Waiting::Queue { ahead } => format!("It waits for the {ahead} tasks before it."),
-        Waiting::NoMerger => {
-            "No machine that can merge it is online: wake one from `nexus repo list`.".to_owned()
-        }
+        Waiting::NoMerger => no_merger(state, work)?,
         Waiting::Blocked(why) => {
             format!("It continues by itself once this is resolved: {}.", why.trim_end_matches('.'))
         }
     }))
+}
+
+fn no_merger(state: &dyn Read, work: &Work) -> Result<String, Fault> {
+    let repo = work.repo().map(|id| repos::repository(state, id)).transpose()?.flatten();
+    let advice = repos::permanent_merger_advice(state, &repo.unwrap_or_default())?;
+    let advice = advice.as_deref().unwrap_or("wake one from `nexus repo list`");
+    Ok(format!("No machine that can merge it is online: {advice}."))
+}
+
+fn paused(id: TaskId, work: &Work, machine: &str, Pause { agent, until, why }: &Pause) -> String {
+    // The task of an offer stays with its worktree.
+    let advice = if work.started.is_some() && work.repo().is_none() {
+        format!(" To start over on another machine, run `nexus task reassign {id}`.")
+    } else {
+        String::new()
+    };
+    let end = time::text(*until);
+    format!("It starts at {end}, when the pause of {agent} on {machine} ends ({why}).{advice}")
+}
+
+fn declined(id: TaskId, machines: &str) -> String {
+    format!(
+        "It waits for another machine, because consent was declined on {machines}. `nexus task \
+         reassign {id}` asks again about the task, and `nexus repo add` there about the settings \
+         and the target branch."
+    )
 }
 
 fn dependencies(work: &Work, open: &[TaskId]) -> String {
@@ -97,6 +116,7 @@ fn held(state: &dyn Read, id: TaskId, hold: &Hold) -> Result<String, Fault> {
              reassign {id}`.",
             short_commit(commit)
         ),
+        Hold::Consent => "It waits for consent.".to_owned(),
         Hold::Conflict(other) => {
             format!("It waits for task {other}, which resolves a conflict in the same files first.")
         }

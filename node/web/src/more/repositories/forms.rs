@@ -194,6 +194,7 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         land: land.transpose()?,
         container: None,
         environment: None,
+        approvers: None,
         reviewer: None,
     })
 }

@@ -51,6 +51,16 @@ impl RepoCommand {
         }
     }
 
+    /// Returns whether the command has a list of approvers, which needs state version 16.
+    pub(in crate::command) fn names_approvers(&self) -> bool {
+        matches!(self, Self::Add(add) if add.settings.iter().any(|it| it.approvers.is_some()))
+    }
+
+    /// Returns whether the command announces a pull request, which needs state version 16.
+    pub(in crate::command) fn announces_pull_request(&self) -> bool {
+        matches!(self, Self::Report { report: Report::Publishing { .. }, .. })
+    }
+
     /// Returns the kind of sender that may propose this command.
     pub(in crate::command) fn origin(&self) -> Origin {
         match self {
@@ -104,7 +114,7 @@ impl RepoCommand {
 fn report_needs_changes_version(report: &Report) -> bool {
     let is_new = |check: &Check| check.flake.is_some() || check.red_base.is_some();
     match report {
-        Report::Passed(_) | Report::Decided { .. } => true,
+        Report::Passed(_) | Report::Decided { .. } | Report::Publishing { .. } => true,
         Report::Submitted(it) => it.change.is_some() || it.check.as_ref().is_some_and(is_new),
         Report::Landed { check, .. } | Report::Checked { check } => {
             check.as_ref().is_some_and(is_new)

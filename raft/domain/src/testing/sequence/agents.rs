@@ -76,7 +76,9 @@ impl Sequence {
             4 | 5 => {
                 let (agent, session) = ("claude", format!("session{}", self.random.below(2)));
                 let known = agents::session_owner(&self.state, agent, &session).ok().flatten();
-                let from = known.map_or(node, |owner| owner.node);
+                // A session of a machine that has left needs only the target's permission.
+                let first = if self.random.chance(50) { node } else { NodeId(0) };
+                let from = known.map_or(first, |owner| owner.node);
                 let other = self.some_member();
                 let to = self.nodes.get(other).map_or(NodeId(0), |node| node.id);
                 AgentCommand::MoveSession { agent: agent.into(), session, from, to }

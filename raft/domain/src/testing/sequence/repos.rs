@@ -179,7 +179,7 @@ impl Sequence {
         let what = if work.stage == Stage::InProgress {
             let from = work.branch_tip().map(|tip| tip.commit.clone());
             let (base, result) = (head(repo), self.stored(repo));
-            let push = RepoCommand::PushResult { task, from, base, result };
+            let push = RepoCommand::PushResult { task, from, base, result, token: None };
             return self.as_node(holder, Command::Repo(push));
         } else if work.stage == Stage::Review || work.can_be_requeued() {
             Move::Accept

@@ -1,6 +1,7 @@
 //! Generators of arbitrary commands and entries, including those that no honest program would make.
 
 mod agents;
+mod consent;
 mod meetings;
 mod notifications;
 mod profiles;

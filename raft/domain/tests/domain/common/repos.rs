@@ -49,7 +49,8 @@ pub(super) fn command() -> BoxedStrategy<RepoCommand> {
                 task: TaskId(task),
                 from,
                 base,
-                result
+                result,
+                token: None
             }
         ),
         (task(), text(), stored()).prop_map(|(task, branch, commit)| RepoCommand::Rescued {

@@ -47,6 +47,7 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
         1 => super::notifications::command().prop_map(Command::Notification),
         1 => super::profiles::command().prop_map(Command::Profile),
         1 => super::tokens::command().prop_map(Command::Token),
+        1 => super::consent::command().prop_map(Command::Consent),
     ]
     .boxed()
 }

@@ -10,6 +10,7 @@ mod containers;
 pub(crate) mod meetings;
 pub(crate) mod nodes;
 pub(crate) mod notifications;
+pub(crate) mod owners;
 pub(crate) mod profiles;
 mod projects;
 pub(crate) mod repos;
@@ -20,6 +21,7 @@ pub(crate) mod v12;
 pub(crate) mod v13;
 pub(crate) mod v14;
 pub(crate) mod v15;
+pub(crate) mod v16;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -47,7 +49,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 27] {
+pub(crate) fn all() -> [Log; 28] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -77,5 +79,6 @@ pub(crate) fn all() -> [Log; 27] {
         Log { prefix: "v13/", entries: v13::log(), shared: 0 },
         Log { prefix: "v14/", entries: v14::log(), shared: 0 },
         Log { prefix: "v15/", entries: v15::log(), shared: 0 },
+        Log { prefix: "v16/", entries: v16::log(), shared: 0 },
     ]
 }

@@ -17,7 +17,7 @@ use nexus_domain::{CommitId, Entry, Epoch, NodeId, Rejection, Reply, RepoId, Tas
 use super::{Call, base, v9, v10};
 
 /// The number of repository commands, counting each `Report` and `Landing`.
-pub(crate) const COMMANDS: usize = 33;
+pub(crate) const COMMANDS: usize = 34;
 
 const ANNA: &str = "person:anna";
 
@@ -58,6 +58,7 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
             Report::FollowedUp { .. } => 23,
             Report::Passed(_) => 31,
             Report::Decided { .. } => 32,
+            Report::Publishing { .. } => 33,
         },
     }
 }
@@ -89,6 +90,7 @@ pub(crate) fn log_v10() -> Vec<Entry> {
         from: None,
         base: commit("1"),
         result: stored("2"),
+        token: None,
     };
     let submit = || step(ANNA, TaskId(1), Move::Submit(Evidence::default()));
     let checked =
@@ -277,8 +279,8 @@ fn by_hand() -> Vec<Call> {
     let (client, cwd) = (Client::Other, String::new());
     let register = ConversationCommand::Register { client, cwd, incarnation: 7 };
     let accepted = |task| {
-        let push =
-            RepoCommand::PushResult { task, from: None, base: commit("9"), result: stored("c") };
+        let (base, result) = (commit("9"), stored("c"));
+        let push = RepoCommand::PushResult { task, from: None, base, result, token: None };
         [
             plan(Plan { needs: vec![TaskId(1)], owner: Some(ben.into()), ..Plan::default() }),
             node(push),

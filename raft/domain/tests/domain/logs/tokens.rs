@@ -28,7 +28,7 @@ fn calls() -> Vec<Call> {
     let by_node = |command| ("", Command::Token(command));
     let create = |name: &str, digit: &str, expires_at: Option<u64>| {
         let (name, hash, allows_lan) = (name.into(), digit.repeat(64), expires_at.is_some());
-        by_node(TokenCommand::Create(TokenSpec { name, hash, allows_lan, expires_at }))
+        by_node(TokenCommand::Create(TokenSpec { name, hash, allows_lan, expires_at, repos: None }))
     };
     let register = |id: &'static str| {
         let (client, cwd) = (Client::Claude, "/src".into());

@@ -34,6 +34,7 @@ fn pushed() -> Vec<Call> {
         lost: vec![commit("4")],
         rescue: Some("origin was rewritten".into()),
         dropped: None,
+        pushed: None,
     };
     let release = Follow { branch: "release".into(), from: None, ..follow.clone() };
     let (task, base, result) = (TaskId(1), commit("3"), stored("2"));

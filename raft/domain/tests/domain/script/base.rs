@@ -43,6 +43,9 @@ pub(super) fn command(
     if let Some(command) = super::profiles::command(state, name, args)? {
         return Ok(Some(Command::Profile(command)));
     }
+    if let Some(command) = super::consent::command(state, name, args)? {
+        return Ok(Some(Command::Consent(command)));
+    }
     if let Some(command) = tokens::command(name, args)? {
         return Ok(Some(Command::Token(command)));
     }

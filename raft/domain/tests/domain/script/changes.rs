@@ -49,6 +49,7 @@ pub(super) fn command(
             lost: list(args, "lost", "").iter().map(|word| commit(word)).collect(),
             rescue: args.take_key("rescue").map(text),
             dropped: key(args, "dropped")?.map(|task| vec![TaskId(task)]),
+            pushed: None,
         })),
         "stuck" => RepoCommand::SetStuck {
             repo: repo(args),

@@ -3,6 +3,7 @@
 mod agents;
 mod base;
 mod changes;
+mod consent;
 mod meetings;
 mod notifications;
 mod profiles;
@@ -84,6 +85,7 @@ impl goldenscript::Runner for Runner {
         for query in [
             repos::query,
             changes::query,
+            consent::query,
             notifications::query,
             profiles::query,
             tokens::query,

@@ -73,6 +73,7 @@ pub(super) fn command(
             from: args.take_key("from").map(commit),
             base: commit(&given(args, "base", "1")),
             result: stored(args)?,
+            token: args.take_key("token").map(text),
         },
         "origin" => RepoCommand::SetOrigin {
             repo: repo(args),
@@ -119,6 +120,7 @@ fn add(args: &mut ArgumentConsumer<'_>) -> Result<AddRepo> {
         land: land.unwrap_or_default(),
         caches: args.take_key("cache").map(|pattern| vec![text(pattern)]),
         has_serial_checks: key(args, "serial")?,
+        approvers: None,
     };
     Ok(AddRepo {
         repo: repo(args),

@@ -16,6 +16,7 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
             hash: format!("{:0>64}", given(args, "hash", "1")),
             allows_lan: key(args, "lan")?.unwrap_or(false),
             expires_at: key(args, "expires")?,
+            repos: args.take_key("repo").map(|id| vec![id.repeat(40).as_str().into()]),
         }),
         "token-revoke" => TokenCommand::Revoke { name: words(args) },
         "token-listen" => TokenCommand::Listen { addresses: list(args, "addresses", "") },

@@ -2,12 +2,14 @@
 //!
 //! The containers use the host's network, because the scripted models listen on its loopback.
 
+mod devcontainer;
 mod faults;
+mod images;
 
 use std::path::{Path, PathBuf};
 
 use nexus_tests::command;
-use nexus_tests::containers::Engine;
+use nexus_tests::containers::{BASE_IMAGE, Engine};
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::repos::{Link, Machine, NAMES, Team, TeamSetup, write_file, write_script};
 use nexus_tests::scripted::{Clients, Home, Model};
@@ -138,7 +140,7 @@ async fn check_failover(program: Program) {
     team.create_project(&[("cart.txt", "empty\n")]).await;
     let hook = format!("#!/bin/sh\n{IN_CONTAINER} && printf '\\nHooked: yes\\n' >> \"$1\"\n");
     write_script(&team.machines[LAP].clone_folder().join(".git/hooks/commit-msg"), &hook);
-    let agent = Box::pin(failover.begin(&team, engine.agent_image())).await;
+    let agent = Box::pin(failover.begin(&team, BASE_IMAGE)).await;
     wait::until("the note that the agent has set with its token", TIMEOUT, async || {
         let http = team.machines[MINI].node.http();
         let peers = http.get("/api/peers?includeOffline=true").await.unwrap_or_default();

@@ -6,14 +6,17 @@ use std::process::Command;
 use std::time::Duration;
 
 use nexus_tests::command::Running;
+use nexus_tests::containers::BASE_IMAGE;
 use nexus_tests::process::text;
 use nexus_tests::repos::{Machine, NAMES, PROJECT, Task};
 use serde_json::{Value, json};
 
+use super::logins::{self, Subscriptions};
 use super::{DESK, LAP, MINI, RealTeam, clone_project};
 use crate::agents::terminal_client::{Program, step};
 
-const PROGRAMS: [Program; 3] = [Program::Claude, Program::CodexWithApprovals, Program::Claude];
+pub(super) const PROGRAMS: [Program; 3] =
+    [Program::Claude, Program::CodexWithApprovals, Program::Claude];
 /// The timeout for one task, which may wait for all the others.
 const LIMIT: Duration = Duration::from_secs(540);
 /// The numbers of the job whose worker loses power, and of the one that asks.
@@ -59,6 +62,14 @@ const LANGUAGES: [Language; 4] = [
         run_test: "cargo test --test jobJOB",
     },
 ];
+
+/// The only toolchain of the tests' image. Its "dependency" goes into the container's home.
+const PLAIN_PYTHON: Language = Language {
+    manifest: "test_shop.py",
+    add_dependency: "mkdir -p ~/.cache && touch ~/.cache/library",
+    write_test: "echo 'assert JOB > 0' > test_jobJOB.py",
+    run_test: "python3 -B test_jobJOB.py",
+};
 
 /// Returns the steps that run a long command in the background, and require its success.
 fn long_command(program: Program, command: &str) -> [Value; 3] {
@@ -117,9 +128,15 @@ fn script(program: Program, job: usize, language: &Language, folder: &Path) -> V
     let test = format!("{} && {}", language.add_dependency, language.run_test);
     steps.extend(long_command(program, &test));
     // All tasks use this port, and leave their server running.
-    let request = "curl -sI --retry 4 --retry-connrefused localhost:8000";
+    let mut serve = "python3 -m http.server 8000";
+    let mut request = "curl -sI --retry 4 --retry-connrefused localhost:8000";
+    if language.manifest == PLAIN_PYTHON.manifest {
+        // The tests' containers share the host's ports.
+        serve = "python3 -u -m http.server -b 127.0.0.1 0 > /tmp/server";
+        request = "sleep 0.2; grep -o 'http://[0-9.:]*' /tmp/server | xargs -r curl -sI";
+    }
     steps.extend([
-        in_background(program, "python3 -m http.server 8000"),
+        in_background(program, serve),
         step(shell(request), json!({"until": "200 OK"})),
         subagent(program, "Notes JOB."),
         step(shell("cat notesJOB.txt || sleep 1"), json!({"until": "written by a subagent"})),
@@ -144,6 +161,11 @@ fn scripts(program: Program, count: usize, language: &Language, folder: &Path) -
 /// Adds the repository with the commands that nexus proposes, and returns those.
 async fn add_worker(real: &RealTeam, at: usize) -> Vec<String> {
     let machine = &real.team.machines[at];
+    if machine.read(PLAIN_PYTHON.manifest).is_some() {
+        let check = "cat test_*.py | python3";
+        logins::add_worker(real, at, &["--image", BASE_IMAGE, "--check", check]).await;
+        return vec![check.to_owned()];
+    }
     let add = ["repo", "add", PROJECT, "--agent", PROGRAMS[at].name(), "--max-agents=2", "--json"];
     let added = machine.try_nexus(&add).await.success().json();
     let mut commands = Vec::new();
@@ -178,25 +200,25 @@ async fn wait_for_turn(real: &RealTeam, id: &str) -> Task {
     real.team.wait_within(LIMIT, id, "the end of its work", has_ended).await
 }
 
-async fn night(mut real: RealTeam, count: usize) {
+async fn night(real: &mut RealTeam, count: usize) {
     real.team.machines.iter().for_each(link_toolchains);
-    let commands = add_worker(&real, LAP).await;
+    let commands = add_worker(real, LAP).await;
     real.team.machines[MINI].add_repository(&["--max-agents=0"]).await;
     let mut ids = vec![real.team.add_plain_task("Job 1.", &[]).await];
     real.team.wait_for_stage(&ids[0], "in_progress").await;
-    add_worker(&real, DESK).await;
+    add_worker(real, DESK).await;
     for job in 2..=count {
         ids.push(real.team.add_plain_task(&format!("Job {job}."), &["--on", NAMES[job % 2]]).await);
     }
     for id in &ids[1..] {
-        wait_for_turn(&real, id).await;
+        wait_for_turn(real, id).await;
     }
     real.team.wait_for_checkpoint(&ids[0], "begun.txt").await;
     real.team.machines[LAP].lose_power();
 
     let desk = &real.team.machines[DESK];
     for (job, id) in (1..).zip(&ids) {
-        let task = wait_for_turn(&real, id).await;
+        let task = wait_for_turn(real, id).await;
         let (code, asks) = (task.code(), job == ASKING);
         assert_eq!(code["outcome"].as_str(), asks.then_some("question"), "{task}");
         assert_eq!(code["check"]["passed"] == true, !asks, "{task}");
@@ -208,11 +230,11 @@ async fn night(mut real: RealTeam, count: usize) {
     }
     desk.nexus(&["task", "reply", &ids[ASKING - 1], "Net."]).await;
     for id in &ids {
-        wait_for_turn(&real, id).await;
+        wait_for_turn(real, id).await;
         desk.nexus(&["task", "approve", id]).await;
     }
     for id in &ids {
-        assert_eq!(wait_for_turn(&real, id).await.stage(), "done");
+        assert_eq!(wait_for_turn(real, id).await.stage(), "done");
     }
     assert_eq!(desk.pull().await, text(&desk.repository().await["head"]));
     assert_eq!(desk.git(&["log", "--format=%s"]).await.matches("test: cover case").count(), count);
@@ -230,14 +252,14 @@ async fn start(count: usize, language: &Language) -> Option<RealTeam> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_tasks_on_a_small_project() {
-    let Some(real) = start(3, &LANGUAGES[0]).await else { return };
+    let Some(mut real) = start(3, &LANGUAGES[0]).await else { return };
     let files = [
         ("package.json", "{\n  \"name\": \"shop\", \"scripts\": {\"test\": \"node --test\"}\n}\n"),
         ("package-lock.json", "{\n  \"lockfileVersion\": 3, \"packages\": {\"\": {}}\n}\n"),
         (".gitignore", "node_modules\n"),
     ];
     real.team.create_project(&files).await;
-    Box::pin(night(real, 3)).await;
+    Box::pin(night(&mut real, 3)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -246,7 +268,18 @@ async fn ten_tasks_on_a_real_project() {
     let project = std::env::var_os("NEXUS_TEST_PROJECT").map(PathBuf::from).ok_or("it is unset");
     let Some(project) = super::required("a clone in NEXUS_TEST_PROJECT", project) else { return };
     let language = LANGUAGES.iter().find(|it| project.join(it.manifest).exists()).unwrap();
-    let Some(real) = start(10, language).await else { return };
+    let Some(mut real) = start(10, language).await else { return };
     clone_project(&real.team, &project).await;
-    Box::pin(night(real, 10)).await;
+    Box::pin(night(&mut real, 10)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes minutes"]
+async fn ten_tasks_in_rootless_podman_leave_the_hosts_logged_in() {
+    let all = |folder: &Path| PROGRAMS.map(|program| scripts(program, 10, &PLAIN_PYTHON, folder));
+    let Some((mut real, logins)) = Box::pin(Subscriptions::start(all)).await else { return };
+    real.team.create_project(&[(PLAIN_PYTHON.manifest, "assert True\n")]).await;
+    logins.log_in(&real);
+    Box::pin(night(&mut real, 10)).await;
+    logins.assert_logged_in(&real).await;
 }

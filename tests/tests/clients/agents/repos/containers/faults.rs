@@ -1,6 +1,6 @@
 //! Missing engines, images and agents, a container without memory, and the crash of a node.
 //!
-//! The time that a container adds to the start of a task is printed, and never checked:
+//! The time that a container adds to the start of a task is a benchmark, with a target of 1 s:
 //!
 //! ```text
 //! cargo test -p nexus-tests --test clients -- --ignored --nocapture container_start_time
@@ -19,7 +19,7 @@ use super::super::{DESK, LAP, required};
 use super::wait_for_removal;
 
 /// A stand-in for Claude Code. The title of a task tells it what to do.
-const AGENT: &str = r#"#!/bin/sh
+pub(super) const AGENT: &str = r#"#!/bin/sh
 case "$*" in *stream-json*) ;; *) echo "2.1.0 (Claude Code)"; exit ;; esac
 read -r _
 echo '{"type":"control_response","response":{"subtype":"success","request_id":"policy"}}'
@@ -229,13 +229,12 @@ async fn container_start_time() {
     let Some(shop) = Box::pin(Shop::start()).await else { return };
     let desk = &shop.team.machines[DESK];
     write_script(&desk.home().join("bin/claude"), AGENT);
-    // A setup command would be a second container.
-    let without_setup = r#"{"build": {"dockerfile": "Dockerfile"}}"#;
-    desk.commit("Drop the setup", &[(".devcontainer/devcontainer.json", without_setup)]).await;
-    desk.add_repository(&["--agent", "claude", "--full"]).await;
+    let setup = "echo prepared > prepared.txt";
+    desk.add_repository(&["--agent", "claude", "--full", "--setup", setup]).await;
     let on_host = start_time(&shop).await;
     desk.add_repository(&["--devcontainer", "--allow-builds"]).await;
     let in_container = start_time(&shop).await;
     let added = in_container.saturating_sub(on_host);
     eprintln!("{on_host:.2?} on the host, {in_container:.2?} in a container: +{added:.2?}");
+    assert!(added <= Duration::from_secs(1));
 }

@@ -1,0 +1,166 @@
+//! `nexus consent`: decides what other machines may run on this one, and push from it.
+
+use nexus_contract::consent::{
+    Answer, ConsentAnswer, ConsentKind, ConsentList, ConsentRequest, PATH_CONSENT,
+    PATH_CONSENT_ANSWER, PATH_CONSENT_TRUST, TrustRequest,
+};
+use nexus_node_format::time::stale_notice;
+use nexus_rt::boxed;
+use nexus_rt::terminal::revealed;
+
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Exit, Failure, hint_restart_if_outdated};
+
+const AFTER_HELP: &str = "\
+Code that another machine chose runs outside a sandbox, or with this machine's
+credentials, only with your consent. That covers tasks, a repository's settings,
+new commits on its target branch, and approvals that push to origin.
+
+A machine that has `steer` here needs no consent, and can answer for this one.
+Machines that joined with --mine have it.
+
+Examples:
+  nexus consent                     show the open requests with their changes
+  nexus consent give task-12-1      consent to one change
+  nexus consent always desk         never ask about desk again
+  nexus agents deny desk            withdraw your consent";
+
+/// Arguments of `nexus consent`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct ConsentArgs {
+    #[command(subcommand)]
+    verb: Option<Verb>,
+    /// The acting person and the output format.
+    #[command(flatten)]
+    pub caller: CallerArgs,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Verb {
+    /// List the open requests, and the machines that need no consent
+    #[command(alias = "ls")]
+    List,
+    /// Consent to a request
+    Give {
+        /// The request's id
+        id: String,
+        /// Also consent to all later changes from the same machines
+        #[arg(long)]
+        always: bool,
+    },
+    /// Decline a request
+    Decline {
+        /// The request's id
+        id: String,
+    },
+    /// Consent to all changes from a machine, which can then run commands as you
+    Always {
+        /// The machine's name
+        #[arg(required_unless_present = "all")]
+        machine: Option<String>,
+        /// Consent to all permanent machines, including those that join later
+        #[arg(long, conflicts_with = "machine")]
+        all: bool,
+    },
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// If the node is unreachable or refuses the request.
+#[boxed]
+pub async fn run(args: ConsentArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let ConsentArgs { verb, caller } = args;
+    let node = caller.local.node()?;
+    let list: Result<ConsentList, _> = match verb.unwrap_or(Verb::List) {
+        Verb::List => node.get(PATH_CONSENT).await,
+        Verb::Always { machine, all } => {
+            let request = TrustRequest { machine, all, by: Some(caller.person.id()) };
+            node.post(PATH_CONSENT_TRUST, &request).await
+        }
+        Verb::Give { id, always } => {
+            let answer = if always { Answer::Always } else { Answer::Once };
+            return send_answer(id, answer, &caller, out).await;
+        }
+        Verb::Decline { id } => return send_answer(id, Answer::Decline, &caller, out).await,
+    };
+    let list = list.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&list);
+        return Ok(Exit::Done);
+    }
+    show_trusted(&list, out);
+    if !list.denied.is_empty() {
+        let denied = list.denied.join(", ");
+        out.line(&format!("Tasks from {denied} need your consent even in a sandbox."));
+    }
+    if list.requests.is_empty() {
+        out.line("Nothing waits for your consent.");
+    }
+    for request in &list.requests {
+        show_request(request, out);
+    }
+    if list.marks.stale == Some(true) {
+        let notice = stale_notice(list.marks.as_of.as_deref());
+        out.warning(&format!("no majority of the machines is reachable: {notice}"));
+    }
+    Ok(Exit::Done)
+}
+
+async fn send_answer(
+    id: String,
+    answer: Answer,
+    caller: &CallerArgs,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let body = ConsentAnswer { id, answer, by: Some(caller.person.id()) };
+    let answered = caller.local.node()?.post(PATH_CONSENT_ANSWER, &body).await;
+    let request: ConsentRequest = answered.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&request);
+        return Ok(Exit::Done);
+    }
+    let (from, action) = (request.from.join(", "), action(&request));
+    let done = if answer == Answer::Decline { "Declined" } else { "Consented to" };
+    out.line(&format!("{done} the request from {from} to {action}."));
+    if answer == Answer::Always {
+        out.line(&format!("You always consent to {from}."));
+        out.hint("to withdraw that, run `nexus agents deny MACHINE`");
+    }
+    Ok(Exit::Done)
+}
+
+/// Shows the machines that need no consent.
+pub(crate) fn show_trusted(list: &ConsentList, out: &mut Out) {
+    if list.trusts_all {
+        out.line("You always consent to permanent machines, unless you deny them.");
+    }
+    if !list.trusted.is_empty() {
+        out.line(&format!("You always consent to {}.", list.trusted.join(", ")));
+    }
+}
+
+/// Shows a request with its change, and the commands that answer it.
+pub(crate) fn show_request(request: &ConsentRequest, out: &mut Out) {
+    let ConsentRequest { id, from, change, .. } = request;
+    out.line(&format!("Request {id} from {}, to {}:", from.join(", "), action(request)));
+    show_change(change, out);
+    out.hint(&format!("nexus consent give {id} [--always], or nexus consent decline {id}"));
+}
+
+/// Shows a change exactly, because another machine wrote it.
+pub(crate) fn show_change(change: &str, out: &mut Out) {
+    revealed(change).lines().for_each(|line| out.line(&format!("  {line}")));
+}
+
+fn action(ConsentRequest { kind, machines, task, title, .. }: &ConsentRequest) -> String {
+    let (machines, task) = (machines.join(", "), task.as_deref().unwrap_or_default());
+    match kind {
+        ConsentKind::Task => format!("run task {task} {title:?} on {machines}"),
+        ConsentKind::Push => format!("push task {task} {title:?} to origin from {machines}"),
+        ConsentKind::Settings => format!("change the settings of {title} on {machines}"),
+        ConsentKind::Head => format!("run or push new commits of {title} on {machines}"),
+    }
+}

@@ -1,0 +1,87 @@
+//! Applies the rule of [`nexus_domain::consent`] to this machine, and words its refusals.
+//!
+//! The log routes work by the same rule, so a refusal here means that something has just changed.
+
+use nexus_domain::command::consent::Subject;
+use nexus_domain::repos::Target;
+use nexus_domain::{RepoId, TaskId, consent};
+use nexus_node_core::machines::Machines;
+use nexus_raft::Cluster;
+
+use crate::error::RepoError;
+use crate::log::target_of;
+
+/// Fails with [`RepoError::NeedsConsent`] unless this machine's owner has consented to a subject.
+pub(crate) fn require(
+    cluster: &Cluster,
+    subject: &Subject,
+    is_confined: bool,
+) -> Result<(), RepoError> {
+    let missing =
+        cluster.read_local(|view| consent::missing(view, cluster.node(), subject, is_confined))?;
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let machines = cluster.read_local(|view| Machines::load(view))?;
+    let names: Vec<_> = missing.into_iter().map(|node| machines.name(node)).collect();
+    let what = match subject {
+        Subject::Task(task) => format!("task {task}"),
+        Subject::Push(task) => format!("the approval of task {task}"),
+        Subject::Settings(_) => "the repository's settings".to_owned(),
+        Subject::Head(..) => "the target branch's commits".to_owned(),
+    };
+    Err(RepoError::NeedsConsent {
+        text: format!(
+            "the owner has not consented to {what} from {}: run `nexus consent` on {}",
+            names.join(", "),
+            machines.name(cluster.node())
+        ),
+        is_for_task: matches!(subject, Subject::Task(_)),
+    })
+}
+
+/// Requires consent to run or publish exactly this state of a target branch, without confinement.
+pub(crate) fn require_head(
+    cluster: &Cluster,
+    repo: &RepoId,
+    target: &Target,
+) -> Result<(), RepoError> {
+    let branch = target.branch.as_str();
+    require(cluster, &Subject::Settings(repo.clone()), false)?;
+    require(cluster, &head_subject(cluster, repo, branch)?, false)?;
+    // The consent is for the current head, which may have replaced one that had none.
+    if target_of(cluster, repo, Some(branch))?.head.commit != target.head.commit {
+        return Err(RepoError::Conflict(format!("{branch} has moved in the meantime: try again")));
+    }
+    Ok(())
+}
+
+/// Requires consent to publish these tasks, if any, with this machine's credentials.
+pub(crate) fn require_push(
+    cluster: &Cluster,
+    repo: &RepoId,
+    tasks: &[TaskId],
+) -> Result<(), RepoError> {
+    require(cluster, &Subject::Settings(repo.clone()), false)?;
+    tasks.iter().try_for_each(|task| require(cluster, &Subject::Push(*task), false))
+}
+
+/// Returns whether the owner has declined the current head of a target branch.
+pub(crate) fn is_head_declined(
+    cluster: &Cluster,
+    repo: &RepoId,
+    branch: &str,
+) -> Result<bool, RepoError> {
+    let subject = head_subject(cluster, repo, branch)?;
+    Ok(cluster.read_local(|view| consent::is_declined(view, cluster.node(), &subject))?)
+}
+
+/// Returns the subject for a target branch. The repository's own branch has no name in it.
+pub(crate) fn head_subject(
+    cluster: &Cluster,
+    repo: &RepoId,
+    branch: &str,
+) -> Result<Subject, RepoError> {
+    let is_own = target_of(cluster, repo, None)?.branch == branch;
+    Ok(Subject::Head(repo.clone(), (!is_own).then(|| branch.to_owned())))
+}

@@ -1,0 +1,264 @@
+//! The variables that `nexus secret set` has stored on this machine, and their redaction.
+//!
+//! Like the environment, they belong to the whole process. Unlike it, they are read at each use,
+//! and no child process inherits them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::SystemTime;
+use std::{fmt, io};
+
+use serde_json::Value;
+
+/// The folder with one file for each secret, relative to the data folder.
+pub const FOLDER: &str = "secrets";
+/// The length below which a value is not redacted, because it would match ordinary output.
+pub const REDACTED_BYTES_MIN: usize = 6;
+/// The variables of proxies, whose URLs may contain a password.
+pub const PROXIES: [&str; 4] = ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY"];
+/// The prefixes of the variables with which git, `gh` and `glab` log in.
+const FORGES: [&str; 5] = ["GH_", "GITHUB_", "GITLAB_", "GITEA_", "SSH_AUTH_SOCK"];
+/// Settings that are stored beside secrets. They are not redacted, because ordinary URLs have them.
+const PUBLIC: [&str; 4] = ["NO_PROXY", "GH_HOST", "GITLAB_HOST", "GITEA_HOST"];
+const REPLACEMENT: &[u8] = b"[secret]";
+
+static ACTIVE: OnceLock<Store> = OnceLock::new();
+
+/// The secrets of one data folder.
+#[derive(Debug)]
+pub struct Store(PathBuf);
+
+impl Store {
+    /// Returns the store of a data folder.
+    pub fn of(data: &Path) -> Self {
+        Self(data.join(FOLDER))
+    }
+
+    /// Makes these the secrets of this process. Only the first call has an effect.
+    pub fn activate(self) {
+        ACTIVE.set(self).ok();
+    }
+
+    /// Creates the private folder, unless it exists.
+    ///
+    /// # Errors
+    /// If the disk refuses.
+    pub fn create(&self) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.0)
+    }
+
+    /// Returns the sorted names.
+    ///
+    /// # Errors
+    /// If the folder exists and cannot be read.
+    pub fn names(&self) -> io::Result<Vec<String>> {
+        let entries = match fs::read_dir(&self.0) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
+        let mut names: Vec<_> = names.filter(|name| self.file(name).is_ok()).collect();
+        names.sort();
+        Ok(names)
+    }
+
+    /// Stores or replaces a secret.
+    ///
+    /// # Errors
+    /// If the name is invalid, or the disk refuses.
+    pub fn set(&self, name: &str, value: &str) -> io::Result<()> {
+        self.create()?;
+        crate::write_atomic(&self.file(name)?, value.as_bytes(), 0o600)
+    }
+
+    /// Deletes a secret.
+    ///
+    /// # Errors
+    /// If it does not exist, or the disk refuses.
+    pub fn remove(&self, name: &str) -> io::Result<()> {
+        fs::remove_file(self.file(name)?)
+    }
+
+    fn file(&self, name: &str) -> io::Result<PathBuf> {
+        let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        if name.is_empty() || !is_plain {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        Ok(self.0.join(name))
+    }
+}
+
+fn stored() -> BTreeMap<String, String> {
+    let Some(store) = ACTIVE.get() else { return BTreeMap::new() };
+    let read = |name: String| fs::read_to_string(store.0.join(&name)).ok().map(|it| (name, it));
+    store.names().unwrap_or_default().into_iter().filter_map(read).collect()
+}
+
+/// Returns the time at which a secret was last set or removed.
+pub fn changed_at() -> Option<SystemTime> {
+    ACTIVE.get()?.0.metadata().ok()?.modified().ok()
+}
+
+/// Returns a secret, or else the variable of this process.
+pub fn variable(name: &str) -> Option<OsString> {
+    stored().remove(name).map(OsString::from).or_else(|| std::env::var_os(name))
+}
+
+/// Returns [`variable`] for each of these names that has a value.
+pub fn named(names: &[String]) -> Vec<(OsString, OsString)> {
+    names.iter().filter_map(|name| Some((name.into(), variable(name)?))).collect()
+}
+
+/// Returns the variables of this process and all secrets, which take precedence.
+pub fn environment() -> impl Iterator<Item = (OsString, OsString)> {
+    std::env::vars_os().chain(with_prefixes(&[""])).collect::<BTreeMap<_, _>>().into_iter()
+}
+
+/// Returns the secrets whose names, in upper case, start with one of these prefixes.
+pub fn with_prefixes(prefixes: &[&str]) -> Vec<(OsString, OsString)> {
+    let mut all = stored();
+    all.retain(|name, _| prefixes.iter().any(|prefix| name.to_uppercase().starts_with(prefix)));
+    all.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+}
+
+/// Returns the secrets for a program that connects to origin or its forge.
+pub fn for_forges() -> Vec<(OsString, OsString)> {
+    with_prefixes(&[FORGES.as_slice(), PROXIES.as_slice()].concat())
+}
+
+/// Replaces the secrets in a text.
+pub fn redact(text: &str) -> String {
+    Redactor::new(Vec::new()).text(text)
+}
+
+/// Replaces the secrets in all strings of a JSON value.
+pub fn redact_json(value: &mut Value) {
+    let (mut redactor, mut pending) = (Redactor::new(Vec::new()), vec![value]);
+    while let Some(value) = pending.pop().filter(|_| !redactor.patterns.is_empty()) {
+        match value {
+            Value::String(text) => *text = redactor.text(text),
+            Value::Array(items) => pending.extend(items.iter_mut()),
+            Value::Object(fields) => pending.extend(fields.values_mut()),
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+    }
+}
+
+/// Replaces secrets in a stream, also those that span several chunks.
+pub struct Redactor {
+    /// The lines of the values, also with JSON escapes, longest first.
+    patterns: Vec<String>,
+    /// The end of the input so far, if a secret starts like it.
+    pending: Vec<u8>,
+}
+
+impl fmt::Debug for Redactor {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Redactor").finish_non_exhaustive()
+    }
+}
+
+impl Redactor {
+    /// Creates a redactor for the stored secrets and these further values.
+    pub fn new(mut values: Vec<String>) -> Self {
+        let mut stored = stored();
+        stored.retain(|name, _| !PUBLIC.contains(&name.to_uppercase().as_str()));
+        values.extend(stored.into_values());
+        let lines = values.iter().flat_map(|value| value.lines()).map(str::trim);
+        let escape = |it: &str| it.replace('\\', r"\\").replace('"', "\\\"").replace('\t', r"\t");
+        // A transcript has JSON inside the strings of JSON.
+        let forms = |line: &str| [line.to_owned(), escape(line), escape(&escape(line))];
+        let mut patterns: Vec<_> =
+            lines.filter(|line| line.len() >= REDACTED_BYTES_MIN).flat_map(forms).collect();
+        patterns.dedup();
+        patterns.sort_by_key(|pattern| Reverse(pattern.len()));
+        Self { patterns, pending: Vec::new() }
+    }
+
+    /// Returns the texts that count as secrets.
+    pub fn patterns(&self) -> &[String] {
+        &self.patterns
+    }
+
+    /// Returns the length of the longest pattern, in bytes.
+    pub fn longest(&self) -> usize {
+        self.patterns.first().map_or(0, String::len)
+    }
+
+    /// Overwrites secrets in place, so that all offsets stay valid.
+    pub fn mask(&self, bytes: &mut [u8]) {
+        for pattern in self.patterns.iter().map(String::as_bytes) {
+            // Digits can match inside a JSON number, which has to stay a number.
+            let filler = if pattern.iter().all(u8::is_ascii_digit) { b'1' } else { b'*' };
+            for start in 0..bytes.len() {
+                if bytes.get(start) == pattern.first()
+                    && let Some(window) = bytes.get_mut(start..start + pattern.len())
+                    && *window == *pattern
+                {
+                    window.fill(filler);
+                }
+            }
+        }
+    }
+
+    fn text(&mut self, text: &str) -> String {
+        String::from_utf8_lossy(&self.push(text.as_bytes(), true)).into_owned()
+    }
+
+    /// Takes the next chunk, and returns the output that is certain by now.
+    pub fn push(&mut self, chunk: &[u8], is_last: bool) -> Vec<u8> {
+        let mut input = std::mem::take(&mut self.pending);
+        input.extend_from_slice(chunk);
+        if self.patterns.is_empty() {
+            return input;
+        }
+        let (mut rest, mut output) = (input.as_slice(), Vec::new());
+        while let Some((first, others)) = rest.split_first() {
+            let mut patterns = self.patterns.iter().map(String::as_bytes);
+            if !is_last && patterns.clone().any(|pattern| pattern.starts_with(rest)) {
+                break;
+            }
+            if let Some(after) = patterns.find_map(|pattern| rest.strip_prefix(pattern)) {
+                output.extend_from_slice(REPLACEMENT);
+                rest = after;
+            } else {
+                output.push(*first);
+                rest = others;
+            }
+        }
+        self.pending = rest.to_vec();
+        output
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn masked_transcript_stays_valid_json() {
+        let (secret, pin) = ("pa\"ss\\", 987_654);
+        let line = serde_json::json!([secret, Value::from(secret).to_string(), pin]);
+        let mut line = line.to_string().into_bytes();
+        Redactor::new(vec![secret.to_owned(), pin.to_string()]).mask(&mut line);
+        assert_eq!(line, br#"["********","\"************\"",111111]"#);
+    }
+
+    #[test]
+    fn secrets_are_redacted_wherever_a_chunk_ends() {
+        let text = b"1 hunter2-long hunter2 line-one\r\nline-two hunt";
+        for size in 1..=text.len() {
+            let values = ["1", "hunter2", "hunter2-long", "line-one\nline-two"];
+            let mut redactor = Redactor::new(values.map(str::to_owned).into());
+            let mut output: Vec<u8> =
+                text.chunks(size).flat_map(|chunk| redactor.push(chunk, false)).collect();
+            output.extend(redactor.push(&[], true));
+            assert_eq!(output, b"1 [secret] [secret] [secret]\r\n[secret] hunt");
+        }
+    }
+}

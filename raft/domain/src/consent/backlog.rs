@@ -1,0 +1,58 @@
+//! Changes of settings or of a head that are in force, and that one holder has not accepted.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::{Block, Trust};
+use crate::NodeId;
+use crate::context::Context;
+use crate::limits::consent::SOURCES_MAX;
+
+/// The stand-in for sources that are not named. No machine trusts it.
+pub(super) const UNKNOWN: NodeId = NodeId(0);
+
+/// The changes since the value that a holder last accepted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Backlog<T> {
+    /// That value.
+    #[n(0)]
+    pub(super) accepted: T,
+    /// The machines that have changed it without the holder's trust.
+    #[n(1)]
+    pub(super) sources: BTreeSet<NodeId>,
+    /// The log index of the request's last change.
+    #[n(2)]
+    pub(super) revision: u64,
+    /// The time of that change.
+    #[n(3)]
+    pub(super) at: u64,
+    /// True if the holder has declined this revision.
+    #[n(4)]
+    pub(super) is_declined: bool,
+    /// For a head: the lines that show the change, once the holder has read the commits.
+    #[n(5)]
+    pub text: Option<String>,
+}
+
+impl<T> Backlog<T> {
+    pub(super) fn missing(&self, trust: &Trust, holder: NodeId) -> Vec<NodeId> {
+        self.sources.iter().copied().filter(|source| !trust.trusts(holder, *source)).collect()
+    }
+
+    pub(super) fn block(&self, trust: &Trust, holder: NodeId) -> Option<Block> {
+        let block = if self.is_declined { Block::Declined } else { Block::Unanswered };
+        (!self.missing(trust, holder).is_empty()).then_some(block)
+    }
+
+    pub(super) fn add(&mut self, source: NodeId) {
+        self.sources.insert(if self.sources.len() < SOURCES_MAX { source } else { UNKNOWN });
+    }
+
+    /// Begins a new revision, which needs a new answer.
+    pub(super) fn revise(&mut self, context: &Context<'_>) {
+        (self.revision, self.at, self.is_declined) = (context.index, context.now.at, false);
+    }
+}

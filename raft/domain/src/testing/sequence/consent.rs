@@ -1,0 +1,46 @@
+//! Commands about consent in a generated log. Most requests are granted, so that tasks progress.
+
+use super::Sequence;
+use crate::command::Command;
+use crate::command::consent::{Answer, ConsentCommand};
+use crate::consent::{self, Request};
+use crate::entry::Proposal;
+use crate::{NodeId, VERSION_CONSENT, cluster, repos, system};
+
+impl Sequence {
+    /// Makes up to three proposals in a hundred, once the state version allows it.
+    pub(super) fn consent_proposal(&mut self) -> Option<(NodeId, Proposal)> {
+        let version = system::state_version(&self.state).ok()?;
+        if version < VERSION_CONSENT || !self.random.chance(3) {
+            return None;
+        }
+        let (members, by) = (cluster::members(&self.state).ok()?, "person:0".into());
+        let node = self.random.one(&members)?.id;
+        let requests = consent::requests(&self.state, node).ok()?;
+        if let Some(Request { subject, revision, .. }) = self.random.one(&requests).cloned() {
+            let answers = [Answer::Once, Answer::Always, Answer::Always, Answer::Decline];
+            let answer = *self.random.one(&answers)?;
+            let command = ConsentCommand::Answer { subject, revision, answer, by };
+            return self.as_node(node, Command::Consent(command));
+        }
+        if self.random.chance(40) {
+            let other = self.random.one(&members)?.id;
+            let machine = self.random.chance(30).then_some(other);
+            return self.as_node(node, Command::Consent(ConsentCommand::Trust { machine, by }));
+        }
+        self.holder_report()
+    }
+
+    /// Makes a holder's report on its sandbox or on a head.
+    fn holder_report(&mut self) -> Option<(NodeId, Proposal)> {
+        let found = repos::all(&self.state).ok()?.into_iter().find(|it| it.target.is_some())?;
+        let node = self.random.one(&found.holders)?.node;
+        let (repo, branch, commit) = (found.id, None, found.target?.head.commit);
+        let command = match self.random.below(3) {
+            0 => ConsentCommand::SetConfined { repo, is_confined: self.random.chance(70) },
+            1 => ConsentCommand::AskHead { repo, branch, commit, text: "+setup".into() },
+            _ => ConsentCommand::AcceptHead { repo, branch, commit },
+        };
+        self.as_node(node, Command::Consent(command))
+    }
+}

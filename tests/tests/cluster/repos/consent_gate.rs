@@ -1,0 +1,72 @@
+//! The lap's own checks of consent, just before it runs or pushes the desk's code.
+
+use nexus_tests::process::TIMEOUT;
+use nexus_tests::repos::{Link, Team, TeamSetup, write_file};
+use nexus_tests::wait;
+
+use super::{DESK, LAP, assert_has, assert_no_failure, head};
+
+/// Starts a team in which the lap is the only worker, and does not trust the desk.
+async fn team_with_worker(arguments: &[&str]) -> Team {
+    let team = Box::pin(TeamSetup::new(Link::Loopback).start_colleagues()).await;
+    team.create_project(&[]).await;
+    team.machines[DESK].node.trust_all().await;
+    team.machines[LAP].add_repository(arguments).await;
+    team.machines[DESK].add_repository(&["--max-agents", "0"]).await;
+    team
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn head_from_own_origin_needs_no_answer_and_deny_stops_a_running_agent() {
+    let team = team_with_worker(&[]).await;
+    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    desk.commit("Published", &[("news.txt", "")]).await;
+    desk.git(&["push", "origin", "main"]).await;
+    desk.git(&["push", "nexus", "main"]).await;
+
+    let task = team.add_task("Slow", "await go; touch cart.txt", &[]).await;
+    let (request, _) = lap.node.wait_for_consent_request("task").await;
+    lap.nexus(&["consent", "give", &request]).await;
+    team.agent.wait_for_turn(&task, 1).await;
+    assert!(lap.node.consent_requests().await.is_empty());
+
+    lap.nexus(&["agents", "deny", "desk"]).await;
+    team.wait_for_stage(&task, "ready").await;
+    let (request, _) = lap.node.wait_for_consent_request("task").await;
+    lap.nexus(&["consent", "give", "--always", &request]).await;
+    team.agent.wait_for_turn(&task, 2).await;
+    team.agent.signal("go");
+    assert_no_failure(&team.wait_for_stage(&task, "review").await);
+    let audit = lap.node.nexus(&["agents", "audit"]).await.success().stdout;
+    assert!(audit.lines().any(|it| it.contains("send") && it.contains("desk")), "{audit}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn colleagues_head_leaves_the_sandbox_or_reaches_origin_only_with_consent() {
+    let team = team_with_worker(&["--sandbox"]).await;
+    let (desk, lap, published) = (&team.machines[DESK], &team.machines[LAP], head(&team).await);
+    let marker = lap.home().join("ran");
+    write_file(&lap.home().join(".ssh/id"), "key");
+    let file = "check = 'cat ~/.ssh/id && touch ~/ran'\n";
+    desk.commit("Add a check", &[(".nexus.toml", file)]).await;
+    desk.git(&["push", "nexus", "main"]).await;
+    let (request, change) = lap.node.wait_for_consent_request("head").await;
+    assert_has(&change, "cat ~/.ssh/id");
+    assert!(!marker.exists());
+    lap.nexus(&["consent", "give", &request]).await;
+    wait::file(&marker, TIMEOUT).await;
+
+    let unchecked = desk.commit("Unchecked", &[("unchecked.txt", "")]).await;
+    desk.git(&["push", "nexus", "main"]).await;
+    lap.add_repository(&["--sandbox", "--land", "push"]).await;
+    let (request, change) = lap.node.wait_for_consent_request("head").await;
+    assert_has(&change, "unchecked.txt");
+    lap.nexus(&["consent", "decline", &request]).await;
+    wait::until("the head of origin", TIMEOUT, async || {
+        let now = head(&team).await;
+        if now == published { Ok(()) } else { Err(now) }
+    })
+    .await;
+    assert_eq!(lap.git_in(&team.origin(), &["rev-parse", "main"]).await, published);
+    assert_has(&lap.git(&["ls-remote", "nexus", "refs/heads/rescued/*"]).await, &unchecked);
+}
