@@ -69,7 +69,9 @@ async fn answer_counts_only_for_the_shown_change_and_on_the_asked_machine() {
     let first = list(&team.lap).await["requests"][0].take();
     assert!(first["kind"] == "settings" && first["from"] == json!(["desk"]), "{first}");
     for other in [&team.desk, &team.third] {
-        assert_eq!(answer(other, &first["id"], "once").await.unwrap_err().code(), "not_found");
+        let error = answer(other, &first["id"], "once").await.unwrap_err();
+        assert!(error.to_string().contains("answer on that machine"), "{error}");
+        assert_eq!(error.code(), "not_found");
     }
 
     team.add(&team.desk, json!({"check": "true second"})).await.unwrap();

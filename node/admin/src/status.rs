@@ -3,8 +3,9 @@
 use nexus_contract::http::{
     ClusterView, DifferenceView, DigestPoint, DigestView, Done, MemberState, MemberView, Role,
 };
-use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
 use nexus_domain::{NodeId, cluster};
+use nexus_node_core::machines::require_permanent;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::{health, join_names, time, versions};
 use nexus_raft::{
@@ -309,14 +310,8 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
     };
     let is_temporary = members.iter().any(|it| it.id == handle.node() && it.temporary.is_some());
     if is_temporary && member.id != handle.node() {
-        let text = format!(
-            "this machine is temporary, so it cannot remove {}: run `nexus node remove` on a \
-             permanent machine",
-            member.name
-        );
-        return Err(ApiError::because(Reason::NotAllowed, text));
-    }
-    if signers == [member.id] && members.len() > 1 && !force {
+        require_permanent(handle, "remove another machine")?;
+    } else if signers == [member.id] && members.len() > 1 && !force {
         return Err(only_signer_protected(&member.name));
     }
     let how_to_check = if member.id == handle.node() {

@@ -26,6 +26,9 @@ Examples:
   nexus consent always desk         never ask about desk again
   nexus agents deny desk            withdraw your consent";
 
+/// The other machines that `give --always` and `agents deny` reach.
+pub(crate) const STEERED_MACHINES: &str = "any machine where this one has `steer` (as with --mine)";
+
 /// Arguments of `nexus consent`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
@@ -126,8 +129,8 @@ async fn send_answer(
     let done = if answer == Answer::Decline { "Declined" } else { "Consented to" };
     out.line(&format!("{done} the request from {from} to {action}."));
     if answer == Answer::Always {
-        out.line(&format!("You always consent to {from}."));
-        out.hint("to withdraw that, run `nexus agents deny MACHINE`");
+        out.line(&format!("You always consent to {from}, here and on {STEERED_MACHINES}."));
+        out.hint("to withdraw that on all of them, run `nexus agents deny MACHINE` here");
     }
     Ok(Exit::Done)
 }
@@ -147,6 +150,17 @@ pub(crate) fn show_request(request: &ConsentRequest, out: &mut Out) {
     let ConsentRequest { id, from, change, .. } = request;
     out.line(&format!("Request {id} from {}, to {}:", from.join(", "), action(request)));
     show_change(change, out);
+    match request.kind {
+        ConsentKind::Task => out.line(
+            "Without a sandbox, this task runs commands as you. In a sandbox or container, it can \
+             read the credentials that you pass in.",
+        ),
+        ConsentKind::Push => out.line(
+            "The push uses your credentials. Without a sandbox, the check also runs this task's \
+             code as you.",
+        ),
+        ConsentKind::Settings | ConsentKind::Head => {}
+    }
     out.hint(&format!("nexus consent give {id} [--always], or nexus consent decline {id}"));
 }
 

@@ -44,7 +44,10 @@ pub async fn answer(
     let read = context.read(|view| Ok((consent::requests(view, node)?, Machines::load(view)?)));
     let (open, machines) = read.await?.value;
     let Some(request) = open.into_iter().find(|request| id_of(request) == id) else {
-        let text = format!("request {id:.80} is not open: it may have been answered or changed");
+        let text = format!(
+            "request {id:.80} is not open on this machine: it may have been answered or changed. \
+             If another machine was asked, answer on that machine"
+        );
         let hint = Hint::text("the Inbox and `nexus consent` show the open requests");
         return Err(ApiError::new(ErrorCode::NotFound, text).with_hint(hint));
     };

@@ -233,7 +233,13 @@ fn run_command(
             events.append(&mut caused);
             Ok(Ok(reply))
         }
-        Err(CommandError::Refused(refusal)) => Ok(Err(refusal)),
+        Err(CommandError::Refused(refusal)) => {
+            if audit::is_audited_refusal(context, command, &refusal)? {
+                let record = audit::refusal_of(context, command)?;
+                audit::keep_refusal(store, &record)?;
+            }
+            Ok(Err(refusal))
+        }
         Err(CommandError::Fault(fault)) => Err(fault),
     }
 }

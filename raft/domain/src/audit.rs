@@ -16,11 +16,13 @@ use crate::command::{
     ClusterCommand, Command, NotificationCommand, ProfileCommand, ProjectCommand, RepoCommand,
     RetentionCommand, TokenCommand,
 };
+use crate::consent::SharedSettings;
 use crate::context::Context;
 use crate::entry::Actor;
 use crate::limits::audit::{
     DETAIL_CHARS_MAX, NAME_CHARS_MAX, RECORDS_MAX, REFUSALS_MAX, REFUSALS_PER_MACHINE_MAX,
 };
+use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{AUDIT, REFUSALS, Table};
 use crate::{NodeId, RepoId, TaskId, VERSION_CONSENT, cluster, people, repos, tasks, texts};
@@ -106,10 +108,21 @@ pub(crate) fn record_command(context: &mut Context<'_>, command: &Command) -> Re
     record(context, action, &subject, &detail)
 }
 
+/// Returns whether a command of an audited kind has failed for lack of permission.
+pub(crate) fn is_audited_refusal(
+    context: &Context<'_>,
+    command: &Command,
+    refusal: &Rejection,
+) -> Result<bool, Fault> {
+    Ok(context.version >= VERSION_CONSENT
+        && matches!(refusal, Rejection::Forbidden { .. })
+        && describe(context.state, command)?.is_some())
+}
+
 /// Returns the record of a command that its sender may not propose.
 pub(crate) fn refusal_of(context: &Context<'_>, command: &Command) -> Result<AuditRecord, Fault> {
     let (action, subject, detail) = if let Command::Repo(RepoCommand::Add(add)) = command {
-        ("settings", add.name.clone(), String::new())
+        ("settings", add.name.clone(), SharedSettings::describe_attempt(context.state, add)?)
     } else if let Command::Cluster(ClusterCommand::Remove { node }) = command {
         ("remove", cluster::display_name(context.state, *node)?, String::new())
     } else {

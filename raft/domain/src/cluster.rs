@@ -171,7 +171,12 @@ pub(crate) fn existing(state: &dyn Read, node: NodeId) -> Result<Member, Command
 
 /// Returns a node's display name.
 pub(crate) fn display_name(state: &dyn Read, node: NodeId) -> Result<String, Fault> {
-    Ok(member(state, node)?.map_or_else(|| format!("node {node}"), |member| member.name))
+    if let Some(member) = member(state, node)? {
+        return Ok(member.name);
+    }
+    let former = tables::FORMER_NAMES.get(state, ())?.unwrap_or_default();
+    let found = former.into_iter().find(|(id, _)| *id == node);
+    Ok(found.map_or_else(|| format!("node {node}"), |(_, name)| format!("{name} (removed)")))
 }
 
 pub(crate) fn run(

@@ -31,7 +31,7 @@ use minicbor::{Decode, Encode};
 
 use crate::chat::{self, Cursor};
 use crate::command::Room;
-pub(crate) use crate::mail::commands::{notify, run};
+pub(crate) use crate::mail::commands::{inform, notify, run};
 pub(crate) use crate::mail::expiry::{report_unread, sweep_inbox};
 pub(crate) use crate::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,

@@ -300,6 +300,8 @@ pub(crate) const AUDIT: Table<u64, AuditRecord> = Table::new(0x99);
 pub(crate) const TRUST: Table<(), BTreeMap<NodeId, Choices>> = Table::new(0xa0);
 /// The tasks that may wait for consent: the comma-separated ids of their sources, the task.
 pub(crate) const TASK_SOURCES: Table<(String, TaskId), ()> = Table::new(0xa1);
+/// The names of the most recently removed machines, oldest first; one row.
+pub(crate) const FORMER_NAMES: Table<(), Vec<(NodeId, String)>> = Table::new(0xa2);
 
 /// A room in a key: its kind and its id (empty for the global chat).
 pub(crate) type RoomKey = (u8, String);

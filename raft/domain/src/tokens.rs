@@ -33,7 +33,7 @@ pub(crate) use crate::tokens::callers::{
 };
 pub use crate::tokens::repositories::claimed_repository;
 pub(crate) use crate::tokens::repositories::{check_push, refuse_task};
-use crate::{NodeId, chat, conversations, events, people, profiles};
+use crate::{NodeId, chat, cluster, consent, conversations, events, people, profiles};
 
 /// The number of hex digits of a SHA-256 hash.
 const HASH_DIGITS: usize = 64;
@@ -229,6 +229,14 @@ fn revoke(context: &mut Context<'_>, name: &str) -> Result<(), CommandError> {
     check_name(name)?;
     let missing = || Rejection::not_found(EntityKind::Token, name);
     let before = by_name(context.state, name)?.ok_or_else(missing)?;
+    if consent::standing(context.state, before.node)?.denied.contains(&context.node) {
+        let owner = cluster::display_name(context.state, before.node)?;
+        let what = format!(
+            "token {name}: was created on {owner}, which has denied this machine; revoke it on \
+             {owner}"
+        );
+        return Err(Rejection::forbidden(what).into());
+    }
     let revoked_at = before.revoked_at.or(Some(context.now.at));
     let token = Token { revoked_at, ..before.clone() };
     TOKENS.put(context.state, &token.spec.hash, &token)?;

@@ -56,7 +56,7 @@ async fn workers_join_with_one_code_expire_and_rejoin() {
     let http = first.http();
     let request = http.client().delete(format!("{}/api/members/desk?force=true", http.url()));
     let refused = http.send(request.bearer_auth(http.token())).await.unwrap_err();
-    assert!(refused.to_string().contains("temporary, so it cannot remove desk"), "{refused}");
+    assert!(refused.to_string().contains("temporary, so it cannot remove another"), "{refused}");
 
     drop(first.nexus(&["chat", "--as", "ann", "from the first life"]).await.success());
     first.freeze();

@@ -180,6 +180,10 @@ async fn grant(
             "Tasks, settings and pushes from {who} now need your consent. Its pending settings \
              and its webhooks for this machine's people are deleted."
         ));
+        out.line(&format!(
+            "Consent is also withdrawn on {}, unless {who} has `steer` on it too.",
+            consent::STEERED_MACHINES
+        ));
     }
     consent::show_trusted(&standing, out);
     if list.grants.is_empty() && (standing.trusts_all || !standing.trusted.is_empty()) {

@@ -12,6 +12,7 @@ use nexus_domain::profiles::{self, Profile};
 use nexus_domain::tasks::Started;
 use nexus_node_core::Context;
 use nexus_node_repos::RepoError;
+use nexus_rt::boxed;
 use tokio::time::sleep;
 
 use super::agent_runs::AgentRuns;
@@ -118,6 +119,7 @@ impl TaskRunner {
         }
     }
 
+    #[boxed]
     async fn run_flow(&self, attempt: &Attempt) -> Result<(), TaskError> {
         match attempt.assignment.work.repo() {
             Some(_) => Box::pin(flow::run(&self.repository_tasks, &self.agents, attempt)).await,

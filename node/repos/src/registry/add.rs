@@ -121,7 +121,8 @@ impl Registry {
         let land = entry.target.settings.land;
         let switched = target.filter(|before| before.settings.land != land);
         let published = switched.and_then(|before| mode_note(land, &before));
-        let notes = moved.into_iter().chain(published).chain(login).collect();
+        let reset = choices::reset_note(&request, offer);
+        let notes = moved.into_iter().chain(published).chain(login).chain(reset).collect();
         let added = Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes));
         Ok(Added { updated: holder.is_some(), ..added.await? })
     }

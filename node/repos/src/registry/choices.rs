@@ -48,6 +48,18 @@ pub(super) fn agents(
     })
 }
 
+/// Returns a warning if `--max-agents 0` discards flags, which are stored in the offer.
+pub(super) fn reset_note(request: &AddRequest, offer: Option<&Offer>) -> Option<String> {
+    let Offer { agent, max_agents, skips_approvals, .. } = offer?;
+    let full = if *skips_approvals { " --full" } else { "" };
+    (request.max_agents == Some(0)).then(|| {
+        format!(
+            "--max-agents 0 also resets --agent and --full: to resume as before, run `nexus repo \
+             add --max-agents {max_agents} --agent {agent}{full}`"
+        )
+    })
+}
+
 /// Returns the new shared settings, or `None` if the request changes none.
 pub(super) fn settings(
     request: &AddRequest,
@@ -113,6 +125,10 @@ mod tests {
         let request = AddRequest::default();
         assert_eq!(chosen(&request, Some(&offer), true), ("codex".into(), 3, true));
         assert_eq!(chosen(&request, None, true).1, 0);
+        assert_eq!(reset_note(&request, Some(&offer)), None);
+        let stopped = AddRequest { max_agents: Some(0), ..AddRequest::default() };
+        let note = reset_note(&stopped, Some(&offer)).unwrap();
+        assert!(note.ends_with("--max-agents 3 --agent codex --full`"), "{note}");
         let careful = AddRequest { full: Some(false), ..AddRequest::default() };
         assert_eq!(chosen(&careful, Some(&offer), true), ("codex".into(), 3, false));
         let named = AddRequest { agent: Some("codex".into()), ..request };

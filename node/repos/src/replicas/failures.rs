@@ -11,12 +11,15 @@ pub(super) const OFFLINE: &str = "it is offline";
 pub(super) fn all_failed(action: &str, failures: &[(&Peer, RepoError)]) -> RepoError {
     if failures.is_empty() {
         return RepoError::Unavailable(format!(
-            "{action}: no other machine with this repository is online; see `nexus status`"
+            "{action}: no other machine with this repository is online; see `nexus status`, and \
+             bring one online"
         ));
     }
     let reasons = failures.iter().map(|(peer, error)| format!("{}: {error}", peer.name));
     let text = format!("{action} ({})", reasons.collect::<Vec<_>>().join("; "));
-    if failures.iter().any(|(_, error)| error.is_transient()) {
+    if failures.iter().all(|(peer, error)| !peer.is_up && error.is_transient()) {
+        RepoError::Unavailable(format!("{text}: bring a machine with this repository online"))
+    } else if failures.iter().any(|(_, error)| error.is_transient()) {
         RepoError::Unavailable(text)
     } else {
         RepoError::Invalid(text)
@@ -43,5 +46,8 @@ mod tests {
         let error = all_failed("cannot fetch", &failures);
         assert_eq!(error.to_string(), "cannot fetch (m1: it refused; m2: it is offline)");
         assert!(error.is_transient() && all_failed("cannot fetch", &[]).is_transient());
+        let down = Peer { is_up: false, ..peer(NodeId(3)) };
+        let error = all_failed("cannot fetch", &[(&down, RepoError::Unavailable(OFFLINE.into()))]);
+        assert!(error.to_string().contains("bring a machine"), "{error}");
     }
 }

@@ -4,17 +4,24 @@
 //! can come back on any other node. Then its request records are deleted. Its id is never reused.
 
 use alloc::format;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
 
-use super::{existing, invites, members, signers, voters};
+use super::{display_name, existing, invites, members, signers, voters};
 use crate::command::DueKind;
 use crate::context::{CommandError, Context};
 use crate::conversations::nodes::Walk;
 use crate::due::Due;
 use crate::event::Event;
+use crate::limits::consent::{FORMER_NAMES_MAX, INFORMED_MAX};
+use crate::limits::team::SCAN_MAX;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::store::Fault;
-use crate::{NodeId, agents, conversations, events, repos, requests, tables, tasks, tokens};
+use crate::store::{Direction, Fault};
+use crate::{
+    NodeId, VERSION_CONSENT, agents, audit, consent, conversations, events, mail, people, repos,
+    requests, tables, tasks, tokens,
+};
 
 /// Removes a member, and records that as the event `action`.
 pub(super) fn remove(
@@ -34,16 +41,56 @@ pub(super) fn remove(
         );
         return Err(Rejection::conflict(what).into());
     }
+    if context.version >= VERSION_CONSENT {
+        remember_name(context, node, &member.name)?;
+        // The leader proposes an expiry, but does not choose it.
+        if action == "node.remove" {
+            audit::record(context, "remove", &member.name, "")?;
+            warn_if_denied(context, node, &member.name)?;
+        }
+    }
     // The event names the actor, so it has to be recorded before the row is deleted.
     let detail = format!("node {node}");
     events::record(context, action, Some(member.name), Some(detail))?;
     if node == context.node {
-        crate::consent::record_departure(context, node)?;
+        consent::record_departure(context, node)?;
     }
     forget(context, node)?;
     // This is not part of `forget`, because a restore keeps the webhooks.
     crate::notifications::forget_member(context, node)?;
     Ok(Reply::Done)
+}
+
+fn remember_name(context: &mut Context<'_>, node: NodeId, name: &str) -> Result<(), Fault> {
+    let mut names = tables::FORMER_NAMES.get(context.state, ())?.unwrap_or_default();
+    if names.len() >= FORMER_NAMES_MAX {
+        names.remove(0);
+    }
+    names.push((node, name.into()));
+    tables::FORMER_NAMES.put(context.state, (), &names)
+}
+
+/// Tells people that a denied machine removes another. The removal is allowed, because a stolen
+/// machine could otherwise stay by denying all others.
+fn warn_if_denied(context: &mut Context<'_>, node: NodeId, name: &str) -> Result<(), Fault> {
+    let (trust, sender) = (consent::Trust::load(context.state)?, context.node);
+    let denier = members(context.state)?.into_iter().find(|it| trust.has_denied(it.id, sender));
+    let Some(denier) = denier.filter(|_| node != sender) else { return Ok(()) };
+    let (denier, remover) = (denier.name, display_name(context.state, sender)?);
+    let text = format!(
+        "{remover} removed {name} from the cluster, although {denier} had denied {remover}. If you \
+         did not expect this, check `nexus agents audit`. To add {name} again, run `nexus invite`."
+    );
+    let range = tables::CALLERS.text_prefix_range(people::PERSON);
+    let rows = tables::CALLERS.rows(context.state, range, Direction::Forward).take(SCAN_MAX);
+    let mut all: Vec<_> = rows.collect::<Result<_, _>>()?;
+    all.sort_by_key(|(_, row)| {
+        (row.first_home.unwrap_or(row.home) == sender, Reverse(row.last_active_tick))
+    });
+    for (person, _) in all.into_iter().take(INFORMED_MAX) {
+        mail::inform(context, &person, &text)?;
+    }
+    Ok(())
 }
 
 /// Revokes a member's access, and sets the timer that deletes its remaining data.
@@ -58,7 +105,7 @@ pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Faul
     repos::forget_member(context, node)?;
     tasks::forget_member(context, node)?;
     tokens::forget_member(context, node)?;
-    crate::consent::forget_member(context, node)?;
+    consent::forget_member(context, node)?;
     let (due, id) = (context.now.tick, Walk::of(node).name());
     context.arm(&Due { due, kind: DueKind::Removal, id, generation: 1 })?;
     context.events.push(Event::Members { node });

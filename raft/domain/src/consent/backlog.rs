@@ -10,6 +10,7 @@ use super::{Block, Trust};
 use crate::NodeId;
 use crate::context::Context;
 use crate::limits::consent::SOURCES_MAX;
+use crate::repos::Repository;
 
 /// The stand-in for sources that are not named. No machine trusts it.
 pub(super) const UNKNOWN: NodeId = NodeId(0);
@@ -47,6 +48,11 @@ impl<T> Backlog<T> {
         (!self.missing(trust, holder).is_empty()).then_some(block)
     }
 
+    /// Returns whether the holder has declined the changes, or denied one of their sources.
+    fn is_opposed(&self, trust: &Trust, holder: NodeId) -> bool {
+        self.is_declined || self.sources.iter().any(|source| trust.has_denied(holder, *source))
+    }
+
     pub(super) fn add(&mut self, source: NodeId) {
         self.sources.insert(if self.sources.len() < SOURCES_MAX { source } else { UNKNOWN });
     }
@@ -54,5 +60,26 @@ impl<T> Backlog<T> {
     /// Begins a new revision, which needs a new answer.
     pub(super) fn revise(&mut self, context: &Context<'_>) {
         (self.revision, self.at, self.is_declined) = (context.index, context.now.at, false);
+    }
+}
+
+/// Makes each temporary holder accept the settings and heads that its inviter has accepted.
+pub(super) fn follow_inviters(trust: &Trust, repo: &mut Repository) {
+    let before = repo.holders.clone();
+    for holder in &mut repo.holders {
+        let node = holder.node;
+        let Some(id) = trust.inviter_of_temporary(node) else { continue };
+        let Some(inviter) = before.iter().find(|it| it.node == id && it.is_added) else { continue };
+        if inviter.unaccepted_settings.as_ref().is_none_or(|it| it.block(trust, id).is_none()) {
+            holder.unaccepted_settings.take_if(|open| !open.is_opposed(trust, node));
+        }
+        if let Some(heads) = &mut holder.unaccepted_heads {
+            heads.retain(|branch, open| {
+                let theirs = inviter.unaccepted_heads.as_ref().and_then(|all| all.get(branch));
+                open.is_opposed(trust, node)
+                    || theirs.is_some_and(|it| it.block(trust, id).is_some())
+            });
+        }
+        holder.unaccepted_heads.take_if(|heads| heads.is_empty());
     }
 }

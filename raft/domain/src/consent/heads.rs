@@ -6,6 +6,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use super::backlog::follow_inviters;
 use super::{Backlog, Exposure, Trust, reroute, sources_of};
 use crate::context::{CommandError, Context};
 use crate::limits::consent::CHANGE_CHARS_MAX;
@@ -105,6 +106,7 @@ pub(crate) fn record_move(
         let is_open = !open.sources.is_empty() && open.accepted != head;
         store(holder, &name, is_open.then_some(open));
     }
+    follow_inviters(&trust, repo);
     if repo.holders != before.holders {
         reroute(context)?;
     }

@@ -123,7 +123,14 @@ impl Ledger {
     }
 
     fn has_consent(&self, trust: &Trust, machine: NodeId, source: NodeId, index: u64) -> bool {
-        self.runs.get(&machine).is_some_and(|it| it.covers(trust, machine, source, index))
+        let is_given_on = |node: NodeId| {
+            self.runs.get(&node).is_some_and(|it| it.covers(trust, node, source, index))
+        };
+        let objects = trust.has_denied(machine, source)
+            || self.declines.get(&machine).is_some_and(|at| *at > self.revision.0);
+        // The inviter's consent counts for a temporary machine, which is usually unattended.
+        let inviter = trust.inviter_of_temporary(machine).filter(|it| trust.is_member(*it));
+        is_given_on(machine) || (!objects && inviter.is_some_and(is_given_on))
     }
 
     fn may_push(&self, trust: &Trust, machine: NodeId, source: NodeId, index: u64) -> bool {

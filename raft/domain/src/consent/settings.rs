@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::backlog::follow_inviters;
 use super::{Backlog, SharedSettings, Trust, reroute};
 use crate::command::DueKind;
 use crate::command::presence::NodeState;
@@ -18,11 +19,11 @@ use crate::command::repos::{AddRepo, ContainerChoice, RepoSettings};
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
 use crate::due::Due;
-use crate::limits::consent::SETTLED_MAX;
+use crate::limits::consent::{INFORMED_MAX, SETTLED_MAX};
 use crate::reply::Reply;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
-use crate::{NodeId, RepoId, VERSION_CONSENT, audit, cluster};
+use crate::{NodeId, RepoId, VERSION_CONSENT, audit, cluster, mail};
 
 /// The id of the timer that puts pending settings in force.
 pub(crate) const TIMER: &str = "settings";
@@ -47,12 +48,15 @@ pub struct ProposedSettings {
     /// True if it undoes the change of a denied or removed machine, and so waits for no holder.
     #[n(5)]
     is_restore: bool,
+    /// The caller of `repo add`, who is told if the change is dropped.
+    #[n(6)]
+    by: Option<String>,
 }
 
 impl ProposedSettings {
     fn new(context: &Context<'_>, from: NodeId, wanted: SharedSettings) -> Self {
         let (revision, at) = (context.index, context.now.at);
-        Self { wanted, from, revision, at, consents: BTreeSet::new(), is_restore: false }
+        Self { wanted, from, revision, at, consents: BTreeSet::new(), is_restore: false, by: None }
     }
 
     /// Returns a holder's proposal of the settings that it last accepted, unless they are in force.
@@ -62,6 +66,24 @@ impl ProposedSettings {
             (SharedSettings::of(repo), backlog(repo, holder)?.accepted.clone());
         wanted.settings.approvers.clone_from(&current.settings.approvers);
         (wanted != current).then(|| Self::new(context, holder, wanted))
+    }
+
+    /// Tells the proposer that the change was dropped, and what the sending machine did to it.
+    fn report_dropped(
+        &self,
+        context: &mut Context<'_>,
+        repo: &Repository,
+        cause: &str,
+    ) -> Result<(), Fault> {
+        let Some(by) = &self.by else { return Ok(()) };
+        let machine = cluster::display_name(context.state, context.node)?;
+        let change = SharedSettings::of(repo).describe_change(context.state, &self.wanted)?;
+        let text = format!(
+            "Your change to the settings of {} was not applied, because {machine} {cause}. To \
+             propose it again, repeat `nexus repo add`.\n{change}",
+            repo.name
+        );
+        mail::inform(context, by, &text)
     }
 
     fn is_accepted_by(&self, trust: &Trust, holder: NodeId) -> bool {
@@ -111,8 +133,16 @@ pub(super) fn waiting_for(
     let Some(proposed) = repo.proposed.as_ref().filter(|it| !it.is_restore) else {
         return Ok(found);
     };
+    // An unlisted machine may have removed the approvers' machines. Declining later would not
+    // restore the list, so offline holders have to consent too.
+    let listed = repo.target.as_ref().map(|it| it.settings.listed_approvers()).unwrap_or_default();
+    let needs_all = !listed.is_empty()
+        && listed != proposed.wanted.settings.listed_approvers()
+        && listed.iter().all(|it| it.node != proposed.from);
     for node in owners(trust, repo) {
-        if !proposed.is_accepted_by(trust, node) && node_state(state, node)? == NodeState::Up {
+        if !proposed.is_accepted_by(trust, node)
+            && (needs_all || node_state(state, node)? == NodeState::Up)
+        {
             found.push(node);
         }
     }
@@ -145,6 +175,7 @@ pub(crate) fn on_add(
             open.revise(context);
         }
     }
+    follow_inviters(&Trust::load(context.state)?, repo);
     let (old, mut wanted) = (SharedSettings::of(before), SharedSettings::of(repo));
     let own =
         repo.proposed.as_ref().filter(|it| it.from == context.node).map(|it| it.wanted.clone());
@@ -167,7 +198,12 @@ pub(crate) fn on_add(
         if own.as_ref() == Some(&wanted) {
             return Ok(());
         }
-        repo.proposed = Some(Box::new(ProposedSettings::new(context, context.node, wanted)));
+        if let Some(other) = repo.proposed.take_if(|it| own.is_none() && it.wanted != wanted) {
+            other.report_dropped(context, repo, "replaced it with another change")?;
+        }
+        let by = context.caller.map(|caller| caller.id.clone());
+        let new = ProposedSettings { by, ..ProposedSettings::new(context, context.node, wanted) };
+        repo.proposed = Some(Box::new(new));
         if settle(context, repo)?.is_none() {
             detail.insert_str(0, "proposed ");
         }
@@ -202,6 +238,7 @@ fn settle(context: &Context<'_>, repo: &mut Repository) -> Result<Option<NodeId>
         let is_open = !open.sources.is_empty() && open.accepted != proposed.wanted;
         holder.unaccepted_settings = is_open.then_some(open);
     }
+    follow_inviters(&trust, repo);
     let ProposedSettings { wanted, from, .. } = *proposed;
     wanted.write_to(repo);
     repos::follow_settings(repo, &before, context.index);
@@ -250,6 +287,9 @@ pub(super) fn answer(
 ) -> Result<(), CommandError> {
     let (mut repo, trust) = (repos::existing(context.state, id)?, Trust::load(context.state)?);
     if let Some(mut proposed) = repo.proposed.take_if(|it| it.revision == revision) {
+        if is_declined {
+            proposed.report_dropped(context, &repo, "declined it")?;
+        }
         proposed.consents.extend(machines);
         repo.proposed = (!is_declined).then_some(proposed);
     } else {
@@ -261,8 +301,10 @@ pub(super) fn answer(
         }
         let mut declining = owners(&trust, &repo).into_iter().filter(|it| machines.contains(it));
         let undo = declining.find_map(|owner| ProposedSettings::undo(context, &repo, owner));
-        if let Some(undo) = undo.filter(|_| trust.is_permanent(context.node)) {
-            repo.proposed = Some(Box::new(undo));
+        if let Some(undo) = undo.filter(|_| trust.is_permanent(context.node))
+            && let Some(other) = repo.proposed.replace(Box::new(undo))
+        {
+            other.report_dropped(context, &repo, "proposed the earlier settings")?;
         }
     }
     settle_and_save(context, repo)?;
@@ -281,29 +323,40 @@ pub(super) fn accept_trusted(context: &mut Context<'_>) -> Result<(), Fault> {
             }
             holder.unaccepted_heads.take_if(|heads| heads.is_empty());
         }
+        follow_inviters(&trust, &mut repo);
         repos::save(context, &repo)?;
     }
     Ok(())
 }
 
-/// Drops the pending settings of a machine that `denier` has denied, or that was removed. If its
+/// Drops the pending settings of a machine that `deniers` have denied, or that was removed. If its
 /// settings came into force while an owner was away, the timer restores that owner's.
 pub(super) fn withdraw(
     context: &mut Context<'_>,
     source: NodeId,
-    denier: Option<NodeId>,
+    deniers: Option<&[NodeId]>,
 ) -> Result<(), Fault> {
     let trust = Trust::load(context.state)?;
+    let mut informed = 0_usize;
     for mut repo in repos::all(context.state)? {
+        let before = repo.proposed.clone().filter(|it| trust.is_member(it.from));
         let mut owners = owners(&trust, &repo);
-        owners.retain(|owner| denier.is_none_or(|denier| denier == *owner));
-        repo.proposed.take_if(|it| it.from == source && (denier.is_none() || !owners.is_empty()));
+        owners.retain(|owner| deniers.is_none_or(|deniers| deniers.contains(owner)));
+        repo.proposed.take_if(|it| it.from == source && (deniers.is_none() || !owners.is_empty()));
         let restore = owners.into_iter().find_map(|owner| {
             backlog(&repo, owner).filter(|it| it.sources.contains(&source))?;
             ProposedSettings::undo(context, &repo, owner)
         });
         if let Some(restore) = restore {
             repo.proposed = Some(Box::new(ProposedSettings { is_restore: true, ..restore }));
+        }
+        if let Some(dropped) = before.filter(|it| repo.proposed.as_ref() != Some(it))
+            && informed < INFORMED_MAX
+        {
+            let is_denied = dropped.from == source;
+            let cause = if is_denied { "denied your machine" } else { "restored earlier settings" };
+            dropped.report_dropped(context, &repo, cause)?;
+            informed = informed.saturating_add(1);
         }
         repos::save(context, &repo)?;
     }

@@ -7,8 +7,11 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::command::repos::{Container, LandMode, NetworkAccess, RepoSettings};
-use crate::repos::Repository;
+use crate::command::repos::{
+    AddRepo, Container, ContainerChoice, LandMode, NetworkAccess, RepoSettings,
+};
+use crate::limits::repos::APPROVERS_MAX;
+use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
 use crate::{cluster, people};
 
@@ -35,6 +38,18 @@ impl SharedSettings {
         if let Some(target) = &mut repo.target {
             target.settings = self.settings;
         }
+    }
+
+    /// Describes the change that a refused `repo add` would have made.
+    pub(crate) fn describe_attempt(state: &dyn Read, add: &AddRepo) -> Result<String, Fault> {
+        let old = Self::of(&repos::repository(state, &add.repo)?.unwrap_or_default());
+        let settings = add.settings.as_ref().unwrap_or(&old.settings).clone();
+        let container = match &add.container {
+            None | Some(ContainerChoice::Keep) => old.container.clone(),
+            Some(ContainerChoice::Set(container)) => Some(container.clone()),
+            Some(ContainerChoice::Remove) => None,
+        };
+        Ok(old.describe_change(state, &Self { settings, container })?.replace('\n', "; "))
     }
 
     /// Returns one line for each setting that `new` changes.
@@ -66,7 +81,7 @@ impl SharedSettings {
         let Container { image, millicores, memory_mib, processes, network } =
             self.container.clone().unwrap_or_default();
         let mut names = Vec::new();
-        for it in approvers.unwrap_or_default() {
+        for it in approvers.into_iter().flatten().take(APPROVERS_MAX) {
             let person = it.person.strip_prefix(people::PERSON).unwrap_or(&it.person);
             names.push(format!("{person}@{}", cluster::display_name(state, it.node)?));
         }

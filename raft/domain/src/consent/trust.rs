@@ -100,7 +100,7 @@ impl Trust {
         self.choices.get(&node)?.departure.as_ref()
     }
 
-    fn inviter_of_temporary(&self, node: NodeId) -> Option<NodeId> {
+    pub(super) fn inviter_of_temporary(&self, node: NodeId) -> Option<NodeId> {
         match self.members.get(&node) {
             Some(member) => member.invited_by.filter(|_| member.temporary.is_some()),
             None => self.departure(node)?.invited_by,
@@ -129,7 +129,7 @@ impl Trust {
         self.members.keys().copied().filter(|it| self.answers_for(machine, *it)).collect()
     }
 
-    pub(super) fn has_denied(&self, machine: NodeId, other: NodeId) -> bool {
+    pub(crate) fn has_denied(&self, machine: NodeId, other: NodeId) -> bool {
         self.choices.get(&machine).is_some_and(|it| it.denied.contains(&other))
             || self.departure(other).is_some_and(|it| it.denied_by.contains(&machine))
     }
@@ -271,17 +271,29 @@ pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Res
     reroute(context)
 }
 
+/// Withdraws consent on all machines that an "always" answer on the proposing machine reaches.
 fn deny(context: &mut Context<'_>, other: NodeId) -> Result<(), Fault> {
     let (machine, index) = (context.node, context.index);
     if other == machine || !MEMBERS.has(context.state, other)? {
         return Ok(());
     }
-    change(context, |choices| {
-        choices.trusted.remove(&other);
-        choices.denied.insert(other);
-        choices.withdrawn.insert(other, index);
+    let trust = Trust::load(context.state)?;
+    let mut reached = trust.represented_by(machine);
+    reached.retain(|it| *it != other);
+    // A `steer` grant on another machine stays in force until it is revoked on that machine.
+    let mut deniers = reached.clone();
+    deniers.retain(|it| *it == machine || !trust.answers_for(other, *it));
+    change_all(context.state, |all| {
+        for node in reached {
+            let choices = all.entry(node).or_default();
+            choices.trusted.remove(&other);
+            choices.withdrawn.insert(other, index);
+            if deniers.contains(&node) {
+                choices.denied.insert(other);
+            }
+        }
     })?;
-    settings::withdraw(context, other, Some(machine))?;
+    settings::withdraw(context, other, Some(deniers.as_slice()))?;
     let name = cluster::display_name(context.state, other)?;
     audit::record(context, "consent.withdraw", &name, "")
 }

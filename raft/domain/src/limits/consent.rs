@@ -11,3 +11,7 @@ pub const LISTED_MAX: usize = 50;
 pub const DEPARTURES_MAX: usize = 256;
 /// Pending settings that one timer puts in force; the next entry continues.
 pub const SETTLED_MAX: usize = 16;
+/// Removed machines whose names are remembered. Earlier ones are shown by their ids.
+pub const FORMER_NAMES_MAX: usize = 256;
+/// Messages that one entry sends about a removal, or about dropped settings.
+pub const INFORMED_MAX: usize = 16;

@@ -102,10 +102,25 @@ pub(crate) fn notify(
     text: &str,
     wake: bool,
 ) -> Result<(), Fault> {
+    send_from_cluster(context, to, Some(subject), text, wake)
+}
+
+/// Like [`notify`], for a message that has no subject and wakes no agent.
+pub(crate) fn inform(context: &mut Context<'_>, to: &str, text: &str) -> Result<(), Fault> {
+    send_from_cluster(context, to, None, text, false)
+}
+
+fn send_from_cluster(
+    context: &mut Context<'_>,
+    to: &str,
+    subject: Option<&Subject>,
+    text: &str,
+    wake: bool,
+) -> Result<(), Fault> {
     let found = conversations::caller_row(context.state, to)?;
     let Some(recipient) = found.filter(|row| row.client != Client::Instance) else { return Ok(()) };
     let text = texts::truncate(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
-    let outgoing = Outgoing { subject: Some(subject), ..Outgoing::new(&text, false, wake) };
+    let outgoing = Outgoing { subject, ..Outgoing::new(&text, false, wake) };
     deliver_unless_full(context, (chat::CLUSTER, chat::CLUSTER), &recipient, &outgoing).map(drop)
 }
 
@@ -180,7 +195,9 @@ fn reply(
         return Err(Rejection::not_found(EntityKind::Message, message).into());
     };
     let mut answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
-    if answered.subject.is_some() {
+    if answered.subject.is_some()
+        || (context.version >= crate::VERSION_CONSENT && answered.from == chat::CLUSTER)
+    {
         let rule = "is a notice from nexus, which does not read replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());
     }

@@ -352,8 +352,12 @@ pub(crate) fn push_result(
     let code = of(&mut card)?;
     let repo = repos::existing(context.state, &code.repo)?;
     // A token's client may use any node, which passes the commit on to a holder.
-    if token.is_none() || result.copies.iter().all(|node| repo.holder(*node).is_none()) {
+    if token.is_none() {
         repos::check_holder(&repo, context.node)?;
+    } else if result.copies.iter().chain([&context.node]).all(|it| repo.holder(*it).is_none()) {
+        let what = "push: no machine that has the repository is online; bring one online, and \
+                    push again";
+        return Err(Rejection::conflict(what).into());
     }
     check_stored(context.state, code, result)?;
     code.set_result(base, result);

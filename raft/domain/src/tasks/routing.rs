@@ -18,7 +18,7 @@ use crate::limits::team::SCAN_MAX;
 use crate::repos::{self, Repository};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{TASK_SOURCES, TASKS};
-use crate::{NodeId, TaskId, cluster, people};
+use crate::{NodeId, TaskId, cluster, mail, people};
 
 /// A machine that could take a task's next step, and the consent that it lacks.
 pub(crate) struct Candidate {
@@ -321,6 +321,32 @@ pub(crate) fn save_answer(
         let name = cluster::display_name(context.state, context.node)?;
         let why = format!("consent was declined on {name}, and no other machine can take it");
         card.escalate(context, &why)?;
+    } else if all.iter().any(Candidate::has_declined_task) {
+        report_offline_wait(context, &card.task, &all)?;
     }
     card.save(context).map(drop)
+}
+
+/// Tells a task's author if all candidates that have not declined are offline.
+fn report_offline_wait(
+    context: &mut Context<'_>,
+    task: &Task,
+    candidates: &[Candidate],
+) -> Result<(), Fault> {
+    let mut offline = Vec::new();
+    for candidate in candidates.iter().filter(|it| !it.has_declined_task()) {
+        if node_state(context.state, candidate.node)? == NodeState::Up {
+            return Ok(());
+        }
+        offline.push(cluster::display_name(context.state, candidate.node)?);
+    }
+    if offline.is_empty() {
+        return Ok(());
+    }
+    let (id, name) = (task.id, cluster::display_name(context.state, context.node)?);
+    let text = format!(
+        "Task {id} waits until {} is online, because consent was declined on {name}.",
+        offline.join(" or ")
+    );
+    mail::notify(context, &task.created_by, &mail::Subject::Task(id), &text, false)
 }

@@ -42,6 +42,11 @@ pub fn claimed_repository(
     if let Some(refusal) = refuse_repository(state, token, &repo)? {
         return Ok(Err(refusal));
     }
+    if !matches!(work.stage, Stage::Ready | Stage::InProgress) {
+        let stage = work.stage.words();
+        let what = format!("task: {stage}; a token can fetch and push only a task in progress");
+        return Ok(Err(Rejection::forbidden(what)));
+    }
     if work.stage != Stage::InProgress || work.owner.as_deref().and_then(token_of) != Some(token) {
         let what = format!("token {token}: does not have this task in progress; claim it first");
         return Ok(Err(Rejection::forbidden(what)));

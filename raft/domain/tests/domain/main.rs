@@ -1,6 +1,7 @@
 //! The state machine: scripts, golden data and properties.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod colleagues;
 mod common;
 mod families;
 mod faults;

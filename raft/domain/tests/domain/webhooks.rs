@@ -4,7 +4,7 @@ use nexus_domain::cluster::{self, NewCluster};
 use nexus_domain::command::agents::{Grantee, Level};
 use nexus_domain::command::notifications::{Format, SecretUrl, Webhook};
 use nexus_domain::command::{AgentCommand, Command, ConsentCommand, NotificationCommand};
-use nexus_domain::{NodeId, Overlay, notifications};
+use nexus_domain::{NodeId, Overlay, audit, notifications};
 
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners};
 
@@ -64,4 +64,13 @@ fn restore_keeps_a_colleagues_webhook_and_sends_to_it_only_with_trust() {
     let trust = ConsentCommand::Trust { machine: Some(ALPHA.0), by: BEN.1.into() };
     owners.run(BETA, Command::Consent(trust));
     assert_eq!(restore(&owners, "beta"), [(ALPHA.0, Some(RESTORED)), own]);
+}
+
+#[test]
+fn refused_webhook_for_a_colleague_is_audited() {
+    let (mut owners, on_beta) = (Owners::start(), (BETA.0, ANNA.1));
+    owners.register(on_beta);
+    owners.refuse(on_beta, add("anna"), "does not trust");
+    let last = audit::entries(&owners.store).unwrap().pop().unwrap();
+    assert!(last.is_refused && last.action == "webhook", "{last:?}");
 }

@@ -78,7 +78,7 @@ async fn token_clones_and_pushes_over_the_socket_and_the_lan_and_its_result_land
     assert_refused(&client(&socket, &clone, &["push", "1"]).await, "git merge nexus/task/1");
 
     call(&agent, &codex("a"), "board", json!({"action": "hand_in", "taskId": "1"})).await;
-    assert_refused(&client(&lan, &second, &["push", "1"]).await, "in progress");
+    assert_refused(&client(&lan, &second, &["push", "1"]).await, "is in review");
     let is_checked = |task: &Value| task["board"]["code"]["check"]["passed"] == true;
     wait_for_task(&desk.node, "the check", is_checked).await;
     let copies = || {

@@ -46,7 +46,7 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
         ),
         Waiting::Paused(node, pause) => paused(id, work, &names(state, &[node], "or")?, &pause),
         Waiting::Consent(nodes) => format!(
-            "It waits for consent on {}: the owner answers in `nexus inbox` there.",
+            "It waits for consent on {}, whose owner sees the request in `nexus inbox`.",
             names(state, &nodes, "or")?
         ),
         Waiting::Declined(nodes) => declined(id, &names(state, &nodes, "and")?),

@@ -58,7 +58,8 @@ impl Owners {
         owners
     }
 
-    fn admit(&mut self, node: Sender, invite: &str, name: &str, key: u8) {
+    /// Admits a machine, and starts its node.
+    pub(crate) fn admit(&mut self, node: Sender, invite: &str, name: &str, key: u8) {
         let (invite, name, host) = (invite.into(), name.into(), format!("machine-{key}"));
         let admit = ClusterCommand::Admit { invite, public_key: vec![key; 44], name, host };
         self.run(ALPHA, Command::Cluster(admit));

@@ -6,7 +6,7 @@
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::ConsentCommand;
 use nexus_domain::consent::{self, Answer, Request, Subject};
-use nexus_domain::{MemoryStore, NodeId, repos};
+use nexus_domain::{MemoryStore, NodeId, mail, repos};
 
 use super::repos::{commit, repo};
 use super::team::words;
@@ -63,6 +63,10 @@ pub(super) fn query(
             let all = repos::alerts(state)?.into_iter().filter(|it| it.key.contains(":declined:"));
             let has_fix = |it: &repos::Alert| it.is_stuck && it.text.contains("`nexus repo add`");
             all.filter(has_fix).count().to_string()
+        }
+        "last-mail" => {
+            let last = mail::all(state).flatten().max_by_key(|(_, envelope, _)| envelope.id);
+            last.and_then(|(.., text)| text).unwrap_or_default()
         }
         "shown" => oldest(state, position(args, "machine")?)?.change.replace('\n', "; "),
         "trusted" => format!("{:?}", consent::standing(state, position(args, "machine")?)?.trusted),
