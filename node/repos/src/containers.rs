@@ -12,6 +12,7 @@ mod images;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(crate) use devcontainer::dockerfile_at;
 use nexus_agents::containers::{self, Container, Contents, Engine, ResourceLimits, Rules, Tool};
@@ -25,15 +26,18 @@ use nexus_node_core::Context;
 use nexus_rt::{boxed, error_chain};
 use nexus_vendors::Homes;
 use tokio::sync::{Mutex, OnceCell};
+use tokio::time::Instant;
 
 use crate::error::RepoError;
-use crate::log::repository;
+use crate::log::{repository, target};
 use crate::replicas::Replicas;
 
 /// The folder for the files of containers and builds, relative to the data folder.
 const FOLDER: &str = "coding/containers";
 /// The number of images whose contents are remembered.
 const IMAGES_MAX: usize = 64;
+/// The time for which the lookup of an image is reused.
+const LOOKUP_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// The container that the log asks for.
 #[derive(Debug, Clone)]
@@ -71,6 +75,16 @@ impl Prepared {
     }
 }
 
+/// An image that was found. Each lookup starts the engine and git, so a task's steps share one.
+#[derive(Debug, Clone)]
+struct Lookup {
+    /// The inputs that chose the image.
+    key: String,
+    at: Instant,
+    container: Container,
+    name: String,
+}
+
 /// The container engine and the images of this machine.
 #[derive(Debug)]
 pub struct Containers {
@@ -90,6 +104,8 @@ pub struct Containers {
     contents: Mutex<BTreeMap<String, Contents>>,
     /// The engine's `Config` object of each dev container's image, by its id.
     configs: Mutex<BTreeMap<String, serde_json::Value>>,
+    /// The last lookup of an image.
+    recent: Mutex<Option<Lookup>>,
     /// Serializes builds.
     building: Mutex<()>,
 }
@@ -109,6 +125,7 @@ impl Containers {
             engine: Mutex::default(),
             contents: Mutex::default(),
             configs: Mutex::default(),
+            recent: Mutex::default(),
             building: Mutex::default(),
         })
     }
@@ -255,10 +272,28 @@ impl Containers {
         let rules = self.rules()?;
         check_network(rules.network.as_deref(), self.context.local_trust)?;
         let engine = self.engine(plan, &rules).await?;
+        let head = target(&self.context.cluster, &plan.repo).ok().map(|it| it.head.commit);
+        let key = format!("{plan:?} {head:?} {engine:?} {}", rules.allows_builds);
+        let recent = self.recent.lock().await.clone();
+        if let Some(Lookup { container, name, .. }) =
+            recent.filter(|it| it.key == key && it.at.elapsed() < LOOKUP_AGE_MAX)
+        {
+            return Ok(Prepared { container, rules, name });
+        }
+        let at = Instant::now();
         let image = self.image(plan, &rules).await?;
         let id = Box::pin(self.obtain(&engine, &image)).await?;
         let container = Box::pin(self.container_of(&engine, &image, id)).await?;
-        Ok(Prepared { container, rules, name: image.description })
+        let name = image.description;
+        let lookup = Lookup { key, at, container: container.clone(), name: name.clone() };
+        *self.recent.lock().await = Some(lookup);
+        Ok(Prepared { container, rules, name })
+    }
+
+    /// Makes the next step ask the engine again, because the owner may have replaced an image.
+    #[boxed]
+    pub async fn forget_lookup(&self) {
+        *self.recent.lock().await = None;
     }
 
     /// Adds to the error about a missing image that another engine has that image.
@@ -310,6 +345,7 @@ impl Containers {
         &self,
         plan: &ContainerPlan,
     ) -> Result<Option<(Prepared, Contents)>, RepoError> {
+        self.forget_lookup().await;
         if self.awaits_build(plan).await? {
             return Ok(None);
         }

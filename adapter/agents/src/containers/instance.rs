@@ -6,7 +6,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, Permissions};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::os::unix::process::CommandExt as _;
@@ -42,7 +42,7 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 const REMOVE: &str = r#"
 rm -rf "$3/run"
 remove() { "$1" rm --force --volumes "$2" 3<&- 4>&- 5>&-; }
-{ remove "$@" || { sleep 1; remove "$@"; }; } &&
+{ [ "${nexus_container_state-}" = removed ] || remove "$@" || { sleep 1; remove "$@"; }; } &&
     { chmod -R u+rwX "$3" && rm -rf "$3" || "$1" unshare rm -rf "$3" 3<&- 4>&- 5>&-; }
 "#;
 
@@ -147,6 +147,12 @@ impl Instance {
         command
     }
 
+    /// Saves a call of the engine, which has removed the container after a successful exit.
+    pub(crate) fn skip_engine_removal(&self) {
+        // Without this line, the shell calls the engine.
+        (&self.guard_input).write_all(b"removed\n").ok();
+    }
+
     /// Removes the container, and waits until it is gone.
     pub(crate) async fn remove(self) {
         let Self { name, alive, guard_input, guard_output, .. } = self;
@@ -201,7 +207,9 @@ fn start_guard(
         file.lock_shared()?;
         errors = file.into();
     }
-    let script = format!("exec 3<&0\n{{ read -r _ <&3{REMOVE}}} 4>&1 5>&2 >/dev/null 2>&1 &");
+    let script = format!(
+        "exec 3<&0\n{{ read -r nexus_container_state <&3{REMOVE}}} 4>&1 5>&2 >/dev/null 2>&1 &"
+    );
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", script.as_str(), "sh"]).arg(&container.engine.program).arg(name).arg(folder);
     shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors).process_group(0);

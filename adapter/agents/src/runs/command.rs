@@ -104,6 +104,9 @@ pub async fn run_command(
     let errors = engine_errors(child.stderr().take()).await;
     // At a timeout, the node has ended the sandbox itself.
     let failure = status.and_then(|_| place.failure(exit_code, &errors));
+    if let (Started::Container(instance), Some(0)) = (&place, exit_code) {
+        instance.skip_engine_removal();
+    }
     place.remove().await;
     if let Some(error) = failure {
         return Err(io::Error::other(error));

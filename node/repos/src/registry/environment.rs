@@ -26,6 +26,7 @@ impl Registry {
         self.replicas.owner_clone(&entry.id).await?;
         self.environments.forget_unreachable(&entry.id);
         self.checks.forget_results(&entry.id);
+        self.containers.forget_lookup().await;
         Ok(self.checks.baseline(&entry.id, may_reuse).await?)
     }
 

@@ -35,6 +35,7 @@ impl RepositoryTasks {
         self.repos.gate.require_target(repo, attempt.branch())?;
         let plan = self.repos.containers.plan(repo, attempt.image())?;
         if let Some((plan, agent)) = plan.zip(self.agents.kind(attempt)) {
+            self.repos.containers.forget_lookup().await;
             let check = self.repos.containers.for_agent(&plan, agent);
             self.steps.while_assigned(attempt, check).await??;
             if attempt.image().is_none() {
