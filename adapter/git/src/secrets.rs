@@ -1,18 +1,19 @@
-//! Finds the values of `nexus secret` in commits and trees, before they leave this machine.
+//! Finds the values of `nexus secret` in files, commits and trees, before they are shared.
 //!
 //! A value that the base's files contain does not count: every machine has it already, and it may
 //! be an ordinary word, such as the password `postgres`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
 use nexus_rt::CancellationToken;
+use nexus_rt::no_follow::Folder;
 use nexus_rt::secrets::Redactor;
 
-use crate::{Git, GitError, records};
+use crate::{Git, GitError, at, records};
 
 /// The number of bytes that are searched at once.
 const WINDOW_BYTES: u64 = 1024 * 1024;
@@ -33,6 +34,35 @@ impl Git {
     pub fn files_with_secrets(&self, base: &str, tip: &str) -> Result<BTreeSet<PathBuf>, GitError> {
         let found = self.new_secrets(base, &format!("{tip}^{{tree}}"))?;
         if found.is_empty() { Ok(BTreeSet::new()) } else { self.grep(tip, &found.join("\n")) }
+    }
+
+    /// Returns those files of the work tree that contain a secret which `base` lacks. Files with a
+    /// filter do not count, because the filter may encrypt or remove the value.
+    pub(crate) fn work_files_with_secrets<'a>(
+        &self,
+        base: &str,
+        names: impl Iterator<Item = &'a PathBuf>,
+    ) -> Result<BTreeSet<PathBuf>, GitError> {
+        let (redactor, mut found) = (Redactor::new(Vec::new()), BTreeSet::new());
+        if redactor.patterns().is_empty() {
+            return Ok(found);
+        }
+        let root = Folder::open(&self.folder).map_err(at(&self.folder))?;
+        let mut by_secret = BTreeMap::<String, Vec<PathBuf>>::new();
+        for name in names {
+            // Staging reads no content from a deleted file, an unreadable file or a link.
+            let Ok(file) = root.file(name) else { continue };
+            for secret in search(file, &redactor).map_err(at(name))? {
+                by_secret.entry(secret).or_default().push(name.clone());
+            }
+        }
+        for (secret, paths) in by_secret {
+            if self.grep(base, &secret)?.is_empty() {
+                let filtered = BTreeMap::from_iter(self.filters_of(&paths)?);
+                found.extend(paths.into_iter().filter(|path| !filtered.contains_key(path)));
+            }
+        }
+        Ok(found)
     }
 
     /// Reads only the new objects, unless one of them has a secret.

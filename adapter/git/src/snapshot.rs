@@ -118,6 +118,15 @@ impl Differences {
         unreadable.into_iter().chain(hidden)
     }
 
+    /// Returns the files that contain a secret which `base` lacks, without writing any object.
+    ///
+    /// # Errors
+    /// If git or the disk fails.
+    pub fn secret_files(&self, git: &Git, base: &str) -> Result<BTreeSet<PathBuf>, GitError> {
+        let renamed = self.renamed.iter().map(|(_, new)| new);
+        git.work_files_with_secrets(base, self.modified.union(&self.untracked).chain(renamed))
+    }
+
     /// Leaves these paths as the index has them.
     pub fn without(mut self, paths: &BTreeSet<PathBuf>) -> Self {
         self.modified.retain(|path| !paths.contains(path));

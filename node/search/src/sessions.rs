@@ -1,5 +1,5 @@
 //! The index of this machine's sessions: one entry for each title, and one for each message with
-//! its commands. The output of tools is not indexed.
+//! its commands. The output of tools is not indexed, and stored secrets are redacted.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,6 +12,7 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, SessionMessage};
 use nexus_contract::search::{Hit, Kind};
 use nexus_node_format::time;
+use nexus_rt::secrets::{Redactor, redact};
 use nexus_rt::{Jobs, boxed};
 use nexus_vendors::sessions::files::SessionFile;
 
@@ -104,11 +105,12 @@ impl SessionFiles {
                     None => bookmark.is_current(file) || bookmark.has_grown(file),
                 };
                 if is_shown {
+                    // A secret may have been stored after the session was indexed.
                     hits.push(Hit {
                         kind: Kind::Session,
                         decision: false,
-                        title: heading(query, &labels.title(file, bookmark)),
-                        snippet: snippet(query, &found.text),
+                        title: heading(query, &redact(&labels.title(file, bookmark))),
+                        snippet: snippet(query, &redact(&found.text)),
                         id: found.id,
                         place: found.place,
                         author: None,
@@ -166,7 +168,9 @@ impl Content for SessionFiles {
                 unread.as_ref().is_some_and(|it| it.resumes_at.is_some() && !it.is_hidden());
             batch.delete(if resumes { open_key.as_str() } else { key })?;
         }
-        let Some((file, unread)) = file.zip(unread) else { return Ok(None) };
+        let Some((file, mut unread)) = file.zip(unread) else { return Ok(None) };
+        // The index also stores the bookmark.
+        unread.bookmark.title = redact(&unread.bookmark.title);
         if unread.is_hidden() {
             return Ok(Some(unread.bookmark));
         }
@@ -175,10 +179,12 @@ impl Content for SessionFiles {
         let empty = Entry { kind: Kind::Session, id: key, place: None, titles: &[], text: "", at };
         let mut added =
             batch.add(&open_keys, Entry { titles: &[unread.bookmark.title.as_str()], ..empty });
+        let mut redactor = Redactor::new(Vec::new());
         let read = unread.read(|place, message, is_last| {
             if added.is_ok() {
                 let keys = if is_last { open_keys.as_slice() } else { closed_keys.as_slice() };
-                let text = text_with_steps(&message);
+                let bytes = redactor.push(text_with_steps(&message).as_bytes(), true);
+                let text = String::from_utf8_lossy(&bytes);
                 added = batch.add(keys, Entry { place: Some(place.into()), text: &text, ..empty });
             }
         });

@@ -10,6 +10,7 @@ use nexus_agents::sessions::Sessions;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::search::Hit;
 use nexus_rt::Jobs;
+use nexus_rt::secrets::Store;
 use nexus_vendors::Homes;
 use serde_json::{Value, json};
 
@@ -114,6 +115,23 @@ async fn words_phrases_paths_commands_and_chinese_are_found() {
     let hit = machine.search("unittest", 9, None).await.remove(0);
     assert_eq!((hit.place, hit.title.text.as_str()), (Some(2), "hello"));
     assert!(hit.snippet.parts().contains(&("unittest", true)), "{hit:?}");
+}
+
+#[tokio::test]
+async fn stored_secrets_are_neither_indexed_nor_shown() {
+    let (machine, value, later) = (Machine::new(), "zqxjkvbw", "wbvkjxqz");
+    let store = || Store::of(machine.home.path());
+    store().set("NPM_TOKEN", value).unwrap();
+    store().activate();
+    let reply = answer("1", &format!("walrus {value} {later}"));
+    machine.write("a", &[user(&format!("use {value}")), reply]);
+    assert!(machine.ids(value).await.is_empty());
+    store().set("LATER", later).unwrap();
+    let hit = machine.search("walrus", 9, None).await.remove(0);
+    assert_eq!(hit.title.text, "use [secret]");
+    assert_eq!(hit.snippet.text, "walrus [secret] [secret]");
+    let cursors = fs::read_to_string(machine.index_folder().join("meta.json")).unwrap();
+    assert!(!cursors.contains(value));
 }
 
 #[tokio::test]

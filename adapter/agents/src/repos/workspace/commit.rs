@@ -10,6 +10,7 @@ use super::Workspace;
 use super::hooks::{Hooked, refusal};
 use super::message::Message;
 use super::private_git::Record;
+use super::staging::Staged;
 use crate::executor::Executor;
 
 /// The fixed variables that would make hooks behave differently than in the owner's shell.
@@ -60,7 +61,10 @@ impl Workspace {
         self.configure(head)?;
         let (history, base) = self.history_and_base(logged)?;
         let parent = self.merged_base(&history, &base, head)?;
-        let tree = self.stage(&parent)?;
+        let Staged { tree, withheld } = self.stage(&parent)?;
+        if let Some(names) = listed(withheld) {
+            return Ok(Committed::Refused(secret_refusal(&names)));
+        }
         if let Some(names) = listed(self.unresolved(&history, &parent, &tree)?) {
             return Ok(Committed::Refused(format!(
                 "conflict markers remain in {names}: resolve the conflicts. If the markers are \
@@ -176,10 +180,7 @@ impl Workspace {
             )));
         }
         if let Some(names) = listed(git.files_with_secrets(parent, commit)?) {
-            return Ok(Some(format!(
-                "the value of a secret is in {names}: remove the value and read it from the \
-                 environment, or ignore the file in .gitignore"
-            )));
+            return Ok(Some(secret_refusal(&names)));
         }
         // These are the only files whose content `git fsck` checks.
         if !paths.any(|path| path.ends_with(".gitmodules") || path.ends_with(".gitattributes")) {
@@ -215,4 +216,11 @@ impl Workspace {
         });
         Ok([ignored, nested].into_iter().flatten().chain(left_out.notes()).collect())
     }
+}
+
+fn secret_refusal(names: &str) -> String {
+    format!(
+        "the value of a secret is in {names}: remove the value and read it from the environment, \
+         or ignore the file in .gitignore"
+    )
 }

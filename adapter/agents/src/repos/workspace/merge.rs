@@ -12,6 +12,7 @@ use nexus_ids::CommitId;
 use super::history::History;
 use super::message::Message;
 use super::private_git::Record;
+use super::staging::Staged;
 use super::{Workspace, lfs, submodules};
 
 /// The message of the commit that holds an agent's uncommitted work during a merge.
@@ -31,7 +32,7 @@ pub struct Moved {
 impl Workspace {
     /// Moves the agent's work onto `new`, as one commit. `logged` is the task's base in the log,
     /// and `title` starts the message if the agent has made several commits. While conflict markers
-    /// or an unfinished rebase remain, it moves nothing.
+    /// or an unfinished rebase remain, or a file contains a secret, it moves nothing.
     ///
     /// # Errors
     /// If the replica lacks the commit, or git fails. The files then stay as they were.
@@ -51,9 +52,10 @@ impl Workspace {
         }
         let old = self.merged_base(&history, &old, new)?;
         self.private.write(Record::Base, old.as_bytes())?;
-        let tree = self.stage(&old)?;
+        let Staged { tree, withheld } = self.stage(&old)?;
         let unresolved = self.unresolved(&history, &old, &tree)?;
-        if !unresolved.is_empty() || old == *new {
+        // Undoing a failed merge would lose the withheld changes.
+        if !unresolved.is_empty() || !withheld.is_empty() || old == *new {
             return self.moved(old, unresolved);
         }
         let own = self.own_messages(&history, [&old, &old])?;
@@ -127,7 +129,7 @@ impl Workspace {
         if self.agent().index().is_some() {
             self.agent().copy_index(&self.private.index())?;
         }
-        let merged = self.stage(new)?;
+        let merged = self.stage(new)?.tree;
         let commit = match index::changes(&git, new, &merged)?.is_empty() {
             true => new.clone(),
             false => self.commit_tree(&merged, &[new], message)?,

@@ -11,6 +11,7 @@ use super::Workspace;
 use super::history::History;
 use super::other_work::LOST_LINE;
 use super::private_git::Record;
+use super::staging::Staged;
 
 /// The message of a snapshot, up to the roles of its parents.
 const MESSAGE: &str = "Save work in progress\n\nNexus-Parents:";
@@ -68,21 +69,22 @@ impl Workspace {
         Ok(Snapshot { commit, changed })
     }
 
-    /// Returns a tree in which the files with a secret are as in `base`, and their names. The
+    /// Returns a tree without the changes that contain a secret, and the names of their files. The
     /// workspace keeps those files, and its removal sets them aside.
     fn without_secrets(
         &self,
         base: &CommitId,
-        tree: String,
+        Staged { tree, withheld }: Staged,
     ) -> Result<(String, Option<String>), GitError> {
+        // The index may have a file from before its secret was stored.
         let names = self.private.git().files_with_secrets(base, &tree)?;
         if names.is_empty() {
-            return Ok((tree, None));
+            return Ok((tree, listed(&withheld)));
         }
         let (git, _) = self.private.git().with_index(Some(&self.private.index()))?;
         let old = git.tree(base)?;
         index::set_entries(&git, names.iter().map(|name| (name, old.get(name))), base)?;
-        Ok((git.text(&["write-tree"])?, listed(&names)))
+        Ok((git.text(&["write-tree"])?, listed(names.union(&withheld))))
     }
 
     /// Returns the history that a snapshot has saved. Any other commit is its own head.

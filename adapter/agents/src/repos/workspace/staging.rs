@@ -13,9 +13,18 @@ use nexus_ids::CommitId;
 
 use super::Workspace;
 
+/// The result of staging.
+#[derive(Debug)]
+pub(super) struct Staged {
+    pub(super) tree: String,
+    /// The files whose changes the tree lacks, because they contain a secret. Staging writes to the
+    /// replica, where every later task can read even unreachable objects.
+    pub(super) withheld: BTreeSet<PathBuf>,
+}
+
 impl Workspace {
     /// Updates the node's index from the files, and returns its tree.
-    pub(super) fn stage(&self, base: &CommitId) -> Result<String, GitError> {
+    pub(super) fn stage(&self, base: &CommitId) -> Result<Staged, GitError> {
         match self.try_stage(base) {
             // A power cut damaged the index, or its objects were collected.
             Err(GitError::Failed { command, stderr })
@@ -29,15 +38,17 @@ impl Workspace {
         }
     }
 
-    fn try_stage(&self, base: &CommitId) -> Result<String, GitError> {
+    fn try_stage(&self, base: &CommitId) -> Result<Staged, GitError> {
         let (git, included) = (self.private.git(), self.included()?);
-        Differences::find(&git, base)?.without(&included).stage(&git, self.pin_folder())?;
+        let differences = Differences::find(&git, base)?.without(&included);
+        let mut withheld = differences.secret_files(&git, base)?;
+        differences.without(&withheld).stage(&git, self.pin_folder())?;
         let mut tree = git.text(&["write-tree"])?;
-        if self.follow_agent_index(&git, &tree, &included)? {
+        if self.follow_agent_index(&git, base, &tree, &included, &mut withheld)? {
             tree = git.text(&["write-tree"])?;
         }
         if included.is_empty() {
-            return Ok(tree);
+            return Ok(Staged { tree, withheld });
         }
         // A merge may have started or stopped tracking a file with the name of an included one.
         let changes = changes(&git, base, &tree)?;
@@ -45,7 +56,7 @@ impl Workspace {
         if set_entries(&git, reverted.map(|change| (&change.path, change.old.as_ref())), base)? {
             tree = git.text(&["write-tree"])?;
         }
-        Ok(tree)
+        Ok(Staged { tree, withheld })
     }
 
     /// Returns the folder through which git reads the files of a confined agent.
@@ -58,8 +69,10 @@ impl Workspace {
     fn follow_agent_index(
         &self,
         git: &Git,
+        base: &CommitId,
         tree: &str,
         included: &BTreeSet<PathBuf>,
+        withheld: &mut BTreeSet<PathBuf>,
     ) -> Result<bool, GitError> {
         let Some(index) = self.agent().index() else { return Ok(false) };
         let compare = ["diff-index", "--cached", "-z", "--raw", "--ignore-submodules=dirty", tree];
@@ -87,6 +100,7 @@ impl Workspace {
         }
         // An earlier snapshot may have added files that were ignored only afterwards.
         let dropped = ignored(git, untracked)?;
+        withheld.retain(|path| !dropped.contains(path));
         entries.extend(dropped.iter().map(|path| (path, None)));
         let has_entries = set_entries(git, entries, tree)?;
         // The agent's index keeps the old name of a file whose letter case `mv` has changed.
@@ -98,7 +112,8 @@ impl Workspace {
         if forced.untracked.is_empty() {
             return Ok(has_entries);
         }
-        forced.stage(git, self.pin_folder()).map(|()| true)
+        withheld.extend(forced.secret_files(git, base)?);
+        forced.without(withheld).stage(git, self.pin_folder()).map(|()| true)
     }
 }
 

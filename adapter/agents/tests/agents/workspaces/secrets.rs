@@ -1,4 +1,4 @@
-//! The values of `nexus secret` stay out of checkpoints and results.
+//! The values of `nexus secret` stay out of checkpoints, results and the replica.
 
 use nexus_rt::secrets::Store;
 
@@ -20,23 +20,33 @@ fn secret_enters_no_checkpoint_or_result_and_no_work_is_lost() {
     let (folder, cart) = (workspace.folder(), workspace.folder().join("cart.txt"));
     write(&cart, VALUE);
     write(&folder.join("tax.txt"), KNOWN);
+    write(&folder.join("npmrc"), &format!("token={VALUE}"));
     commit(folder, &format!("Use {VALUE}"));
-    assert!(refusal(&workspace, &base, &base).contains("a secret is in cart.txt:"));
+    assert!(refusal(&workspace, &base, &base).contains("a secret is in cart.txt, npmrc:"));
 
-    // This move commits the files in the replica.
+    // A move would commit the files in the replica, so it waits.
     let head = shop.advance("other.txt", "other\n");
-    workspace.move_to_base(&base, &head, "Fix the cart").unwrap();
-    let snapshot = workspace.snapshot(&head).unwrap();
+    assert_eq!(workspace.move_to_base(&base, &head, "Fix the cart").unwrap().base, base);
+    assert_eq!(read(&cart), VALUE);
+    let snapshot = workspace.snapshot(&base).unwrap();
     assert_eq!(snapshot.changed, ["tax.txt"]);
     assert!(!history(&snapshot.commit).contains(VALUE));
-    let notes = shop.workspace("two").restore("task/1", &head, &snapshot.commit).unwrap();
+    let notes = shop.workspace("two").restore("task/1", &base, &snapshot.commit).unwrap();
     assert!(notes.concat().contains("a secret in cart.txt"), "{notes:?}");
 
     write(&cart, "two\n");
+    write(&folder.join("npmrc"), "token=$NPM_TOKEN");
+    assert_eq!(workspace.move_to_base(&base, &head, "Fix the cart").unwrap().base, head);
     assert!(!history(&done(&workspace, &head, &head).1).contains(VALUE));
 
     write(&folder.join("env.txt"), VALUE);
     assert!(!history(&workspace.snapshot(&head).unwrap().commit).contains(VALUE));
     workspace.remove(&shop.root.join("aside")).unwrap();
     assert_eq!(read(&shop.root.join("aside/env.txt")), VALUE);
+
+    // This includes unreachable objects.
+    let replica = nexus_git::Git::unconfined(&shop.root)
+        .env("GIT_DIR", shop.in_replica(&["rev-parse", "--absolute-git-dir"]).trim());
+    let objects = replica.text(&["cat-file", "--batch-all-objects", "--batch"]).unwrap();
+    assert!(objects.contains(KNOWN) && !objects.contains(VALUE));
 }
