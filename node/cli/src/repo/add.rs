@@ -166,17 +166,25 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     if let Some(proposal) = &added.proposal {
         out.hint(&format!("the project's files suggest `nexus repo add{}`", flags(proposal)));
     }
-    let RepoView { setup, check, machines, .. } = &added.repository;
-    let is_worker = machines.iter().any(|machine| machine.is_local && machine.agent.is_some());
-    // A script is not kept waiting, and the repository is added whatever the result.
-    if is_worker
-        && (setup.is_some() || check.is_some())
-        && prompt::is_interactive(out)
-        && let Err(Failure::Refused(error)) = check::run(name, true, caller, out).await
-    {
-        out.warning(&error.to_string());
-    }
+    let may_be_untried = !added.updated || request.container.is_some();
+    Box::pin(try_commands(&added.repository, may_be_untried, caller, out)).await;
     Ok(())
+}
+
+/// Runs a worker's setup and check in a terminal, or else says how to try a new container.
+async fn try_commands(view: &RepoView, may_be_untried: bool, caller: &CallerArgs, out: &mut Out) {
+    let RepoView { name, setup, check, machines, container, .. } = view;
+    if !machines.iter().any(|machine| machine.is_local && machine.agent.is_some()) {
+        return;
+    }
+    // A script is not kept waiting, and the repository is added whatever the result.
+    if (setup.is_some() || check.is_some()) && prompt::is_interactive(out) {
+        if let Err(Failure::Refused(error)) = check::run(name, true, caller, out).await {
+            out.warning(&error.to_string());
+        }
+    } else if may_be_untried && container.is_some() {
+        out.hint("the container may not be ready yet: `nexus repo check` builds and tries it now");
+    }
 }
 
 /// Returns the flags that accept a proposal, each after a space.

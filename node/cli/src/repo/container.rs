@@ -7,7 +7,7 @@ use nexus_node_config::value;
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Container")]
 pub(super) struct ContainerArgs {
-    /// Run agents, setup, commit hooks and checks in this image, which has the agent installed
+    /// Run agents, setup, commit hooks and checks in this image
     #[arg(long, conflicts_with_all = ["devcontainer", "no_container"])]
     image: Option<String>,
     /// Run them in the image that devcontainer.json on the target branch describes
@@ -29,7 +29,7 @@ pub(super) struct ContainerArgs {
     #[arg(long, value_name = "WHO", value_parser = network_parser())]
     network: Option<NetworkAccess>,
     /// Pass this agent's login to its containers on this machine (repeatable); "" for none
-    #[arg(long, value_name = "AGENT")]
+    #[arg(long, value_name = "AGENT", value_delimiter = ',')]
     pass_login: Vec<String>,
     /// Pass this secret or node variable to agents, setup and check (repeatable); "" for none
     #[arg(long, value_name = "NAME")]

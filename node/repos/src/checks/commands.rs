@@ -40,7 +40,7 @@ impl Default for Commands {
 
 impl Commands {
     /// Reads the commands at the head. The inner error describes an invalid project file.
-    pub(super) fn read(
+    pub(crate) fn read(
         replica: &Replica,
         target: &Target,
     ) -> Result<Result<Self, String>, GitError> {

@@ -83,15 +83,18 @@ impl Registry {
         notes.extend(Box::pin(self.containers.devcontainer_note(&plan)).await);
         let own = repository.machines.iter().find(|machine| machine.is_local);
         // The worker reports the problems of an added model.
-        let Some(agent) = own.and_then(|own| own.agent.as_deref()?.parse::<AgentKind>().ok())
-        else {
-            return;
-        };
-        if let Some(problem) = self.containers.problem(&plan, (agent.id(), agent)).await {
+        let default = own.and_then(|own| own.agent.as_deref()?.parse::<AgentKind>().ok());
+        if let Some(agent) = default
+            && let Some(problem) = self.containers.problem(&plan, (agent.id(), agent)).await
+        {
             repository.problems.retain(|logged| !logged.text.ends_with(&problem.why));
             repository.problems.push(Problem { text: problem.why, fix: None });
         }
-        notes.extend(self.containers.describe_login(agent));
+        let passed = self.containers.rules().map(|rules| rules.logins).unwrap_or_default();
+        let others = passed.into_iter().filter(|agent| Some(*agent) != default);
+        for agent in default.into_iter().chain(others) {
+            notes.extend(self.containers.describe_login(agent));
+        }
     }
 }
 

@@ -81,7 +81,26 @@ impl Registry {
         }
         // The worker reports the cause of an error as its problem.
         view.environment = self.describe_environment(&view).await.ok();
+        // This comes last, because the environment finds its trial by the exact command.
+        if view.setup.is_some()
+            && view.container.as_ref().is_some_and(|it| it.image.is_none())
+            && let Some(setup) = Box::pin(self.devcontainer_setup(&entry)).await
+        {
+            view.setup = Some(setup);
+        }
         Ok(view)
+    }
+
+    /// Describes the setup of a repository with a dev container, if the head has been fetched.
+    async fn devcontainer_setup(&self, entry: &Entry) -> Option<String> {
+        let (replica, target) = (self.replicas.open(&entry.id).await.ok()?, entry.target.clone());
+        let read = move || {
+            let has_head = replica.has(&target.head.commit)?;
+            Ok(if has_head { Commands::read(&replica, &target)?.ok() } else { None })
+        };
+        let own = blocking(&self.context.jobs, read).await.ok()??;
+        let file = Box::pin(self.containers.devcontainer(&entry.id, &entry.target)).await.ok()?;
+        Some(file.describe_setup(own.setup))
     }
 
     /// Returns the commands, unless the head has yet to be fetched, which may take long.

@@ -229,6 +229,15 @@ impl Devcontainer {
         Some(lines.map(|lines| format!("{first}\n{lines}")).unwrap_or(first))
     }
 
+    /// Like [`Self::before`], for display: returns the user's commands without the wrappers.
+    pub(crate) fn describe_setup(self, setup: Option<String>) -> String {
+        let all: Vec<_> = self.steps.into_iter().map(|step| step.command).chain(setup).collect();
+        if all.is_empty() {
+            return "(from the features in devcontainer.json)".to_owned();
+        }
+        all.join(" && ")
+    }
+
     /// Returns the commands up to the last one that changes the system.
     fn build_steps(&self) -> &[Step] {
         let last = self.steps.iter().rposition(|step| step.scope != Scope::Workspace);
