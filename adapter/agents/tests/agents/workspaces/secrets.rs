@@ -20,7 +20,7 @@ fn secret_enters_no_checkpoint_or_result_and_no_work_is_lost() {
     let (folder, cart) = (workspace.folder(), workspace.folder().join("cart.txt"));
     write(&cart, VALUE);
     write(&folder.join("tax.txt"), KNOWN);
-    write(&folder.join("npmrc"), &format!("token={VALUE}"));
+    write(&folder.join("npmrc"), format!("token={VALUE}"));
     commit(folder, &format!("Use {VALUE}"));
     assert!(refusal(&workspace, &base, &base).contains("a secret is in cart.txt, npmrc:"));
 
