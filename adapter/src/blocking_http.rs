@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use nexus_contract::ApiError;
 use nexus_rt::{Clock as _, SystemClock};
+use rustix::event::{PollFd, PollFlags, poll};
 use rustls::ClientConnection;
 use socket2::{Domain, SockAddr, Socket, Type};
 
@@ -19,6 +20,8 @@ const BODY_BYTES_MAX: usize = 64 * 1024 * 1024;
 const CHUNK_BYTES: usize = 16 * 1024;
 /// The longest time for which the other side may accept no data.
 const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// The timeout of one `poll`. Some systems reject very long ones.
+const POLL_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// A moment in the future, in milliseconds since boot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -138,9 +141,7 @@ impl Connection {
     pub(crate) fn receive(&mut self, deadline: Deadline) -> Result<bool> {
         let mut chunk = [0; CHUNK_BYTES];
         loop {
-            // macOS refuses this once the other side has closed; the read then does not block.
-            self.socket.set_read_timeout(Some(deadline.remaining())).ok();
-            match self.read(&mut chunk) {
+            match self.read(&mut chunk, deadline) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
                 Ok(count) => {
                     self.received.extend_from_slice(chunk.get(..count).unwrap_or_default());
@@ -153,13 +154,17 @@ impl Connection {
         }
     }
 
-    fn read(&mut self, chunk: &mut [u8]) -> Result<usize> {
-        let Some(tls) = &mut self.tls else { return self.socket.read(chunk) };
+    fn read(&mut self, chunk: &mut [u8], deadline: Deadline) -> Result<usize> {
+        let Some(tls) = &mut self.tls else {
+            wait_readable(&self.socket, deadline)?;
+            return self.socket.read(chunk);
+        };
         loop {
             match tls.reader().read(chunk) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 read => return read,
             }
+            wait_readable(&self.socket, deadline)?;
             tls.read_tls(&mut self.socket)?;
             tls.process_new_packets().map_err(Error::other)?;
         }
@@ -211,6 +216,16 @@ pub(crate) fn request(path: &str, host: &str, token: Option<&str>, body: Option<
 /// Returns whether an operation timed out or was interrupted.
 pub(crate) fn is_timeout(error: &Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted)
+}
+
+/// Waits until a read would not block. A read timeout would not do: Windows leaves a socket in an
+/// undefined state after one, and long polls continue on the same socket.
+fn wait_readable(socket: &Socket, deadline: Deadline) -> Result<()> {
+    let timeout = deadline.remaining().min(POLL_TIMEOUT_MAX).try_into().unwrap_or_default();
+    match poll(&mut [PollFd::new(socket, PollFlags::IN)], Some(&timeout))? {
+        0 => Err(ErrorKind::TimedOut.into()),
+        _ => Ok(()),
+    }
 }
 
 fn invalid(what: &str) -> Error {

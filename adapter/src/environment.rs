@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use nexus_contract::client_url::{ClientUrl, ClientUrlError, ENV_URL};
+use nexus_rt::platform::{self, HOME_VARIABLE};
 use nexus_vendors::hooks::Environment;
 
 use crate::endpoint::{self, EndpointSource};
@@ -58,7 +59,7 @@ pub fn remote() -> Result<Option<Remote>, InvalidUrl> {
     let Some(text) = variable(ENV_URL) else { return Ok(None) };
     let url: ClientUrl = text.parse().map_err(InvalidUrl)?;
     let folder = |key: &str| variable(key).map(PathBuf::from).filter(|path| path.is_absolute());
-    let cache = folder("XDG_CACHE_HOME").or_else(|| Some(folder("HOME")?.join(".cache")));
+    let cache = folder("XDG_CACHE_HOME").or_else(|| Some(folder(HOME_VARIABLE)?.join(".cache")));
     let options = Options {
         proxy: variable("https_proxy").or_else(|| variable("HTTPS_PROXY")),
         no_proxy: variable("no_proxy").or_else(|| variable("NO_PROXY")),
@@ -70,8 +71,5 @@ pub fn remote() -> Result<Option<Remote>, InvalidUrl> {
 
 /// Returns this process's environment, for the hooks of a vendor.
 pub fn current() -> Environment {
-    Environment {
-        variable,
-        parent: rustix::process::getppid().and_then(|id| id.as_raw_nonzero().get().try_into().ok()),
-    }
+    Environment { variable, parent: platform::parent_process() }
 }

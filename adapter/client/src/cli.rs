@@ -12,6 +12,7 @@ use nexus_adapter::{EndpointSource, environment, stdio};
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::client_url::ENV_URL;
 use nexus_contract::{ApiError, ids};
+use nexus_rt::platform::{self, HOME_VARIABLE};
 use nexus_vendors::install::CLIENT_BINARY;
 
 use crate::install::{self, ClientArgs, Operation};
@@ -22,7 +23,7 @@ const AFTER_HELP: &str = "\
 To start, create a token on a machine that runs nexus:
   nexus token create NAME --lan
 Then, here:
-  export NEXUS_URL='nexus://…'
+  export NEXUS_URL='nexus://…'    # in PowerShell: $env:NEXUS_URL = 'nexus://…'
   nexus-client install
   nexus-client doctor
 
@@ -104,7 +105,7 @@ enum Verb {
 #[must_use]
 pub fn main() -> ExitCode {
     // An agent waits for its hooks several times a turn, so they skip the full parser.
-    let mut words = std::env::args_os().skip(1);
+    let mut words = platform::arguments();
     if words.next().is_some_and(|verb| verb == "hook")
         && let Some(hook) = Invocation::parse(words)
     {
@@ -165,8 +166,9 @@ fn run(verb: Verb, out: &mut PlainOutput) -> anyhow::Result<bool> {
 
 /// Returns the user's home. Without `HOME`, another user's settings could be changed by accident.
 fn home() -> anyhow::Result<PathBuf> {
-    let home = environment::variable("HOME").map(PathBuf::from);
-    home.filter(|home| home.is_absolute()).context("HOME is not set: set it to your home folder")
+    let home = environment::variable(HOME_VARIABLE).map(PathBuf::from);
+    home.filter(|home| home.is_absolute())
+        .with_context(|| format!("{HOME_VARIABLE} is not set: set it to your home folder"))
 }
 
 fn remote() -> anyhow::Result<Remote> {

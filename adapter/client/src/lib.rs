@@ -8,6 +8,10 @@ mod cli;
 pub mod doctor;
 pub mod install;
 mod output;
+#[cfg(unix)]
+mod task_code;
+#[cfg(windows)]
+#[path = "task_code/windows.rs"]
 mod task_code;
 
 pub use cli::main;

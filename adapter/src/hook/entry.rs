@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use nexus_contract::agents::AgentKind;
-use nexus_rt::terminal;
+use nexus_rt::{platform, terminal};
 
 use super::{Hook, Mode, Outcome};
 use crate::endpoint::EndpointSource;
@@ -62,7 +62,7 @@ impl Invocation {
             return ExitCode::SUCCESS;
         };
         let hook = Hook { hooks, node, environment: environment::current() };
-        match hook.run(self.mode, std::io::stdin().lock(), &mut std::io::stdout().lock()) {
+        match hook.run(self.mode, platform::standard_input(), &mut std::io::stdout().lock()) {
             Outcome::Done => ExitCode::SUCCESS,
             Outcome::Wake(text) => {
                 // A write fails only if the client has exited.

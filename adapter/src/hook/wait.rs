@@ -2,7 +2,6 @@
 //! client runs. Each request is a long poll, which the node holds until it has a notification.
 
 use std::io::{Read, Write};
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use nexus_contract::ApiError;
@@ -207,20 +206,10 @@ impl Hook {
 
 /// Spawns a process that waits in place of this one, for agents that block on hooks.
 pub(super) fn spawn_waiter(event: &HookInput) -> Outcome {
-    let start = || -> std::io::Result<()> {
-        let mut command = Command::new(nexus_rt::platform::own_command()?);
-        command.args(std::env::args_os().skip(1)).arg("--wait");
-        // Ctrl-C in the agent's terminal must not end the waiter.
-        std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        let mut waiting = command.spawn()?;
-        if let Some(input) = &mut waiting.stdin {
-            input.write_all(&serde_json::to_vec(event)?)?;
-        }
-        Ok(())
-    };
-    // If the spawn fails, the conversation sees its notifications at the next prompt.
-    start().ok();
+    if let Ok(input) = serde_json::to_vec(event) {
+        // If the spawn fails, the conversation sees its notifications at the next prompt.
+        nexus_rt::platform::respawn_detached("--wait", &input).ok();
+    }
     Outcome::Done
 }
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
+use nexus_rt::platform::HOME_VARIABLE;
 use serde_json::Value;
 
 use crate::Info;
@@ -174,7 +175,7 @@ impl Environment {
     /// Returns an agent's configuration folder.
     pub(crate) fn home(&self, info: &Info) -> Option<PathBuf> {
         let chosen = info.home_variable.and_then(self.variable).map(PathBuf::from);
-        chosen.or_else(|| Some(Path::new(&(self.variable)("HOME")?).join(info.home)))
+        chosen.or_else(|| Some(Path::new(&(self.variable)(HOME_VARIABLE)?).join(info.home)))
     }
 }
 

@@ -13,6 +13,7 @@ mod compare;
 pub(crate) mod duplicates;
 pub(crate) mod files;
 pub(crate) mod folder;
+pub(crate) mod hook_command;
 pub(crate) mod hooked_json;
 pub(crate) mod hooks;
 pub(crate) mod json;
@@ -260,7 +261,8 @@ impl std::fmt::Display for Step {
 #[derive(Debug, thiserror::Error)]
 pub enum InstallError {
     /// There is no home folder to install into.
-    #[error("home folder {} does not exist; set HOME to your home folder", .0.display())]
+    #[error("home folder {} does not exist; set {} to your home folder", .0.display(),
+        nexus_rt::platform::HOME_VARIABLE)]
     Home(PathBuf),
     /// A file cannot be parsed or edited, and is left unchanged.
     #[error("{}{}: {what}, so nothing was changed; {fix} and try again",

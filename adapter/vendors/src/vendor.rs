@@ -176,9 +176,16 @@ impl dyn Vendor {
 
     /// Returns true if the agent has a configuration folder, or a binary named like its id.
     pub fn is_present(&self, user_home: &Path, search_path: &OsStr) -> bool {
-        self.default_home(user_home).is_dir()
-            || std::env::split_paths(search_path).any(|folder| folder.join(self.id()).is_file())
+        self.default_home(user_home).is_dir() || find_program(self.id(), search_path).is_some()
     }
+}
+
+/// Finds a program in the absolute folders of a `PATH`. On Windows, it may be a `.cmd` launcher.
+pub(crate) fn find_program(name: &str, search_path: &OsStr) -> Option<PathBuf> {
+    std::env::split_paths(search_path).filter(|folder| folder.is_absolute()).find_map(|folder| {
+        let suffixes = nexus_rt::platform::PROGRAM_SUFFIXES.iter();
+        suffixes.map(|suffix| folder.join(format!("{name}{suffix}"))).find(|path| path.is_file())
+    })
 }
 
 impl PartialEq for dyn Vendor {

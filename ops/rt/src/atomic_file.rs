@@ -1,8 +1,10 @@
 //! Atomic replacement of a file: readers see the old or the new content, never a part.
 
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+
+use crate::platform;
 
 /// The suffix of the temporary file. It is fixed, so that the next write removes a leftover of a
 /// crash, and names nexus, because some files are in the user's own folders.
@@ -37,10 +39,7 @@ impl<'a> StagedFile<'a> {
         let temporary = with_suffix(path, TEMPORARY_SUFFIX);
         // A leftover could have a wider mode. If it cannot be removed, creating the new one fails.
         fs::remove_file(&temporary).ok();
-        let mut options = OpenOptions::new();
-        options.write(true).create_new(true);
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
-        let file = options.open(&temporary)?;
+        let file = platform::file_options(mode).write(true).create_new(true).open(&temporary)?;
         let mut staged = Self { path, temporary, file, is_committed: false };
         staged.file.write_all(bytes)?;
         Ok(staged)
@@ -58,15 +57,19 @@ impl<'a> StagedFile<'a> {
     ///
     /// # Errors
     /// If the disk refuses.
-    pub fn commit(self) -> io::Result<()> {
+    pub fn commit(mut self) -> io::Result<()> {
         let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
         self.file.sync_all()?;
-        self.commit_unsynced()?;
-        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+        self.rename()?;
+        platform::sync_rename(&self.file, folder.unwrap_or(Path::new(".")))
     }
 
     /// Replaces the file without waiting for the disk: a power cut may lose or damage it.
     pub(crate) fn commit_unsynced(mut self) -> io::Result<()> {
+        self.rename()
+    }
+
+    fn rename(&mut self) -> io::Result<()> {
         fs::rename(&self.temporary, self.path)?;
         self.is_committed = true;
         Ok(())

@@ -36,16 +36,8 @@ impl Clock for SystemClock {
     }
 
     fn boot_millis(&self) -> u64 {
-        whole_millis(boot_time())
+        whole_millis(crate::platform::boot_time())
     }
-}
-
-/// Reads the monotonic clock that keeps running during sleep.
-fn boot_time() -> Duration {
-    let now = rustix::time::clock_gettime(crate::platform::BOOT_CLOCK);
-    let secs = u64::try_from(now.tv_sec).unwrap_or(0);
-    let nanos = u64::try_from(now.tv_nsec).unwrap_or(0);
-    Duration::from_secs(secs).saturating_add(Duration::from_nanos(nanos))
 }
 
 /// A clock that is advanced manually, for tests and simulation.

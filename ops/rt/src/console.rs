@@ -10,11 +10,11 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
-use std::os::fd::AsFd;
 use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::lock;
+use crate::platform::duplicate;
 
 /// The log target of the warning about dropped lines, which no filter disables.
 pub const LOST_LINES_TARGET: &str = "nexus_log";
@@ -31,20 +31,15 @@ const WOULD_BLOCK_DELAY: Duration = Duration::from_millis(10);
 /// Returns standard error.
 pub fn stderr() -> &'static Console {
     static STDERR: LazyLock<Console> =
-        LazyLock::new(|| Console::new("nexus-stderr", open(std::io::stderr())));
+        LazyLock::new(|| Console::new("nexus-stderr", duplicate(std::io::stderr())));
     &STDERR
 }
 
 /// Returns standard output.
 pub fn stdout() -> &'static Console {
     static STDOUT: LazyLock<Console> =
-        LazyLock::new(|| Console::new("nexus-stdout", open(std::io::stdout())));
+        LazyLock::new(|| Console::new("nexus-stdout", duplicate(std::io::stdout())));
     &STDOUT
-}
-
-/// Duplicates a stream's descriptor, so that a blocked write holds no lock of the standard library.
-fn open(stream: impl AsFd) -> Option<File> {
-    stream.as_fd().try_clone_to_owned().ok().map(File::from)
 }
 
 /// An output stream whose writes never block or fail.

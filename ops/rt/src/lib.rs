@@ -25,7 +25,7 @@
 //! - [`secrets`]: the variables of `nexus secret`, and their redaction.
 //! - [`no_follow`]: opens untrusted files without following symbolic links.
 //! - [`process_table`]: the processes of this user.
-//! - [`platform`]: everything else that differs between Linux and macOS.
+//! - [`platform`]: everything else that differs between Linux, macOS and Windows.
 //! - [`terminal`]: escapes control sequences in untrusted text.
 
 mod aligned_ticks;
@@ -33,6 +33,7 @@ mod atomic_file;
 mod backoff;
 mod clock;
 pub mod console;
+#[cfg(unix)]
 pub mod disk;
 mod error;
 #[cfg(feature = "http")]
@@ -41,8 +42,14 @@ mod jobs;
 mod json_file;
 mod known_bug;
 mod mutex;
+#[cfg(unix)]
 pub mod no_follow;
+#[cfg(unix)]
 pub mod platform;
+#[cfg(windows)]
+#[path = "platform/windows.rs"]
+pub mod platform;
+#[cfg(unix)]
 pub mod process_table;
 mod random;
 pub mod secrets;

@@ -2,11 +2,14 @@
 //!
 //! The Linux side reads `/proc` and `/sys` directly, because hooks call it and must start quickly.
 //! The macOS side uses only portable APIs, so its tests also compile and run on Linux.
+//!
+//! On Windows, `platform/windows.rs` replaces this module, with the items that the client needs.
 
 #[cfg(target_os = "linux")]
 mod linux;
 #[cfg(any(not(target_os = "linux"), test))]
 mod macos;
+mod unix;
 
 use std::io;
 use std::net::SocketAddrV4;
@@ -18,6 +21,7 @@ use linux as system;
 use macos as system;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::ClockId;
+pub use unix::*;
 
 /// True if the service manager is launchd, and not systemd.
 pub const HAS_LAUNCHD: bool = system::HAS_LAUNCHD;
@@ -40,7 +44,7 @@ pub const SOCKET_BUFFER_FACTOR: usize = system::SOCKET_BUFFER_FACTOR;
 /// True if [`process_start`] returns seconds since 1970, and not clock ticks since boot.
 pub const PROCESS_START_IS_UNIX_TIME: bool = system::PROCESS_START_IS_UNIX_TIME;
 /// The monotonic clock that keeps running during sleep.
-pub(crate) const BOOT_CLOCK: ClockId = system::BOOT_CLOCK;
+const BOOT_CLOCK: ClockId = system::BOOT_CLOCK;
 
 /// The number of open files that a node's connection limits and databases assume.
 const OPEN_FILES_MIN: u64 = 1_024;

@@ -6,12 +6,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::SystemTime;
-use std::{fmt, io};
+use std::{fmt, fs, io};
 
 use serde_json::Value;
 
@@ -49,7 +47,7 @@ impl Store {
     /// # Errors
     /// If the disk refuses.
     pub fn create(&self) -> io::Result<()> {
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.0)
+        crate::platform::create_private_folder(&self.0)
     }
 
     /// Returns the sorted names.

@@ -1,4 +1,4 @@
-//! The timers that decide how soon work continues on another machine.
+//! The timers that decide how soon work continues on another machine, or raises an alert.
 
 use std::num::NonZeroU32;
 use std::sync::LazyLock;
@@ -19,6 +19,8 @@ pub struct Timings {
     /// The shortest pause between two polls of a forge. Tests wait for many polls, so with any test
     /// speed it starts from one second.
     pub forge_poll: Duration,
+    /// The time after which a push or fetch of the merge queue becomes an alert.
+    pub stuck_transfer: Duration,
 }
 
 impl Timings {
@@ -34,6 +36,7 @@ impl Timings {
             lease_renewal: seconds(1),
             checkpoint_interval: seconds(30),
             forge_poll: seconds(if test_speed().is_some() { 1 } else { 30 }),
+            stuck_transfer: seconds(60),
         }
     }
 }

@@ -419,6 +419,7 @@ struct Progress {
     is_starting: bool,
     has_started: bool,
     has_output: bool,
+    lacks_session: bool,
     /// The result of the turn. A success is final, even if an error follows.
     result: Option<Result<(), String>>,
     warning: String,
@@ -433,6 +434,7 @@ impl Progress {
             }
             Event::ApprovalWithdrawn(_) | Event::Send(_) | Event::Usage(_) | Event::Outage(_) => {}
             Event::Delta(_) | Event::Message(_) | Event::Answer(_) => self.has_output = true,
+            Event::UnknownSession => self.lacks_session = true,
             Event::Warning(text) => self.warning.clone_from(text),
             Event::Finished(_) if self.result == Some(Ok(())) => {}
             Event::Finished(result) => {
@@ -478,7 +480,7 @@ impl Attempt {
             None if ended.code == Some(0) => return false,
             None => &ended.errors,
         };
-        self.did_nothing() && self.driver.is_unknown_session(event)
+        self.did_nothing() && (self.progress.lacks_session || self.driver.is_unknown_session(event))
     }
 
     /// Returns true if the agent supports the driver's protocol.

@@ -109,6 +109,7 @@ impl Exchange {
                 | Event::Tool { .. }
                 | Event::Usage(_)
                 | Event::Outage(_)
+                | Event::UnknownSession
                 | Event::Warning(_) => {}
             }
         }

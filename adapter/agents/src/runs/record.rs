@@ -95,7 +95,7 @@ impl Record {
             Event::ApprovalRequested(request) => {
                 self.tool(Phase::Note, format!("asks to use {}", request.tool));
             }
-            Event::ApprovalWithdrawn(_) | Event::Send(_) => {}
+            Event::ApprovalWithdrawn(_) | Event::Send(_) | Event::UnknownSession => {}
             Event::Usage(more) => self.run.usage.get_or_insert_default().add(more),
             Event::Outage(outage) => self.run.outage = Some(outage),
             Event::Warning(text) => self.tool(Phase::Note, text),

@@ -7,14 +7,21 @@ use crate::driver::RunContext;
 use crate::driver::events::text_at;
 use crate::sessions::text::one_line;
 
-/// The error of a turn whose session the agent does not have, or cannot load at all.
-pub(super) const UNKNOWN_SESSION: &str = "the agent cannot load the session";
 /// Maximum length of an agent's own words in an error. A run keeps 300 characters.
 const QUOTED_CHARS_MAX: usize = 180;
 
 const AUTHENTICATION_REQUIRED: i64 = -32_000;
 const RESOURCE_NOT_FOUND: i64 = -32_002;
 pub(super) const METHOD_NOT_FOUND: i64 = -32_601;
+
+/// The reason why a handshake failed.
+#[derive(Debug)]
+pub(super) enum HandshakeError {
+    /// The agent does not have the session, or cannot load any.
+    UnknownSession,
+    /// Any other failure, with the error of the run.
+    Failed(String),
+}
 
 fn code(error: &Value) -> Option<i64> {
     error.get("code")?.as_i64()

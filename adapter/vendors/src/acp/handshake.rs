@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use serde_json::{Value, json};
 
-use super::errors::{self, UNKNOWN_SESSION, quoted};
+use super::errors::{self, HandshakeError, quoted};
 use super::{Acp, Restrictions};
 use crate::driver::events::text_at;
 use crate::driver::{McpServer, Turn};
@@ -68,10 +68,10 @@ impl Handshake {
     }
 
     /// Handles a result. Returns the next request, or `None` if the session is ready.
-    pub(super) fn on_result(&mut self, result: &Value) -> Result<Option<Request>, String> {
+    pub(super) fn on_result(&mut self, result: &Value) -> Result<Option<Request>, HandshakeError> {
         match self.stage {
             Stage::Initializing => return self.open(result).map(Some),
-            Stage::Opening => self.plan_settings(result)?,
+            Stage::Opening => self.plan_settings(result).map_err(HandshakeError::Failed)?,
             Stage::Setting(_) => {}
         }
         let Some((setting, request)) = self.settings.pop_front() else { return Ok(None) };
@@ -80,17 +80,19 @@ impl Handshake {
     }
 
     /// Returns the error of the run for an error response.
-    pub(super) fn describe(&self, error: &Value) -> String {
+    pub(super) fn describe(&self, error: &Value) -> HandshakeError {
         let text = errors::text(error);
-        match &self.stage {
+        HandshakeError::Failed(match &self.stage {
             Stage::Initializing => format!("the agent refused the ACP handshake: {text}"),
             Stage::Opening if self.session.is_empty() => {
                 format!("the agent cannot start a session: {text}")
             }
-            Stage::Opening if errors::is_unknown_session(error) => UNKNOWN_SESSION.to_owned(),
+            Stage::Opening if errors::is_unknown_session(error) => {
+                return HandshakeError::UnknownSession;
+            }
             Stage::Opening => format!("the agent cannot resume the session: {text}"),
             Stage::Setting(setting) => format!("the agent refused {setting}: {text}"),
-        }
+        })
     }
 
     fn restrictions(&self) -> Option<Restrictions> {
@@ -98,22 +100,22 @@ impl Handshake {
     }
 
     /// Checks the result of `initialize`, and returns the request that opens the session.
-    fn open(&mut self, result: &Value) -> Result<Request, String> {
+    fn open(&mut self, result: &Value) -> Result<Request, HandshakeError> {
         let version = result.get("protocolVersion").unwrap_or(&Value::Null);
         if version.as_u64() != Some(PROTOCOL_VERSION) {
-            return Err(format!(
+            return Err(HandshakeError::Failed(format!(
                 "the agent speaks ACP version {}, and nexus only version {PROTOCOL_VERSION}: \
                  update the older of the two",
                 quoted(&version.to_string())
-            ));
+            )));
         }
         if let Some(Restrictions { since: (major, minor), .. }) = self.restrictions()
             && major_and_minor(text_at(result, "/agentInfo/version")) < Some((major, minor))
         {
-            return Err(format!(
+            return Err(HandshakeError::Failed(format!(
                 "this version of the agent cannot be restricted, which read-only runs and runs \
                  for others require: update it to {major}.{minor} or later"
-            ));
+            )));
         }
         self.stage = Stage::Opening;
         let mut params = self.opening.clone();
@@ -123,7 +125,7 @@ impl Handshake {
         let can_load = result.pointer("/agentCapabilities/loadSession") == Some(&Value::Bool(true));
         let resume = result.pointer("/agentCapabilities/sessionCapabilities/resume");
         if !can_load && !resume.is_some_and(Value::is_object) {
-            return Err(UNKNOWN_SESSION.to_owned());
+            return Err(HandshakeError::UnknownSession);
         }
         if let Some(fields) = params.as_object_mut() {
             fields.insert("sessionId".to_owned(), json!(self.session));

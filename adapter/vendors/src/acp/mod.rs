@@ -154,8 +154,4 @@ impl Driver for Acp {
     fn rejects_unknown_sessions(&self) -> bool {
         true
     }
-
-    fn is_unknown_session(&self, error: &str) -> bool {
-        error == errors::UNKNOWN_SESSION
-    }
 }

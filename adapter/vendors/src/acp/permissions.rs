@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -48,8 +47,7 @@ exit 126
 "#
     );
     let script = context.scratch.path().join("bash");
-    std::fs::write(&script, text)?;
-    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o700))?;
+    nexus_rt::platform::write_script(&script, &text)?;
     Ok(script)
 }
 

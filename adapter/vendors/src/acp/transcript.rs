@@ -3,14 +3,14 @@
 //! A session is one file, `ID.jsonl`, with the turns of its runs. The agent keeps the history that
 //! its model sees; turns in the agent's own terminal are missing here.
 
-use std::fs::{DirBuilder, File, OpenOptions};
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_contract::agents::{Role, Usage};
 use nexus_contract::timeline::{FileEdit, ToolStatus, ToolUse};
+use nexus_rt::platform;
 use serde::{Deserialize, Serialize};
 
 use crate::VendorRef;
@@ -108,12 +108,13 @@ impl Recorder {
         let (Some(parent), Some(path)) = (&context.transcripts, file_of(context, id)) else {
             return Ok(None);
         };
-        DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
+        platform::create_private_folder(parent)?;
         let mut file =
-            OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
+            platform::file_options(0o600).read(true).append(true).create(true).open(path)?;
         let mut last = *b"\n";
         if let Some(position) = file.metadata()?.len().checked_sub(1) {
-            file.read_exact_at(&mut last, position)?;
+            file.seek(SeekFrom::Start(position))?;
+            file.read_exact(&mut last)?;
         }
         if last != *b"\n" {
             // A full disk or a crash has cut off the last line.

@@ -6,7 +6,7 @@ use nexus_contract::agents::AgentKind;
 use serde_json::{Value, json};
 
 use super::Acp;
-use super::errors::{self, METHOD_NOT_FOUND, quoted};
+use super::errors::{self, HandshakeError, METHOD_NOT_FOUND, quoted};
 use super::handshake::{Handshake, Request};
 use super::output::Output;
 use super::permissions::{self, OPEN_MAX, Permissions};
@@ -113,13 +113,21 @@ impl AcpTurn {
         let next = match response {
             Ok(result) => self.handshake.on_result(result),
             Err(error) => Err(errors::login(error, self.context.as_deref())
-                .unwrap_or_else(|| self.handshake.describe(error))),
+                .map_or_else(|| self.handshake.describe(error), HandshakeError::Failed)),
         };
         let events = next.and_then(|next| match next {
             Some(request) => Ok(vec![Event::Send(self.send(request))]),
-            None => self.begin(),
+            None => self.begin().map_err(HandshakeError::Failed),
         });
-        events.unwrap_or_else(|error| self.abort(error))
+        match events {
+            Ok(events) => events,
+            Err(HandshakeError::Failed(error)) => self.abort(error),
+            Err(HandshakeError::UnknownSession) => {
+                let mut events = vec![Event::UnknownSession];
+                events.extend(self.abort("the agent cannot load the session".to_owned()));
+                events
+            }
+        }
     }
 
     /// Names the session, and sends the prompt.

@@ -12,7 +12,8 @@ use serde_json::{Value, json as value};
 use super::{Claude, INFO};
 use crate::install::duplicates::{self, NamedServer};
 use crate::install::files::{self, Combined, EditError, Entries, Scope};
-use crate::install::hooks::{self, Hook, HookEntries};
+use crate::install::hook_command::{HookCommand, WindowsShell};
+use crate::install::hooks::{Hook, HookEntries};
 use crate::install::permissions::{self, Permissions, Rules};
 use crate::install::servers::{self, JsonServer, Server};
 use crate::install::{
@@ -183,11 +184,11 @@ fn plugin(setup: &Setup, server: &Server) -> [(&'static str, String); 5] {
         "author": {"name": folder::MARK},
         "license": env!("CARGO_PKG_LICENSE"),
     });
-    let hook = hooks::hook_binary_command(setup);
+    let hook = HookCommand::fastest(setup, WindowsShell::Direct);
     let monitors = value!([{
         "name": "nexus",
         "description": "messages and notifications from other agents",
-        "command": format!("{hook} claude --monitor"),
+        "command": hook.line("claude --monitor"),
     }]);
     [
         (MANIFEST, format!("{manifest:#}\n")),

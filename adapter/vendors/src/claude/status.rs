@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use nexus_rt::platform;
-use rustix::process::{Pid, test_kill_process};
 use serde::Deserialize;
 
 use crate::sessions::{Activity, OpenSession};
@@ -112,7 +111,7 @@ fn running(home: &Path) -> Vec<StatusFile> {
         serde_json::from_slice::<StatusFile>(&text).ok()
     });
     let is_running = |process: &StatusFile| {
-        Pid::from_raw(process.pid).is_some_and(|id| test_kill_process(id).is_ok())
+        u32::try_from(process.pid).is_ok_and(platform::process_exists)
             && !process.names_another_process()
     };
     processes.filter(is_running).collect()

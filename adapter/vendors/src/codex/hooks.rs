@@ -14,6 +14,7 @@ use super::INFO;
 use crate::hooks::{
     CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, IdentitySource, Wake,
 };
+use crate::vendor::find_program;
 
 /// Number of bytes at the start of a rollout that tell how Codex was started.
 const HEAD_BYTES: u64 = 2 * 1024;
@@ -64,7 +65,7 @@ impl Hooks for CodexHooks {
         if environment.home(&INFO).is_some_and(|home| socket::start_turn(&home, session, text)) {
             return Wake::Delivered;
         }
-        let mut queue = command((environment.variable)("NEXUS_CODEX_COMMAND").as_deref(), process);
+        let mut queue = command(environment, process);
         queue.args(["queue", "--thread", session, "--message", text]);
         queue.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let is_queued = queue.status().is_ok_and(|status| status.success());
@@ -99,8 +100,8 @@ fn is_exec(transcript: Option<&Path>) -> bool {
 
 /// Returns the command that runs Codex: the user's override, or else the binary of the session's
 /// own process, which need not be on the `PATH`.
-fn command(given: Option<&str>, client: Option<&Process>) -> Command {
-    if let Some(given) = given {
+fn command(environment: &Environment, client: Option<&Process>) -> Command {
+    if let Some(given) = (environment.variable)("NEXUS_CODEX_COMMAND").as_deref() {
         let mut words = given.split_whitespace();
         return match words.next() {
             Some(program) if !Path::new(given).is_file() => {
@@ -112,7 +113,7 @@ fn command(given: Option<&str>, client: Option<&Process>) -> Command {
         };
     }
     let program = client.and_then(|client| nexus_rt::platform::process_executable(client.id));
-    Command::new(
-        program.filter(|path| path.is_file()).unwrap_or_else(|| PathBuf::from(INFO.binary)),
-    )
+    let on_path = || find_program(INFO.binary, (environment.variable)("PATH")?.as_ref());
+    let program = program.filter(|path| path.is_file()).or_else(on_path);
+    Command::new(program.unwrap_or_else(|| PathBuf::from(INFO.binary)))
 }

@@ -12,6 +12,7 @@ mod config;
 
 use std::path::{Path, PathBuf};
 
+use crate::install::hook_command::{HookCommand, WindowsShell};
 use crate::install::hooks::{self, Hook, HookEntries};
 use crate::install::servers::Server;
 use crate::install::{
@@ -114,11 +115,12 @@ impl Installer for CodexInstaller {
 /// Returns the hooks that the file with this text should have. Hooks that already run `nexus hook`
 /// keep that command, because Codex would stop running them until its user trusts them again.
 fn hook_entries(text: &str, setup: &Setup) -> HookEntries {
-    let slower = HookEntries::new(&HOOKS, &hooks::command(setup));
+    let slower =
+        HookEntries::new(&HOOKS, &HookCommand::subcommand(setup, WindowsShell::PowerShell));
     if slower.any_in(text) {
         return slower;
     }
-    HookEntries::new(&HOOKS, &hooks::hook_binary_command(setup))
+    HookEntries::new(&HOOKS, &HookCommand::fastest(setup, WindowsShell::PowerShell))
 }
 
 /// Counts the installed hooks that the user has not trusted yet.

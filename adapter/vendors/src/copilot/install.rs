@@ -3,6 +3,7 @@
 use nexus_contract::agents::AgentKind;
 
 use crate::install::Layout;
+use crate::install::hook_command::WindowsShell;
 use crate::install::hooked_json::HookedJson;
 use crate::install::hooks::Hook;
 
@@ -11,7 +12,7 @@ const HOOKS: [Hook; 7] = [
     Hook::new("SessionStart", "copilot", 10),
     Hook::new("UserPromptSubmit", "copilot", 10),
     // A failure of this hook denies the tool, so a deleted nexus would block all tools.
-    Hook::new("PreToolUse", "copilot || true", 10),
+    Hook { ignores_failure: true, ..Hook::new("PreToolUse", "copilot", 10) },
     Hook::new("PostToolUse", "copilot", 10),
     Hook::new("PostToolUseFailure", "copilot", 10),
     Hook::new("Stop", "copilot", 10),
@@ -25,6 +26,7 @@ pub(super) static INSTALLER: HookedJson = HookedJson {
         ..Layout::servers("mcp-config.json", ".mcp.json")
     },
     hooks: &HOOKS,
+    windows_shell: WindowsShell::PowerShell,
     hooks_off: ("/disableAllHooks", true),
     has_permission_rules: false,
 };

@@ -40,6 +40,8 @@ pub enum Event {
     Usage(Usage),
     /// The model is unavailable, so the turn is about to fail.
     Outage(Outage),
+    /// The agent does not have the session to resume, so the turn is about to fail.
+    UnknownSession,
     /// A line that must be sent to the agent.
     Send(String),
     /// The turn ended, with its final text or an error.

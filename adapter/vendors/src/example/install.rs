@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use crate::install::hooks::{self, Hook, HookEntries};
+use crate::install::hook_command::{HookCommand, WindowsShell};
+use crate::install::hooks::{Hook, HookEntries};
 use crate::install::{InstallError, Installer, Layout, McpJson, Plan, Setup, files};
 
 const HOOKS_FILE: &str = "hooks.json";
@@ -31,7 +32,7 @@ impl Installer for ExampleInstaller {
 
     fn install(&self, folder: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         let mut plan = SERVER.install(folder, setup)?;
-        let entries = HookEntries::new(&HOOKS, &hooks::hook_binary_command(setup));
+        let entries = HookEntries::new(&HOOKS, &HookCommand::fastest(setup, WindowsShell::Direct));
         if let Some(change) = files::put(&folder.join(HOOKS_FILE), &entries)? {
             plan.steps.push(change.step("add the hooks", files::render(&entries)));
         }

@@ -4,6 +4,7 @@ use nexus_contract::agents::AgentKind;
 
 use super::hooks::{AFTER_AGENT, AFTER_TOOL, BEFORE_AGENT, BEFORE_TOOL};
 use crate::install::Layout;
+use crate::install::hook_command::WindowsShell;
 use crate::install::hooked_json::{HookedJson, SETTINGS};
 use crate::install::hooks::Hook;
 
@@ -29,6 +30,7 @@ pub(super) static INSTALLER: HookedJson = HookedJson {
         ..Layout::servers(SETTINGS, ".gemini/settings.json")
     },
     hooks: &HOOKS,
+    windows_shell: WindowsShell::PowerShell,
     hooks_off: ("/hooksConfig/enabled", false),
     has_permission_rules: false,
 };

@@ -5,9 +5,9 @@ use super::CLIENT_BINARY;
 /// The program that nexus replaces, and the name of its package.
 const PREDECESSOR: &str = "n2n-nexus";
 /// Commands that launch another command named on the same line.
-const LAUNCHERS: [&str; 13] = [
+const LAUNCHERS: [&str; 14] = [
     "env", "exec", "nice", "sudo", "npx", "npm", "pnpm", "yarn", "dlx", "bunx", "bun", "deno",
-    "node",
+    "node", "cmd",
 ];
 /// Shells, which take a whole command line as one argument.
 const SHELLS: [&str; 4] = ["sh", "bash", "zsh", "dash"];
@@ -32,7 +32,8 @@ fn is_nexus(words: &[&str], is_after_launcher: bool) -> bool {
         let words = line.split_whitespace().map(|word| word.trim_matches(['"', '\'']));
         return is_nexus(&words.collect::<Vec<_>>(), is_after_launcher);
     }
-    if first.starts_with('-') || is_variable(first) || LAUNCHERS.contains(&name) {
+    let is_option = first.starts_with('-') || first.eq_ignore_ascii_case("/c");
+    if is_option || is_variable(first) || LAUNCHERS.contains(&name) {
         return is_nexus(rest, true);
     }
     match name {
@@ -79,6 +80,8 @@ mod tests {
             (&["/usr/local/bin/nexus-client", "mcp"], true),
             (&["bash", "-lc", "NEXUS_ROOT=/x exec '/usr/bin/nexus' mcp"], true),
             (&["n2n-nexus"], true),
+            (&["cmd", "/c", "npx", "-y", "n2n-nexus"], true),
+            (&[r"C:\npm\nexus-client.cmd", "mcp"], true),
             (&["npx", "-y", "n2n-nexus@latest", "mcp"], true),
             (&["npx", "@who/n2n-nexus"], true),
             (&["/usr/bin/node", "/usr/lib/node_modules/n2n-nexus/build/index.js", "mcp"], true),

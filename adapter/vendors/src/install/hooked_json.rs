@@ -6,7 +6,8 @@ use nexus_contract::agents::AgentKind;
 use serde_json::Value;
 
 use super::files::{self, Combined, Entries};
-use super::hooks::{self, Hook, HookEntries};
+use super::hook_command::{HookCommand, WindowsShell};
+use super::hooks::{Hook, HookEntries};
 use super::permissions::{self, Permissions, Rules};
 use super::servers::{JsonServer, Server};
 use super::{InstallError, Installer, Layout, Plan, Problem, ProblemKind, Setup, folder, skill};
@@ -22,6 +23,7 @@ pub(crate) struct HookedJson {
     pub(crate) agent: AgentKind,
     pub(crate) layout: Layout,
     pub(crate) hooks: &'static [Hook],
+    pub(crate) windows_shell: WindowsShell,
     /// The JSON pointer and the value of the setting that turns all hooks off.
     pub(crate) hooks_off: (&'static str, bool),
     /// True if a message can wake the agent, and `permissions.allow` in the file with its servers
@@ -31,7 +33,7 @@ pub(crate) struct HookedJson {
 
 impl HookedJson {
     fn entries(&self, setup: &Setup) -> (JsonServer, HookEntries) {
-        let hooks = HookEntries::new(self.hooks, &hooks::hook_binary_command(setup));
+        let hooks = HookEntries::new(self.hooks, &HookCommand::fastest(setup, self.windows_shell));
         (JsonServer(Server::new(setup)), hooks)
     }
 

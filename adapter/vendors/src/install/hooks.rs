@@ -7,7 +7,8 @@ use jsonc_parser::json as input;
 use serde_json::Value;
 
 use super::files::{EditError, Entries, Scope};
-use super::{CLIENT_BINARY, Setup, is_client_binary, json, quoted};
+use super::hook_command::HookCommand;
+use super::{CLIENT_BINARY, is_client_binary, json};
 
 /// The key of all hooks, and of a group's handlers.
 const HOOKS: &str = "hooks";
@@ -28,22 +29,30 @@ pub(crate) struct Hook {
     pub(crate) timeout: u32,
     /// True if the hook runs in the background, and starts a turn by exiting with code 2.
     pub(crate) wakes: bool,
+    /// True if the command must succeed even if the binary is missing.
+    pub(crate) ignores_failure: bool,
 }
 
 impl Hook {
     /// Returns a plain hook for an event.
     pub(crate) const fn new(event: &'static str, arguments: &'static str, timeout: u32) -> Self {
-        Self { event, matcher: None, arguments, name: None, timeout, wakes: false }
+        Self {
+            event,
+            matcher: None,
+            arguments,
+            name: None,
+            timeout,
+            wakes: false,
+            ignores_failure: false,
+        }
     }
 
     /// Returns the hook's group. It must not change between versions, because Codex asks its user
     /// to review every changed group.
-    fn group(&self, command: &str) -> CstInputValue {
-        let mut handler = vec![
-            ("type".to_owned(), input!("command")),
-            ("command".to_owned(), input!(format!("{command} {}", self.arguments))),
-            ("timeout".to_owned(), input!(self.timeout)),
-        ];
+    fn group(&self, command: &HookCommand) -> CstInputValue {
+        let mut handler = vec![("type".to_owned(), input!("command"))];
+        handler.extend(command.fields(self));
+        handler.push(("timeout".to_owned(), input!(self.timeout)));
         if let Some(name) = self.name {
             handler.push(("name".to_owned(), input!(name)));
         }
@@ -60,30 +69,11 @@ impl Hook {
     }
 }
 
-/// Returns the shell command for `nexus hook`.
-pub(crate) fn command(setup: &Setup) -> String {
-    format!("{} hook", shell_command(&setup.program, setup))
-}
-
-/// Returns the shell command for the faster `nexus-hook` if that is installed, else [`command`].
-pub(crate) fn hook_binary_command(setup: &Setup) -> String {
-    match hook_binary(&setup.program) {
-        Some(program) => shell_command(&program, setup),
-        None => command(setup),
-    }
-}
-
 /// Returns the program `nexus-hook`, if it is installed beside nexus. `nexus-client` starts quickly
 /// itself, and is often copied alone.
 pub fn hook_binary(nexus: &Path) -> Option<PathBuf> {
     let name = format!("{HOOK_BINARY}{}", std::env::consts::EXE_SUFFIX);
     Some(nexus.with_file_name(name)).filter(|hook| !is_client_binary(nexus) && hook.is_file())
-}
-
-fn shell_command(program: &Path, setup: &Setup) -> String {
-    let variables = setup.environment.iter();
-    let variables = variables.map(|(name, value)| format!("{name}={} ", quoted(value)));
-    format!("{}{}", variables.collect::<String>(), quoted(&program.display().to_string()))
 }
 
 /// The hooks that a file should have.
@@ -94,7 +84,7 @@ pub(crate) struct HookEntries {
 
 impl HookEntries {
     /// Returns these hooks, each started by `command`.
-    pub(crate) fn new(hooks: &[Hook], command: &str) -> Self {
+    pub(crate) fn new(hooks: &[Hook], command: &HookCommand) -> Self {
         let wanted = hooks.iter().map(|hook| {
             let group = hook.group(command);
             (hook.event, value_of(group.clone()), group)
@@ -230,7 +220,8 @@ enum Program {
 
 impl Program {
     fn of_handler(handler: &Value) -> Option<Self> {
-        Self::of(handler.get("command")?.as_str()?)
+        let first_argument = handler.pointer("/args/0").and_then(Value::as_str).unwrap_or_default();
+        Self::of(&format!("{} {first_argument}", handler.get("command")?.as_str()?))
     }
 
     /// Recognises a command line by a binary's name and the following word.

@@ -35,7 +35,7 @@ const RENEWAL_AGE_MILLIS = 60_000;
  */
 function runHook(event, flags, limits) {
   const { command, args, env } = settings.hook;
-  const options = { ...limits, env: { ...process.env, ...env } };
+  const options = { ...limits, env: { ...process.env, ...env }, windowsHide: true };
   const finished = new Promise((resolve) => {
     const child = execFile(command, [...args, ...flags], options, (error, stdout, stderr) => {
       resolve({ code: error?.code, stdout, stderr });

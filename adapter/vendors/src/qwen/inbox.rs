@@ -2,9 +2,9 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::net::Shutdown;
-use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
+use nexus_rt::platform::UnixStream;
 use serde_json::json;
 
 use crate::hooks::Environment;

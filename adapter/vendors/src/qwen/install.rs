@@ -4,6 +4,7 @@ use nexus_contract::agents::AgentKind;
 
 use super::hooks::{IDLE_PROMPT, NOTIFICATION};
 use crate::install::Layout;
+use crate::install::hook_command::WindowsShell;
 use crate::install::hooked_json::{HookedJson, SETTINGS};
 use crate::install::hooks::Hook;
 
@@ -28,6 +29,7 @@ pub(super) static INSTALLER: HookedJson = HookedJson {
     agent: AgentKind::Qwen,
     layout: Layout { hook_files: &[SETTINGS], ..Layout::servers(SETTINGS, ".qwen/settings.json") },
     hooks: &HOOKS,
+    windows_shell: WindowsShell::Selectable,
     hooks_off: ("/disableAllHooks", true),
     has_permission_rules: true,
 };

@@ -5,7 +5,6 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nexus_rt::no_follow::Folder;
 use ruzstd::decoding::StreamingDecoder;
 
 use super::files::is_compressed;
@@ -79,7 +78,7 @@ pub(crate) fn open_file(path: &Path, other_home: Option<&Path>) -> io::Result<Fi
     let Some(home) = other_home else { return File::open(path) };
     let below = path.strip_prefix(home).map_err(io::Error::other)?;
     // The home itself may be a link: the user has named it.
-    Folder::open(&home.canonicalize()?)?.file(below)
+    nexus_rt::platform::open_below(&home.canonicalize()?, below)
 }
 
 /// Returns the compressed name of an uncompressed file, and the reverse.

@@ -17,10 +17,12 @@ const MARKERS: [&str; 9] = [
     "\"/sys/",
 ];
 
-/// Prefixes of exempt paths: the module itself, the allocator, the sleep notifications, the
-/// benchmarks, and this rule.
-const EXEMPT: [&str; 8] = [
+/// Prefixes of exempt paths: the module itself, the module lists that differ on Windows, the
+/// allocator, the sleep notifications, the benchmarks, and this rule.
+const EXEMPT: [&str; 10] = [
     "ops/rt/src/platform",
+    "ops/rt/src/lib.rs",
+    "adapter/client/src/lib.rs",
     "node/src/main.rs",
     "node/src/allocator.rs",
     "node/sleep/",

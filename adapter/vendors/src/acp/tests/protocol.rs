@@ -100,8 +100,7 @@ fn restricted_prompt_is_no_command_of_the_agent() {
 
 #[test]
 fn unknown_sessions_are_told_from_other_failures() {
-    let (fixture, driver) =
-        (Fixture::new(AgentKind::Acp), crate::driver_of(AgentKind::Acp).unwrap());
+    let fixture = Fixture::new(AgentKind::Acp);
     let turn = Turn { session: Some("s"), ..fixture.turn() };
     let details = json!({"details": "Invalid session identifier \"s\".\n  Searched for sessions"});
     for (error, is_unknown) in [
@@ -111,10 +110,12 @@ fn unknown_sessions_are_told_from_other_failures() {
         (json!({"code": -32603, "message": "database is locked"}), false),
     ] {
         let events = respond(&fixture, &turn, &[initialized("1.0"), json!({"error": error})]);
-        assert_eq!(driver.is_unknown_session(error_of(&events)), is_unknown, "{error}");
+        assert!(error_of(&events).starts_with("the agent cannot"), "{error}");
+        assert_eq!(events.contains(&Event::UnknownSession), is_unknown, "{error}");
     }
     let without_load = respond(&fixture, &turn, &[json!({"result": {"protocolVersion": 1}})]);
-    assert!(driver.is_unknown_session(error_of(&without_load)));
+    assert_eq!(error_of(&without_load), "the agent cannot load the session");
+    assert!(without_load.contains(&Event::UnknownSession));
 }
 
 #[test]

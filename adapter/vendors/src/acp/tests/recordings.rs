@@ -85,6 +85,7 @@ impl Replayed {
             | Event::ApprovalWithdrawn(_)
             | Event::Warning(_)
             | Event::Outage(_)
+            | Event::UnknownSession
             | Event::Send(_) => {}
         }
     }

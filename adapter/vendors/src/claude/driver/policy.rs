@@ -5,7 +5,6 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -189,8 +188,7 @@ pub(super) fn write_shell(confinement: &Confinement, data: &Path) -> io::Result<
     );
     // Claude Code only accepts a shell with this name.
     let script = temporary.join("bash");
-    std::fs::write(&script, text)?;
-    std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o700))?;
+    nexus_rt::platform::write_script(&script, &text)?;
     Ok(script)
 }
 

@@ -2,10 +2,10 @@
 //!
 //! The requests and their parsing are those of the driver.
 
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use nexus_rt::platform::UnixStream;
 use tungstenite::Message;
 
 use crate::codex::driver::server::{Call, SOCKET};
@@ -30,7 +30,8 @@ pub(super) fn has_open(home: &Path, session: &str) -> bool {
 /// Runs a call to its end and returns its events; `None` if it fails.
 fn run(home: &Path, mut call: Call) -> Option<Vec<Event>> {
     // The path is a link, because a socket's own path must be short.
-    let stream = UnixStream::connect(home.join(SOCKET).canonicalize().ok()?).ok()?;
+    let path = home.join(SOCKET);
+    let stream = UnixStream::connect(path.canonicalize().unwrap_or(path)).ok()?;
     stream.set_read_timeout(Some(TIMEOUT)).ok()?;
     stream.set_write_timeout(Some(TIMEOUT)).ok()?;
     let (mut socket, _response) = tungstenite::client("ws://localhost/", stream).ok()?;

@@ -153,7 +153,7 @@ fn unknown_project(
 ) -> Result<String, Fault> {
     let name = &work.project;
     let agents = conversations::peers(state, None, usize::MAX)?;
-    let folders = agents.iter().filter_map(|agent| agent.cwd.rsplit('/').next());
+    let folders = agents.iter().filter_map(|agent| agent.cwd.rsplit(['/', '\\']).next());
     known.extend(folders.map(str::to_owned));
     let suggestion = suggestion(name, &known).unwrap_or_else(|| ".".to_owned());
     let fix = if work.epoch == Epoch(0) {
