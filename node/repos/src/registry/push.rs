@@ -8,8 +8,9 @@ use nexus_contract::ApiError;
 use nexus_contract::repos::PushRequest;
 use nexus_domain::command::landing::Follow;
 use nexus_domain::command::repos::{LandMode, RepoCommand};
+use nexus_domain::rejection::EntityKind;
 use nexus_domain::repos::Target;
-use nexus_domain::{CommitId, RepoId, TaskId, tasks};
+use nexus_domain::{CommitId, Rejection, RepoId, TaskId, tasks};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::boxed;
 
@@ -273,14 +274,13 @@ fn has_moved(branch: &str) -> String {
 
 /// Turns the log's refusal of a push, which starts with a field or a task, into a sentence.
 fn reworded(refusal: &str, update: &Update<'_>) -> String {
+    let parts = Rejection::Conflict { what: refusal.to_owned() }.parts();
     match update {
-        Update::Head(target, _) if refusal.starts_with("head: has moved") => {
+        Update::Head(target, _) if parts.field.as_deref() == Some("head") => {
             has_moved(&target.branch)
         }
-        Update::Head(..) | Update::DropRescued(_) => refusal.to_owned(),
-        Update::Task(task, _) => refusal
-            .strip_prefix(&format!("task {task}: "))
-            .map_or_else(|| refusal.to_owned(), |rest| format!("task {task} {rest}")),
+        Update::Task(..) if parts.subject == Some(EntityKind::Task) => parts.message,
+        Update::Head(..) | Update::Task(..) | Update::DropRescued(_) => refusal.to_owned(),
     }
 }
 
