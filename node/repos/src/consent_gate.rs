@@ -121,7 +121,7 @@ impl ConsentGate {
 
     /// Returns whether all of a repository's work runs in a sandbox or a container, and without
     /// credentials. Settings that cannot be read confine nothing.
-    pub(crate) fn is_confined(&self, repo: &RepoId) -> bool {
+    pub fn is_confined(&self, repo: &RepoId) -> bool {
         self.confines_all(repo).unwrap_or(false)
     }
 

@@ -108,6 +108,7 @@ impl ReviewChecks<'_> {
         let lease = hold_lease(
             self.context,
             &job.repo,
+            false,
             |view| job.is_current(view, node),
             |until| fence.allow_until(until),
         );

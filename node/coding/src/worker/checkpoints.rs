@@ -23,7 +23,7 @@ use nexus_agents::runs::{Fence, Runs};
 use nexus_domain::command::repos::{Checkpoint, RepoCommand, Report};
 use nexus_domain::tasks::{self, Code, Stage};
 use nexus_node_core::Context;
-use nexus_node_repos::{Replicas, RepoError, hold_lease, propose};
+use nexus_node_repos::{ConsentGate, Replicas, RepoError, hold_lease, propose};
 use nexus_rt::Timings;
 use records::{CheckpointId, Records};
 use sessions::TaskSessions;
@@ -60,6 +60,7 @@ pub(crate) struct Checkpoints {
     runs: Runs,
     peers: Arc<Peers>,
     replicas: Arc<Replicas>,
+    gate: Arc<ConsentGate>,
     assignments: Arc<Assignments>,
     sessions: TaskSessions,
     records: Records,
@@ -75,6 +76,7 @@ impl Checkpoints {
             runs: components.runs.clone(),
             peers: Arc::clone(&components.peers),
             replicas: Arc::clone(&components.repos.replicas),
+            gate: Arc::clone(&components.repos.gate),
             assignments: Arc::clone(assignments),
             sessions: TaskSessions::new(components),
             records: Records::open(context.data.join("coding/checkpoints.json"), &context.jobs),
@@ -118,10 +120,11 @@ impl Checkpoints {
     /// stops or sleeps. Returns when the assignment is over.
     pub(crate) async fn fence_commands(&self, assignment: &Assignment, fence: &Fence) {
         loop {
+            let lease = self.hold(assignment, false, |until| fence.allow_until(until));
             tokio::select! {
                 biased;
                 () = self.departure.begun() => fence.allow_until(Some(0)),
-                () = Box::pin(self.hold(assignment, |until| fence.allow_until(until))) => return,
+                () = Box::pin(lease) => return,
             }
             self.departure.ended().await;
         }
@@ -129,14 +132,27 @@ impl Checkpoints {
 
     /// Renews a run's lease, and stops the run when its assignment is over.
     async fn fence_run(&self, assignment: &Assignment, run: &str) -> Infallible {
-        self.hold(assignment, |until| self.runs.allow_until(run, until)).await;
+        let is_confined = assignment.work.repo().is_some_and(|repo| self.gate.is_confined(repo));
+        self.hold(assignment, is_confined, |until| self.runs.allow_until(run, until)).await;
         self.runs.stop_with_reason(run, Some(UNASSIGNED));
         std::future::pending().await
     }
 
-    async fn hold(&self, assignment: &Assignment, allow_until: impl Fn(Option<u64>) + Send) {
+    async fn hold(
+        &self,
+        assignment: &Assignment,
+        is_confined: bool,
+        allow_until: impl Fn(Option<u64>) + Send,
+    ) {
         let repo = &assignment.work.repo().cloned().unwrap_or_default();
-        hold_lease(&self.context, repo, |view| assignment.is_current(view), allow_until).await;
+        hold_lease(
+            &self.context,
+            repo,
+            is_confined,
+            |view| assignment.is_current(view),
+            allow_until,
+        )
+        .await;
     }
 
     /// Makes a checkpoint, unless the log has the same one. Fails with a conflict, and changes

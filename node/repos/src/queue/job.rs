@@ -11,7 +11,7 @@ use nexus_domain::repos::{self, Target};
 use nexus_domain::tasks::{self, Task};
 use nexus_domain::{Epoch, Event, Fault, NodeId, Read, RepoId, TaskId};
 use nexus_raft::Cluster;
-use nexus_rt::{Backoff, lock};
+use nexus_rt::{Backoff, Timings, lock};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::Instrument as _;
 
@@ -29,8 +29,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 /// The time after which a push or fetch becomes the first task's waiting reason.
 const SLOW_TRANSFER: Duration = Duration::from_secs(5);
-/// The time after which a push or fetch becomes an alert.
-const STUCK_TRANSFER: Duration = Duration::from_secs(60);
 /// The number of failed rounds after which another worker gets its turn. The cause may be local,
 /// such as a full disk, a deleted clone or a missing `gh`. After one more, the queue is stuck.
 const FAILURES_MAX: u32 = 6;
@@ -80,6 +78,7 @@ impl Job {
         let lease = hold_lease(
             context,
             &self.repo,
+            false,
             |view| self.is_merger(view, node),
             |until| fence.allow_until(until),
         );
@@ -198,7 +197,7 @@ impl Job {
             let why = transfer.filter(|(took, _)| *took >= SLOW_TRANSFER).map(|(_, command)| {
                 on_this_machine(cluster, &format!("`git {command}` is waiting for origin"))
             });
-            let is_stuck = transfer.is_some_and(|(took, _)| took >= STUCK_TRANSFER);
+            let is_stuck = transfer.is_some_and(|(took, _)| took >= Timings::get().stuck_transfer);
             if is_stuck || has_alerted {
                 let fix = "If this lasts, check the network and origin's hooks";
                 let cause = why.as_ref().filter(|_| is_stuck);
