@@ -427,9 +427,25 @@ pub struct ClusterView {
     /// True if the answering machine's data folder is on a disk that is nearly full.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_full: Option<bool>,
+    /// The effects on the answering machine, while writes are blocked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage: Option<OutageView>,
     /// Warnings for the user, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+/// The effects of a lost quorum on one machine, as text for people.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutageView {
+    /// The features that still work.
+    pub works: Vec<String>,
+    /// The work that resumes by itself.
+    pub waits: Vec<String>,
+    /// The actions that fail.
+    pub fails: Vec<String>,
+    /// The steps that end the outage, or prevent the next one.
+    pub advice: Vec<String>,
 }
 
 /// A difference between states that must be equal, as found by the leader.

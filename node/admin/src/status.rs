@@ -56,6 +56,7 @@ pub async fn view(context: &Context) -> ClusterView {
             context.data.display()
         ));
     }
+    view.outage = health::outage(&view, outbox.is_on());
     view.warnings.extend(damaged_files::warnings(&context.data));
     view
 }
@@ -104,6 +105,7 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         time_ahead_millis: 0,
         queued: 0,
         disk_full: None,
+        outage: None,
         differs: status.differs.as_ref().map(|difference| DifferenceView {
             index: difference.index,
             majority: difference.majority,

@@ -11,6 +11,7 @@
 //! and `apply` refuses them after 24 hours. The recipient is resolved when the message is queued,
 //! because a name can pass to another agent.
 
+mod local;
 mod message;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+pub use local::{LocalDelivery, LocalRead};
 pub use message::{Address, End, GeneratedId, Post, QueuedMessage, Sender};
 use nexus_node_config::folder::{FolderError, file_error, replace_file};
 use nexus_rt::{Jobs, JsonFile, boxed, lock};
@@ -36,6 +38,8 @@ pub const QUEUE_TTL_MILLIS: u64 = 24 * 3600 * 1000;
 const SENT_RETENTION_MILLIS: u64 = QUEUE_TTL_MILLIS;
 /// The retention of an unsent message: its sender may be away over a weekend.
 const UNSENT_RETENTION_MILLIS: u64 = 7 * QUEUE_TTL_MILLIS;
+/// The retention of a message that was read on this machine: as long as the log keeps its copy.
+const READ_RETENTION_MILLIS: u64 = nexus_domain::limits::MAIL_KEPT_TICKS;
 
 /// The maximum number of finished messages to keep, enough for several long outages.
 const ENDED_MAX: usize = if cfg!(test) { 4 } else { 10_000 };
@@ -132,6 +136,16 @@ impl Outbox {
     #[boxed]
     pub async fn set_tried(&self, number: u64) -> Result<(), OutboxError> {
         self.change(number, |message| message.was_tried = true).await
+    }
+
+    /// Changes the address of a message that was not tried yet.
+    pub(crate) async fn set_address(&self, number: u64, to: Address) -> Result<(), OutboxError> {
+        self.change(number, |message| message.to = to).await
+    }
+
+    /// Returns the message with a number.
+    pub(crate) fn get(&self, number: u64) -> Option<QueuedMessage> {
+        self.lock().get(&number).cloned()
     }
 
     /// Records the request id that this node generated for a message.
@@ -280,6 +294,7 @@ impl Shared {
         messages.retain(|number, message| {
             let kept = match message.end {
                 None => return true,
+                Some(_) if message.was_read() => READ_RETENTION_MILLIS,
                 Some(End::Sent { .. }) => SENT_RETENTION_MILLIS,
                 Some(End::Expired | End::Refused { .. }) => UNSENT_RETENTION_MILLIS,
             };

@@ -4,6 +4,8 @@
 //! request id, so each arrives once. Only the log decides whether a tried message has expired
 //! (decision 107).
 
+mod recipients;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -11,17 +13,21 @@ use nexus_contract::chat::Category;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{self, ChatCommand};
-use nexus_domain::conversations::{self, CallerRow, caller_row};
-use nexus_domain::{Command, Fault, MeetingCommand, Rejection, Reply, cluster, mail, meetings};
+use nexus_domain::conversations::caller_row;
+use nexus_domain::{Command, MeetingCommand, Rejection, Reply};
 use nexus_node_format::time;
 use nexus_raft::{Committed, ProposeError, View};
 use nexus_rt::boxed;
+pub use recipients::{is_active_here, named_or_id};
+use recipients::{recipient, resolve_for_queue};
 use tokio_util::sync::CancellationToken;
 
 use crate::caller::{Caller, CallerState};
 use crate::context::{Call, Context};
 use crate::errors::{self, WriteError};
-use crate::outbox::{Address, End, GeneratedId, Post, QUEUE_TTL_MILLIS, QueuedMessage, Sender};
+use crate::outbox::{
+    Address, End, GeneratedId, LocalDelivery, Post, QUEUE_TTL_MILLIS, QueuedMessage, Sender,
+};
 use crate::{clients, gates};
 
 /// The time that a message waits for earlier queued messages of the same sender.
@@ -39,13 +45,15 @@ pub enum Posted {
     /// It is in the log.
     Sent(Committed),
     /// It is queued on this machine.
-    Queued(QueuedMessage),
+    Queued(Box<QueuedMessage>),
 }
 
 /// The outcome of the first attempt to send a message that is now queued.
 enum FirstAttempt {
     /// It was certainly not sent.
     NotSent,
+    /// It was not sent, because it answers the queued message with this number.
+    Answering(u64),
     /// It may have been sent under the request id that its sender gave.
     AsGiven,
     /// It may have been sent under an id that this node made.
@@ -71,7 +79,7 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
             return Err(WriteError::new(call.tool, reused));
         }
         if queued.is_queued() && !wait_for_earlier(context, &caller.id).await {
-            return Ok(Posted::Queued(queued));
+            return Ok(Posted::Queued(Box::new(queued)));
         }
         let sent = propose_post(context, call, &post, [&post.to, &queued.to]).await?;
         return sent.map(Posted::Sent).map_err(|error| WriteError::new(call.tool, error));
@@ -80,7 +88,7 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
     if context.outbox.is_on() && !wait_for_earlier(context, &caller.id).await {
         let queued = queue(context, call, caller, &post, FirstAttempt::NotSent, began_at).await?;
         if let Some(queued) = queued {
-            return Ok(Posted::Queued(queued));
+            return Ok(Posted::Queued(Box::new(queued)));
         }
     }
     let (failed, attempt) = match send_now(context, call, &post).await {
@@ -92,10 +100,30 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
         },
     };
     match (queue(context, call, caller, &post, attempt, began_at).await?, failed) {
-        (Some(queued), _) => Ok(Posted::Queued(queued)),
+        (Some(queued), _) => Ok(Posted::Queued(Box::new(queued))),
         (None, Some(error)) => Err(error),
         (None, None) => context.propose(call, command(&post, &post.to)).await.map(Posted::Sent),
     }
+}
+
+/// Queues the reply to a message that is still queued itself, and so has no id in the log yet.
+///
+/// # Errors
+/// If the reply cannot be queued.
+#[boxed]
+pub async fn queue_reply(
+    context: &Context,
+    call: &Call<'_>,
+    post: Post,
+    question: u64,
+) -> Result<QueuedMessage, ApiError> {
+    let (attempt, now) = (FirstAttempt::Answering(question), context.clock.boot_millis());
+    let queued = queue(context, call, call.require_caller()?, &post, attempt, now).await?;
+    queued.ok_or_else(|| {
+        let text = "cannot queue the reply on this machine: send it again once a majority of the \
+                    machines is reachable";
+        ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1)
+    })
 }
 
 /// Classifies a failed attempt. Returns `None` if the message must not be queued.
@@ -165,22 +193,19 @@ async fn queue(
     attempt: FirstAttempt,
     began_at: u64,
 ) -> Result<Option<QueuedMessage>, ApiError> {
-    let own = context.cluster.node();
-    let known = context.cluster.read_local(|view| {
-        // A removed machine could never send the message.
-        let is_member = cluster::member(view, own)?.is_some();
-        if is_member { recipient(view, &caller.id, &post.to) } else { Ok(None) }
-    });
-    let Some(known) = known.map_err(errors::read_failed)? else { return Ok(None) };
+    let known =
+        context.cluster.read_local(|view| resolve_for_queue(context, view, &caller.id, &post.to));
+    let Some((known, reader)) = known.map_err(errors::read_failed)? else { return Ok(None) };
     let queued_at = context.clock.wall_millis();
     let new_id = || {
         let unique: [u8; 8] = nexus_rt::unique_bytes();
         format!("outbox-{:016x}", u64::from_le_bytes(unique))
     };
-    let (was_tried, generated_id) = match attempt {
-        FirstAttempt::NotSent => (false, None),
-        FirstAttempt::AsGiven => (true, None),
-        FirstAttempt::UnderGeneratedId(id) => (true, Some(id)),
+    let (was_tried, generated_id, answers) = match attempt {
+        FirstAttempt::NotSent => (false, None, None),
+        FirstAttempt::Answering(question) => (false, None, Some(question)),
+        FirstAttempt::AsGiven => (true, None, None),
+        FirstAttempt::UnderGeneratedId(id) => (true, Some(id), None),
     };
     // The machine may have slept since the first attempt, and a retry must not outlive the log's
     // record of that attempt.
@@ -199,6 +224,12 @@ async fn queue(
         end: None,
         ended_at: 0,
         was_notified: false,
+        local: reader.map(|reader| LocalDelivery {
+            reader,
+            bytes: post.text.len(),
+            answers,
+            ..LocalDelivery::default()
+        }),
     };
     match context.outbox.add(message).await {
         Ok(queued) => Ok(Some(queued)),
@@ -268,8 +299,34 @@ async fn flush_queue(context: &Context) -> bool {
     blocked.is_empty()
 }
 
+/// Turns the reply to a queued message into a reply to the log's copy, and registers a recipient
+/// that started without a quorum. Returns `None` if the message has to wait.
+async fn prepare(context: &Context, message: &QueuedMessage) -> Option<QueuedMessage> {
+    let mut prepared = message.clone();
+    let Some(local) = &message.local else { return Some(prepared) };
+    // If the question has failed, the reply is sent as a plain message.
+    if !message.was_tried
+        && let Some(question) = local.answers.and_then(|number| context.outbox.get(number))
+        && let End::Sent { message: id } = question.end?
+    {
+        prepared.to = Address::Answer(id);
+        context.outbox.set_address(message.number, Address::Answer(id)).await.ok()?;
+    }
+    if context.cluster.read_local(|view| caller_row(view, &local.reader)).ok()?.is_none() {
+        let (id, client) = (local.reader.clone(), clients::client_of(&local.reader));
+        let reader = Caller { id, client, incarnation: None, cwd: String::new() };
+        let call = Call::new("send", CallerState::Anonymous);
+        // After a refusal, the log refuses the message too, which notifies its sender.
+        if context.register(&call, &reader).await.is_err_and(|error| error.code.is_retryable()) {
+            return None;
+        }
+    }
+    Some(prepared)
+}
+
 /// Sends a queued message, and returns its outcome; `None` if it stays queued.
 async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
+    let message = &prepare(context, message).await?;
     // From now on, only the log can say that it was not sent.
     if !message.was_tried
         && let Err(error) = context.outbox.set_tried(message.number).await
@@ -443,30 +500,6 @@ fn into_command(category: Category) -> command::Category {
         Category::Chat => command::Category::Chat,
         Category::MeetingStart => command::Category::MeetingStart,
     }
-}
-
-/// Resolves an address in the local state; `None` if the recipient is unknown.
-fn recipient(view: &View<'_>, sender: &str, to: &Address) -> Result<Option<Address>, Fault> {
-    Ok(match to {
-        Address::Conversation(name) => {
-            named_or_id(view, name)?.map(|row| Address::Conversation(row.id))
-        }
-        Address::Answer(message) => mail::message(view, sender, *message)?.map(|_| to.clone()),
-        Address::Global => Some(Address::Global),
-        Address::Meeting(id) => meetings::meeting(view, id)?.map(|_| to.clone()),
-        Address::Default => {
-            Some(meetings::own_meeting(view, sender)?.map_or(Address::Global, Address::Meeting))
-        }
-    })
-}
-
-/// Returns the conversation with this address, else the one with this id.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn named_or_id(view: &View<'_>, to: &str) -> Result<Option<CallerRow>, Fault> {
-    let named = conversations::by_address(view, to)?;
-    if named.is_some() { Ok(named) } else { caller_row(view, to) }
 }
 
 /// Describes when a queued message will be sent.

@@ -395,6 +395,22 @@ impl Presence {
         self.lock().queue.cwd(id).to_owned()
     }
 
+    /// Returns the id, working directory and status of each running agent whose latest hook event
+    /// is not in the log yet.
+    pub fn unreported(&self) -> Vec<(String, String, Status)> {
+        let pending = self.lock().queue.pending();
+        let running = pending.into_iter().filter(|(_, _, it)| it.registration(false).is_some());
+        let status = |activity: Activity| {
+            if let Activity::Status(status) = activity { status } else { Status::Working }
+        };
+        running.map(|(id, _, report)| (id, report.cwd, status(report.activity))).collect()
+    }
+
+    /// Returns whether a hook event of a conversation confirms the messages that a process read.
+    pub fn confirms_delivery(&self, id: &str, incarnation: u64) -> bool {
+        self.lock().liveness.confirms_delivery(id, incarnation)
+    }
+
     /// Records that an instance made a call from a conversation.
     pub(crate) fn note_identified(&self, instance: &str) {
         let now = self.clock.boot_millis();

@@ -1,6 +1,6 @@
 //! A short summary of the cluster's health, and which machines can go offline.
 
-use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
+use nexus_contract::http::{ClusterView, MemberState, MemberView, OutageView, Role};
 
 use crate::join_names;
 
@@ -45,6 +45,35 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
         format!("Healthy: {online} of {count} machines online.")
     };
     (HealthLevel::Good, text)
+}
+
+/// Describes the effects of blocked writes on this machine; `None` if writes work, or the machine
+/// was removed.
+pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
+    if is_removed(view) || summary(view).0 != HealthLevel::Bad {
+        return None;
+    }
+    let mut works = vec!["reading this machine's copy of the data"];
+    let mut waits = vec!["other running tasks", "submitting, starting and merging tasks"];
+    let mut fails = vec!["other changes, such as adding a task or editing a document"];
+    let mut advice = vec![
+        "bring the missing machines back, and waiting work resumes by itself",
+        "only if they are lost for good, see `nexus recover --help`",
+    ];
+    if has_outbox {
+        works.push("direct messages between agents and people on this machine");
+        waits.push("messages to rooms and to other machines, for up to 24 hours");
+    } else {
+        fails.insert(0, "sending messages, because the setting `outbox` is off");
+    }
+    works.push("running tasks that no other machine could take over");
+    if view.members.len() == 2 {
+        works.push("running task agents in a sandbox or container without credentials");
+        advice.push("afterwards, add a third machine with `nexus invite --voter`");
+    }
+    let [works, waits, fails, advice] = [works, waits, fails, advice]
+        .map(|items| items.into_iter().map(str::to_owned).collect::<Vec<_>>());
+    Some(OutageView { works, waits, fails, advice })
 }
 
 /// Returns whether the view is stale although a quorum is up, so an election should fix it.
@@ -194,6 +223,7 @@ mod tests {
             differs: None,
             queued: 0,
             disk_full: None,
+            outage: None,
             warnings: Vec::new(),
         }
     }

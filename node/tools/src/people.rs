@@ -29,6 +29,7 @@ use nexus_raft::View;
 use nexus_rt::boxed;
 use serde_json::{Map, Value};
 
+use crate::messaging::local_mail::{LocalInbox, answered_id};
 use crate::messaging::mail::message_id;
 use crate::messaging::receipts::{from_state, queued_view, recipient_of};
 
@@ -107,14 +108,58 @@ pub async fn direct_messages(
     person: &str,
 ) -> Result<(Vec<DirectMessageView>, ReadMarks), ApiError> {
     let call = Call::new("read", CallerState::Anonymous);
-    let fresh = context.read(|view| load(view, person)).await?;
+    let query = |view: &View<'_>| {
+        let mut messages = load(view, person)?;
+        add_local_mail(context, view, person, &mut messages).map(|()| messages)
+    };
+    let fresh = context.read(query).await?;
     let marks = context.marks(&call, &fresh);
     let mut messages = fresh.value;
     let waiting = context.outbox.of(person);
     let unsent = waiting.iter().filter(|it| !matches!(it.end, Some(End::Sent { .. })));
     messages.extend(unsent.filter_map(|message| queued_message(context, message)));
+    let received = context.outbox.addressed_to(person);
+    let replies = waiting.iter().chain(&received).filter(|it| it.is_queued());
+    let answered: Vec<String> = replies.filter_map(answered_id).collect();
+    for message in messages.iter_mut().filter(|message| answered.contains(&message.id)) {
+        (message.is_answered, message.is_open) = (true, false);
+    }
     messages.sort_by(|one, other| (&one.at, &one.id).cmp(&(&other.at, &other.id)));
     Ok((messages, marks))
+}
+
+/// Adds the messages to a person that only the outbox has, and marks the copies of read ones.
+fn add_local_mail(
+    context: &Context,
+    view: &View<'_>,
+    person: &str,
+    messages: &mut Vec<DirectMessageView>,
+) -> Result<(), Fault> {
+    for entry in LocalInbox::load(view, &context.outbox, context.cluster.node(), person)?.entries {
+        let direction = Direction::Received { is_unread: !entry.queued.was_read() };
+        let mut unread = messages.iter_mut().filter(|message| message.is_unread());
+        let copy =
+            unread.find(|it| entry.has_copy(&it.id, &it.with, it.text.as_deref().unwrap_or("")));
+        if let Some(copy) = copy {
+            copy.direction = direction;
+        } else if entry.logged.is_none()
+            && let Some(message) = entry.message(view)?
+        {
+            messages.push(DirectMessageView {
+                id: message.message_id,
+                with: message.from.id,
+                name: message.from.name,
+                at: message.created_at,
+                text: Some(message.text),
+                is_answered: false,
+                is_open: message.expects_reply && entry.queued.is_queued(),
+                direction,
+                room: None,
+                room_message: None,
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Returns the active meetings whose draft waits for a person, and the tasks that do.
@@ -175,7 +220,9 @@ fn queued_message(context: &Context, message: &QueuedMessage) -> Option<DirectMe
     let find = |view: &View<'_>| {
         Ok(caller_row(view, &to)?.or(by_name(view, &to)?).map(|row| (row.id, row.name)))
     };
-    let (with, name) = context.cluster.read_local(find).map_err(errors::read_failed).ok()??;
+    let known = context.cluster.read_local(find).map_err(errors::read_failed).ok()?;
+    let (with, name) =
+        known.or_else(|| message.local.as_ref().map(|_| (to.clone(), to.clone())))?;
     Some(DirectMessageView {
         id: receipt.message_id,
         with,

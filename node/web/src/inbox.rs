@@ -284,10 +284,21 @@ fn recently_answered(visit: &Visit<'_>) -> Result<Markup, ApiError> {
 /// Marks the person's messages as read, up to the one that the form names.
 async fn read_upto(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
     let (messages, _marks) = people::direct_messages(&visit.node().context, visit.person).await?;
-    let unread = messages.iter().filter(|message| message.is_unread());
-    let shown = unread.take_while(|message| message.id.as_str() <= form.get("upto")).count();
-    let mut left = u32::try_from(shown).unwrap_or(u32::MAX);
-    // One call returns a limited number of messages and bytes.
+    // The id of a queued message sorts after all ids of the log, and changes once it is sent. So
+    // comparing ids alone would include messages that the page has not shown.
+    let upto = form.get("upto");
+    let end = messages.iter().position(|message| message.id == upto).map_or(0, |at| at + 1);
+    let shown = messages.iter().take(end).filter(|message| message.is_unread()).count();
+    read_next(visit, form, u32::try_from(shown).unwrap_or(u32::MAX)).await
+}
+
+/// Marks a number of the person's oldest unread messages as read.
+pub(crate) async fn read_next(
+    visit: &Visit<'_>,
+    form: &Form,
+    mut left: u32,
+) -> Result<(), ApiError> {
+    // One call has a size limit, and leaves out the messages that were read during an outage.
     while left > 0 {
         let input = ReadInput { count: left.min(limits::MAIL_MAX), ..ReadInput::default() };
         let read = visit.call::<Read>(form.request_id(&format!("read-{left}")), &input).await?;

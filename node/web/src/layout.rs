@@ -151,7 +151,9 @@ fn warnings(visit: &Visit<'_>) -> Markup {
             div role="alert" {
                 (ui::callout(Tone::Danger, &html! {
                     p { b { (strings::read_only()) } }
+                    @if visit.node().context.outbox.is_on() { p { (strings::outage_messages()) } }
                     p { (reason.to_string()) }
+                    p { a href="/machines" { (strings::outage_link()) } }
                 }))
             }
         }

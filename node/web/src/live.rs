@@ -97,6 +97,8 @@ struct LocalStatus {
     access_requests: usize,
     /// The number of the last direct message or mention that the person has read.
     read_upto: Option<u64>,
+    /// The number of messages that the person has read from the outbox.
+    read_locally: usize,
 }
 
 /// Streams the Inbox and the pages of a browser's tabs.
@@ -306,6 +308,7 @@ impl LocalStatus {
     fn of(node: &Node, person: &str) -> Self {
         let status = node.cluster.local_status();
         let next = node.cluster.read_local(|view| mail::next(view, person, 1));
+        let local = node.context.outbox.addressed_to(person);
         Self {
             is_ready: node.readiness_error().is_none(),
             leader: status.leader,
@@ -313,6 +316,7 @@ impl LocalStatus {
             queued_messages: posting::queued_count(&node.context),
             access_requests: node.agents.approver.access_requests().len(),
             read_upto: next.ok().map(|next| next.again.after),
+            read_locally: local.iter().filter(|message| message.was_read()).count(),
         }
     }
 }

@@ -497,11 +497,16 @@ fn numbers<V>(table: &Table<(String, u64), V>, owner: &str, range: IdRange) -> K
     KeyRange { start: table.key((owner, first)), end }
 }
 
-/// Returns the first line of a text, cut to its maximum length.
+/// Loads the heading of a stored text.
 fn first_line(state: &dyn Read, owner: &str, number: u64) -> Result<String, Fault> {
     let key = tables::TEXTS.key((owner, number));
     let Some(value) = state.get(&key)? else { return Ok(String::new()) };
     let line: Line<'_> = crate::codec::decode_value(&key, &value)?;
-    let first = line.text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    Ok(first.trim().chars().take(limits::FIRST_LINE_CHARS_MAX).collect())
+    Ok(heading_of(line.text))
+}
+
+/// Returns the first line of a text, cut to its maximum length.
+pub fn heading_of(text: &str) -> String {
+    let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+    first.trim().chars().take(limits::FIRST_LINE_CHARS_MAX).collect()
 }

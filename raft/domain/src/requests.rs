@@ -185,6 +185,22 @@ pub fn answered_command(
     Ok(commands.find(|command| codec::call_hash(actor, command) == record.hash))
 }
 
+/// Returns the reply to a request that has succeeded.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn reply(
+    state: &dyn Read,
+    actor: &Actor,
+    node: NodeId,
+    request: &RequestId,
+) -> Result<Option<Reply>, Fault> {
+    Ok(record(state, actor, node, request)?.and_then(|record| match record.outcome {
+        Outcome::Done(reply) => Some(reply),
+        Outcome::Refused(_) => None,
+    }))
+}
+
 /// Returns the record of a request.
 fn record(
     state: &dyn Read,

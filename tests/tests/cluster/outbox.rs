@@ -1,9 +1,12 @@
 //! Without a quorum, messages are queued on the sender's machine, and delivered once when the
 //! quorum returns.
 
+use nexus_tests::api::texts;
 use nexus_tests::call::{CallError, Caller};
 use nexus_tests::process::{Node, Setup, TIMEOUT, text, three_voters};
+use nexus_tests::web::Session;
 use nexus_tests::{command, skip, wait};
+use reqwest::Method;
 use serde_json::{Value, json};
 
 fn codex(name: &str) -> Caller {
@@ -207,4 +210,105 @@ async fn queued_message_expires_after_a_day_and_notifies_its_sender() {
     assert!(!again.contains("has failed"), "told once: {again}");
     one.thaw();
     assert_eq!(read(&one, &b, 1).await, ["on its way"]);
+}
+
+/// Reports a hook event of a Codex session, and returns the answer as text.
+async fn hook(node: &Node, session: &str, event: &str) -> String {
+    let input = json!({"hook_event_name": event, "session_id": session, "cwd": "/app"});
+    node.http().hook("codex", &input).await.unwrap().to_string()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agents_on_the_remaining_machine_get_each_message_once() {
+    let one = Node::bootstrap("one").await;
+    let mut two = Node::join("two", &one, &["--learner"]).await;
+    let (a, b, new) = (codex("a"), codex("b"), codex("new"));
+    register(&two, &a, "a").await;
+    register(&two, &b, "b").await;
+    one.freeze();
+
+    // The first message is on its way to the leader when it is queued.
+    let waiter = json!({"client": "codex", "sessionId": "b", "kind": "idle", "waiter": "w"});
+    let (woken, sent) = tokio::join!(
+        two.http().post("/api/wait", &waiter),
+        call(&two, &a, "send", json!({"to": "b", "text": "question"}), Some("s-1")),
+    );
+    assert!(text(&woken.unwrap()["text"]).contains("question"));
+    let question = text(&sent["messageId"]);
+    for (id, expected) in [("r-1", "question"), ("r-1", "question"), ("r-2", "")] {
+        assert_eq!(texts(&call(&two, &b, "read", json!({}), Some(id)).await).join(" "), expected);
+    }
+    let answer = json!({"messageId": question, "text": "forty-two"});
+    let replied = call(&two, &b, "reply", answer.clone(), Some("s-2")).await;
+    assert!(hook(&two, "a", "UserPromptSubmit").await.contains("forty-two"));
+    assert_eq!(receipt(&two, &a, &question).await["answeredBy"], replied["messageId"]);
+
+    hook(&two, "new", "UserPromptSubmit").await;
+    assert!(call(&two, &a, "peers", json!({}), None).await.to_string().contains("codex:new"));
+    call(&two, &a, "send", json!({"to": "codex:new", "text": "welcome"}), Some("s-3")).await;
+    assert!(hook(&two, "new", "PostToolUse").await.contains("welcome"));
+    call(&two, &a, "send", json!({"to": "b", "text": "later"}), Some("s-4")).await;
+    assert!(two.status().await["outage"]["works"].to_string().contains("direct messages"));
+
+    two.kill();
+    one.thaw();
+    two.start(&[]).await;
+    wait::until("an empty outbox", TIMEOUT, async || {
+        let status = two.status().await;
+        if status["queued"] == 0 && status["outage"].is_null() { Ok(()) } else { Err(status) }
+    })
+    .await;
+    let news = hook(&two, "b", "UserPromptSubmit").await;
+    assert!(news.contains("1 new direct message") && !news.contains("question"), "{news}");
+    assert!(!hook(&two, "a", "UserPromptSubmit").await.contains("forty-two"));
+    let next = call(&two, &b, "read", json!({"count": 1}), Some("r-3")).await;
+    assert_eq!((texts(&next).join(" "), &next["remaining"]), ("later".into(), &json!(0)));
+    assert_eq!(read(&two, &new, 1).await, ["welcome"]);
+    let retried = call(&two, &b, "reply", answer, Some("s-2")).await;
+    assert_eq!(receipt(&two, &a, &question).await["answeredBy"], retried["messageId"]);
+    assert_eq!(read(&two, &a, 1).await, ["forty-two"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn web_ui_explains_an_outage_and_shows_local_messages() {
+    let one = Node::bootstrap("one").await;
+    let two = Node::join("two", &one, &["--learner"]).await;
+    let a = codex("a");
+    register(&two, &a, "a").await;
+    drop(two.nexus(&["inbox", "--as", "anna"]).await.success());
+    let link = two.nexus(&["open", "--as", "anna", "--json"]).await.success().json();
+    let session = Session::sign_in(&text(&link["url"])).await;
+    let wait_for_page = async |language: &str, parts: &[&str], is_shown: bool| {
+        wait::until(&format!("{parts:?} shown: {is_shown}"), TIMEOUT, async || {
+            let request = session.request(Method::GET, "/machines");
+            let answer = request.header("accept-language", language).send().await.unwrap();
+            let is_ok = answer.status().is_success();
+            let page = answer.text().await.unwrap();
+            let is_match = parts.iter().all(|part| page.contains(part) == is_shown);
+            if is_ok && is_match { Ok(()) } else { Err(page) }
+        })
+        .await;
+    };
+
+    one.freeze();
+    let message = |words: &str| json!({"to": "person:anna", "text": words});
+    let sent = call(&two, &a, "send", message("sent-alone"), Some("s-1")).await;
+    let english = ["on this machine still arrive", "Still works", "Waits", "nexus recover --help"];
+    wait_for_page("en", &english, true).await;
+    wait_for_page("zh", &["本机上的私信仍可送达", "仍可使用", "等待恢复"], true).await;
+    assert!(session.get("/").await.1.contains("sent-alone"));
+
+    one.thaw();
+    wait_for_page("en", &english, false).await;
+    wait::until("an empty outbox", TIMEOUT, async || {
+        let status = two.status().await;
+        if status["queued"] == 0 { Ok(()) } else { Err(status) }
+    })
+    .await;
+    // A button from the time of the outage must not mark a later message as read.
+    call(&two, &a, "send", message("sent-later"), None).await;
+    let form = format!("do=read&upto={}", text(&sent["messageId"]));
+    let (status, page) = session.post("/", &form).await;
+    assert!(status < 400, "{page}");
+    assert!(two.nexus(&["inbox", "--as", "anna"]).await.stdout.contains("sent-later"));
 }

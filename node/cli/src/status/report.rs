@@ -1,6 +1,6 @@
 //! The text of `nexus status`, computed from the cluster's view.
 
-use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
+use nexus_contract::http::{ClusterView, MemberState, MemberView, OutageView, Role};
 use nexus_contract::inbox::RepositoryAlert;
 use nexus_node_format::health::{self, HealthLevel};
 use nexus_node_format::join_names;
@@ -23,6 +23,8 @@ pub(super) struct Report {
     details: Option<String>,
     header: Vec<&'static str>,
     rows: Vec<Vec<String>>,
+    /// The effects of blocked writes, line by line.
+    outage: Vec<String>,
     warnings: Vec<String>,
     hint: Option<&'static str>,
 }
@@ -62,6 +64,7 @@ impl Report {
             details: verbose.then(|| details(view)),
             header: COLUMNS.into_iter().filter(|column| is_shown(column)).collect(),
             rows: view.members.iter().map(row).collect(),
+            outage: view.outage.as_ref().map(outage_lines).unwrap_or_default(),
             warnings: stale.into_iter().chain(others).collect(),
             hint: hint.filter(|_| level == HealthLevel::Good),
         }
@@ -91,6 +94,7 @@ impl Report {
         }
         out.line("");
         out.table(&self.header, self.rows);
+        self.outage.iter().for_each(|line| out.line(line));
         for warning in &self.warnings {
             out.warning(warning);
         }
@@ -98,6 +102,18 @@ impl Report {
             out.hint(hint);
         }
     }
+}
+
+fn outage_lines(outage: &OutageView) -> Vec<String> {
+    let OutageView { works, waits, fails, advice } = outage;
+    let mut lines = vec![String::new()];
+    for (title, items) in
+        [("Still works", works), ("Waits", waits), ("Fails", fails), ("What to do", advice)]
+    {
+        lines.push(format!("{title}:"));
+        lines.extend(items.iter().map(|item| format!("  - {item}")));
+    }
+    lines
 }
 
 fn details(view: &ClusterView) -> String {
@@ -182,8 +198,10 @@ mod tests {
             differs: None,
             queued: 0,
             disk_full: None,
+            outage: None,
             warnings: Vec::new(),
         };
+        view.outage = health::outage(&view, true);
         view.warnings = health::availability_warning(&view).into_iter().collect();
         view
     }
@@ -194,6 +212,7 @@ mod tests {
         lines.extend(report.details);
         lines.push(report.header.join(" | "));
         lines.extend(report.rows.iter().map(|row| row.join(" | ")));
+        lines.extend(report.outage);
         lines.extend(report.warnings.iter().map(|warning| format!("warning: {warning}")));
         lines.extend(report.hint.map(|hint| format!("hint: {hint}")));
         lines.join("\n")

@@ -3,6 +3,8 @@
 use nexus_contract::chat::Category;
 use serde::{Deserialize, Serialize};
 
+use super::LocalDelivery;
+
 /// The prefix of the id that the sender gets.
 const ID_PREFIX: &str = "queued-";
 
@@ -40,6 +42,9 @@ pub struct QueuedMessage {
     /// Set once the sender was notified of the failure.
     #[serde(default, rename = "wasTold")]
     pub was_notified: bool,
+    /// The delivery on this machine, for a direct message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local: Option<LocalDelivery>,
 }
 
 /// A request id that a node generated, valid until that node restarts.
@@ -124,7 +129,12 @@ pub enum End {
 impl QueuedMessage {
     /// Returns the id that is shown to the sender.
     pub fn id(&self) -> String {
-        format!("{ID_PREFIX}{}", self.number)
+        Self::format_id(self.number)
+    }
+
+    /// Formats the id of the message with a number.
+    pub fn format_id(number: u64) -> String {
+        format!("{ID_PREFIX}{number}")
     }
 
     /// Returns whether the message is still queued.
@@ -134,7 +144,9 @@ impl QueuedMessage {
 
     /// Returns whether the message failed and its sender has not been notified.
     pub(super) fn needs_notification(&self) -> bool {
-        !self.was_notified && matches!(self.end, Some(End::Expired | End::Refused { .. }))
+        !self.was_notified
+            && !self.was_read()
+            && matches!(self.end, Some(End::Expired | End::Refused { .. }))
     }
 
     /// Records the final outcome.

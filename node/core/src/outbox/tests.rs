@@ -17,6 +17,7 @@ fn message(from: &str, request_id: &str, queued_at: u64) -> QueuedMessage {
         end: None,
         ended_at: 0,
         was_notified: false,
+        local: None,
     }
 }
 

@@ -14,6 +14,8 @@ const PENDING_MAX: usize = 4_096;
 pub struct Marks {
     /// The number of the newest announced message in its inbox.
     pub mail: u64,
+    /// The number of the newest announced message in the outbox. It is not written to the log.
+    pub queued: u64,
     /// The number of the newest notice that was shown.
     pub notices: u64,
     /// The marks for each meeting.
@@ -26,6 +28,7 @@ impl Marks {
     /// Advances the marks to those in `later`.
     pub fn advance(&mut self, later: &Self) {
         self.mail = self.mail.max(later.mail);
+        self.queued = self.queued.max(later.queued);
         self.notices = self.notices.max(later.notices);
         self.moved_at = self.moved_at.max(later.moved_at);
         for told in &later.meetings {

@@ -68,6 +68,10 @@ impl Presence {
                 // same again does no harm.
                 Err(error) => {
                     tracing::debug!("presence: not written: {error}");
+                    // An outage must not delay the reports for long after the network returns.
+                    if matches!(error, ProposeError::NoQuorum { .. }) {
+                        pause.reset();
+                    }
                     tokio::time::sleep(pause.next()).await;
                     self.reports_added.notify_one();
                 }

@@ -8,7 +8,7 @@ use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::{self, Client, ConversationCommand};
 use nexus_domain::conversations::{self, CallerRow};
-use nexus_domain::{Command, Fault, Read, Reply, agents, clock, limits, mail};
+use nexus_domain::{Command, Fault, Read, Reply, agents, clock, limits};
 use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{
@@ -17,6 +17,8 @@ use nexus_node_core::{
 use nexus_node_format::time;
 use nexus_raft::View;
 use nexus_rt::boxed;
+
+use super::local_mail::LocalInbox;
 
 /// The time for which offline conversations stay listed, by the cluster's clock.
 const OFFLINE_LISTED_MILLIS: u64 = 24 * 60 * 60 * 1_000;
@@ -90,15 +92,16 @@ async fn list_peers(
             for row in conversations::peers(view, since, usize::MAX)? {
                 all.push((address(view, &row)?, row));
             }
-            let own = own.map(|id| OwnConversation::load(view, id)).transpose()?;
+            let own = own.map(|id| OwnConversation::load(context, view, id)).transpose()?;
             Ok((all, own.flatten(), Machines::load(view)?, since))
         })
         .await?;
     let marks = context.marks(call, &fresh);
     let is_stale = fresh.stale.is_some();
-    let (all, own_row, mut machines, since) = fresh.value;
+    let (mut all, own_row, mut machines, since) = fresh.value;
     if is_stale {
         machines.mark_down(&context.cluster.local_status().members);
+        add_unreported(context, &mut all);
     }
     let mut list = PeerList::new(all.len());
     for (address, row) in all.into_iter().filter(|(_, row)| Some(row.id.as_str()) != own) {
@@ -112,6 +115,38 @@ async fn list_peers(
     }
     let own = own_row.and_then(|own| own.profile(&machines));
     marks.stamp(&PeersOutput { own, peers: list.peers, more: list.more })
+}
+
+/// Adds the hook events that wait for a quorum to a list of addresses and conversations. Only the
+/// log can assign a unique name, so an agent that has just started is listed by its id.
+fn add_unreported(context: &Context, all: &mut Vec<(Option<String>, CallerRow)>) {
+    let (home, now) = (context.cluster.node(), context.clock.wall_millis());
+    for (id, cwd, status) in context.presence.unreported() {
+        if let Some((_, row)) = all.iter_mut().find(|(_, row)| row.id == id) {
+            if row.home == home {
+                row.status = status;
+            }
+            continue;
+        }
+        let row = CallerRow {
+            client: clients::client_of(&id),
+            name: id.clone(),
+            id,
+            title: String::new(),
+            own_title: None,
+            note: String::new(),
+            cwd,
+            status,
+            home,
+            incarnation: 0,
+            registered_at: now,
+            last_active_at: now,
+            last_active_tick: 0,
+            listens: None,
+            first_home: None,
+        };
+        all.push((None, row));
+    }
 }
 
 /// A list of conversations with a bounded length.
@@ -157,9 +192,10 @@ struct OwnConversation {
 }
 
 impl OwnConversation {
-    fn load(view: &View<'_>, id: &str) -> Result<Option<Self>, Fault> {
+    fn load(context: &Context, view: &View<'_>, id: &str) -> Result<Option<Self>, Fault> {
         let Some(row) = conversations::caller_row(view, id)? else { return Ok(None) };
-        Ok(Some(Self { row, unread: mail::unread(view, id)? }))
+        let inbox = LocalInbox::load(view, &context.outbox, context.cluster.node(), id)?;
+        Ok(Some(Self { row, unread: inbox.unread(view)? }))
     }
 
     fn profile(&self, machines: &Machines) -> Option<Profile> {
@@ -183,8 +219,9 @@ pub(crate) async fn set_profile(
     let Reply::Named { name } = &committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
     };
-    let query =
-        |view: &View<'_>| Ok((OwnConversation::load(view, &caller.id)?, Machines::load(view)?));
+    let query = |view: &View<'_>| {
+        Ok((OwnConversation::load(context, view, &caller.id)?, Machines::load(view)?))
+    };
     let AfterWrite { value: (own, machines), includes_write, marks } =
         context.read_after_write(call, &committed, query).await?;
     let mut own = own.ok_or_else(|| {

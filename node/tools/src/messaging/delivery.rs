@@ -24,7 +24,7 @@ use nexus_domain::conversations::caller_row;
 use nexus_domain::{agents, meetings};
 use nexus_node_core::hook::{self, Kind, ParsedHook};
 use nexus_node_core::outbox::Outbox;
-use nexus_node_core::presence::Presence;
+use nexus_node_core::presence::{Marks, Presence};
 use nexus_node_core::with_note;
 use nexus_raft::Cluster;
 use nexus_rt::Clock;
@@ -33,6 +33,7 @@ use state::DeliveryState;
 use text::FormatOptions;
 use tokio::sync::Notify;
 
+use super::local_mail::LocalInbox;
 use super::meetings::guidance;
 
 /// The maximum number of attempts when a concurrent hook announces the same news.
@@ -128,6 +129,10 @@ impl Delivery {
                 known.client.record_event(event, now);
             }
         }
+        if matches!(event.kind(), Kind::AfterTool | Kind::Stop) {
+            let presence = &self.presence;
+            self.outbox.confirm_reads(id, |read| presence.confirms_delivery(id, read.incarnation));
+        }
         match event.kind() {
             Kind::Start => self.start(event),
             Kind::Prompt => self.prompt(event),
@@ -187,7 +192,7 @@ impl Delivery {
             (state.note_prompt(automatic, now), woke, is_new)
         });
         if let Some(marks) = woke {
-            self.presence.record_announced(id, marks);
+            self.record_announced(id, marks);
         }
         self.wake(id);
         let introduction = is_new.then(|| self.introduce(event)).flatten();
@@ -243,7 +248,7 @@ impl Delivery {
                 announced
             });
             if announced {
-                self.presence.record_announced(id, marks);
+                self.record_announced(id, marks);
                 return Some(text::news(&news, self.options(turns, counts)));
             }
         }
@@ -308,7 +313,7 @@ impl Delivery {
             }
             let marks = news.marks(false);
             if self.with_state(id, |state| state.announce(&marks, revision)) {
-                self.presence.record_announced(id, marks);
+                self.record_announced(id, marks);
                 return Some(text::news(&news, options)).filter(|text| !text.is_empty());
             }
         }
@@ -328,7 +333,8 @@ impl Delivery {
             let holder = agents::session_owner(view, agent, session)?;
             let moved_at = holder.as_ref().map_or(0, |holder| holder.at);
             let is_here = holder.is_none_or(|holder| holder.node == self.cluster.node());
-            is_here.then(|| News::load(view, id, &announced, moved_at)).transpose()
+            let (outbox, node) = (&self.outbox, self.cluster.node());
+            is_here.then(|| News::load(view, outbox, node, id, &announced, moved_at)).transpose()
         });
         Some((news.ok()??, revision, turns))
     }
@@ -339,6 +345,12 @@ impl Delivery {
         let (news, revision, turns) = self.load_news(id)?;
         let news = if self.is_at_limit(turns) { news.of_meetings() } else { news };
         news.wakes(false).then_some((news, revision, turns))
+    }
+
+    /// Saves the marks of an announcement that has reached the model.
+    fn record_announced(&self, id: &str, marks: Marks) {
+        self.outbox.set_announced(id, marks.queued);
+        self.presence.record_announced(id, marks);
     }
 
     /// Returns whether the automatic turn limit is reached.
@@ -369,7 +381,11 @@ impl Delivery {
             node: self.cluster.node(),
             is_known: event.is_resumed(),
         };
-        self.cluster.read_local(|view| introduction::text(view, &own)).ok()
+        let text = self.cluster.read_local(|view| {
+            let unread = LocalInbox::load(view, &self.outbox, own.node, own.id)?.unread(view)?;
+            introduction::text(view, &own, unread)
+        });
+        text.ok()
     }
 
     /// Records the current conversation of a client process.

@@ -27,6 +27,7 @@ use nexus_raft::{Committed, View};
 
 use super::addresses;
 use super::conversations::require_conversation;
+use super::local_mail::{self, LocalInbox};
 use super::receipts::{self, from_state};
 use super::unread::{self, Attempt};
 use crate::pagination;
@@ -38,10 +39,13 @@ const ID_PREFIX: &str = "dm-";
 const ID_DIGITS: usize = 12;
 /// The time that a lagging node waits to apply the messages that were just taken.
 const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The maximum number of pages that one `read` skips because they were read from the outbox.
+const SKIPPED_PAGES_MAX: u32 = 100;
 
 /// `send`.
 pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -> ToolResult {
     require_conversation(call)?;
+    local_mail::confirm_reads(context, call);
     let SendInput { to, text, notify_when_idle, expects_reply, wake } = input;
     if to.contains(':') {
         context.wait_for_registration(&to).await;
@@ -62,12 +66,21 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
 
 /// `reply`: answers the sender of a message to the caller.
 pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput) -> ToolResult {
-    require_conversation(call)?;
+    let caller = require_conversation(call)?;
+    local_mail::confirm_reads(context, call);
     let ReplyInput { message_id, text, expects_reply, wake } = input;
     let unknown = || errors::not_found("messageId", &message_to_caller(&message_id), LISTING);
-    let message = parse_message_id(&message_id).ok_or_else(unknown)?;
-    let to = Address::Answer(message);
+    let (to, question) = match parse_message_id(&message_id) {
+        Some(message) => (Address::Answer(message), None),
+        None => {
+            let inbox = LocalInbox::current(context, &caller.id)?;
+            inbox.find(&message_id).ok_or_else(unknown)?.reply_address(&context.outbox, call)
+        }
+    };
     let post = Post { to, text, category: None, expects_reply, wake, notify_when_idle: false };
+    if let Some(question) = question {
+        return queued_output(context, &posting::queue_reply(context, call, post, question).await?);
+    }
     let posted = posting::post(context, call, post).await.map_err(|error| {
         // The log uses this code for two things: the message, and its sender.
         if error.missing() == Some(EntityKind::Sender) {
@@ -116,9 +129,37 @@ pub(crate) async fn read(context: &Context, call: &Call<'_>, input: ReadInput) -
     if let Some(id) = &input.message_id {
         return read_again(context, call, caller, id).await;
     }
-    let preview = peek(context, call, caller, &input);
-    let take = |attempt| take(context, call, caller, &input, attempt);
+    local_mail::confirm_reads(context, call);
+    let inbox = LocalInbox::current(context, &caller.id)?;
+    let (mut request_id, mut skipped) = (call.request_id.map(str::to_owned), 0);
+    loop {
+        let page = Call { request_id: request_id.as_deref(), ..call.clone() };
+        let mut output = Box::pin(read_log(context, &page, caller, &input)).await?;
+        let has_skipped = inbox.merge_read(context, call, input.count, &mut output).await?;
+        if !has_skipped || skipped == SKIPPED_PAGES_MAX {
+            return Ok(output);
+        }
+        skipped += 1;
+        // A retry derives the same ids, and so gets the same pages.
+        request_id = call.request_id.map(|id| format!("{id:.190}-p{skipped}"));
+    }
+}
+
+/// Reads the next unread messages of the log.
+async fn read_log(
+    context: &Context,
+    call: &Call<'_>,
+    caller: &Caller,
+    input: &ReadInput,
+) -> ToolResult {
+    let preview = peek(context, call, caller, input);
+    let take = |attempt| take(context, call, caller, input, attempt);
     unread::read_unread(context, call, "", take, preview).await
+}
+
+/// Returns the advice for a read that was cut short.
+pub(super) fn more_unread(count: u64) -> String {
+    format!("{count} more messages are unread: call read again.")
 }
 
 /// Returns the unread messages and moves the reader's cursor; `None` if no majority answers.
@@ -175,7 +216,7 @@ async fn take(
     let output = context.cluster.read_local(|view| load_messages(view, &caller.id, offer));
     let output = output.map_err(errors::read_failed)?;
     let is_cut = call.bytes_max.is_some() && output.remaining > 0;
-    let next = || format!("{} more messages are unread: call read again.", output.remaining);
+    let next = || more_unread(output.remaining);
     ReadMarks { next: is_cut.then(next), ..ReadMarks::default() }.stamp(&output).map(Some)
 }
 
@@ -198,9 +239,15 @@ async fn read_again(
     let fresh = context
         .read(|view| {
             let now = caller_row(view, &caller.id)?.map_or(0, |row| row.incarnation);
+            let inbox =
+                LocalInbox::load(view, &context.outbox, context.cluster.node(), &caller.id)?;
+            let remaining = inbox.unread(view)?;
+            if let Some(entry) = inbox.find(message_id) {
+                let found = entry.message(view)?;
+                return Ok(found.map(|found| (DirectMessage { again: true, ..found }, remaining)));
+            }
             let Some(number) = number else { return Ok(None) };
             let found = mail::message(view, &caller.id, number)?;
-            let remaining = mail::unread(view, &caller.id)?;
             Ok(found.map(|found| (to_direct_message(found, now, true), remaining)))
         })
         .await?;
@@ -310,19 +357,27 @@ fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
             Address::Global | Address::Meeting(_) | Address::Default => None,
         };
         let Some(row) = row else { return Ok(None) };
-        recipient(view, &row).map(Some)
+        Ok(Some((recipient(view, &row)?, row.home == context.cluster.node())))
     };
     let found = context.cluster.read_local(find).map_err(errors::read_failed)?;
-    let to = found.unwrap_or_else(|| Recipient {
-        id: receipts::recipient_of(queued),
-        name: String::new(),
-        status: Status::Offline,
+    let (mut to, is_home) = found.unwrap_or_else(|| {
+        let id = receipts::recipient_of(queued);
+        (Recipient { id, name: String::new(), status: Status::Offline }, false)
     });
+    let is_active = posting::is_active_here(context, &to.id);
+    if is_active && to.status == Status::Offline {
+        to.status = Status::Idle;
+    }
+    let delivery = if queued.local.is_some() && (is_home || is_active) {
+        "without waiting for the other machines, because the recipient is on this one".to_owned()
+    } else {
+        when_sent(queued)
+    };
     ReadMarks::default().stamp(&SentOutput {
         message_id: queued.id(),
         to,
         state: Receipt::Queued,
-        delivery: when_sent(queued),
+        delivery,
     })
 }
 

@@ -17,6 +17,7 @@ use nexus_raft::View;
 use nexus_rt::boxed;
 
 use super::conversations::require_conversation;
+use super::local_mail;
 use super::mail::{message_id, parse_message_id};
 
 /// The default number of receipts to list.
@@ -81,7 +82,8 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     let sent_as = match queued_one.map(|message| (message, &message.end)) {
         Some((_, Some(End::Sent { message }))) => Some(*message),
         Some((message, _)) => {
-            let receipts = vec![queued_view(message)];
+            let mut receipts = vec![queued_view(message)];
+            local_mail::update_receipts(&context.outbox, &message.from.id, &mut receipts);
             return ReadMarks::default().stamp(&ReceiptList { receipts });
         }
         None => None,
@@ -116,7 +118,10 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     let unsent = queued
         .iter()
         .filter(|message| is_first_page && !matches!(message.end, Some(End::Sent { .. })));
-    let receipts = unsent.map(queued_view).chain(fresh.value).take(limit).collect();
+    let mut receipts: Vec<_> = unsent.map(queued_view).chain(fresh.value).take(limit).collect();
+    for sender in &senders {
+        local_mail::update_receipts(&context.outbox, sender, &mut receipts);
+    }
     marks.stamp(&ReceiptList { receipts })
 }
 
@@ -151,6 +156,7 @@ fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {
 /// Returns the receipt of a message that was queued on this machine, and not sent from there.
 pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
     let (state, note) = match &message.end {
+        _ if message.was_read() => (Receipt::Taken, "it was read on this machine".to_owned()),
         None | Some(End::Sent { .. }) => {
             (Receipt::Queued, format!("it will be sent {}", when_sent(message)))
         }
@@ -180,12 +186,7 @@ pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
         created_at: time::text(message.queued_at),
         state,
         unread: false,
-        reply_to: match message.to {
-            Address::Answer(message) => Some(message_id(message)),
-            Address::Conversation(_) | Address::Global | Address::Meeting(_) | Address::Default => {
-                None
-            }
-        },
+        reply_to: local_mail::answered_id(message),
         answered_by: None,
         followed_by: None,
         note: Some(note),
@@ -194,6 +195,9 @@ pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
 
 /// Formats the recipient of a queued message for a receipt.
 pub(crate) fn recipient_of(message: &QueuedMessage) -> String {
+    if let Some(local) = &message.local {
+        return local.reader.clone();
+    }
     match &message.to {
         Address::Conversation(id) => id.clone(),
         Address::Answer(message) => format!("the sender of {}", message_id(*message)),

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use nexus_contract::conversations::{Program, Status};
-use nexus_contract::mail::{self, Read, ReadInput, Receipt, Reply, ReplyInput, SendInput};
+use nexus_contract::mail::{self, Receipt, Reply, ReplyInput, SendInput};
 use nexus_contract::{ApiError, ErrorCode, limits};
 use nexus_domain::chat::CLUSTER;
 use nexus_node_format::names::shown_name;
@@ -300,9 +300,5 @@ pub(super) async fn mark_read(
     let messages = load(visit).await?;
     let count = readable(&messages, is_settled).len();
     let count = u32::try_from(count).unwrap_or(u32::MAX).min(limits::MAIL_MAX);
-    if count > 0 {
-        let input = ReadInput { count, ..ReadInput::default() };
-        visit.call::<Read>(form.request_id("read"), &input).await?;
-    }
-    Ok(())
+    crate::inbox::read_next(visit, form, count).await
 }

@@ -41,6 +41,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 @if tone == Tone::Danger { p { (ui::text(&summary(&cluster).1)) } }
                 @else { p { (tolerance(&cluster)) } }
             }))
+            @if cluster.outage.is_some() { (outage(&cluster, node.context.outbox.is_on())) }
             @for warning in other_warnings(&cluster) {
                 (ui::callout(Tone::Attention, &ui::text(warning)))
             }
@@ -73,6 +74,33 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
     };
     Ok(View::new(layout::machines(), body).actions(actions))
+}
+
+/// Renders the effects of blocked writes. It translates [`ClusterView::outage`].
+fn outage(cluster: &ClusterView, has_outbox: bool) -> Markup {
+    let is_pair = cluster.members.len() == 2;
+    html! {
+        section.section #outage {
+            h2 { (strings::outage_works()) }
+            ul {
+                li { (strings::outage_reads()) }
+                @if has_outbox { li { (strings::outage_local_messages()) } }
+                li { (strings::outage_own_tasks()) }
+                @if is_pair { li { (strings::outage_confined_tasks()) } }
+            }
+            h2 { (strings::outage_waits()) }
+            ul {
+                li { (strings::outage_other_tasks()) }
+                @if has_outbox { li { (strings::outage_other_messages()) } }
+            }
+            h2 { (strings::outage_advice()) }
+            ul {
+                li { (strings::outage_wake()) }
+                li { (strings::outage_recover()) " " code { "nexus recover --help" } }
+                @if is_pair { li { (strings::outage_third()) } }
+            }
+        }
+    }
 }
 
 /// Returns the cluster's health in one line.

@@ -18,8 +18,10 @@ catalogue! {
     sections = "Sections", "导航";
     skip = "Skip to the content", "跳到正文";
     on_machine(machine) = "on {machine}", "位于 {machine}";
-    read_only = "Changes cannot be saved right now. Messages are queued and sent later.",
-        "目前无法保存更改。消息会排队，稍后发送。";
+    read_only = "Changes cannot be saved right now.", "目前无法保存更改。";
+    outage_link = "See what still works, and what to do", "查看哪些功能仍可用，以及如何处理";
+    outage_messages = "Direct messages on this machine still arrive. Other messages are queued.",
+        "本机上的私信仍可送达。其他消息会排队，稍后发送。";
     stale = "This page may be out of date. Last update:", "此页面可能已过时。上次更新：";
     disconnected = "Not connected. Reconnecting…", "连接已断开，正在重连…";
 

@@ -57,6 +57,25 @@ catalogue! {
     all_online(count) = "{count} machine online", "{count} machines online", "{count} 台机器在线";
     online_of(online, count) = "{online} of {count} machines online", "{count} 台机器中 {online} 台在线";
     writes_blocked = "Changes cannot be saved", "无法保存更改";
+    outage_works = "Still works", "仍可使用";
+    outage_reads = "Reading this machine's copy of the data", "读取本机的数据副本";
+    outage_local_messages = "Direct messages between agents and people on this machine",
+        "本机智能体和用户之间的私信";
+    outage_own_tasks = "Running tasks that no other machine could take over",
+        "其他机器无法接手的进行中任务";
+    outage_confined_tasks = "Running task agents in a sandbox or container without credentials",
+        "在不含凭据的沙箱或容器中运行的任务智能体";
+    outage_waits = "Waits", "等待恢复";
+    outage_other_tasks = "Other running tasks, and submitting, starting and merging tasks",
+        "其他进行中的任务，以及任务的提交、启动和合并";
+    outage_other_messages = "Messages to rooms and to other machines, for up to 24 hours",
+        "发往房间和其他机器的消息，最多保留 24 小时";
+    outage_advice = "What to do", "如何处理";
+    outage_wake = "Start or wake the missing machines. Waiting work resumes by itself.",
+        "请启动或唤醒离线的机器。等待中的工作会自动继续。";
+    outage_recover = "Only if they are lost for good, see:", "仅当这些机器永久丢失时，请参阅：";
+    outage_third = "Afterwards, add a third machine, so that any one can go offline.",
+        "恢复后请添加第三台机器，这样任意一台都可以离线。";
     add_two_machines = "Add two more machines, so that any one can go offline.",
         "再添加两台机器，任意一台离线都不会中断工作。";
     can_go_offline(count) = "{count} machine can go offline without interrupting work.",

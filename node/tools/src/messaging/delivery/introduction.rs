@@ -5,7 +5,7 @@ use nexus_adapter::hook::NOTICE;
 use nexus_contract::conversations::Status;
 use nexus_domain::command::Client;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
-use nexus_domain::{Fault, NodeId, mail, principles};
+use nexus_domain::{Fault, NodeId, principles};
 use nexus_node_core::machines::Machines;
 use nexus_raft::View;
 
@@ -31,7 +31,11 @@ pub(super) struct NewConversation<'a> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub(super) fn text(view: &View<'_>, own: &NewConversation<'_>) -> Result<String, Fault> {
+pub(super) fn text(
+    view: &View<'_>,
+    own: &NewConversation<'_>,
+    unread: u64,
+) -> Result<String, Fault> {
     let machines = Machines::load(view)?;
     let all = conversations::peers(view, None, usize::MAX)?;
     let name = match caller_row(view, own.id)? {
@@ -67,7 +71,7 @@ pub(super) fn text(view: &View<'_>, own: &NewConversation<'_>) -> Result<String,
         lines.push("Lessons from this project's finished tasks:".to_owned());
         lines.extend(principles.iter().map(|text| format!("- {}", quoted(text))));
     }
-    match mail::unread(view, own.id)? {
+    match unread {
         0 => {}
         1 => lines.push("1 direct message is unread.".to_owned()),
         unread => lines.push(format!("{unread} direct messages are unread.")),

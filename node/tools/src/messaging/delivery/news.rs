@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use nexus_domain::Fault;
 use nexus_domain::conversations::{caller_row, shown_address};
 use nexus_domain::mail::{self, Waiting};
 use nexus_domain::meetings::{self, News as MeetingNews};
 use nexus_domain::notices::{self, Fact, Pending};
+use nexus_domain::{Fault, NodeId};
+use nexus_node_core::outbox::Outbox;
 use nexus_node_core::presence::Marks;
 use nexus_raft::View;
+
+use crate::messaging::local_mail::{self, LocalInbox};
 
 /// The maximum number of entries of each kind in an announcement. The rest is only counted.
 pub(super) const LISTED_MAX: usize = 5;
@@ -29,18 +32,31 @@ pub(super) struct News {
     pub(super) repeats_unread: bool,
     /// The time of the session's last move; 0 if it never moved.
     moved_at: u64,
+    /// The number of the newest message from the outbox that `mail` includes.
+    queued: u64,
 }
 
 impl News {
     /// Loads the news after the marks in `announced`, for a session that last moved at `moved_at`.
     pub(super) fn load(
         view: &View<'_>,
+        outbox: &Outbox,
+        node: NodeId,
         id: &str,
         announced: &Marks,
         moved_at: u64,
     ) -> Result<Self, Fault> {
-        let mail = mail::waiting(view, id, announced.mail, LISTED_MAX)?;
-        let notices = notices::pending(view, id, announced.notices, usize::MAX)?;
+        let mut mail = mail::waiting(view, id, announced.mail, LISTED_MAX)?;
+        let inbox = LocalInbox::load(view, outbox, node, id)?;
+        let queued = inbox.merge_news(view, &mut mail, announced.queued)?;
+        mail.headings.truncate(LISTED_MAX);
+        let mut notices = notices::pending(view, id, announced.notices, usize::MAX)?;
+        notices.notices.retain(|notice| match &notice.fact {
+            Fact::Unread { to, first, count } | Fact::Deleted { to, first, count } => {
+                !local_mail::were_read(outbox, id, to, *first, *count)
+            }
+            Fact::Turn { .. } => true,
+        });
         let mut meetings = meetings::news(view, id, &announced.meetings)?;
         meetings.sort_by_key(|news| news.turn.is_none());
         let in_notices = notices.notices.iter().take(LISTED_MAX).map(|notice| match &notice.fact {
@@ -58,7 +74,7 @@ impl News {
             }
         }
         let repeats_unread = mail.announced > 0 && moved_at > announced.moved_at;
-        Ok(Self { mail, notices, meetings, names, repeats_unread, moved_at })
+        Ok(Self { mail, notices, meetings, names, repeats_unread, moved_at, queued })
     }
 
     /// Keeps only the updates from meetings.
@@ -98,6 +114,7 @@ impl News {
         };
         Marks {
             mail: self.mail.last,
+            queued: self.queued,
             notices: self.notices.last,
             meetings: self.meetings.iter().map(announced).collect(),
             moved_at: self.moved_at,

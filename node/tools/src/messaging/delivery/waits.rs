@@ -138,7 +138,7 @@ impl Delivery {
             state.confirm(Some(shown))
         });
         if let Some(marks) = announced {
-            self.presence.record_announced(id, marks);
+            self.record_announced(id, marks);
         }
     }
 
@@ -198,6 +198,7 @@ impl Delivery {
     #[boxed]
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
         let mut hints = self.cluster.hints();
+        let mut queued = self.outbox.changes();
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
         let work = async {
             loop {
@@ -207,6 +208,7 @@ impl Delivery {
                         Ok(Hint::Reset) | Err(RecvError::Lagged(_)) => self.wake_all(),
                         Err(RecvError::Closed) => return,
                     },
+                    Ok(()) = queued.changed() => self.wake_all(),
                     () = self.client_started.notified() => self.check_clients().await,
                     _ = sweep.tick() => {
                         self.sweep();
@@ -270,7 +272,7 @@ impl Delivery {
             }
         }
         for (id, marks) in announced {
-            self.presence.record_announced(&id, marks);
+            self.record_announced(&id, marks);
         }
         for id in idle {
             self.presence.record_status(&id, Status::Idle);

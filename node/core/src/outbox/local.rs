@@ -1,0 +1,132 @@
+//! Local delivery: a queued direct message reaches a reader on this machine without a quorum.
+//!
+//! The message still goes to the log later. Its file records how far it was delivered, so that this
+//! node neither announces nor returns the log's copy. Messages to rooms are never delivered early,
+//! because only the log can apply a room's rate limit and loop protection.
+
+use std::sync::Arc;
+
+use nexus_domain::{Actor, Fault, NodeId, Read, Reply, requests};
+use nexus_rt::boxed;
+use serde::{Deserialize, Serialize};
+
+use super::{End, Outbox, OutboxError, QueuedMessage};
+
+/// The delivery of a queued direct message on this machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LocalDelivery {
+    /// The recipient's id.
+    pub reader: String,
+    /// The length of the text. It identifies the log's copy, as a recovered cluster can reuse ids.
+    pub bytes: usize,
+    /// The number of the queued message that this one answers.
+    pub answers: Option<u64>,
+    /// Set once the first line was shown to the reader.
+    pub was_announced: bool,
+    /// The last call that returned the message.
+    pub read: Option<LocalRead>,
+}
+
+/// A call that returned a queued message to its reader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LocalRead {
+    /// The call's request id. A retry returns the message again.
+    pub request_id: Option<String>,
+    /// The reader's process; 0 if unknown.
+    pub incarnation: u64,
+    /// Set once that process was active again. Until then, another process gets the message too.
+    pub is_confirmed: bool,
+}
+
+impl QueuedMessage {
+    /// Returns whether the recipient has read the message on this machine.
+    pub fn was_read(&self) -> bool {
+        self.local.as_ref().is_some_and(|local| local.read.is_some())
+    }
+
+    /// Returns the message's id in the log. The state can have it before the outbox has an outcome.
+    ///
+    /// # Errors
+    /// A fault if the state cannot be read.
+    pub fn logged_id(&self, state: &dyn Read, node: NodeId) -> Result<Option<u64>, Fault> {
+        if let Some(End::Sent { message }) = self.end {
+            return Ok(Some(message));
+        }
+        let generated = self.generated_id.as_ref().and_then(|id| id.open.as_deref());
+        let request = nexus_raft::request_id(generated.unwrap_or(&self.request_id));
+        let reply = requests::reply(state, &Actor::Caller(self.from.id.clone()), node, &request)?;
+        Ok(if let Some(Reply::Sent { id, .. }) = reply { Some(id) } else { None })
+    }
+}
+
+impl Outbox {
+    /// Returns the direct messages to a reader, oldest first.
+    pub fn addressed_to(&self, reader: &str) -> Vec<QueuedMessage> {
+        let is_match = |message: &&QueuedMessage| {
+            message.local.as_ref().is_some_and(|local| local.reader == reader)
+        };
+        self.lock().values().filter(is_match).cloned().collect()
+    }
+
+    /// Records that a message is about to be returned to its reader.
+    ///
+    /// # Errors
+    /// If the file cannot be written. The message must not be returned then.
+    #[boxed]
+    pub async fn set_read(&self, number: u64, read: LocalRead) -> Result<(), OutboxError> {
+        let change = move |message: &mut QueuedMessage| {
+            if let Some(local) = &mut message.local {
+                local.read = Some(read);
+            }
+        };
+        self.change(number, change).await
+    }
+
+    /// Records that a reader's messages up to a number were announced.
+    pub fn set_announced(&self, reader: &str, upto: u64) {
+        self.change_in_background(
+            |number, local| number <= upto && local.reader == reader && !local.was_announced,
+            |local| local.was_announced = true,
+        );
+    }
+
+    /// Records that the messages which a reader's active process has read have arrived.
+    pub fn confirm_reads(&self, reader: &str, is_active: impl Fn(&LocalRead) -> bool) {
+        let is_due = |read: &LocalRead| !read.is_confirmed && is_active(read);
+        self.change_in_background(
+            |_, local| local.reader == reader && local.read.as_ref().is_some_and(is_due),
+            |local| local.read.iter_mut().for_each(|read| read.is_confirmed = true),
+        );
+    }
+
+    /// Changes deliveries without waiting for the disk, which hooks cannot do. If the write fails,
+    /// the reader may be told of a message again.
+    fn change_in_background(
+        &self,
+        is_match: impl Fn(u64, &LocalDelivery) -> bool,
+        change: fn(&mut LocalDelivery),
+    ) {
+        let mut numbers = Vec::new();
+        let mut messages = self.lock();
+        for (number, message) in &mut *messages {
+            if let Some(local) = &mut message.local
+                && is_match(*number, local)
+            {
+                change(local);
+                numbers.push(*number);
+            }
+        }
+        drop(messages);
+        if numbers.is_empty() {
+            return;
+        }
+        let shared = Arc::clone(&self.shared);
+        drop(self.jobs.blocking("record local delivery", move || {
+            numbers.into_iter().try_for_each(|number| {
+                shared.change(number, |message| message.local.iter_mut().for_each(change))
+            })
+        }));
+    }
+}
