@@ -9,19 +9,23 @@ mod logind;
 #[cfg(not(target_os = "linux"))]
 mod notices;
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
+use futures::FutureExt as _;
+#[cfg(target_os = "linux")]
+pub(crate) use logind::can_delay_sleep;
 use nexus_node_http::node::Node;
 use nexus_rt::{Clock, next_aligned_tick};
+#[cfg(not(target_os = "linux"))]
+pub(crate) use notices::can_delay_sleep;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// The timeout for checkpointing tasks. For this and the next step together, Windows waits two
-/// seconds, logind five, and macOS 30.
-const TASKS_TIMEOUT: Duration = Duration::from_millis(if cfg!(windows) { 400 } else { 3_000 });
-/// The timeout for handing over the node's duties in the cluster.
-const HANDOVER_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// The timeout for all steps before a sleep. Windows waits two seconds, logind five, and macOS 30.
+const PREPARE_TIMEOUT: Duration = Duration::from_millis(if cfg!(windows) { 1_900 } else { 4_800 });
 /// The interval between clock comparisons.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest sleep that counts. On a busy machine, some time may pass between reading one clock
@@ -64,11 +68,39 @@ pub(crate) async fn follow(node: Arc<Node>, token: CancellationToken) {
     token.run_until_cancelled(notices::follow(&node)).await;
 }
 
-/// Checkpoints the running tasks, and then announces the sleep, which moves them elsewhere.
+/// Prepares for a sleep. Drop the future if the sleep is cancelled, or it would still be announced.
 async fn prepare(node: &Node) {
+    if !run_until_wake(node.context.clock.as_ref(), Box::pin(hand_over(node))).await {
+        wake_up(node);
+    }
+}
+
+/// Runs `steps` unless the machine sleeps meanwhile, and returns whether they finished.
+///
+/// The clocks are compared before every poll, because the system's wake signal can be seconds late.
+async fn run_until_wake(clock: &dyn Clock, mut steps: impl Future<Output = ()> + Unpin) -> bool {
+    let before = (Instant::now(), clock.boot_millis());
+    poll_fn(|context| {
+        if slept(before, (Instant::now(), clock.boot_millis())).is_some() {
+            return Poll::Ready(false);
+        }
+        steps.poll_unpin(context).map(|()| true)
+    })
+    .await
+}
+
+/// Hands over the vote, checkpoints the running tasks, and announces the sleep, which moves them.
+///
+/// The vote comes first, because the network may disappear at any moment. A machine that has the
+/// vote can continue the tasks from an earlier checkpoint, even without the announcement.
+async fn hand_over(node: &Node) {
     tracing::info!("this machine is going to sleep: handing over");
-    node.agents.worker.hand_over(TASKS_TIMEOUT).await;
-    node.cluster.prepare_for_sleep(HANDOVER_TIMEOUT).await;
+    let begun = Instant::now();
+    let left = || PREPARE_TIMEOUT.saturating_sub(begun.elapsed());
+    let (step_timeout, reserve) = (PREPARE_TIMEOUT / 3, PREPARE_TIMEOUT / 8);
+    node.cluster.hand_over_before_sleep(step_timeout).await;
+    node.agents.worker.hand_over(left().saturating_sub(reserve)).await;
+    node.cluster.announce_sleep(left().clamp(reserve, step_timeout)).await;
 }
 
 /// Undoes [`prepare`].
@@ -81,6 +113,18 @@ fn wake_up(node: &Node) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn handover_does_not_continue_after_a_sleep() {
+        let clock = nexus_rt::ManualClock::new(0);
+        for (seconds, finishes) in [(0, true), (3_600, false)] {
+            let steps = Box::pin(async {
+                clock.advance(Duration::from_secs(seconds));
+                tokio::task::yield_now().await;
+            });
+            assert_eq!(run_until_wake(&clock, steps).await, finishes);
+        }
+    }
 
     #[test]
     fn sleep_is_detected_from_the_clock_difference() {

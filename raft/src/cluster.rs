@@ -1,9 +1,11 @@
 //! The handle that the rest of nexus uses: open, propose, read, watch, status, shut down.
 //!
 //! `readiness` reports whether a leader has a quorum, and `lag` the slowest member's progress.
+//! `leaving` has the steps before a sleep.
 
 pub(crate) mod invites;
 pub(crate) mod lag;
+mod leaving;
 mod readiness;
 mod streams;
 
@@ -22,7 +24,7 @@ use crate::calls::forward;
 use crate::calls::propose::{Committed, ProposeError, Request};
 use crate::calls::read::{Fresh, ReadError};
 use crate::core::ask_handler::{AskError, AskHandler};
-use crate::core::{CertificateStatus, Core};
+use crate::core::{CertificateStatus, Core, LeaveStage};
 use crate::jobs::{duties, renewal, upkeep};
 use crate::leader::{campaigns, catch_up, compare, leadership, ticks, timing};
 use crate::membership::{runner, signers};
@@ -41,9 +43,6 @@ use crate::transport::quic::QuicTransport;
 const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The timeout for announcing a shutdown to the other members.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
-/// The timeout for a successor to confirm its leadership, and the poll interval meanwhile.
-const SUCCESSOR_TIMEOUT: Duration = Duration::from_millis(250);
-const SUCCESSOR_PAUSE: Duration = Duration::from_millis(10);
 /// The timeout for stopping Raft, and then for closing the log.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -386,69 +385,6 @@ impl Cluster {
         self.core.hand_over(to, timeout).await
     }
 
-    /// Prepares for a sleep: hands this node's duties to the other members, and flushes the log.
-    /// The node accepts no writes until it wakes, since their answers might not get out.
-    #[boxed]
-    pub async fn prepare_for_sleep(&self, timeout: Duration) {
-        let core = &self.core;
-        let begun = tokio::time::Instant::now();
-        let ready = async {
-            self.hand_over_duties(timeout, true).await;
-            if let Err(error) = self.announce_leaving(&Call::Sleep, timeout).await {
-                tracing::debug!("the sleep is not announced: {error}");
-            }
-            core.log.flusher().all_on_disk().await
-        };
-        match tokio::time::timeout(timeout, ready).await {
-            Ok(Ok(())) => tracing::info!(took = ?begun.elapsed(), "ready for sleep"),
-            Ok(Err(error)) => tracing::error!("log: {error}"),
-            Err(_elapsed) => tracing::warn!("handover before sleep timed out"),
-        }
-    }
-
-    /// Records that this machine is awake again, so that it accepts writes and can be given a vote.
-    pub fn wake_up(&self) {
-        self.core.end_leaving();
-    }
-
-    /// Redials the other members. After a sleep, connections look alive here but were closed by the
-    /// peers long ago.
-    pub fn reconnect(&self) {
-        let core = &self.core;
-        core.end_leaving();
-        core.peers.others().into_iter().for_each(|node| core.transport.redial(node));
-        core.probe_leader();
-    }
-
-    /// Hands over leadership and the sole vote, if this node has them.
-    async fn hand_over_duties(&self, timeout: Duration, sleeps: bool) {
-        let core = &self.core;
-        core.begin_leaving(sleeps);
-        if core.leads() {
-            core.finish_voter_change(timeout / 2).await;
-        }
-        if core.leads() && core.successor().is_none() {
-            core.transfer_sole_vote(timeout).await;
-        }
-        if core.leads() && core.successor().is_some() {
-            let handed = self.transfer_leadership(None, timeout).await;
-            tracing::info!(handed, "leadership: handed over");
-        }
-    }
-
-    /// Tells the leader that this node is leaving. A node that has just taken over may not know yet
-    /// that it leads, so the call is retried briefly.
-    async fn announce_leaving(&self, call: &Call, timeout: Duration) -> Result<(), String> {
-        let until = tokio::time::Instant::now() + SUCCESSOR_TIMEOUT;
-        loop {
-            let told = self.core.ask_leader(call, timeout).await.map(drop);
-            if told.is_ok() || self.core.leads() || tokio::time::Instant::now() >= until {
-                return told;
-            }
-            tokio::time::sleep(SUCCESSOR_PAUSE).await;
-        }
-    }
-
     /// Stops the node: hands leadership over, with the vote if it is the only one, flushes the log
     /// and closes the connections.
     #[boxed]
@@ -456,7 +392,8 @@ impl Cluster {
         let core = &self.core;
         // After a handover, this node may have voted for its successor without hearing it lead yet.
         let had_leader = core.leader().is_some();
-        self.hand_over_duties(HAND_OVER_TIMEOUT, false).await;
+        core.begin_leaving(LeaveStage::HandingOver);
+        self.hand_over_duties(HAND_OVER_TIMEOUT).await;
         if core.leader().map_or(had_leader, |leader| leader != core.node) {
             let goodbye = self.announce_leaving(&Call::Stop, LEAVE_TIMEOUT);
             let _in_time = tokio::time::timeout(LEAVE_TIMEOUT, goodbye).await;

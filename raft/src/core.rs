@@ -155,8 +155,16 @@ pub(crate) struct TickAnchor {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Leave {
     pub(crate) since: Instant,
-    /// True if the machine is about to sleep; false if only the node stops.
-    pub(crate) sleeps: bool,
+    pub(crate) stage: LeaveStage,
+}
+
+/// The progress of a node that is about to go offline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LeaveStage {
+    /// The node declines votes, and still accepts writes.
+    HandingOver,
+    /// The node also rejects its callers' writes.
+    Sleeping,
 }
 
 /// The state of this node's certificate.
@@ -279,8 +287,8 @@ impl Core {
     }
 
     /// Records that this node is about to stop or sleep.
-    pub(crate) fn begin_leaving(&self, sleeps: bool) {
-        *lock(&self.leaving) = Some(Leave { since: Instant::now(), sleeps });
+    pub(crate) fn begin_leaving(&self, stage: LeaveStage) {
+        *lock(&self.leaving) = Some(Leave { since: Instant::now(), stage });
     }
 
     /// Records that this node stays online.
@@ -295,6 +303,6 @@ impl Core {
 
     /// Returns whether this machine is about to sleep.
     pub(crate) fn is_about_to_sleep(&self) -> bool {
-        self.is_leaving() && lock(&self.leaving).is_some_and(|leave| leave.sleeps)
+        self.is_leaving() && lock(&self.leaving).is_some_and(|it| it.stage == LeaveStage::Sleeping)
     }
 }

@@ -148,6 +148,7 @@ impl Core {
                 }
             }
             Call::DurableVote => Answer::DurableVote(self.durable_vote()),
+            Call::Ping => self.answer_ping(),
             Call::Vote(request) => match raft.vote(request.into()).await {
                 Ok(answer) => answer.into(),
                 Err(error) => failed(error),

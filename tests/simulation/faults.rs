@@ -2,7 +2,7 @@
 
 mod crashes;
 pub(crate) mod membership;
-mod network;
+pub(crate) mod network;
 pub(crate) mod sleep;
 mod storage;
 

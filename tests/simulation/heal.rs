@@ -29,10 +29,14 @@ pub(crate) async fn heal(director: &Director) -> Result<(), Violation> {
         return Err(Violation::new("the cluster heals", "a call of a fault never returned"));
     }
     wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
-    if director.chance(0.3) && handover::applies(director) {
+    if director.chance(0.5) && handover::applies(director) {
         director.wait(CALM_MILLIS).await;
         wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
-        handover::check(director).await?;
+        if director.chance(0.6) {
+            handover::check(director).await?;
+        } else {
+            handover::check_cut(director).await?;
+        }
         wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
     }
     let unfinished = |world: &mut World| {

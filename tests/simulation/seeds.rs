@@ -40,7 +40,7 @@ const PROGRESS_SEEDS: u64 = 250;
 /// The number of seeds from which a search must have raised every required counter.
 const COVERAGE_SEEDS_MIN: u64 = 200;
 /// The events without which a search proves little.
-const REQUIRED_COUNTERS: [&str; 16] = [
+const REQUIRED_COUNTERS: [&str; 17] = [
     "writes",
     "reads",
     "stale reads",
@@ -53,6 +53,7 @@ const REQUIRED_COUNTERS: [&str; 16] = [
     "voters shrunk to one",
     "second copies",
     "writes beside sleepers",
+    "writes after a cut handover",
     "removals",
     "batch passed",
     "colleague pushed",

@@ -118,6 +118,16 @@ impl TeamSetup {
         self.into_team([desk, lap, temporary])
     }
 
+    /// Starts only the desk, which votes, and the lap. They trust each other.
+    pub async fn start_pair(self) -> Team {
+        let [mut desk, mut lap, _] = self.create_nodes();
+        desk.start(&[]).await;
+        desk.trust_all().await;
+        lap.join_via(&desk, &["--learner"]).await;
+        lap.trust_all().await;
+        self.into_team([desk, lap])
+    }
+
     /// Starts three voters, of which some may run an earlier release.
     pub async fn start_mixed(self) -> Team {
         let nodes = Box::pin(start_voters(self.create_nodes())).await;
@@ -128,7 +138,7 @@ impl TeamSetup {
         std::array::from_fn(|at| Node::with(NAMES[at], self.nodes[at].clone()))
     }
 
-    fn into_team(self, nodes: [Node; 3]) -> Team {
+    fn into_team(self, nodes: impl IntoIterator<Item = Node>) -> Team {
         let Self { agent, link, folder, .. } = self;
         let machines = nodes.into_iter().map(|node| Machine::new(node, folder.path())).collect();
         Team { machines, agent, watched: Mutex::default(), cut_off: None, link, folder }

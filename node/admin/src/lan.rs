@@ -487,7 +487,9 @@ impl Lan {
             tracing::debug!("cannot request the new name: {error}");
             return false;
         }
-        if own.addresses == texts || *self.place.borrow() == ClusterBind::Loopback {
+        // Without a network, as around a sleep, the write would block discovery for seconds.
+        let is_offline = texts.is_empty() || *self.place.borrow() == ClusterBind::Loopback;
+        if own.addresses == texts || is_offline {
             return true;
         }
         match self.publish_addresses().await {

@@ -25,6 +25,16 @@ trait Manager {
     fn prepare_for_sleep(&self, start: bool) -> zbus::Result<()>;
 }
 
+/// Returns whether logind lets this process delay a sleep.
+pub(crate) async fn can_delay_sleep() -> bool {
+    let inhibit = async {
+        let bus = zbus::Connection::system().await?;
+        let logind = ManagerProxy::new(&bus).await?;
+        logind.inhibit("sleep", "self-test", "tests nexus", "delay").await
+    };
+    Box::pin(inhibit).await.is_ok()
+}
+
 /// Follows logind for as long as there is one. In a container there is none.
 pub(super) async fn follow(node: &Node) {
     loop {
@@ -39,17 +49,31 @@ async fn hand_over_before_sleep(node: &Node) -> zbus::Result<()> {
     let bus = zbus::Connection::system().await?;
     let logind = ManagerProxy::new(&bus).await?;
     let mut sleeps = logind.receive_prepare_for_sleep().await?;
+    // `node/handout/pre-down.sh` looks for this inhibitor.
     let inhibit = || logind.inhibit("sleep", "nexus", "lets other machines go on", "delay");
     let mut inhibitor = Some(inhibit().await?);
-    while let Some(sleep) = sleeps.next().await {
-        if sleep.args()?.start {
-            prepare(node).await;
-            // The machine sleeps as soon as the file is closed.
-            drop(inhibitor.take());
+    let mut next = sleeps.next().await;
+    while let Some(sleep) = next {
+        let starts = sleep.args()?.start;
+        if starts {
+            tokio::select! {
+                biased;
+                Some(signal) = sleeps.next() => {
+                    next = Some(signal);
+                    continue;
+                }
+                // The machine sleeps as soon as the file is closed.
+                () = prepare(node) => drop(inhibitor.take()),
+            }
         } else {
             wake_up(node);
-            inhibitor = Some(inhibit().await?);
+            // logind refuses if the next sleep has begun. Its signals must still be handled.
+            match inhibit().await {
+                Ok(file) => inhibitor = Some(file),
+                Err(error) => tracing::warn!("cannot delay the next sleep: {error}"),
+            }
         }
+        next = sleeps.next().await;
     }
     Ok(())
 }

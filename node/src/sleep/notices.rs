@@ -17,6 +17,11 @@ const NOTICES_MAX: usize = 8;
 /// The longest time that a hung node delays the system. Windows stops waiting earlier.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// Returns whether the system lets this process delay a sleep.
+pub(crate) fn can_delay_sleep() -> impl Future<Output = bool> {
+    std::future::ready(nexus_sleep::subscribe(|_| {}).is_ok())
+}
+
 /// Follows the system's notices, if it gives any.
 pub(super) async fn follow(node: &Node) {
     let (sender, mut notices) = mpsc::channel(NOTICES_MAX);
@@ -32,12 +37,21 @@ pub(super) async fn follow(node: &Node) {
         tracing::debug!("sleep notifications are unavailable: {error}");
         return;
     }
-    while let Some((notice, done)) = notices.recv().await {
+    let mut next = notices.recv().await;
+    while let Some((notice, done)) = next {
         match notice {
-            SleepEvent::WillSleep => prepare(node).await,
+            SleepEvent::WillSleep => tokio::select! {
+                biased;
+                Some(later) = notices.recv() => {
+                    next = Some(later);
+                    continue;
+                }
+                () = prepare(node) => {}
+            },
             SleepEvent::Woke => wake_up(node),
         }
         // The machine sleeps as soon as this is dropped.
         drop(done);
+        next = notices.recv().await;
     }
 }

@@ -43,6 +43,16 @@ pub(crate) struct NoAnswer {
     pub(crate) text: String,
 }
 
+/// A member's answer to the question whether it stays online.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    Stays,
+    /// The member is about to stop or sleep.
+    Leaves,
+    /// The member did not answer in time.
+    Unknown,
+}
+
 impl Core {
     /// Calls a member on the rpc lane, and records its reachability.
     ///
@@ -187,9 +197,21 @@ impl Core {
         }
     }
 
-    /// Returns whether a member responds and is not about to stop or sleep.
-    pub(crate) async fn stays_online(&self, node: NodeId) -> bool {
-        matches!(self.ask(node, &Call::Ping, LEAVING_CHECK_TIMEOUT).await, Ok(Answer::Pong { .. }))
+    /// Asks a member whether it stays online.
+    ///
+    /// A leader's heartbeat lane is already connected, which saves the two round trips of a dial.
+    pub(crate) async fn ask_intent(&self, node: NodeId) -> Intent {
+        for lane in [Lane::Heartbeat, Lane::Rpc] {
+            let call = self.transport.call(node, lane, encode(&Call::Ping), LEAVING_CHECK_TIMEOUT);
+            match call.await.ok().and_then(|bytes| decode::<Answer>(&bytes).ok()) {
+                Some(Answer::Pong { .. }) => return Intent::Stays,
+                Some(Answer::Failed { retryable: true, .. }) => return Intent::Leaves,
+                // Older nodes answer pings only on the rpc lane.
+                Some(_) => {}
+                None => break,
+            }
+        }
+        Intent::Unknown
     }
 
     /// Marks the leader as lost if a failed call shows that it is unreachable.

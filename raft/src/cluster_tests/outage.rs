@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt as _;
 use nexus_rt::{Clock as _, SystemClock};
 use tokio::time::Instant;
 
@@ -20,6 +21,8 @@ async fn the_first_read_after_an_outage_is_fresh() {
         assert!(Instant::now() < deadline, "the outage is not noticed");
         assert!(three.last_message().await.stale.is_some());
     }
+    let read = three.last_message().now_or_never();
+    assert!(read.expect("a read does not wait once the outage is known").stale.is_some());
     world.net.heal();
     // The outage ends without a read and without a change of leader.
     wait_for("hope", || three.core.quorum_lost(), |quorum_lost| !quorum_lost).await;

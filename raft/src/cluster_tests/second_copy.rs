@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::world::World;
 use super::{Node, TIMEOUT, wait_for};
 use crate::Role;
+use crate::calls::reach::Intent;
 use crate::store::failpoint::DiskFault;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -85,7 +86,7 @@ async fn remaining_machine_of_two_gets_the_vote() {
         assert!(there.cluster.wait_applied(applied, TIMEOUT).await, "round {round}");
         // The member restarted on another port, which the leader may not know yet.
         let deadline = Instant::now() + TIMEOUT;
-        while !here.cluster.core.stays_online(there.cluster.node()).await {
+        while here.cluster.core.ask_intent(there.cluster.node()).await != Intent::Stays {
             assert!(Instant::now() < deadline, "round {round}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }

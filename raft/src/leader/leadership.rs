@@ -1,4 +1,4 @@
-//! Handover of leadership and of the sole vote, before a shutdown or when this node's disk hangs.
+//! Handover of leadership and of the sole vote, before a sleep or shutdown, or when the disk hangs.
 //!
 //! A leader whose disk hangs still sends heartbeats, but applies nothing (decision 15), so no write
 //! would be answered. The sole vote moves in one change, never through a pair of voters of which
@@ -7,16 +7,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use nexus_domain::NodeId;
 use nexus_domain::command::Role;
 use nexus_rt::next_aligned_tick;
 use openraft::ChangeMembers;
-use tokio::time::Instant;
+use openraft::async_runtime::WatchReceiver as _;
 
+use crate::calls::reach::Intent;
 use crate::core::Core;
 
 /// The interval between checks whether a successor has caught up.
-const SUCCESSOR_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const SUCCESSOR_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The interval between checks whether the disk responds.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -57,13 +60,44 @@ impl Core {
         up.min_by_key(|id| self.lag(*id).unwrap_or(u64::MAX))
     }
 
-    /// Gives the only vote, if this node has it, to a member that keeps up, so that the remaining
-    /// machine can continue alone. Does nothing if there is no such member, or on timeout.
-    pub(crate) async fn transfer_sole_vote(&self, timeout: Duration) {
+    /// Hands over leadership and the sole vote, if this node has them.
+    pub(crate) async fn step_down(&self, timeout: Duration) {
+        if self.leads() && self.voters() == [self.node] {
+            self.transfer_sole_vote(timeout).await;
+        }
+        // A transfer cannot be withdrawn, and is useless while every quorum needs this node.
+        if !self.leads() || self.is_sole_voter_of_a_set() {
+            return;
+        }
+        let voters = self.voters();
+        // A sole voter has just confirmed that it stays online.
+        let confirmed =
+            if voters.len() > 1 { self.find_successor(voters, timeout / 4).await } else { None };
+        if let Some(to) = confirmed.or_else(|| self.successor()) {
+            let handed = self.hand_over(to, timeout).await;
+            tracing::info!(handed, "leadership: handed over");
+        }
+    }
+
+    /// Returns whether this node is the only voter, on either side of a change that is under way.
+    fn is_sole_voter_of_a_set(&self) -> bool {
+        let metrics = self.raft().server_metrics();
+        let membership = metrics.borrow_watched().membership_config.clone();
+        let sets = membership.membership().get_joint_config();
+        sets.iter().any(|set| set.len() == 1 && set.contains(&self.node))
+    }
+
+    /// Gives the only vote to a member that keeps up, so that the remaining machine can continue
+    /// alone. Does nothing if there is no such member.
+    async fn transfer_sole_vote(&self, timeout: Duration) {
+        let members = self.state.view(|view| nexus_domain::cluster::members(view));
+        let mut members = members.unwrap_or_default();
+        members.retain(|member| member.role != Role::Learner);
+        let may_vote: Vec<NodeId> = members.iter().map(|member| member.id).collect();
         let passing = async {
             // The lock excludes other membership changes.
             let _guard = self.membership.lock().await;
-            let Some(to) = self.find_successor(timeout / 2).await else {
+            let Some(to) = self.find_successor(may_vote, timeout / 2).await else {
                 tracing::info!("membership: no other machine could take the vote");
                 return;
             };
@@ -79,38 +113,40 @@ impl Core {
         }
     }
 
-    /// Returns the member that should have the only vote after this node.
-    ///
-    /// A member that has just reconnected gets a moment to catch up. It must first confirm that it
-    /// stays online: a membership change that it does not store would leave two voters, and neither
-    /// machine could continue alone.
-    async fn find_successor(&self, timeout: Duration) -> Option<NodeId> {
-        let members = self.state.view(|view| nexus_domain::cluster::members(view)).ok()?;
-        let may_vote = members.iter().filter(|member| member.role != Role::Learner);
-        let may_vote: Vec<NodeId> =
-            may_vote.map(|member| member.id).filter(|id| *id != self.node).collect();
-        let begun = Instant::now();
-        let heard = self.acknowledged_within(self.profile().silence_timeout);
-        let is_heard = |id: &NodeId| heard.get(id).is_some_and(|heard| *heard);
-        let mut there: Vec<NodeId> = may_vote.iter().copied().filter(is_heard).collect();
-        if there.is_empty() {
-            there = self.staying_members(&may_vote).await;
-        }
-        while !there.is_empty() && begun.elapsed() < timeout {
-            for node in there.iter().copied().filter(|node| self.lag(*node) == Some(0)) {
-                if self.stays_online(node).await {
+    /// Asks the other candidates concurrently, and returns the first that can take over.
+    async fn find_successor(&self, candidates: Vec<NodeId>, timeout: Duration) -> Option<NodeId> {
+        let last = self.raft().metrics().borrow_watched().last_log_index.unwrap_or(0);
+        let mut asking: FuturesUnordered<_> = candidates
+            .into_iter()
+            .filter(|node| *node != self.node)
+            .map(|node| async move { self.can_take_over(node, last).await.then_some(node) })
+            .collect();
+        let first = async {
+            loop {
+                if let Some(node) = asking.next().await? {
                     return Some(node);
                 }
             }
-            tokio::time::sleep(SUCCESSOR_POLL_INTERVAL).await;
-        }
-        None
+        };
+        tokio::time::timeout(timeout, first).await.ok().flatten()
     }
 
-    /// Asks the nodes concurrently, and returns those that stay online.
-    async fn staying_members(&self, nodes: &[NodeId]) -> Vec<NodeId> {
-        let asking = nodes.iter().map(async |node| self.stays_online(*node).await.then_some(*node));
-        futures::future::join_all(asking).await.into_iter().flatten().collect()
+    /// Waits until a member has stored the log up to `index`. Returns false if it goes offline.
+    ///
+    /// The member must confirm that it stays online: a membership change that it does not store
+    /// would leave two voters, and neither machine could continue alone.
+    async fn can_take_over(&self, node: NodeId, index: u64) -> bool {
+        let heard = self.acknowledged_within(self.profile().silence_timeout);
+        loop {
+            match self.ask_intent(node).await {
+                Intent::Stays if self.matched(node) >= Some(index) => return true,
+                // A member that has just reconnected gets a moment to catch up.
+                Intent::Stays => self.reconnects.record_contact(node),
+                Intent::Unknown if heard.get(&node) == Some(&true) => {}
+                Intent::Unknown | Intent::Leaves => return false,
+            }
+            tokio::time::sleep(SUCCESSOR_POLL_INTERVAL).await;
+        }
     }
 
     /// Hands leadership to another voter, and returns whether it took over in time.

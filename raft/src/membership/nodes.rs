@@ -102,8 +102,9 @@ fn changes(
 }
 
 impl Core {
-    /// Records in the state which members are up, where that has changed.
-    pub(super) async fn record_member_states(&self) {
+    /// Records in the state which members are up, where that has changed. A leader that has just
+    /// resumed records no member as down.
+    pub(super) async fn record_member_states(&self, has_just_resumed: bool) {
         let (tick, _) = self.stamp();
         let known = self.state.view(|view| {
             let members = nexus_domain::cluster::members(view)?;
@@ -117,7 +118,8 @@ impl Core {
             seen.map(|(node, it)| (node, Observation::new(it, self.silence_of(node)))).collect();
         // A member that has never started is joining, and neither up nor down.
         let started = members.into_iter().filter(|member| member.boot > 0).map(|member| member.id);
-        let changes = changes(started, &seen, &recorded, tick);
+        let mut changes = changes(started, &seen, &recorded, tick);
+        changes.retain(|change| !has_just_resumed || change.state != NodeState::Down);
         if !changes.is_empty() {
             self.propose_states(changes).await;
         }
@@ -145,18 +147,24 @@ impl Core {
 
     /// Records that a member goes to sleep or stops, if this node leads.
     pub(crate) async fn record_leave(&self, node: NodeId, state: NodeState) -> Answer {
+        let redirect = || Answer::NotLeader {
+            leader: self.leader().unwrap_or(NodeId(0)),
+            maybe_written: false,
+        };
         if !self.leads() {
-            return Answer::NotLeader {
-                leader: self.leader().unwrap_or(NodeId(0)),
-                maybe_written: false,
-            };
+            return redirect();
         }
         if state == NodeState::Down {
             lock(&self.shutdown_notices).insert(node, (Instant::now(), self.boot_of(node)));
             self.update_liveness();
         }
         self.propose_states(vec![NodeChange { node, state }]).await;
-        Answer::Written
+        if state == NodeState::Asleep {
+            // Wakes the planner: the member delays its sleep until it has lost its vote.
+            self.progress.members.send_replace(());
+        }
+        // A leader that was handing over could not write the entry. Repeating it is harmless.
+        if self.leads() { Answer::Written } else { redirect() }
     }
 
     /// Returns how often a member has been started, as the state records it.

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::nodes::is_gone;
 use super::plan::{Member, Step, View, plan};
 use crate::calls::propose::Request;
+use crate::calls::reach::Intent;
 use crate::core::{Core, Liveness};
 
 /// The interval between planner runs while no member changes.
@@ -27,16 +28,28 @@ const CAUGHT_UP_ENTRIES: u64 = 64;
 const PROMOTION_DELAY: Duration = Duration::from_secs(600);
 /// The pause after a failed change.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// A wait between planner runs that is this long shows that this machine was asleep or frozen.
+const OWN_PAUSE_MILLIS: u64 = 3_000;
+/// The time that members get to reconnect after such a pause, before they are recorded as down.
+const RECONNECT_GRACE: Duration = Duration::from_secs(20);
 
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
     let mut leads = false;
     let mut members = core.progress.members.subscribe();
+    let mut resumed_at = None;
     loop {
+        let waiting_since = core.clock.boot_millis();
         let _earlier =
             tokio::time::timeout_at(next_aligned_tick(CHECK_INTERVAL), members.changed()).await;
+        // The only voter still leads after a pause, and must not move the tasks of members that
+        // it could not hear meanwhile.
+        if core.clock.boot_millis().saturating_sub(waiting_since) >= OWN_PAUSE_MILLIS {
+            resumed_at = Some(Instant::now());
+        }
         let now_leads = core.leads();
         if now_leads != leads {
+            resumed_at = None;
             leads = now_leads;
             metrics::gauge!("nexus_leads").set(if leads { 1.0 } else { 0.0 });
             lock(&core.liveness).clear();
@@ -46,7 +59,8 @@ pub(crate) async fn run(core: Arc<Core>) {
         }
         core.update_liveness();
         core.record_voters().await;
-        core.record_member_states().await;
+        let has_just_resumed = resumed_at.is_some_and(|at| at.elapsed() < RECONNECT_GRACE);
+        core.record_member_states(has_just_resumed).await;
         core.remove_expired_members().await;
         if core.take_next_step().await.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
@@ -158,7 +172,10 @@ impl Core {
         }
         let command = Command::Cluster(ClusterCommand::Voters { voters });
         let recorded = self.propose(Request { actor: Actor::Node, id: None, command }).await;
-        if let Err(error) = recorded {
+        // After a handover, the new leader records the voters.
+        if let Err(error) = recorded
+            && self.leads()
+        {
             tracing::warn!("membership: voters cannot be recorded: {error}");
         }
     }
@@ -213,14 +230,20 @@ impl Core {
         })
     }
 
-    /// Checks that at least one of the new voters stays online to continue without this node.
-    async fn check_a_voter_stays(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
-        for voter in voters {
-            if self.stays_online(*voter).await {
-                return Ok(());
-            }
+    /// Checks that no leaving member is promoted, and that at least one voter stays online.
+    async fn check_voters_stay(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
+        let (current, keeps_vote) = (self.voters(), voters.contains(&self.node));
+        let mut asked: Vec<NodeId> = voters.iter().copied().collect();
+        asked.retain(|id| *id != self.node && !(keeps_vote && current.contains(id)));
+        let asking: Vec<_> = asked.into_iter().map(|id| self.ask_intent(id)).collect();
+        let intents = futures::future::join_all(asking).await;
+        if intents.contains(&Intent::Leaves) {
+            return Err("one of the new voters is about to stop or sleep".to_owned());
         }
-        Err("none of the new voters has confirmed that it stays online".to_owned())
+        if !keeps_vote && !intents.contains(&Intent::Stays) {
+            return Err("none of the new voters has confirmed that it stays online".to_owned());
+        }
+        Ok(())
     }
 
     async fn take_step(&self, step: &Step) -> Result<(), String> {
@@ -235,10 +258,8 @@ impl Core {
                 return added.map(drop).map_err(|error| error.to_string());
             }
             Step::Finish(voters) | Step::SetVoters(voters) => {
-                if let Step::SetVoters(voters) = step
-                    && !voters.contains(&self.node)
-                {
-                    self.check_a_voter_stays(voters).await?;
+                if matches!(step, Step::SetVoters(_)) {
+                    self.check_voters_stay(voters).await?;
                 }
                 ChangeMembers::ReplaceAllVoters(voters.clone())
             }

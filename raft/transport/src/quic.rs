@@ -332,7 +332,7 @@ async fn call(
     };
     match timeout_at(deadline, exchange).await {
         Err(_elapsed) => {
-            link.record_timeout(packets);
+            link.record_timeout(lane, packets);
             Err(CallError::TimedOut { node: to, sent: true })
         }
         Ok(Err(error)) => Err(after_sending(to, &link.connection, error)),

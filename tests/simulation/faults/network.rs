@@ -77,8 +77,19 @@ async fn cut(director: &Director, links: Vec<Link>) {
     }
 }
 
+/// Silences all links of a machine, and returns them for [`restore`].
+pub(crate) fn unplug(director: &Director, machine: usize) -> Vec<Link> {
+    let (id, others) = id_and_others(director, machine);
+    let links = both_ways(&[id], &others);
+    let mut world = director.world();
+    world.trace.event(format_args!("cut: {links:?}"));
+    world.cuts.extend(&links);
+    links.iter().for_each(|(from, to)| world.net.mute(*from, *to));
+    links
+}
+
 /// Restores links, except those that another fault cuts too.
-fn restore(director: &Director, links: &[Link]) {
+pub(crate) fn restore(director: &Director, links: &[Link]) {
     let mut world = director.world();
     world.trace.event(format_args!("restored: {links:?}"));
     for link in links {

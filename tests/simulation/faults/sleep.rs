@@ -7,12 +7,17 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use super::{claim, crashes, duration, unclaimed};
+use futures::FutureExt as _;
+use futures::future::{AbortHandle, Abortable};
+
+use super::{claim, crashes, duration, network, unclaimed};
 use crate::director::Director;
 use crate::machine::Freeze;
 
-/// The node's timeout for handing over before a sleep.
-pub(crate) const HANDOVER_MILLIS: u64 = 1_500;
+/// The node's timeout for handing over before a sleep, and for announcing the sleep.
+const STEP_TIMEOUT: Duration = Duration::from_millis(1_600);
+/// The time for which the operating system delays a sleep.
+pub(crate) const DELAY_MILLIS_MAX: u64 = 5_000;
 /// The shortest sleep that a node detects, and the interval at which it looks.
 const DETECTED_MILLIS_MIN: u64 = 2_000;
 const DETECTION_MILLIS_MAX: u64 = 1_152;
@@ -20,16 +25,54 @@ const HOUR_MILLIS: u64 = 3_600_000;
 /// The most time that a run skips: less than the day for which the log keeps a client's request id.
 const SKIPPED_MILLIS_MAX: u64 = 23 * HOUR_MILLIS;
 
-/// Announces a sleep as the operating system does, and sleeps.
+/// Starts a node's steps before a sleep. Returns their end, and a handle to abort them on waking.
+pub(crate) fn signal(
+    director: &Director,
+    machine: usize,
+) -> (impl Future<Output = ()> + use<>, AbortHandle) {
+    let checkpoints = Duration::from_millis(director.choose(&[0, 0, 100, 1_000]).unwrap());
+    let (handle, registration) = AbortHandle::new_pair();
+    let ready = director.call(machine, move |cluster| {
+        let steps = async move {
+            cluster.hand_over_before_sleep(STEP_TIMEOUT).await;
+            tokio::time::sleep(checkpoints).await;
+            cluster.announce_sleep(STEP_TIMEOUT).await;
+        };
+        Abortable::new(steps, registration)
+    });
+    (ready.map(drop), handle)
+}
+
+/// Draws the time from the sleep signal to the loss of the network.
+pub(crate) fn draw_cut_millis(director: &Director) -> u64 {
+    let any = director.draw(0..=200);
+    director.choose(&[0, 50, 500, any, any]).unwrap()
+}
+
+/// Announces a sleep as the operating system does, and usually sleeps.
 pub(super) async fn announced(director: &Director, machine: usize) {
     director.count("announced sleeps");
-    let timeout = Duration::from_millis(HANDOVER_MILLIS);
-    let ready = director.call(machine, async move |it| it.prepare_for_sleep(timeout).await);
+    let (ready, steps) = signal(director, machine);
+    let mut links = Vec::new();
+    if director.chance(0.4) {
+        // The network manager gets the same signal.
+        director.wait(draw_cut_millis(director)).await;
+        links = network::unplug(director, machine);
+    }
     // Not every system waits for the node.
-    let limit = if director.chance(0.2) { director.draw(0..=200) } else { HANDOVER_MILLIS };
+    let limit = if director.chance(0.2) { director.draw(0..=200) } else { DELAY_MILLIS_MAX };
     director.within(limit, ready).await;
-    suspend(director, machine).await;
+    if director.chance(0.1) {
+        director.count("cancelled sleeps");
+    } else {
+        suspend(director, machine).await;
+    }
+    steps.abort();
     director.call(machine, async |cluster| cluster.wake_up()).await;
+    if !links.is_empty() {
+        director.last(director.draw(0..=3_000)).await;
+        network::restore(director, &links);
+    }
 }
 
 /// Lets every machine announce a sleep, so that the voters shrink as far as they can.

@@ -5,16 +5,11 @@
 #![cfg(target_os = "linux")]
 #![expect(clippy::print_stderr, reason = "all of this file is a test")]
 
-use std::time::Duration;
-
 use nexus_tests::network::Network;
 use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 use tokio::time::Instant;
-
-/// The longest stale read: the failover bound of `wired`, one second, and slack for a busy machine.
-const STALE_READ_MAX: Duration = Duration::from_secs(10);
 
 /// Hosts with a node each, which are told nothing but what a user would tell them.
 struct Lan {
@@ -180,14 +175,6 @@ async fn unplug_and_recover(lan: &mut Lan, cut_off: &str, whose: &str) {
     .await;
     assert_eq!(texts(&stale), before, "{stale:#}");
     assert!(stale["asOf"].is_string(), "{stale:#}");
-    // A timeout that is too long would delay every read; load delays only some.
-    wait::until("a prompt stale read", TIMEOUT, async || {
-        let asked = Instant::now();
-        assert_eq!(newest(lone).await["stale"], true);
-        let took = asked.elapsed();
-        if took < STALE_READ_MAX { Ok(()) } else { Err(format!("it took {took:?}")) }
-    })
-    .await;
     let status = lone.nexus(&["status", "--json"]).await.success().json();
     assert_eq!(status["stale"], true, "{status:#}");
     let args = r#"{"content": "nobody hears this"}"#;

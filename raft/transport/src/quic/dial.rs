@@ -288,7 +288,19 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
+    async fn second_address_wins_while_the_first_is_still_waiting() {
+        let [slow, fast] = [1, 2].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let attempt = |address: SocketAddr| async move {
+            if address == slow {
+                tokio::time::sleep(DIAL_TIMEOUT / 4).await;
+            }
+            Ok::<(), ()>(())
+        };
+        assert_eq!(race(|| vec![slow, fast], DIAL_TIMEOUT, attempt).await, Ok(((), fast)));
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn last_address_is_dialled_after_many_silent_ones() {
         let addresses: Vec<SocketAddr> =
             (1..=40).map(|port| SocketAddr::from(([127, 0, 0, 1], port))).collect();

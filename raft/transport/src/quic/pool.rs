@@ -26,6 +26,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// After this many timed-out calls, during which nothing at all arrived, a connection is given up.
 const SILENT_TIMEOUTS_MAX: u32 = 2;
+/// The same limit for heartbeats, whose timeouts are short. A machine that has just woken often
+/// stalls for a second, and new handshakes would add to its load.
+const SILENT_HEARTBEATS_MAX: u32 = 5;
 
 /// An established connection.
 #[derive(Debug)]
@@ -55,10 +58,11 @@ impl Link {
     ///
     /// A slow handler on a living peer is no reason to break the other calls of the connection. So
     /// only silence counts: a living peer acknowledges packets in time.
-    pub(super) fn record_timeout(&self, packets_before: u64) {
+    pub(super) fn record_timeout(&self, lane: Lane, packets_before: u64) {
+        let max = if lane == Lane::Heartbeat { SILENT_HEARTBEATS_MAX } else { SILENT_TIMEOUTS_MAX };
         if self.packets() != packets_before {
             self.record_answer();
-        } else if self.silent_timeouts.fetch_add(1, Ordering::Relaxed) + 1 >= SILENT_TIMEOUTS_MAX {
+        } else if self.silent_timeouts.fetch_add(1, Ordering::Relaxed) + 1 >= max {
             close(&self.connection, code::REDIAL, "no answer, dialling again");
         }
     }

@@ -1,12 +1,13 @@
 //! A running task survives its machine, its agent's usage limit, and an outage of its model.
 
+use nexus_rt::Timings;
 use nexus_tests::network::Network;
 use nexus_tests::process::{TIMEOUT, text};
-use nexus_tests::repos::{Link, Team, TeamSetup, Turn, is_alive};
+use nexus_tests::repos::{Link, Team, TeamSetup, Turn, is_alive, write_file, write_script};
 use nexus_tests::{skip, wait};
 
 use super::faults::{Fault, Faults};
-use super::{DESK, assert_has, assert_no_failure, count_commits};
+use super::{DESK, LAP, assert_has, assert_no_failure, count_commits};
 
 /// The first turn leaves one file with a checkpoint and one without. It tries to act again once the
 /// task has moved.
@@ -128,6 +129,42 @@ async fn checkpoint_is_made_during_a_long_tool_call() {
     let task = team.wait_for_stage(&id, "review").await;
     assert_no_failure(&task);
     assert_eq!((task.steps("interrupted").len(), team.agent.turns(&id).len()), (0, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sandboxed_task_works_without_the_voter_and_is_submitted_afterwards() {
+    let mut team = Box::pin(TeamSetup::new(Link::Loopback).start_pair()).await;
+    // The sandbox hides the test's folder, so the script and its signals are in the workspace.
+    let program = team.machines[LAP].home().join("bin/claude");
+    let source = std::fs::read_to_string(&program).unwrap();
+    write_script(&program, &source.replace("shared=${home%/*}/agent", "shared=$PWD"));
+    let script = "tool touch before.txt; await alone; tool touch during.txt";
+    let files = [("scripts/Work", script), ("signals/keep", ""), ("turns/keep", "")];
+    team.create_project(&files).await;
+    team.machines[LAP].add_repository(&["--sandbox", "--check", "true"]).await;
+    let id = team.add_plain_task("Work", &[]).await;
+    wait::until("the workspace", TIMEOUT * 2, async || {
+        team.machines[LAP].workspace(&id).map(drop).ok_or("there is none")
+    })
+    .await;
+    // A sole worker would need no lease.
+    team.machines[DESK].add_repository(&[]).await;
+    team.wait_for_checkpoint(&id, "before.txt").await;
+    let workspace = team.machines[LAP].workspace(&id).unwrap();
+    // This read makes the lap apply the new worker.
+    team.machines[LAP].repository().await;
+
+    team.machines[DESK].freeze();
+    // The last lease that the voter has confirmed ends, and the lap looks silent to the voter.
+    tokio::time::sleep(Timings::get().down_after).await;
+    write_file(&workspace.join("signals/alone"), "");
+    wait::file(&workspace.join("during.txt"), TIMEOUT).await;
+
+    team.machines[DESK].thaw();
+    let task = team.wait_for_stage(&id, "review").await;
+    assert_no_failure(&task);
+    assert_eq!((task.steps("interrupted").len(), task.steps("handed in").len()), (0, 1));
+    team.wait_for_checkpoint(&id, "during.txt").await;
 }
 
 /// Ends a task's first turn with `failure`, a command of the scripted agent.
