@@ -40,6 +40,9 @@ use error::open_error;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay after a failed attempt, unless a new address is found.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
+/// The interval at which a join that has found nobody empties its mDNS cache. A cached record from
+/// before the invite would suppress the inviter's answers.
+const FRESH_SEARCH_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval between progress notes during a join.
 const NOTE_INTERVAL: Duration = Duration::from_secs(30);
 /// The time that a node rejoining its own cluster waits to learn whether it was removed.
@@ -207,7 +210,7 @@ impl Parts<'_> {
         out.note("Searching for the cluster ...");
         let mut search = target.ok().map(|target| self.discovery.search(target));
         let since = Instant::now();
-        let mut throttle = NoteThrottle::default();
+        let (mut throttle, mut refreshed) = (NoteThrottle::default(), since);
         loop {
             let found = match &mut search {
                 Some(search) => {
@@ -225,6 +228,10 @@ impl Parts<'_> {
                 if !seeds.contains(&address) {
                     seeds.push(address);
                 }
+            }
+            if seeds.is_empty() && refreshed.elapsed() >= FRESH_SEARCH_INTERVAL {
+                self.discovery.rebuild();
+                refreshed = Instant::now();
             }
             if !seeds.is_empty() {
                 let start = Start::Join { code: code.clone(), seeds: seeds.clone() };
