@@ -14,10 +14,7 @@ const STATIC_LIBRARIES: [(&str, &str); 2] =
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     match var_os("CARGO_CFG_TARGET_OS").unwrap_or_default().to_str() {
-        Some("macos") => {
-            require_durable_rocksdb();
-            embed_info_plist();
-        }
+        Some("macos") => require_durable_rocksdb(),
         Some("linux") => configure_elf_linker(),
         _ => {}
     }
@@ -27,26 +24,20 @@ fn main() {
 /// `cargo install --git` ignores the configuration that names that script.
 fn require_durable_rocksdb() {
     const FLAG: &str = "-DHAVE_FULLFSYNC";
-    let has = |name: &str, part: &str| {
+    let variable = |name: &str| {
         println!("cargo::rerun-if-env-changed={name}");
-        var_os(name).unwrap_or_default().to_string_lossy().contains(part)
+        var_os(name).map(|value| value.to_string_lossy().into_owned())
     };
-    if !has("CXX", "NEXUS_CXX") && !has("CXXFLAGS", FLAG) {
+    // A cross build names a compiler for its target, which takes precedence over `CXX`.
+    let for_target = format!("CXX_{}", var_os("TARGET").unwrap_or_default().display());
+    let names = [for_target.as_str(), &for_target.replace('-', "_"), "CXX"];
+    let compiler = names.into_iter().find_map(variable).unwrap_or_default();
+    let uses_script = compiler.contains("NEXUS_CXX") || compiler.ends_with("ops/cxx");
+    if !uses_script && !variable("CXXFLAGS").is_some_and(|flags| flags.contains(FLAG)) {
         println!(
             "cargo::error=this build could lose acknowledged writes in a power cut: run `ops/up` \
              in a clone, or repeat the command with CXXFLAGS={FLAG}"
         );
-    }
-}
-
-/// macOS shows this file's text when it asks the user to allow access to the local network.
-fn embed_info_plist() {
-    let package = PathBuf::from(var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
-    let plist = &package.join("Info.plist").display().to_string();
-    println!("cargo::rerun-if-changed={plist}");
-    for argument in ["-sectcreate", "__TEXT", "__info_plist", plist] {
-        println!("cargo::rustc-link-arg-bin=nexus=-Xlinker");
-        println!("cargo::rustc-link-arg-bin=nexus={argument}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! Sleep and wake notifications of macOS and Windows, which delay the sleep until they are handled.
 //!
-//! Both systems take a C callback, so this crate may have `unsafe` code, and does nothing else.
-//! Linux does not use it: there, the notifications come from systemd-logind over D-Bus.
+//! Both systems take a C callback, so this crate may have `unsafe` code. It also embeds the
+//! `Info.plist` of macOS. On Linux, the notifications come from systemd-logind over D-Bus instead.
 
 use std::io;
 

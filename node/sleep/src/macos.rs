@@ -22,6 +22,14 @@ const WILL_SLEEP: u32 = 0xe000_0280;
 /// `kIOMessageSystemHasPoweredOn`: it is awake, with all its devices.
 const HAS_POWERED_ON: u32 = 0xe000_0300;
 
+/// The identifier of the binary, and the text with which macOS asks for access to the local
+/// network. Zig's linker has no `-sectcreate`, and only this crate may use an unsafe attribute.
+// SAFETY: the section holds only read-only text, which the loader does not execute.
+#[unsafe(link_section = "__TEXT,__info_plist")]
+#[used]
+static INFO_PLIST: [u8; include_bytes!("../../Info.plist").len()] =
+    *include_bytes!("../../Info.plist");
+
 struct Subscription {
     callback: Callback,
     /// The connection on which a sleep is acknowledged. It is set before the run loop starts, and
@@ -30,6 +38,8 @@ struct Subscription {
 }
 
 pub(crate) fn subscribe(callback: Callback) -> io::Result<()> {
+    // A reference from live code keeps the section, however the linker treats `#[used]`.
+    std::hint::black_box(&INFO_PLIST);
     let (answer, answered) = mpsc::channel();
     thread::Builder::new().name("nexus-sleep".to_owned()).spawn(move || {
         let registered = register(callback);
