@@ -21,6 +21,8 @@ use sha2::{Digest as _, Sha256};
 const MAIN_BINARY: &str = "nexus";
 /// The file name of the hook binary, next to the main one.
 const HOOK_BINARY: &str = "nexus-hook";
+/// The file with the checksums of a release's archives.
+const CHECKSUMS: &str = "SHA256SUMS";
 /// The start of a 64-bit, little-endian ELF file.
 const ELF_MAGIC: &[u8] = b"\x7fELF\x02\x01";
 /// The prefix of glibc's symbol versions.
@@ -102,6 +104,8 @@ impl Source {
                         }
                     }
                 }
+                // The decoder verifies gzip's checksum only at the end of the file.
+                io::copy(&mut from.into_inner(), &mut io::sink())?;
             }
         }
         archive.finish()?;
@@ -120,7 +124,17 @@ pub fn own_path() -> io::Result<&'static Path> {
         return Ok(own);
     }
     let own = platform::own_executable()?;
-    Ok(OWN.get_or_init(|| own))
+    Ok(OWN.get_or_init(|| homebrew_link(&own).unwrap_or(own)))
+}
+
+/// Returns `opt/NAME/bin/nexus` for `Cellar/NAME/VERSION/bin/nexus`, which `brew upgrade` deletes.
+fn homebrew_link(binary: &Path) -> Option<PathBuf> {
+    let version = binary.parent()?.parent()?;
+    let formula = version.parent()?;
+    let cellar = formula.parent().filter(|folder| folder.ends_with("Cellar"))?;
+    let current = cellar.with_file_name("opt").join(formula.file_name()?);
+    let link = current.join(binary.strip_prefix(version).ok()?);
+    (link.canonicalize().ok()? == binary).then_some(link)
 }
 
 /// Packs the running binary; on Linux, even if its file has been replaced.
@@ -147,6 +161,28 @@ pub fn pack(binary: &Path) -> io::Result<Packed> {
 /// If the archive cannot be read, or contains no nexus binary.
 pub fn pack_archive(path: &Path) -> io::Result<Packed> {
     Packed::new(Source::Package(path.to_owned()))
+}
+
+/// Verifies an archive against the `SHA256SUMS` in its folder, if that file lists it.
+///
+/// # Errors
+/// If a file cannot be read, or the checksum differs.
+pub fn verify_checksum(archive: &Path) -> io::Result<()> {
+    let sums = match std::fs::read_to_string(archive.with_file_name(CHECKSUMS)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        read => read?,
+    };
+    let mut lines = sums.lines().filter_map(|line| line.split_once(' '));
+    let listed = lines.find(|(_, name)| {
+        Path::new(name.trim_matches([' ', '*'])).file_name() == archive.file_name()
+    });
+    let Some((expected, _)) = listed else { return Ok(()) };
+    let mut hasher = HashWriter(Sha256::new());
+    io::copy(&mut File::open(archive)?, &mut hasher)?;
+    if HEXLOWER.encode(&hasher.0.finalize()).eq_ignore_ascii_case(expected) {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("the checksum differs from {CHECKSUMS}: download both again")))
 }
 
 /// Appends a binary of a given size, and returns the glibc version that it needs.
@@ -313,6 +349,38 @@ mod tests {
         fs::remove_file(&binary).unwrap();
         fs::write(&binary, "newer").unwrap();
         download(&packed);
+    }
+
+    #[test]
+    fn homebrew_binary_restarts_through_its_stable_link() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().canonicalize().unwrap().join(name);
+        let binary = at("Cellar/nexus/1.0/bin/nexus");
+        fs::create_dir_all(binary.parent().unwrap()).unwrap();
+        fs::write(&binary, "").unwrap();
+        assert_eq!(homebrew_link(&binary), None);
+        fs::create_dir(at("opt")).unwrap();
+        std::os::unix::fs::symlink("../Cellar/nexus/1.0", at("opt/nexus")).unwrap();
+        assert_eq!(homebrew_link(&binary), Some(at("opt/nexus/bin/nexus")));
+    }
+
+    #[test]
+    fn damaged_package_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let [binary, archive, sums] =
+            ["nexus", "a.tar.gz", CHECKSUMS].map(|name| folder.path().join(name));
+        fs::write(&binary, "binary").unwrap();
+        let mut bytes = pack(&binary).unwrap().compress().unwrap();
+        fs::write(&archive, &bytes).unwrap();
+        verify_checksum(&archive).unwrap();
+        let hash = HEXLOWER.encode(&Sha256::digest(&bytes));
+        fs::write(sums, format!("00  b.tar.gz\n{hash}  a.tar.gz\n")).unwrap();
+        verify_checksum(&archive).unwrap();
+        download(&pack_archive(&archive).unwrap());
+
+        *bytes.last_mut().unwrap() ^= 1;
+        fs::write(&archive, bytes).unwrap();
+        assert!(verify_checksum(&archive).is_err() && pack_archive(&archive).is_err());
     }
 
     #[test]

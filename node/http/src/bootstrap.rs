@@ -7,6 +7,8 @@
 //! open. The binaries and scripts that it serves are not secret: the invite code is only in the
 //! command.
 
+mod catalog;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
@@ -22,17 +24,19 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_LENGTH;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
+use catalog::Catalog;
 use data_encoding::HEXLOWER;
 use futures::stream;
 use nexus_contract::http::NewInvite;
-use nexus_node_admin::binaries::{self, Packed};
+use nexus_node_admin::binaries::Packed;
 use nexus_node_admin::invites;
+use nexus_node_config::VERSION;
 use nexus_node_format::join_names;
 use nexus_raft::Cluster;
 use nexus_rt::{Jobs, boxed};
 use sha2::{Digest as _, Sha256};
 use tokio::net::TcpListener;
-use tokio::sync::{OnceCell, Semaphore};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::socket::HttpListener;
@@ -63,46 +67,16 @@ pub struct BootstrapServer {
 #[derive(Debug)]
 struct ServerState {
     port: u16,
-    binaries: Vec<Binary>,
+    catalog: Mutex<Arc<Catalog>>,
     /// The scripts, by a prefix of their hash.
     scripts: Mutex<BTreeMap<String, String>>,
     downloads: Arc<Semaphore>,
     jobs: Jobs,
 }
 
-/// The binary for one platform.
-#[derive(Debug)]
-struct Binary {
-    /// The platform, as printed by `uname -s` and `uname -m`.
-    system: String,
-    packed: Arc<Packed>,
-    /// The archive, compressed on the first request.
-    compressed: OnceCell<Bytes>,
-}
-
-impl Binary {
-    fn new(system: String, packed: Packed) -> Self {
-        Self { system, packed: Arc::new(packed), compressed: OnceCell::new() }
-    }
-
-    /// Returns the running binary, and those in the folder.
-    fn all(folder: &std::path::Path) -> io::Result<Vec<Self>> {
-        let mut all = vec![Self::new(system(), binaries::pack_own()?)];
-        for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
-            let (path, name) = (entry.path(), entry.file_name());
-            let Some(system) = system_of(&name.to_string_lossy()) else { continue };
-            if all.iter().any(|known| known.system == system) {
-                continue;
-            }
-            match binaries::pack_archive(&path) {
-                Ok(packed) => all.push(Self::new(system, packed)),
-                Err(error) => {
-                    let path = path.display();
-                    tracing::warn!(%path, %error, "cannot serve this binary archive");
-                }
-            }
-        }
-        Ok(all)
+impl ServerState {
+    fn catalog(&self) -> Arc<Catalog> {
+        Arc::clone(&nexus_rt::lock(&self.catalog))
     }
 }
 
@@ -128,7 +102,7 @@ impl BootstrapServer {
         };
         let url = format!("http://{}", SocketAddr::new(preferred.ip(), open.port));
         let seeds: Vec<String> = addresses.iter().map(|at| format!("--seed {at}")).collect();
-        let script = script(node, &url, &seeds.join(" "), &open.binaries);
+        let script = script(node, &url, &seeds.join(" "), &open.catalog());
         let hash = HEXLOWER.encode(&Sha256::digest(&script));
         let name: String = hash.chars().take(8).collect();
         let mut scripts = nexus_rt::lock(&open.scripts);
@@ -147,15 +121,16 @@ impl BootstrapServer {
         ))
     }
 
-    /// Returns the running server, starting it if needed.
+    /// Returns the running server, starting it if needed. Picks up new archives.
     async fn open(&self) -> io::Result<Arc<ServerState>> {
         let mut slot = self.open.lock().await;
+        let (folder, known) = (self.binaries.clone(), slot.as_ref().map(|open| open.catalog()));
+        let packing = self.jobs.blocking("pack program", move || Catalog::load(&folder, known));
+        let catalog = packing.await.map_err(io::Error::other)??;
         if let Some(open) = &*slot {
+            *nexus_rt::lock(&open.catalog) = catalog;
             return Ok(Arc::clone(open));
         }
-        let folder = self.binaries.clone();
-        let packing = self.jobs.blocking("pack program", move || Binary::all(&folder));
-        let binaries = packing.await.map_err(io::Error::other)??;
         let mut address = self.cluster.address();
         let listener = match TcpListener::bind(address).await {
             Ok(listener) => listener,
@@ -166,7 +141,7 @@ impl BootstrapServer {
         };
         let open = Arc::new(ServerState {
             port: listener.local_addr()?.port(),
-            binaries,
+            catalog: Mutex::new(catalog),
             scripts: Mutex::default(),
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             jobs: self.jobs.clone(),
@@ -180,7 +155,7 @@ impl BootstrapServer {
     /// Serves until no invite is open any more.
     fn serve(&self, listener: TcpListener, open: Arc<ServerState>) {
         let routes = Router::new()
-            .route("/program/{at}", get(send_binary))
+            .route("/program/{hash}", get(send_binary))
             .route("/{name}", get(send_script))
             .with_state(open);
         let ends = CancellationToken::new();
@@ -211,42 +186,21 @@ impl BootstrapServer {
 }
 
 /// Returns the script for a machine that reaches this one at `url`.
-fn script(node: &str, url: &str, seeds: &str, binaries: &[Binary]) -> String {
-    let cases = binaries.iter().enumerate().map(|(at, binary)| {
-        let (system, Packed { hash, glibc, .. }) = (&binary.system, &*binary.packed);
-        format!("  \"{system}\") program={at} hash=\"{hash}\" glibc=\"{glibc}\" ;;")
+fn script(node: &str, url: &str, seeds: &str, catalog: &Catalog) -> String {
+    let cases = catalog.binaries.iter().map(|(system, binary)| {
+        let Packed { hash, glibc, .. } = &*binary.packed;
+        format!("  \"{system}\") hash=\"{hash}\" glibc=\"{glibc}\" ;;")
     });
-    let cases: Vec<String> = cases.collect();
-    let systems: Vec<&str> = binaries.iter().map(|binary| binary.system.as_str()).collect();
+    let damaged = catalog.damaged.iter().map(|system| format!("  \"{system}\") damaged ;;"));
+    let cases: Vec<String> = cases.chain(damaged).collect();
+    let systems: Vec<&str> = catalog.binaries.keys().map(String::as_str).collect();
     SCRIPT
+        .replace("@VERSION@", VERSION)
         .replace("@NODE@", node)
         .replace("@URL@", url)
         .replace("@SEEDS@", seeds)
         .replace("@PROGRAMS@", &cases.join("\n"))
         .replace("@SYSTEMS@", &join_names(&systems, "and"))
-}
-
-/// Returns this platform in the format of `uname`.
-fn system() -> String {
-    uname(std::env::consts::OS, std::env::consts::ARCH)
-}
-
-/// Converts Rust's names of a system and a processor to the output of `uname -sm`.
-fn uname(system: &str, processor: &str) -> String {
-    match (system, processor) {
-        ("macos", "aarch64") => "Darwin arm64".to_owned(),
-        ("macos", _) => format!("Darwin {processor}"),
-        _ => format!("Linux {processor}"),
-    }
-}
-
-/// Parses the platform from an archive's file name.
-fn system_of(archive: &str) -> Option<String> {
-    let mut parts = archive.strip_suffix(".tar.gz")?.split('-');
-    let system = parts.find(|part| ["linux", "macos"].contains(part))?;
-    let processor = parts.next().filter(|name| !name.is_empty())?;
-    let is_plain = processor.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
-    is_plain.then(|| uname(system, processor))
 }
 
 /// `GET /{name}`: a script.
@@ -255,9 +209,10 @@ async fn send_script(State(open): State<Arc<ServerState>>, Path(name): Path<Stri
     found.map_or_else(|| StatusCode::NOT_FOUND.into_response(), |script| script.into_response())
 }
 
-/// `GET /program/{at}`: the archive of a binary.
-async fn send_binary(State(open): State<Arc<ServerState>>, Path(at): Path<usize>) -> Response {
-    let Some(binary) = open.binaries.get(at) else {
+/// `GET /program/{hash}`: the archive of a binary.
+async fn send_binary(State(open): State<Arc<ServerState>>, Path(hash): Path<String>) -> Response {
+    let catalog = open.catalog();
+    let Some(binary) = catalog.binaries.values().find(|binary| binary.packed.hash == hash) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     // A 20 MB download takes a second or two.
@@ -293,50 +248,37 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let binary = folder.path().join("nexus");
         std::fs::write(&binary, content).unwrap();
-        binaries::pack(&binary).unwrap()
+        nexus_node_admin::binaries::pack(&binary).unwrap()
     }
 
     #[test]
     fn script_has_no_unfilled_placeholders() {
-        let own = Binary::new(system(), packed(b"\x7fELF GLIBC_2.28"));
-        let other = Binary::new("Linux riscv64".to_owned(), packed(b""));
-        let needs = format!("hash=\"{}\" glibc=\"2.28\"", own.packed.hash);
-        let script = script("desk", "http://10.0.0.1:5689", "--seed 10.0.0.1:5689", &[own, other]);
+        let (mut catalog, binary) = (Catalog::default(), packed(b"\x7fELF GLIBC_2.28"));
+        let case = format!("\"Linux riscv64\") hash=\"{}\" glibc=\"2.28\"", binary.hash);
+        catalog.add("Linux riscv64".to_owned(), binary);
+        catalog.damaged.insert("Darwin arm64".to_owned());
+        let script = script("desk", "http://10.0.0.1:5689", "--seed 10.0.0.1:5689", &catalog);
         assert!(!script.contains('@'), "{script}");
-        let (first, second) = (format!("\"{}\") program=0", system()), "riscv64\") program=1");
-        for part in [needs.as_str(), "--seed 10.0.0.1:5689", &first, second] {
+        for part in [case.as_str(), "--seed 10.0.0.1:5689", "\"Darwin arm64\") damaged"] {
             assert!(script.contains(part), "{part}");
-        }
-    }
-
-    #[test]
-    fn platform_is_parsed_from_the_archive_name() {
-        for (name, system) in [
-            ("nexus-0.2.0-linux-aarch64-glibc2.28.tar.gz", Some("Linux aarch64")),
-            ("nexus-0.2.0-linux-x86_64-glibc2.28.tar.gz", Some("Linux x86_64")),
-            ("nexus-0.8.0-macos-aarch64.tar.gz", Some("Darwin arm64")),
-            ("nexus-0.8.0-macos-x86_64.tar.gz", Some("Darwin x86_64")),
-            ("nexus-0.2.0.tar.gz", None),
-            ("a-linux-$(reboot)-b.tar.gz", None),
-            ("a-linux-.tar.gz", None),
-        ] {
-            assert_eq!(system_of(name).as_deref(), system, "{name}");
         }
     }
 
     #[tokio::test]
     async fn download_holds_its_slot_until_complete() {
         let content: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
+        let (mut catalog, hash) = (Catalog::default(), packed(&content).hash);
+        catalog.add("Linux riscv64".to_owned(), packed(&content));
         let open = Arc::new(ServerState {
             port: 0,
-            binaries: vec![Binary::new(system(), packed(&content))],
+            catalog: Mutex::new(Arc::new(catalog)),
             scripts: Mutex::default(),
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             jobs: Jobs::new(),
         });
         let mut downloads = Vec::new();
         for _ in 0..DOWNLOADS_MAX {
-            downloads.push(send_binary(State(Arc::clone(&open)), Path(0)).await);
+            downloads.push(send_binary(State(Arc::clone(&open)), Path(hash.clone())).await);
         }
         assert_eq!(open.downloads.available_permits(), 0);
         let response = downloads.remove(0);
