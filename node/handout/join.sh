@@ -23,13 +23,39 @@ mine=""
 [ "${2:-}" != --mine ] || mine=yes
 [ -n "$code" ] || fail "the invite code is missing: copy the whole command from \`nexus invite\`"
 
-here="$(uname -s) $(uname -m)"
+system=$(uname -s) processor=$(uname -m)
+# A terminal that runs under Rosetta reports an Intel processor.
+if [ "$system" = Darwin ] && [ "$(sysctl -n sysctl.proc_translated 2>/dev/null)" = 1 ]; then
+  processor=arm64
+fi
+here="$system $processor"
+case "$here" in
+  "Darwin arm64") target=macos-aarch64 ;;
+  "Darwin x86_64") target=macos-x86_64 ;;
+  "Linux aarch64" | "Linux x86_64") target=linux-$processor ;;
+  MINGW* | MSYS* | CYGWIN*)
+    fail "a node cannot run directly on Windows: paste the command into WSL 2.
+To connect agents without WSL, use nexus-client.exe from nexus-@VERSION@-windows-x86_64.zip
+with a token. To create the token, run this on $cluster: nexus token create NAME --lan"
+    ;;
+  *) target="" ;;
+esac
+
+# Fails with the reason $1, and the ways to get a binary.
+no_binary() {
+  text="$1.
+Install nexus here as its README describes, then run: nexus up --join CODE${mine:+ --mine}"
+  [ -n "$target" ] || fail "$text"
+  fail "$text
+Or get nexus-@VERSION@-$target*.tar.gz and SHA256SUMS from the release, or build them with
+\`ops/package --target $target\`. Put both into programs/ in the data folder of $cluster
+(on Linux, ~/.local/share/n2n-nexus by default), and run \`nexus invite\` again."
+}
+damaged() { no_binary "the archive for $here on $cluster is damaged (see \`nexus logs\` there)"; }
+
 case "$here" in
 @PROGRAMS@
-  *)
-    fail "$cluster has binaries for @SYSTEMS@, but this machine is $here.
-Install nexus here as its README describes, then run: nexus up --join CODE${mine:+ --mine}"
-    ;;
+  *) no_binary "$cluster has binaries for @SYSTEMS@, but this machine is $here" ;;
 esac
 
 if [ -n "$glibc" ]; then
@@ -56,9 +82,9 @@ new=$(mktemp -d "$to/.nexus.XXXXXX") || fail "cannot write to $to"
 
 echo "Downloading nexus from $cluster ..." >&2
 if command -v curl >/dev/null 2>&1; then
-  curl -f --progress-bar -o "$new/program.gz" "$url/program/$program" || broken=yes
+  curl -f --progress-bar -o "$new/program.gz" "$url/program/$hash" || broken=yes
 else
-  wget -O "$new/program.gz" "$url/program/$program" || broken=yes
+  wget -O "$new/program.gz" "$url/program/$hash" || broken=yes
 fi
 [ -z "${broken:-}" ] || fail "the download failed: run the command again. If it keeps failing,
 check that the disk has free space and that $cluster is online"
@@ -70,7 +96,7 @@ found=$($sum <"$new/program.tar") || fail "cannot verify the download: install s
 tar -xf "$new/program.tar" -C "$new" || fail "cannot unpack nexus: is $to full?"
 rm "$new/program.gz" "$new/program.tar"
 # macOS records the Local Network permission under the identifier. The linker's signature also runs.
-if [ "${here%% *}" = Darwin ]; then
+if [ "$system" = Darwin ]; then
   codesign --force --sign - --identifier lan.nexus.node "$new/nexus" || true
 fi
 mv -f "$new"/nexus* "$to/"
@@ -83,6 +109,22 @@ esac
   fail "nexus is installed in $to, but the join failed. To try again:
 $nexus up --detach --join CODE${mine:+ --mine} @SEEDS@"
 
+next="start nexus at each login, connect your coding agents, and open the web UI"
+# macOS can cut a background process off from the LAN once its terminal closes, and has no setting
+# to allow it. A launchd job can get the permission.
+if [ "$system" = Darwin ]; then
+  if "$to/nexus" setup --yes --service --node-only && "$to/nexus" service status >/dev/null; then
+    next="connect your coding agents, and open the web UI"
+    echo "If this Mac asks whether nexus may find devices on the local network, click Allow." >&2
+  else
+    echo "warning: nexus is not running as a service, so macOS may block its access to the local
+network when this terminal closes. Log in at the Mac's screen, then run:
+  $nexus down; $nexus service install
+For a Mac on which no user logs in, run:
+  $nexus down; sudo $to/nexus service install" >&2
+  fi
+fi
+
 echo "
 This machine has joined the cluster of $cluster. Next steps:
-  $nexus setup    start nexus at each login, connect your coding agents, and open the web UI" >&2
+  $nexus setup    $next" >&2

@@ -6,6 +6,7 @@ mod bench;
 mod export;
 mod help;
 mod recovery;
+mod self_test;
 mod up;
 
 use std::process::ExitCode;
@@ -312,6 +313,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Attach(args) => attach::run(args, out).await,
         Verb::Move(args) => move_session::run(args, out).await,
         Verb::Receipts(args) => receipts::run(args, out).await,
+        Verb::Doctor(args) if args.self_test => Box::pin(self_test::run(args, out)).await,
         Verb::Doctor(args) => doctor::run(args, out).await,
         Verb::Call(args) => call::run(args, out).await,
         Verb::Mcp(args) => mcp::run(args, out).await,

@@ -1,4 +1,5 @@
-//! The benchmarks behind `nexus bench`, and the harness that the comparison with etcd also uses.
+//! `nexus bench`, the self-test, and their harness, which the comparison with etcd also uses.
 
 pub mod bench;
 pub mod harness;
+pub mod self_test;

@@ -5,6 +5,7 @@
 
 mod find;
 mod identity;
+mod logins;
 pub(crate) mod processes;
 
 use std::ffi::OsString;

@@ -23,6 +23,8 @@ pub const PATH_CODING: &str = "/api/coding";
 pub const PATH_SESSIONS: &str = "/api/coding/sessions";
 /// `GET` the [`SearchResult`] for `words=`, with `agent=` and `limit=`, on all machines.
 pub const PATH_SEARCH: &str = "/api/coding/search";
+/// `GET` the [`LoginReport`] of this machine.
+pub const PATH_LOGINS: &str = "/api/coding/logins";
 /// `POST` a [`SendRequest`]; returns the [`Run`] as soon as it has begun.
 pub const PATH_SEND: &str = "/api/coding/send";
 /// `POST` a [`StopRequest`]; returns [`Stopped`].
@@ -41,6 +43,16 @@ pub const PATH_SOCKET: &str = "/ws";
 const AGENT_CHARS_MAX: u32 = 32;
 /// The maximum length of a session id or a machine name.
 const NAME_CHARS_MAX: u32 = 120;
+
+/// The logins that the node's process lacks.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LoginReport {
+    /// The ids of the installed agents that have no login in a file, a variable or a setting.
+    pub missing: Vec<String>,
+    /// True if the node can read the keychain of macOS; `None` on other systems.
+    pub is_keychain_readable: Option<bool>,
+}
 
 /// The coding agents of a machine.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

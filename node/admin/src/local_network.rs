@@ -1,7 +1,8 @@
 //! Detects that macOS denies this node access to the local network.
 //!
 //! A node that launchd starts for a user needs the Local Network permission. Without it, the other
-//! machines just appear to be offline.
+//! machines just appear to be offline. A detached node can lose access when its terminal closes,
+//! and has no entry in System Settings.
 
 use std::net::SocketAddrV4;
 
@@ -29,7 +30,9 @@ pub(crate) fn warning(
     Some(format!(
         "cannot send to {address}: No route to host (os error 65). If that machine is online, \
          macOS denies nexus access to the local network: allow it in System Settings > Privacy & \
-         Security > Local Network, then run `nexus restart`"
+         Security > Local Network, then run `nexus restart`. If nexus is not listed, run it as a \
+         service: `nexus down`, then `nexus service install` (with sudo if no user logs in at \
+         this Mac's screen)"
     ))
 }
 
@@ -61,6 +64,7 @@ mod tests {
             [member(1, MemberState::Up, "10.0.0.1:1"), member(2, MemberState::Down, "10.0.0.2:1")];
         let text = warning(&members, 1, |_| true).unwrap();
         assert!(text.contains("10.0.0.2:1") && text.contains("> Local Network"), "{text}");
+        assert!(text.contains("`nexus service install`"), "{text}");
         assert_eq!(warning(&members, 1, |_| false), None);
     }
 

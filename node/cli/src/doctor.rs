@@ -2,11 +2,16 @@
 
 mod clients;
 mod clocks;
+mod logins;
 mod repos;
+
+use std::path::PathBuf;
 
 use nexus_adapter::doctor::{Finding, Severity};
 use nexus_adapter::{ClientError, LocalNode};
-use nexus_client::doctor::{LABEL_WIDTH, check_connection, show};
+pub use nexus_agents::sandbox::probe as probe_sandbox;
+pub use nexus_client::doctor::show;
+use nexus_client::doctor::{LABEL_WIDTH, check_connection};
 use nexus_client::install::options::agent_parser;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::conversations::PeersOutput;
@@ -31,8 +36,18 @@ pub struct DoctorArgs {
     /// Show untrusted hooks as the next step instead of an error, for `nexus setup`
     #[arg(long, hide = true, conflicts_with = "json")]
     after_setup: bool,
+    /// Test messages, tasks and failover on three temporary nodes, without a model or your data
+    #[arg(long, conflicts_with_all = ["client", "after_setup"])]
+    pub self_test: bool,
+    /// With --self-test: skip the multicast probe, and send nothing to the network
+    #[arg(long, requires = "self_test")]
+    pub no_mdns: bool,
+    /// With --self-test: run one of the nodes from this binary
+    #[arg(long, hide = true, value_name = "PROGRAM", requires = "self_test")]
+    pub peer: Option<PathBuf>,
+    /// The data folder and the node.
     #[command(flatten)]
-    local: LocalArgs,
+    pub local: LocalArgs,
     /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
@@ -53,6 +68,7 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     let is_running = found.first().is_some_and(|finding| finding.severity == Severity::Good);
     if is_running {
         found.extend(repos::check(&node).await);
+        found.extend(logins::check(&node, args.client).await);
     }
     let running = std::env::current_exe()
         .map_err(|error| anyhow::Error::new(error).context("cannot find the nexus binary"))?;
@@ -133,6 +149,9 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
     }
     found.extend(availability(&view));
     found.extend(clocks::check(&view));
+    if view.members.len() > 1 && local.given_endpoint().is_none() {
+        found.extend(crate::sleep_script::check());
+    }
     let warnings = view.warnings.into_iter();
     found.extend(warnings.map(|text| Finding {
         severity: Severity::Warning,

@@ -56,6 +56,7 @@ pub mod service;
 mod session_labels;
 pub mod sessions;
 pub mod setup;
+mod sleep_script;
 pub mod status;
 pub mod task;
 pub mod token;

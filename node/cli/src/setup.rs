@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use crate::install::without_discover;
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs, prompt, service};
+use crate::{Exit, Failure, LocalArgs, prompt, service, sleep_script};
 
 const AFTER_HELP: &str = "\
 Setup asks before each change, and is safe to repeat. With --yes, it:
@@ -65,6 +65,9 @@ pub struct SetupArgs {
     /// With --yes, also restart a running node as the service
     #[arg(long, conflicts_with = "no_service")]
     service: bool,
+    /// Only start the node or hand it to the service, for the invite's script
+    #[arg(long, hide = true, conflicts_with = "json")]
+    node_only: bool,
     /// Do not let agents use tools without asking
     #[arg(long)]
     no_allow_tools: bool,
@@ -75,6 +78,9 @@ pub struct SetupArgs {
     /// choice, else all]
     #[arg(long, value_name = "SET", value_parser = value::tools)]
     tools: Option<ToolSet>,
+    /// Print the script that keeps the network up for the handover before a sleep
+    #[arg(long, conflicts_with = "json")]
+    sleep_script: bool,
     #[command(flatten)]
     local: LocalArgs,
     /// Print the result as JSON; needs --yes or --dry-run
@@ -89,6 +95,10 @@ pub struct SetupArgs {
 /// If nobody can confirm the changes, or the home folder or the data folder cannot be found.
 #[boxed]
 pub async fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if args.sleep_script {
+        out.contents(sleep_script::SCRIPT);
+        return Ok(Exit::Done);
+    }
     if !args.yes && !args.dry_run && !prompt::is_interactive(out) {
         let text = "setup needs your confirmation, and nothing was changed: run it in a terminal, \
                     or add --yes (--dry-run shows the changes)";
@@ -98,7 +108,13 @@ pub async fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
     let setup = crate::install::prepare(&local, args.tools, out)?;
     let mut wizard = Wizard { args, local, out, reports: Vec::new() };
     let has_node = wizard.start_node().await?;
+    if args.node_only {
+        return Ok(if has_node { Exit::Done } else { Exit::Failed });
+    }
     agents::connect(&mut wizard, &setup)?;
+    if sleep_script::is_missing() && wizard.local.given_endpoint().is_none() {
+        wizard.offer_sleep_script()?;
+    }
     let is_usable = has_node && !args.dry_run;
     let mut doctor = Value::Null;
     if is_usable {
@@ -224,6 +240,28 @@ impl Wizard<'_> {
             self.report("node", StepOutcome::Done, format!("Started the node {how}."));
         }
         Ok(is_started)
+    }
+
+    /// Offers the sleep script. Only an answer on the terminal runs sudo, never `--yes`.
+    fn offer_sleep_script(&mut self) -> Result<(), Failure> {
+        let (step, problem, path) = ("sleep-script", sleep_script::PROBLEM, sleep_script::PATH);
+        self.say(&format!("\n{problem}. The script {path} makes it wait for a few seconds."));
+        let can_ask = !self.args.yes && !self.args.dry_run;
+        if can_ask && self.ask("Install the script with sudo?", true)? {
+            let Err(error) = sleep_script::install() else {
+                self.report(step, StepOutcome::Done, format!("Installed {path}."));
+                return Ok(());
+            };
+            self.out.warning(&format!("the script was not installed: {error:#}"));
+        }
+        let command = sleep_script::install_command();
+        let text = "To install the sleep script, run:".to_owned();
+        let details = vec![command.clone()];
+        self.add_report(Report { step, outcome: StepOutcome::Skipped, text, details });
+        if !self.out.is_json() {
+            self.out.line(&format!("  {command}"));
+        }
+        Ok(())
     }
 
     /// Runs the doctor. Returns its report in JSON mode, and null otherwise.

@@ -138,15 +138,8 @@ fn show(made: &NewToken, repos: &[String], out: &mut Out) {
     out.note(&format!("Created the token {name}. It is valid until {until}."));
     out.note("Keep this URL as secret as a password. It is shown only once:\n");
     out.line(&format!("export {ENV_URL}='{}'", made.url));
-    if let Some(mount) = &made.mount {
-        out.note("\nFor a container on this machine, pass it on and mount the socket read-only:\n");
-        out.note(&format!("  docker run -e {ENV_URL} -v {} IMAGE", volume(mount)));
-    }
-    if !made.addresses.is_empty() {
-        out.note(&format!(
-            "\nIt also works without the mount, and on other computers, at {}.",
-            made.addresses.join(", ")
-        ));
+    for note in access_notes(made, nexus_rt::platform::HAS_NATIVE_CONTAINERS) {
+        out.note(&note);
     }
     out.note(&format!(
         "\nWhere the agent runs, with {ENV_URL} set, connect it once:\n\n  nexus-client install\n"
@@ -159,6 +152,27 @@ fn show(made: &NewToken, repos: &[String], out: &mut Out) {
         ));
     }
     out.hint(&format!("`nexus token revoke {name}` revokes the token"));
+}
+
+/// Explains how containers and other computers reach the node.
+fn access_notes(made: &NewToken, has_native_containers: bool) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Some(mount) = made.mount.as_ref().filter(|_| has_native_containers) {
+        let text =
+            "\nFor a container on this machine, pass it on and mount the socket read-only:\n";
+        notes.push(text.to_owned());
+        notes.push(format!("  docker run -e {ENV_URL} -v {} IMAGE", volume(mount)));
+    }
+    if !made.addresses.is_empty() {
+        let local = if has_native_containers { "without the mount" } else { "in containers" };
+        let addresses = made.addresses.join(", ");
+        notes.push(format!("\nIt also works {local}, and on other computers, at {addresses}."));
+    } else if !has_native_containers {
+        let text = "\nContainers on macOS run in a virtual machine, and cannot use this token's \
+                    socket. For a container, create a token with --lan.";
+        notes.push(text.to_owned());
+    }
+    notes
 }
 
 /// Returns a mount as the argument of `-v`, quoted for a shell.
@@ -217,4 +231,23 @@ async fn revoke(args: &RevokeArgs, out: &mut Out) -> Result<(), Failure> {
         out.line(&done.message);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn macos_suggests_lan_instead_of_a_mount() {
+        let made = NewToken {
+            name: "box".to_owned(),
+            url: String::new(),
+            expires_at: None,
+            addresses: Vec::new(),
+            mount: Some(Mount { source: "/a".into(), target: "/a".into() }),
+        };
+        let [linux, macos] = [true, false].map(|is_native| access_notes(&made, is_native).concat());
+        assert!(linux.contains("-v '/a:/a:ro'") && !linux.contains("--lan"), "{linux}");
+        assert!(macos.contains("--lan") && !macos.contains("docker"), "{macos}");
+    }
 }

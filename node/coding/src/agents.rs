@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_node_config::{AgentPaths, AgentRules};
 use nexus_node_core::Context;
@@ -106,6 +107,8 @@ pub struct Agents {
     pub repos: Arc<Repos>,
     /// Widens what the tasks of a repository may do on this machine.
     pub repository_rules: RepositoryRules,
+    /// The installed agents.
+    pub programs: Arc<Programs>,
     runs: Runs,
 }
 
@@ -142,6 +145,7 @@ impl Agents {
             mentions: Mentions::new(&components, &replies),
             meeting_turns: MeetingTurns::new(&components, &replies),
             replies,
+            programs: Arc::clone(&components.programs),
             usage_reports: UsageReports::new(&components, &router),
             search: Arc::new(ClusterSearch::new(&components, &router)),
             repository_rules: RepositoryRules::new(

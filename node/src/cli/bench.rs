@@ -210,7 +210,7 @@ fn folder(given: Option<&PathBuf>) -> anyhow::Result<PathBuf> {
 /// Returns the command line that runs a command of this binary.
 fn program(verb: &str) -> anyhow::Result<Program> {
     let path = std::env::current_exe().context("cannot find the nexus binary")?;
-    Ok(Program { path, arguments: vec![verb.to_owned()], group: None })
+    Ok(Program { path, arguments: vec![verb.to_owned()], group: None, environment: Vec::new() })
 }
 
 /// Returns the command line with which Claude Code runs its hooks.
@@ -218,7 +218,7 @@ fn hook() -> anyhow::Result<Program> {
     let nexus = program("hook")?;
     let claude = "claude".to_owned();
     Ok(match nexus_vendors::install::hook_binary(&nexus.path) {
-        Some(path) => Program { path, arguments: vec![claude], group: None },
+        Some(path) => Program { path, arguments: vec![claude], ..nexus },
         None => Program { arguments: [nexus.arguments, vec![claude]].concat(), ..nexus },
     })
 }

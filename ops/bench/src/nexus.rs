@@ -19,6 +19,7 @@ pub(crate) async fn start(
         path: program.into(),
         arguments: vec!["up".into()],
         group: Some(workspace.group),
+        environment: Vec::new(),
     };
     let node = |Member { node, caller, .. }| Node {
         child: node.child,

@@ -1,5 +1,6 @@
 //! A full node in its own process: `nexus up`, called over HTTP.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -26,6 +27,29 @@ pub struct Program {
     pub arguments: Vec<String>,
     /// The process group to run in, instead of that of this process.
     pub group: Option<i32>,
+    /// Additional environment variables.
+    pub environment: Vec<(&'static str, OsString)>,
+}
+
+impl Program {
+    /// Returns the command without the user's settings and agent sessions, which would change the
+    /// results. Dropping its child kills the process.
+    pub(crate) fn isolated(&self, home: &Path) -> Command {
+        let mut command = Command::new(&self.path);
+        if let Some(group) = self.group {
+            command.process_group(group);
+        }
+        command
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .env("HOME", home)
+            .env("NEXUS_DESKTOP", "off")
+            .envs(self.environment.iter().cloned())
+            .args(&self.arguments)
+            .stdin(Stdio::null())
+            .kill_on_drop(true);
+        command
+    }
 }
 
 /// A running node.
@@ -49,25 +73,14 @@ impl FullNode {
         arguments: &[String],
     ) -> anyhow::Result<Self> {
         let root = data.parent().context("the data folder has no parent")?;
-        let mut command = Command::new(&up.path);
-        if let Some(group) = up.group {
-            command.process_group(group);
-        }
-        // The user's settings and agent sessions would change the results.
-        let mut child = command
-            .env_clear()
-            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
-            .env("HOME", std::path::absolute(root)?)
-            .env("NEXUS_DESKTOP", "off")
-            .args(&up.arguments)
+        let mut child = up
+            .isolated(&std::path::absolute(root)?)
             .arg("--data")
             .arg(data)
             .args(["--http", "127.0.0.1:0"])
             .args(arguments)
-            .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log_file(root)?)
-            .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("{}: cannot be started", up.path.display()))?;
         let out = child.stdout.take().context("nexus up: has no standard output")?;

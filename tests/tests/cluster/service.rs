@@ -85,6 +85,14 @@ nexus service status --user
 nexus status
 grep -qF 127.0.0.2:0 "$HOME/.local/share/n2n-nexus/settings.json"
 nexus service uninstall --user
+
+# The invite's script does the same on macOS, without connecting any agent.
+mkdir -p "$HOME/.codex"
+nexus up --detach
+setup --service --node-only
+nexus service status --user
+[ ! -e "$HOME/.codex/hooks.json" ]
+nexus service uninstall --user
 "#;
 
 /// Runs a script in an empty home, beside a new systemd. Returns `None` if the test is skipped.

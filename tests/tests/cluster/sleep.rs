@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use nexus_tests::call::CallOptions;
 use nexus_tests::network::Network;
@@ -221,4 +222,64 @@ async fn two_machines_lose_nothing_to_sleep_or_a_lost_disk() {
     for words in answered.iter().chain(queued.iter()) {
         assert_eq!(times.get(words), Some(&1), "{words}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn link_cut_after_the_sleep_signal_loses_nothing_and_heals() {
+    let mut network = match Network::new('Z') {
+        Ok(network) => network,
+        Err(why) => return skip("network namespaces, which need root and ip", why),
+    };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let [here, there] = [1, 2].map(|number| Setup {
+        namespace: Some(network.host(number).unwrap()),
+        arguments: Vec::new(),
+        ..Setup::default()
+    });
+    let Some(one) = node_with("one", &folder.path().join("one"), None, here).await else {
+        return skip("machines that sleep", "dbus-daemon is missing");
+    };
+    let two = node_with("two", &folder.path().join("two"), Some(&one.0), there).await.unwrap();
+    for (node, _bus) in [&one, &two] {
+        write_one(node, "both are awake").await.unwrap();
+    }
+    for millis in [500, 50, 0] {
+        let leader = one.0.status().await["leader"].clone();
+        let (goes, stays, port) = if leader == "one" { (&one, &two, 1) } else { (&two, &one, 2) };
+        goes.1.wait_for_inhibitor().await;
+        let cut = async {
+            tokio::time::sleep(Duration::from_millis(millis)).await;
+            network.unplug(port);
+        };
+        tokio::join!(goes.1.suspend(), cut);
+        goes.0.freeze();
+        // This machine's speed decides the race. The simulator checks that the vote moves in time.
+        let has_vote = stays.0.status().await["leader"] == stays.0.name();
+        let words = format!("cut after {millis} ms");
+        let answer = write_one(&stays.0, &words).await.unwrap();
+        let is_queued = !has_vote && answer["state"] == "queued-local";
+        assert!(answer["messageId"].is_u64() || is_queued, "{words}: {answer}");
+
+        goes.0.thaw();
+        goes.1.wake_up().await;
+        network.plug_in(port);
+        wait::until("a write after waking", TIMEOUT, async || {
+            let answer = write_one(&goes.0, "awake again").await.unwrap_or_default();
+            if answer["messageId"].is_u64() { Ok(()) } else { Err(answer) }
+        })
+        .await;
+        wait::until("the message, once", TIMEOUT, async || {
+            let counts = message_counts(&goes.0).await;
+            if counts.get(&words) == Some(&1) { Ok(()) } else { Err(format!("{counts:?}")) }
+        })
+        .await;
+        shows(&stays.0, goes.0.name(), "up").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn setup_prints_the_sleep_script_alone() {
+    let node = Node::with("one", Setup::default());
+    let printed = node.nexus(&["setup", "--sleep-script"]).await.success().stdout;
+    assert_eq!(printed, include_str!("../../../node/handout/pre-down.sh"));
 }

@@ -29,7 +29,7 @@ const NEEDED: [&str; 2] = ["DBUS_SESSION_BUS_ADDRESS", "NEXUS_ROOT"];
 
 /// Returns the environment of an agent on the host. Of the stored secrets it gets its own, the
 /// proxies, and those that its provider's settings name.
-pub(super) fn on_host(homes: &Homes, agent: AgentKind) -> Vec<(OsString, OsString)> {
+pub(crate) fn on_host(homes: &Homes, agent: AgentKind) -> Vec<(OsString, OsString)> {
     let mut own = own_prefixes(homes, agent, &Vec::from_iter(secrets::environment()));
     own.extend(secrets::PROXIES);
     let ours = BTreeMap::from_iter(std::env::vars_os().chain(secrets::with_prefixes(&own)));

@@ -19,9 +19,9 @@ use nexus_contract::approvals::{
 use nexus_contract::audit::{Audit, PATH_AUDIT};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{
-    AgentsView, InterruptRequest, PATH_CODING, PATH_CODING_EVENTS, PATH_INTERRUPT, PATH_RUNS,
-    PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN, RunUpdate, SearchResult,
-    SendRequest, SessionList, StopRequest, Stopped,
+    AgentsView, InterruptRequest, LoginReport, PATH_CODING, PATH_CODING_EVENTS, PATH_INTERRUPT,
+    PATH_LOGINS, PATH_RUNS, PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN,
+    RunUpdate, SearchResult, SendRequest, SessionList, StopRequest, Stopped,
 };
 use nexus_contract::endpoints::{EndpointView, PATH_ENDPOINTS};
 use nexus_contract::error::coding::{self, CodingCode};
@@ -60,6 +60,7 @@ pub(crate) fn routes() -> Routes<Arc<Shared>> {
         .get(PATH_SEARCH, search, "Search the sessions of all machines (`words`, `agent`, `limit`)")
         .get(PATH_USAGE, usage, "Report token usage (`per`, `days`)")
         .get(PATH_SPENT, spent, "Count the tokens used today, and by one agent (`id`, `since`)")
+        .get(PATH_LOGINS, logins, INTERNAL)
         .post(PATH_SEND, send, "Start a run")
         .post(PATH_STOP_RUN, stop, "Stop a run")
         .post(PATH_INTERRUPT, interrupt, "Interrupt a session's turn")
@@ -315,6 +316,10 @@ async fn spent(State(shared): State<Arc<Shared>>, Query(params): Query<Params>) 
         None => None,
     };
     Json(Spent { today: agents.usage.tokens_today().await, conversation })
+}
+
+async fn logins(State(shared): State<Arc<Shared>>) -> Json<LoginReport> {
+    Json(shared.node.agents.programs.logins().await)
 }
 
 async fn send(

@@ -1,0 +1,64 @@
+//! Checks for logins that work in the user's terminal, but not in the node's process.
+
+use nexus_adapter::LocalNode;
+use nexus_adapter::doctor::Finding;
+use nexus_adapter::environment::variable;
+use nexus_contract::agents::AgentKind;
+use nexus_contract::coding::{LoginReport, PATH_LOGINS};
+use nexus_vendors::VendorRef;
+
+/// Checks one agent, or all of them.
+pub(super) async fn check(node: &LocalNode, only: Option<AgentKind>) -> Vec<Finding> {
+    // An older node has no such route.
+    let report = node.get::<LoginReport>(PATH_LOGINS).await.unwrap_or_default();
+    nexus_vendors::all()
+        .filter(|vendor| only.is_none_or(|agent| agent == vendor.kind()))
+        .filter_map(|vendor| finding(vendor, &report, |name| variable(name).is_some()))
+        .collect()
+}
+
+fn finding(
+    vendor: VendorRef,
+    report: &LoginReport,
+    shell_has: impl Fn(&str) -> bool,
+) -> Option<Finding> {
+    let login = vendor.login().filter(|_| report.missing.iter().any(|id| id == vendor.id()))?;
+    let (agent, keys) = (vendor.name(), login.key_variables());
+    if let Some(key) = keys.iter().copied().find(|key| shell_has(key)) {
+        return Some(Finding::warning(
+            format!("this shell has {key}, but the node does not: runs of {agent} cannot use it"),
+            format!("nexus secret set {key}"),
+        ));
+    }
+    let key = keys.last().filter(|_| report.is_keychain_readable == Some(false))?;
+    Some(Finding::warning(
+        format!(
+            "the node cannot read the keychain, and finds no other login for {agent}. macOS locks \
+             the keychain for programs that start over SSH or at boot"
+        ),
+        format!(
+            "run `nexus secret set {key}`. Or log in at the Mac's screen, and run `nexus down` and \
+             `nexus service install`"
+        ),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_login_warns_if_the_shell_or_a_locked_keychain_may_have_it() {
+        let claude = nexus_vendors::of(AgentKind::Claude).unwrap();
+        let fix = |missing: &str, is_keychain_readable: Option<bool>, in_shell: &str| {
+            let report = LoginReport { missing: vec![missing.to_owned()], is_keychain_readable };
+            finding(claude, &report, |name| name == in_shell).and_then(|found| found.fix)
+        };
+        let key = "ANTHROPIC_API_KEY";
+        assert_eq!(fix("claude", None, key).unwrap(), "nexus secret set ANTHROPIC_API_KEY");
+        assert!(fix("claude", Some(false), "").unwrap().contains("CLAUDE_CODE_OAUTH_TOKEN"));
+        assert_eq!(fix("claude", Some(true), ""), None);
+        assert_eq!(fix("claude", None, ""), None);
+        assert_eq!(fix("codex", Some(false), key), None);
+    }
+}
