@@ -8,4 +8,5 @@ module.exports = [
   { files: ["node/page/*.js"], languageOptions: { sourceType: "module", globals: globals.browser } },
   { files: ["node/page/session.js"], languageOptions: { sourceType: "script" } },
   { files: ["adapter/vendors/src/*/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
+  { files: ["ops/packaging/*.cjs"], languageOptions: { globals: globals.node } },
 ];

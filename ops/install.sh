@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Installs built binaries outside the build cache. Sourced by ops/up after ops/needs.sh.
+# Installs built binaries outside the build cache. Sourced after ops/needs.sh.
 
 version_of() { "$1" --version 2>/dev/null | awk '{print $2}'; }
 

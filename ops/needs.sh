@@ -17,6 +17,11 @@ die() {
   exit 1
 }
 
+# macOS has no timeout command. This replacement takes only seconds, and no options.
+if ! command -v timeout >/dev/null 2>&1; then
+  timeout() { perl -e 'alarm shift; exec { $ARGV[0] } @ARGV or die "$ARGV[0]: $!\n"' "$@"; }
+fi
+
 # Sets `elapsed` to the time since $1 (a value of SECONDS), for people to read.
 elapsed_since() {
   local seconds=$((SECONDS - $1))

@@ -60,14 +60,36 @@ fn only(folder: &Path, end: &str) -> PathBuf {
     found.remove(0)
 }
 
+/// Checks the checksums, the formula, the pre-down script, the installer and the hardening.
+async fn check_release_files(packages: &Path) {
+    const CHECKS: &str = r#"
+set -eux
+sha256sum --check SHA256SUMS
+[ "$(wc -l <SHA256SUMS)" = 6 ]
+grep "$(sha256sum *.tar.gz | cut -c -64)" nexus-lan.rb
+grep "https://example.invalid/nexus/releases/download/v.*/$(ls *.tar.gz)" nexus-lan.rb
+grep '^RELEASE_URL="https://example.invalid/' install.sh
+dpkg-deb --contents *.deb | grep '^-rwxr-xr-x root/root .*/pre-down.d/50-nexus$'
+sh install.sh --from . --to installed
+readelf --file-header --program-headers --dynamic installed/nexus >headers
+for property in 'Type: *DYN' GNU_RELRO 'FLAGS.*NOW'; do grep "$property" headers; done
+"#;
+    let mut command = shell(packages, &[], CHECKS);
+    command.current_dir(packages);
+    let checked = Running::start(command).wait(PACK_TIMEOUT).await;
+    assert_eq!(checked.code(), 0, "{checked}");
+}
+
 #[tokio::test]
 async fn each_package_installs_runs_and_uninstalls() {
     let packages = tempfile::tempdir_in(scratch()).unwrap();
     let mut pack = Command::new(clients().join("../../ops/package"));
     pack.arg("--from").arg(binary().parent().unwrap()).arg("--to").arg(packages.path());
+    pack.args(["--test", "none", "--repository", "https://example.invalid/nexus"]);
     let packed = Running::start(pack).wait(PACK_TIMEOUT).await;
     assert_eq!(packed.code(), 0, "{packed}");
     let packages = packages.path();
+    check_release_files(packages).await;
     let archive = only(packages, ".tar.gz");
     let (own, all) = (
         only(packages, concat!("x64-", env!("CARGO_PKG_VERSION"), ".tgz")),
@@ -231,6 +253,13 @@ async fn a_mac_gets_its_own_archive_and_verifies_it_with_shasum() {
         return;
     }
     let node = Node::bootstrap("desk").await;
+    let assert_refused = async |words: &str| {
+        let line = text(&node.invite(&["--voter"]).await["line"]);
+        let ended = paste(home().path(), AS_MAC, &line).await;
+        assert!(ended.code() != 0 && ended.stderr.contains(words), "{ended}");
+    };
+    // This invite stays open while the archive is added.
+    assert_refused("`ops/package --target macos-aarch64`").await;
     let programs = node.data().join("programs");
     std::fs::create_dir_all(programs.join("mac")).unwrap();
     std::fs::write(programs.join("mac/nexus"), "#!/bin/sh\necho \"it runs: $*\"\n").unwrap();
@@ -242,8 +271,12 @@ async fn a_mac_gets_its_own_archive_and_verifies_it_with_shasum() {
     let ended = paste(home().path(), AS_MAC, &line).await;
     let expected = "signed as lan.nexus.node\nit runs: up --detach";
     assert!(ended.code() == 0 && ended.stdout.starts_with(expected), "{ended}");
+    assert!(ended.stdout.contains("it runs: setup --yes --service --node-only"), "{ended}");
 
     let hash = line.split('"').nth(1).unwrap().split(' ').next().unwrap();
     let ended = paste(home().path(), AS_MAC, &line.replace(hash, &"0".repeat(64))).await;
     assert!(ended.code() != 0 && ended.stdout.is_empty(), "{ended}");
+
+    std::fs::write(programs.join("SHA256SUMS"), "00  nexus-0.8.0-macos-aarch64.tar.gz\n").unwrap();
+    assert_refused("the archive for Darwin arm64 on desk is damaged").await;
 }
