@@ -10,6 +10,7 @@ skip_linter() {
 
 # ESLint and TypeScript's checker, for the scripts of the web UI and the plugins of agents.
 readonly BROWSER_SCRIPTS=(node/page/*.js) PLUGIN_SCRIPTS=(adapter/vendors/src/*/*.js)
+readonly NPM_LAUNCHER=ops/packaging/launcher.cjs
 readonly LINTERS=(node@22.23.3 eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2
   @types/node@26.6.12)
 readonly LINTERS_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/linters"
@@ -24,19 +25,22 @@ check_javascript() {
   fi
   local with_linters=(env PATH="$modules/.bin:$PATH" NODE_PATH="$modules")
   step eslint "${with_linters[@]}" eslint --config .config/eslint.config.cjs \
-    "${BROWSER_SCRIPTS[@]}" "${PLUGIN_SCRIPTS[@]}"
+    "${BROWSER_SCRIPTS[@]}" "${PLUGIN_SCRIPTS[@]}" "$NPM_LAUNCHER"
   local tsc=("${with_linters[@]}" tsc --noEmit --allowJs --checkJs --strict --target es2022
     --module es2022)
   step "JavaScript types" "${tsc[@]}" "${BROWSER_SCRIPTS[@]}"
   step "JavaScript types of plugins" "${tsc[@]}" --lib es2022 --skipLibCheck \
-    --typeRoots "$modules/@types" --types node "${PLUGIN_SCRIPTS[@]}"
+    --typeRoots "$modules/@types" --types node "${PLUGIN_SCRIPTS[@]}" "$NPM_LAUNCHER"
 }
 
 readonly SHELL_SCRIPTS=(ops/containers.sh ops/cross.sh ops/install.sh ops/linters.sh ops/screenshot
   ops/smoke-test ops/container/devcontainer/nexus/install.sh tests/clients/task_agent.sh
+  ops/suspend/build-image ops/suspend/run ops/suspend/task.sh
+  ops/package ops/packaging/install.sh ops/packaging/emulate-arm ops/packaging/test-install
   node/repos/src/containers/devcontainer/build_steps.sh
+  ops/src/self_test/agent.sh ops/src/self_test/remove.sh
   adapter/agents/src/containers/entry.sh ops/benchmark ops/fuzz ops/prove .ci/restore-mtimes
-  ops/forges.sh ops/releases.sh ops/rocksdb.sh ops/test-runner)
+  ops/forges.sh ops/releases.sh ops/rocksdb.sh ops/test-runner ops/windows/smoke-test)
 check_shell_scripts() {
   if ! command -v shellcheck >/dev/null 2>&1; then
     if [[ -z "${clients:-}" ]] || ! command -v apt-get >/dev/null 2>&1 \
@@ -49,7 +53,8 @@ check_shell_scripts() {
 }
 
 readonly PYTHON_SCRIPTS=(node/page/icons/render.py tests/clients/forward.py
-  tests/clients/token_server.py
+  ops/suspend/*.py tests/clients/token_server.py
+  ops/packaging/*.py ops/windows/*.py
   adapter/agents/tests/agents/snapshots/folding_disk.py) RUFF=ruff==0.17.8
 check_python_scripts() {
   local folder="$LINTERS_FOLDER/python"
