@@ -32,6 +32,7 @@ mod suggestions;
 mod task_code;
 mod task_edits;
 mod task_pages;
+mod task_stages;
 mod tasks;
 mod threads;
 mod tokens;

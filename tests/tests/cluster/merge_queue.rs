@@ -22,6 +22,11 @@ pub(crate) struct Shop {
 impl Shop {
     /// `options` are further arguments of `nexus repo add`.
     pub(crate) async fn new(options: &[&str]) -> Self {
+        Box::pin(Self::with_variables(options, Vec::new())).await
+    }
+
+    /// As [`Self::new`], with more environment variables for the node.
+    async fn with_variables(options: &[&str], variables: Vec<(String, String)>) -> Self {
         let home = Home::new();
         let (clone, origin) = (home.path().join("shop"), home.path().join("origin.git"));
         repository(&clone).await;
@@ -30,7 +35,9 @@ impl Shop {
         git(&clone, &["config", "user.email", "anna@example.com"]).await;
         git(home.path(), &["clone", "--bare", "shop", "origin.git"]).await;
         git(&clone, &["remote", "add", "origin", origin.to_str().unwrap()]).await;
-        let mut node = Node::with("desk", home.setup());
+        let mut setup = home.setup();
+        setup.variables.extend(variables);
+        let mut node = Node::with("desk", setup);
         node.start(&[]).await;
         wait_upgraded(&node).await;
         add(&node, &clone, options).await;

@@ -11,13 +11,13 @@ fn program(folder: &Path, digit: Option<u8>) -> PathBuf {
     std::fs::create_dir(folder).unwrap();
     let to = folder.join("nexus");
     let mut bytes = std::fs::read(command::binary()).unwrap();
-    let version = env!("CARGO_PKG_VERSION").as_bytes();
-    // The compiler inlines short strings, in pieces of four bytes.
-    let number = version.get(..4).unwrap();
-    let places: Vec<usize> =
-        bytes.windows(4).enumerate().filter(|(_, part)| *part == number).map(|it| it.0).collect();
-    for place in places {
-        bytes[place] = digit.unwrap_or(bytes[place]);
+    if let Some(digit) = digit {
+        // The compiler inlines short strings, in pieces of four bytes.
+        let number = env!("CARGO_PKG_VERSION").get(..4).unwrap();
+        let places: Vec<usize> = memchr::memmem::find_iter(&bytes, number).collect();
+        for place in places {
+            bytes[place] = digit;
+        }
     }
     std::fs::write(&to, bytes).unwrap();
     // macOS kills a binary that does not match its signature.

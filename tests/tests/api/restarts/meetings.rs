@@ -13,6 +13,8 @@ use nexus_tests::wait;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+/// The pause between two hook events while a test waits for a reminder.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The steps to a consensus: the member's index, and the action.
 const STEPS: [(usize, &str); 9] = [
     (0, "start"),
@@ -251,8 +253,8 @@ async fn offline_approver_stays_required_and_keeps_its_cursor() {
 }
 
 /// Approvers of an idle draft are reminded after `stanceReminderMinutes`, even across a leader
-/// change. No tool shows a reminder, so the test watches the content digest, and compares with a
-/// node that has reminders off.
+/// change. A node that has reminders off writes nothing meanwhile. The script
+/// `reminders_wait_for_quiet` of `raft/domain` tests the exact delay.
 #[tokio::test(flavor = "multi_thread")]
 async fn approvers_are_reminded_when_a_meeting_is_quiet() {
     let node = |name: &str, minutes: u32| {
@@ -280,24 +282,19 @@ async fn approvers_are_reminded_when_a_meeting_is_quiet() {
     let meeting = start(&nodes[0], &a, "quiet").await;
     join(&nodes[1], &b, &meeting).await;
     draft(&nodes[0], &a, &meeting, "what do you say?").await;
-    let since = Instant::now();
     let first = leader(&nodes, 0).await;
     nodes[first].kill();
     let second = leader(&nodes, (first + 1) % 3).await;
     assert_ne!(first, second);
     nodes[first].start(&[]).await;
-    // The restart changes the digest too, but long before the minute is over.
-    let almost = Duration::from_secs(55);
-    let mut content = String::new();
-    let took = wait::until("a reminder", 2 * TIMEOUT, async || {
-        let (now, passed) = (nodes[2].content_digest().await, since.elapsed());
-        let has_changed = !content.is_empty() && now != content;
-        content.clone_from(&now);
-        if has_changed && passed > almost { Ok(passed) } else { Err(format!("{now}, {passed:?}")) }
+    let event = json!({"hook_event_name": "PostToolUse", "session_id": "b", "cwd": "/src/app"});
+    wait::until("a reminder", 2 * TIMEOUT, async || {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let told = nodes[1].http().hook("codex", &event).await.unwrap_or_default().to_string();
+        if told.contains("stance on draft #1 is missing") { Ok(()) } else { Err(told) }
     })
     .await;
-    eprintln!("reminded after {:.1} s", took.as_secs_f32());
-    assert_eq!(converge(&[&nodes[0], &nodes[1], &nodes[2]], TIMEOUT).await, content);
+    converge(&[&nodes[0], &nodes[1], &nodes[2]], TIMEOUT).await;
     assert_eq!(never.content_digest().await, silent, "somebody was reminded against the settings");
     // Nothing that a tool shows has changed by it.
     let shown = get_meeting(&nodes[1], &meeting).await;

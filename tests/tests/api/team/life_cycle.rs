@@ -1,7 +1,5 @@
 //! Tasks with and without criteria, through the same tool, commands and pages.
 
-use futures::future::join_all;
-use nexus_tests::call::Caller;
 use nexus_tests::process::text;
 use nexus_tests::web::Session;
 use serde_json::{Value, json};
@@ -10,81 +8,6 @@ use crate::team::{Agent, anna, assert_has, desk};
 
 fn action(action: &str, task: &str) -> Value {
     json!({"action": action, "taskId": task})
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn board_moves_a_task_without_criteria_through_its_stages() {
-    let node = desk().await;
-    let one = Agent::start(&node, "one").await;
-    let created = one.call("create_task", json!({"title": "Buy a domain"})).await;
-    assert_eq!(created["task"]["actions"], json!(["claim", "hand_in", "assign", "cancel"]));
-    for (name, stage, status) in [
-        ("claim", "in_progress", "running"),
-        ("renew", "in_progress", "running"),
-        ("release", "ready", "pending"),
-        ("hand_in", "done", "completed"),
-        ("accept", "done", "completed"),
-        ("reopen", "ready", "pending"),
-        ("cancel", "cancelled", "cancelled"),
-        ("reopen", "ready", "pending"),
-    ] {
-        let task = one.call("board", action(name, "1")).await["task"].take();
-        assert_eq!((&task["stage"], &task["status"]), (&json!(stage), &json!(status)), "{name}");
-        assert_eq!(one.call("get_task", json!({"taskId": "1"})).await, task, "{name}");
-    }
-    one.call("update_task", json!({"taskId": "1", "status": "failed"})).await;
-    let failed = one.call("board", action("show", "1")).await["task"].take();
-    assert_eq!((&failed["stage"], &failed["actions"]), (&json!("failed"), &json!(["reopen"])));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn refusals_explain_what_a_task_without_criteria_allows() {
-    let node = desk().await;
-    let one = Agent::start(&node, "one").await;
-    let before = one.call("create_task", json!({"title": "Buy a domain"})).await["task"].take();
-    let long = json!({"action": "hand_in", "taskId": "1", "output": "x".repeat(2_049)});
-    for (args, reason) in [
-        (action("release", "1"), "this needs a task that is in progress"),
-        (action("reopen", "1"), "task 1 is ready"),
-        (action("accept", "1"), "it needs no review"),
-        (action("depend", "1"), "it cannot depend on other tasks"),
-        (long, "stores at most 2048"),
-    ] {
-        assert_has(&one.try_call("board", args).await.unwrap_err(), reason);
-    }
-    let dependent = json!({"title": "Use it", "criteria": ["it resolves"], "depends_on": ["1"]});
-    let refusal = one.try_call("create_task", dependent).await.unwrap_err();
-    assert_has(&refusal, "task 1 has no acceptance criteria");
-    assert_eq!(one.call("get_task", json!({"taskId": "1"})).await, before);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn concurrent_claims_of_a_task_without_criteria_have_one_winner() {
-    let node = desk().await;
-    let agents = join_all(["one", "two", "three"].map(|name| Agent::start(&node, name))).await;
-    for _ in 0..10 {
-        let id = text(&agents[0].call("create_task", json!({})).await["task_id"]);
-        let claims = agents.iter().map(|agent| agent.try_call("board", action("claim", &id)));
-        let claims = join_all(claims).await;
-        let won: Vec<_> = claims.iter().flatten().collect();
-        let [winner] = won.as_slice() else { panic!("{claims:?}") };
-        let name = text(&winner["task"]["updated_by_name"]);
-        for refusal in claims.iter().filter_map(|claim| claim.as_ref().err()) {
-            assert_has(refusal, &format!("is in progress, last changed by {name};"));
-        }
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn retried_action_on_a_task_without_criteria_has_one_effect() {
-    let node = desk().await;
-    Agent::start(&node, "one").await.call("create_task", json!({})).await;
-    let by = Caller::Codex("one".into());
-    for name in ["claim", "hand_in", "reopen"] {
-        let call = || node.http().call_as(&by, "board", action(name, "1"), Some(name));
-        let first = call().await.unwrap();
-        assert_eq!(call().await.unwrap(), first, "{name}");
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,18 +59,4 @@ async fn only_agents_need_a_reason_to_cancel_a_task_with_criteria() {
     );
     anna(&node, &["task", "cancel", "1", "typo"]).await;
     assert_has(&anna(&node, &["task", "show", "1"]).await, "reason given: typo");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn tasks_without_criteria_do_not_push_others_off_the_list() {
-    let node = desk().await;
-    let one = Agent::start(&node, "one").await;
-    for _ in 0..51 {
-        one.call("create_task", json!({})).await;
-    }
-    one.call("create_task", json!({"title": "Add a cart", "criteria": ["it works"]})).await;
-    let list = one.call("board", json!({"action": "list"})).await;
-    let ids: Vec<_> = list["tasks"].as_array().unwrap().iter().map(|it| text(&it["id"])).collect();
-    assert_eq!(ids, (2..=52).map(|id: u32| id.to_string()).collect::<Vec<_>>());
-    assert_eq!(list["more_in"], json!(["ready"]));
 }

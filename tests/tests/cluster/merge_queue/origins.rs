@@ -1,8 +1,8 @@
 //! An origin that is slow, refuses, is rewritten or is gone, and heads that are ahead of it.
 
 use std::fs;
-use std::time::Duration;
 
+use nexus_rt::Timings;
 use nexus_tests::agent::git;
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
@@ -192,7 +192,8 @@ async fn task_that_a_switch_to_push_drops_lands_again_after_reopening() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_push_is_a_waiting_reason_and_then_an_alert_that_ends() {
-    let shop = Shop::new(&["--land", "push"]).await;
+    let halved = vec![(Timings::SPEED_VARIABLE.to_owned(), "2".to_owned())];
+    let shop = Shop::with_variables(&["--land", "push"], halved).await;
     let hook = shop.origin.join("hooks/pre-receive");
     write_script(&hook, "#!/bin/sh\nwhile [ -e hooks/pre-receive ]; do sleep 0.2; done\n");
     shop.submit("1", "a", "").await;
@@ -207,7 +208,7 @@ async fn slow_push_is_a_waiting_reason_and_then_an_alert_that_ends() {
         problems,
         r#"[{"text":"task 1 is waiting: on desk, `git push` is waiting for origin"}]"#
     );
-    wait::until("the alert", TIMEOUT + Duration::from_secs(60), async || {
+    wait::until("the alert", TIMEOUT, async || {
         let listed = shop.listed().await.to_string();
         if listed.contains("has waited for over a minute") { Ok(()) } else { Err(listed) }
     })

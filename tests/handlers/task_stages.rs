@@ -1,0 +1,119 @@
+//! The stages and board actions of tasks without acceptance criteria.
+
+use nexus_tests::api::{call, codex, refused};
+use nexus_tests::call::{CallError, Caller};
+use nexus_tests::process::text;
+use serde_json::{Value, json};
+
+use crate::node::Node;
+
+fn action(action: &str, task: &str) -> Value {
+    json!({"action": action, "taskId": task})
+}
+
+async fn named_agent(node: &Node, name: &str) -> Caller {
+    let agent = codex(name);
+    call(node, &agent, "set_profile", json!({"name": name})).await;
+    agent
+}
+
+#[track_caller]
+fn assert_has(whole: &str, part: &str) {
+    assert!(whole.contains(part), "{part:?} is not in {whole}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn board_moves_a_task_without_criteria_through_its_stages() {
+    let node = Node::bootstrap("desk").await;
+    let one = named_agent(&node, "one").await;
+    let created = call(&node, &one, "create_task", json!({"title": "Buy a domain"})).await;
+    assert_eq!(created["task"]["actions"], json!(["claim", "hand_in", "assign", "cancel"]));
+    for (name, stage, status) in [
+        ("claim", "in_progress", "running"),
+        ("renew", "in_progress", "running"),
+        ("release", "ready", "pending"),
+        ("hand_in", "done", "completed"),
+        ("accept", "done", "completed"),
+        ("reopen", "ready", "pending"),
+        ("cancel", "cancelled", "cancelled"),
+        ("reopen", "ready", "pending"),
+    ] {
+        let task = call(&node, &one, "board", action(name, "1")).await["task"].take();
+        assert_eq!((&task["stage"], &task["status"]), (&json!(stage), &json!(status)), "{name}");
+        assert_eq!(call(&node, &one, "get_task", json!({"taskId": "1"})).await, task, "{name}");
+    }
+    call(&node, &one, "update_task", json!({"taskId": "1", "status": "failed"})).await;
+    let failed = call(&node, &one, "board", action("show", "1")).await["task"].take();
+    assert_eq!((&failed["stage"], &failed["actions"]), (&json!("failed"), &json!(["reopen"])));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refusals_explain_what_a_task_without_criteria_allows() {
+    let node = Node::bootstrap("desk").await;
+    let one = named_agent(&node, "one").await;
+    let before =
+        call(&node, &one, "create_task", json!({"title": "Buy a domain"})).await["task"].take();
+    let long = json!({"action": "hand_in", "taskId": "1", "output": "x".repeat(2_049)});
+    for (args, reason) in [
+        (action("release", "1"), "this needs a task that is in progress"),
+        (action("reopen", "1"), "task 1 is ready"),
+        (action("accept", "1"), "it needs no review"),
+        (action("depend", "1"), "it cannot depend on other tasks"),
+        (long, "stores at most 2048"),
+    ] {
+        assert_has(&refused(&node, &one, "board", args).await.1, reason);
+    }
+    let dependent = json!({"title": "Use it", "criteria": ["it resolves"], "depends_on": ["1"]});
+    let refusal = refused(&node, &one, "create_task", dependent).await.1;
+    assert_has(&refusal, "task 1 has no acceptance criteria");
+    assert_eq!(call(&node, &one, "get_task", json!({"taskId": "1"})).await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_claims_of_a_task_without_criteria_have_one_winner() {
+    let node = Node::bootstrap("desk").await;
+    let one = named_agent(&node, "one").await;
+    let two = named_agent(&node, "two").await;
+    let three = named_agent(&node, "three").await;
+    for _ in 0..10 {
+        let id = text(&call(&node, &one, "create_task", json!({})).await["task_id"]);
+        let [first, second, third] = [&one, &two, &three]
+            .map(|by| Box::pin(node.http().call_as(by, "board", action("claim", &id), None)));
+        let (first, second, third) = tokio::join!(first, second, third);
+        let claims = [first, second, third];
+        let won: Vec<_> = claims.iter().flatten().collect();
+        let [winner] = won.as_slice() else { panic!("{claims:?}") };
+        let name = text(&winner["task"]["updated_by_name"]);
+        for refusal in claims.iter().filter_map(|claim| claim.as_ref().err()) {
+            let CallError::Refused { body, .. } = refusal else { panic!("{refusal}") };
+            assert_has(&text(&body["error"]), &format!("is in progress, last changed by {name};"));
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retried_action_on_a_task_without_criteria_has_one_effect() {
+    let node = Node::bootstrap("desk").await;
+    let by = named_agent(&node, "one").await;
+    call(&node, &by, "create_task", json!({})).await;
+    for name in ["claim", "hand_in", "reopen"] {
+        let send = || node.http().call_as(&by, "board", action(name, "1"), Some(name));
+        let first = send().await.unwrap();
+        assert_eq!(send().await.unwrap(), first, "{name}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_without_criteria_do_not_push_others_off_the_list() {
+    let node = Node::bootstrap("desk").await;
+    let one = named_agent(&node, "one").await;
+    for _ in 0..51 {
+        call(&node, &one, "create_task", json!({})).await;
+    }
+    call(&node, &one, "create_task", json!({"title": "Add a cart", "criteria": ["it works"]}))
+        .await;
+    let list = call(&node, &one, "board", json!({"action": "list"})).await;
+    let ids: Vec<_> = list["tasks"].as_array().unwrap().iter().map(|it| text(&it["id"])).collect();
+    assert_eq!(ids, (2..=52).map(|id: u32| id.to_string()).collect::<Vec<_>>());
+    assert_eq!(list["more_in"], json!(["ready"]));
+}
