@@ -127,11 +127,13 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
-          registry-url: https://registry.npmjs.org
       - name: Publish the binaries, then the package that depends on them
         env:
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
+          # npm expands the variable itself, so the token is not written to disk.
+          registry=$(npm config get registry)
+          echo "${registry#*:}:_authToken=\${NODE_AUTH_TOKEN}" >>~/.npmrc
           version=${GITHUB_REF_NAME#v}
           for file in ./dist/nexus-lan-*-"$version".tgz "./dist/nexus-lan-$version.tgz"; do
             package="$(basename "$file" "-$version.tgz")@$version"
