@@ -75,6 +75,15 @@ verify_archive() {
     || fail "$archive has the wrong checksum, so nothing was installed: download it again"
 }
 
+# An older version may be unable to open the data folder.
+refuse_downgrade() {
+  installed=$("$to/nexus" --version 2>/dev/null) || return 0
+  newest=$(printf '%s\n' "${version#nexus }" "${installed#nexus }" \
+    | sort -s -t . -k 1,1nr -k 2,2nr -k 3,3nr | head -n 1)
+  [ "$newest" = "${version#nexus }" ] \
+    || fail "$installed is installed, and is newer than $version: to downgrade, delete $to/nexus"
+}
+
 install_binaries() {
   tar -xzf "$staging/$archive" -C "$staging" --strip-components=1 \
     || fail "cannot unpack $archive: is $to full?"
@@ -84,6 +93,7 @@ install_binaries() {
   fi
   version=$("$staging/nexus" --version) \
     || fail "the binary in $archive does not run on this machine: build nexus from its source"
+  refuse_downgrade
   # A running binary can be replaced only by a rename.
   mv -f "$staging/nexus-client" "$staging/nexus-hook" "$staging/nexus" "$to/"
 }

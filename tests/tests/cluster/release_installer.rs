@@ -67,6 +67,10 @@ async fn failed_installation_keeps_the_old_binary() {
         ("machine MINGW64_NT x86_64", "run this script in WSL 2"),
         ("shim getconf 'echo glibc 2.17'", "this system has 2.17"),
         ("shim getconf false", "this system has none"),
+        (
+            "sed -i '1a [ $1 ] && exec echo nexus 9.0.0' bin/nexus",
+            "9.0.0 is installed, and is newer",
+        ),
         ("sed -i s/NEXUS_ROOT// bin/nexus", "is another program"),
     ] {
         let output = install(preparation).await;
