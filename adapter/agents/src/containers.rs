@@ -224,7 +224,7 @@ impl Container {
 
 /// Returns the host's `nexus-client`, or else `nexus`.
 fn client_binary() -> io::Result<PathBuf> {
-    let running = nexus_rt::platform::own_executable()?;
+    let running = nexus_rt::platform::installed_executable()?.canonicalize()?;
     find_client(&running).ok_or_else(|| {
         io::Error::other(format!(
             "agents in containers need {}: install it from the same release as nexus",

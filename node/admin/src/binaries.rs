@@ -7,7 +7,6 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
 use data_encoding::HEXLOWER;
 use flate2::Compression;
@@ -111,30 +110,6 @@ impl Source {
         archive.finish()?;
         glibc.ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
-}
-
-/// Returns the path of the running binary. It is cached at the node's start, because an upgrade may
-/// replace the file.
-///
-/// # Errors
-/// If the operating system cannot report the path.
-pub fn own_path() -> io::Result<&'static Path> {
-    static OWN: OnceLock<PathBuf> = OnceLock::new();
-    if let Some(own) = OWN.get() {
-        return Ok(own);
-    }
-    let own = platform::own_executable()?;
-    Ok(OWN.get_or_init(|| homebrew_link(&own).unwrap_or(own)))
-}
-
-/// Returns `opt/NAME/bin/nexus` for `Cellar/NAME/VERSION/bin/nexus`, which `brew upgrade` deletes.
-fn homebrew_link(binary: &Path) -> Option<PathBuf> {
-    let version = binary.parent()?.parent()?;
-    let formula = version.parent()?;
-    let cellar = formula.parent().filter(|folder| folder.ends_with("Cellar"))?;
-    let current = cellar.with_file_name("opt").join(formula.file_name()?);
-    let link = current.join(binary.strip_prefix(version).ok()?);
-    (link.canonicalize().ok()? == binary).then_some(link)
 }
 
 /// Packs the running binary; on Linux, even if its file has been replaced.
@@ -349,19 +324,6 @@ mod tests {
         fs::remove_file(&binary).unwrap();
         fs::write(&binary, "newer").unwrap();
         download(&packed);
-    }
-
-    #[test]
-    fn homebrew_binary_restarts_through_its_stable_link() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = |name: &str| folder.path().canonicalize().unwrap().join(name);
-        let binary = at("Cellar/nexus/1.0/bin/nexus");
-        fs::create_dir_all(binary.parent().unwrap()).unwrap();
-        fs::write(&binary, "").unwrap();
-        assert_eq!(homebrew_link(&binary), None);
-        fs::create_dir(at("opt")).unwrap();
-        std::os::unix::fs::symlink("../Cellar/nexus/1.0", at("opt/nexus")).unwrap();
-        assert_eq!(homebrew_link(&binary), Some(at("opt/nexus/bin/nexus")));
     }
 
     #[test]

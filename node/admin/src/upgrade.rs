@@ -147,7 +147,8 @@ fn system() -> String {
 /// If there is no such machine, or its binary cannot be fetched.
 #[boxed]
 pub async fn program(context: &Context, from: Option<&str>) -> Result<BinaryView, ApiError> {
-    let path = binaries::own_path().map_err(|error| ApiError::internal(error.to_string()))?;
+    let path = nexus_rt::platform::installed_executable()
+        .map_err(|error| ApiError::internal(error.to_string()))?;
     Ok(BinaryView {
         version: VERSION.to_owned(),
         path: path.display().to_string(),

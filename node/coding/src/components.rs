@@ -66,10 +66,9 @@ impl Components {
             Arc::clone(&context.clock),
             rules.limits(),
         );
-        // The path is read now: after an upgrade, the system reports that of the deleted binary.
-        if let Ok(program) = nexus_rt::platform::own_executable() {
+        if let Ok(program) = nexus_rt::platform::installed_executable() {
             let variables = vec![("NEXUS_ROOT".to_owned(), context.data.display().to_string())];
-            runs.set_mcp_server(McpServer { program, variables });
+            runs.set_mcp_server(McpServer { program: program.to_owned(), variables });
         }
         let peers = Peers::new(context);
         let control = Arc::new(AccessControl::new(context, &peers, rules.rights.clone()));

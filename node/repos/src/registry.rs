@@ -122,7 +122,7 @@ impl Registry {
             environments: Arc::clone(environments),
             origins: Arc::clone(origins),
             // Without a path, the launcher searches the `PATH`.
-            program: nexus_rt::platform::own_executable().unwrap_or_default(),
+            program: nexus_rt::platform::installed_executable().map(Into::into).unwrap_or_default(),
             changes: tokio::sync::Mutex::default(),
             transfer: Mutex::default(),
             installation: Arc::default(),

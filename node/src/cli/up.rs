@@ -6,7 +6,6 @@ use std::ffi::OsString;
 use std::pin::pin;
 use std::process::Command;
 
-use nexus_node_admin::binaries;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{Exit, Failure, detach};
 use nexus_node_config::{Config, Flags, Folder, predecessor};
@@ -65,7 +64,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     nexus_rt::secrets::Store::of(folder.path()).activate();
     // Caches the binary's path before an upgrade can replace the file.
-    binaries::own_path().map_err(anyhow::Error::new)?;
+    nexus_rt::platform::installed_executable().map_err(anyhow::Error::new)?;
     let mut signals = Signals::listen();
     let mut flags = args.flags;
     if let Some(file) = args.join_file.filter(|_| flags.join.is_none()) {
@@ -133,7 +132,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Replaces this process with the installed binary, keeping the process id for supervisors such as
 /// systemd. Returns only on failure.
 fn restart() -> Result<anyhow::Error, Failure> {
-    let program = binaries::own_path().map_err(anyhow::Error::new)?;
+    let program = nexus_rt::platform::installed_executable().map_err(anyhow::Error::new)?;
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let mut command = Command::new(program);
     command.args(without_first_start_flags(arguments));

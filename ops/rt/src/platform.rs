@@ -5,6 +5,7 @@
 //!
 //! On Windows, `platform/windows.rs` replaces this module, with the items that the client needs.
 
+mod installed;
 #[cfg(target_os = "linux")]
 mod linux;
 #[cfg(any(not(target_os = "linux"), test))]
@@ -15,6 +16,7 @@ use std::io;
 use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 
+pub use installed::installed_executable;
 #[cfg(target_os = "linux")]
 use linux as system;
 #[cfg(not(target_os = "linux"))]

@@ -264,8 +264,7 @@ fn find_bwrap() -> Result<PathBuf, String> {
 
 /// Returns the nexus binary. After an upgrade, the running one is gone.
 fn helper_binary() -> io::Result<PathBuf> {
-    let running = platform::own_executable()?;
-    Ok(if running.is_file() { running } else { running.with_file_name("nexus") })
+    platform::installed_executable()?.canonicalize()
 }
 
 /// Returns `nexus-hook` if it has this version. A helper starts for each command and each hook, and
