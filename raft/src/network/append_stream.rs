@@ -17,6 +17,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::Stream;
 use openraft::errors::{NetworkError, RPCError, Timeout};
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
@@ -29,8 +30,12 @@ use crate::transport::{Duplex, FrameReceiver, FrameSender};
 use crate::types::{LogId, TypeConfig};
 use crate::wire::{decode, encode};
 
-/// The timeout for an answer. An fsync on a slow disk takes seconds.
+/// The timeout for an answer, without the time to send the request. An fsync on a slow disk takes
+/// seconds.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The slowest rate at which a request may travel: 64 Kibit/s. The transport detects a dead link by
+/// itself, within seconds.
+const BYTES_PER_SECOND_MIN: usize = 8 << 10;
 
 type Request = AppendEntriesRequest<TypeConfig>;
 type Answer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
@@ -72,22 +77,27 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
             if needs_answer(&request, self.acknowledged) {
                 break request;
             }
-            if let Err(error) = self.send(&request).await {
+            if let Err(error) = self.send(frame_of(&request)).await {
                 return Some(Err(error));
             }
             self.answers.ignored += 1;
         };
-        let answer = tokio::time::timeout(ANSWER_TIMEOUT, self.exchange(request)).await;
+        let frame = frame_of(&request);
+        let seconds = u64::try_from(frame.len() / BYTES_PER_SECOND_MIN).unwrap_or_default();
+        let limit = ANSWER_TIMEOUT.saturating_add(Duration::from_secs(seconds));
+        let answer = tokio::time::timeout(limit, self.exchange(request, frame)).await;
         if let Ok(Some(Ok(Ok(matching)))) = &answer {
             self.acknowledged = *matching;
         }
-        answer.unwrap_or_else(|_elapsed| Some(Err(RPCError::Timeout(timeout.clone()))))
+        answer.unwrap_or_else(|_elapsed| {
+            Some(Err(RPCError::Timeout(Timeout { timeout: limit, ..timeout.clone() })))
+        })
     }
 
     /// Sends a request and waits for its answer. Meanwhile it sends urgent commit notices, which
     /// would otherwise wait for the follower's disk.
-    async fn exchange(&mut self, request: Request) -> Option<Answer> {
-        if let Err(error) = self.send(&request).await {
+    async fn exchange(&mut self, request: Request, frame: Bytes) -> Option<Answer> {
+        if let Err(error) = self.send(frame).await {
             return Some(Err(error));
         }
         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
@@ -107,7 +117,7 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
             let committed = committed.filter(|id| id.leader_id == notice.vote.leader_id);
             if committed > notice.leader_commit {
                 notice.leader_commit = committed;
-                if let Err(error) = self.send(&notice).await {
+                if let Err(error) = self.send(frame_of(&notice)).await {
                     return Some(Err(error));
                 }
                 notices += 1;
@@ -115,10 +125,13 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
         }
     }
 
-    async fn send(&mut self, request: &Request) -> Result<(), RPCError<TypeConfig>> {
-        let frame = encode(&WireAppend::new(request, None));
+    async fn send(&mut self, frame: Bytes) -> Result<(), RPCError<TypeConfig>> {
         self.sender.send(frame).await.map_err(|error| RPCError::Network(NetworkError::new(&error)))
     }
+}
+
+fn frame_of(request: &Request) -> Bytes {
+    encode(&WireAppend::new(request, None))
 }
 
 /// Returns whether the answer to a request can tell openraft more than `acknowledged` did.

@@ -15,9 +15,13 @@ use crate::transport::{CallError, Lane, Transport};
 use crate::types::Vote;
 use crate::wire::{decode, encode};
 
-/// The size of a chunk: even a slow link shows progress within a second.
-const CHUNK_BYTES: u64 = 512 << 10;
-/// The timeout for one chunk: 512 KiB on a link of half a megabit per second.
+/// The size of a transfer's first chunk, which takes about five seconds at 0.1 Mbit/s.
+const CHUNK_BYTES_MIN: u64 = 64 << 10;
+/// The size of a chunk on a fast link.
+const CHUNK_BYTES_MAX: u64 = 512 << 10;
+/// Chunks grow while they take less than this, and shrink if they take longer.
+const CHUNK_TIME_TARGET: Duration = Duration::from_secs(2);
+/// The timeout for one chunk.
 pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for the receiver to check, open and install the snapshot.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
@@ -112,15 +116,17 @@ async fn send_file(
     let file = File::open(snapshot.path().join(&entry.name)).map_err(read)?;
     let mut offset = part.offset;
     while offset < entry.bytes {
-        let length = CHUNK_BYTES.min(entry.bytes.saturating_sub(offset));
+        let length = progress.chunk_bytes.min(entry.bytes.saturating_sub(offset));
         let mut bytes = vec![0; usize::try_from(length).unwrap_or_default()];
         file.read_exact_at(&mut bytes, offset).map_err(read)?;
         let chunk = Call::Chunk { id: id.into(), file: part.file, offset, bytes: bytes.into() };
+        let begun = Instant::now();
         let answer = call(transport, to, &chunk, CHUNK_TIMEOUT).await?;
         if !matches!(answer, Answer::Written) {
             return Err(unexpected(&answer));
         }
         offset = offset.saturating_add(length);
+        progress.resize_chunks(length, begun.elapsed());
         progress.advance(length).await;
     }
     Ok(())
@@ -154,11 +160,12 @@ fn unexpected(answer: &Answer) -> SendError {
     SendError::Receiver(format!("answered {name}, which was not expected"))
 }
 
-/// Limits the rate, and logs the progress.
+/// Fits the chunks to the link, limits the rate, and logs the progress.
 struct Progress {
     to: NodeId,
     total: u64,
     sent: u64,
+    chunk_bytes: u64,
     begun: Instant,
     logged_at: Instant,
 }
@@ -167,7 +174,17 @@ impl Progress {
     fn new(to: NodeId, total: u64) -> Self {
         tracing::info!(to = to.0, bytes = total, "snapshot: sending");
         let now = Instant::now();
-        Self { to, total, sent: 0, begun: now, logged_at: now }
+        Self { to, total, sent: 0, chunk_bytes: CHUNK_BYTES_MIN, begun: now, logged_at: now }
+    }
+
+    fn resize_chunks(&mut self, sent: u64, elapsed: Duration) {
+        let bytes = if elapsed > CHUNK_TIME_TARGET {
+            self.chunk_bytes / 2
+        } else {
+            // The short last chunk of a file does not prove that the link is fast.
+            self.chunk_bytes.max(sent.saturating_mul(2))
+        };
+        self.chunk_bytes = bytes.clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
     }
 
     async fn advance(&mut self, bytes: u64) {

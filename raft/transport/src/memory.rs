@@ -184,6 +184,14 @@ impl Net {
         MessageFaults { delay, again, lost }
     }
 
+    /// Returns the time that a message of this size takes at the link's rate.
+    fn transfer_time(&self, from: NodeId, to: NodeId, bytes: usize) -> Duration {
+        let state = self.lock();
+        let rule = state.links.get(&(from, to)).and_then(|link| link.rule).unwrap_or(state.rule);
+        let bytes = u64::try_from(bytes).unwrap_or_default();
+        Duration::from_secs(bytes).checked_div(rule.bytes_per_second).unwrap_or_default()
+    }
+
     fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.lock().cuts.contains(&(from, to))
     }
@@ -359,6 +367,7 @@ impl MemoryTransport {
         let again = faults.again.filter(|_| lane != Lane::Rpc);
         let delays = [(!faults.lost).then_some(faults.delay), again];
         for delay in delays.into_iter().flatten() {
+            let delay = delay + self.net.transfer_time(self.node, to, request.len());
             let delivery = Delivery {
                 net: Arc::clone(&self.net),
                 connection: Arc::clone(&connection),

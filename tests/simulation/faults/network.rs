@@ -48,6 +48,7 @@ pub(super) async fn bad_links(director: &Director) {
         reorder: share(),
         delay_min: Duration::ZERO,
         delay_max: Duration::from_millis(director.choose(&[5, 50, 400]).unwrap()),
+        bytes_per_second: 0,
     };
     director.world().net.set_rule(rule);
     director.last(duration(director)).await;

@@ -21,6 +21,8 @@ pub struct LinkRule {
     pub delay_min: Duration,
     /// The longest delay.
     pub delay_max: Duration,
+    /// The rate at which each request or frame travels; 0 is unlimited.
+    pub bytes_per_second: u32,
 }
 
 impl LinkRule {

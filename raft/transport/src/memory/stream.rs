@@ -95,6 +95,7 @@ impl MemorySender {
             let faults = self.net.draw(self.way.0, self.way.1);
             let resend = if faults.lost { RESEND_DELAY } else { Duration::ZERO };
             self.last = self.last.max(self.net.now() + faults.delay + resend);
+            self.last += self.net.transfer_time(self.way.0, self.way.1, frame.len());
             let item = Item::Frame(self.last, frame.clone());
             tokio::select! {
                 biased;
