@@ -5,6 +5,7 @@
 mod bench;
 mod export;
 mod help;
+mod new_folders;
 mod recovery;
 mod self_test;
 mod up;

@@ -90,7 +90,7 @@ const README: &str = "\
 All times are in UTC.
 ";
 
-/// Writes all of a state into an empty folder.
+/// Writes all of a state into a new folder.
 ///
 /// # Errors
 /// If the state cannot be read, or a file cannot be written.
@@ -300,7 +300,8 @@ struct Folder {
 
 impl Folder {
     fn new(path: &Path) -> Result<Self, ExportError> {
-        let written = fs::create_dir_all(path);
+        // Not recursive, so an interrupted export cannot recreate its deleted folder.
+        let written = fs::create_dir(path);
         written.map_err(|source| ExportError::Write { path: path.into(), source })?;
         Ok(Self { path: path.into(), names: BTreeSet::new() })
     }

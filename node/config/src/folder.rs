@@ -413,6 +413,15 @@ impl Lock {
         self.write()
     }
 
+    /// Deletes the lock file if its folder has no other entries, so that the folder can be removed.
+    pub fn remove_from_unused_folder(&self) {
+        let entries = self.path.parent().and_then(|folder| folder.read_dir().ok());
+        if entries.is_some_and(|entries| entries.count() == 1) {
+            // A leftover lock file is harmless.
+            std::fs::remove_file(&self.path).ok();
+        }
+    }
+
     fn write(&mut self) -> Result<(), FolderError> {
         let path = self.path.clone();
         let text = serde_json::to_vec(&self.holder).map_err(std::io::Error::other);

@@ -10,6 +10,8 @@ use nexus_rt::Jobs;
 use serde::Serialize;
 use tokio::sync::watch;
 
+use super::new_folders::NewFolders;
+
 const AFTER_HELP: &str = "\
 Writes Markdown for reading, JSON for scripts, and project files unchanged. A README.md in the
 folder describes its contents.
@@ -56,6 +58,15 @@ fn make_private(folder: &Path) -> std::io::Result<()> {
     builder.create(folder)
 }
 
+/// Moves the contents of a folder into another folder on the same disk.
+fn move_contents(from: &Path, to: &Path) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        std::fs::rename(entry.path(), to.join(entry.file_name()))?;
+    }
+    Ok(())
+}
+
 /// Runs the command.
 pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = &args.folder;
@@ -77,11 +88,11 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
         return Err(Failure::Usage(text));
     }
     let failed = || format!("cannot write {}", folder.display());
+    let _created = NewFolders::record(folder);
     make_private(folder).with_context(failed)?;
-    // The temporary folder is next to the destination, on the same disk.
-    let whole = std::path::absolute(folder).with_context(failed)?;
-    let beside = whole.parent().unwrap_or(Path::new("/"));
-    let scratch = tempfile::tempdir_in(beside).with_context(failed)?;
+    // Files stay in a temporary folder on the same disk until the export is complete.
+    let scratch = tempfile::TempDir::with_prefix_in("incomplete-", folder).with_context(failed)?;
+    let staged = scratch.path().join("export");
     let (file, (stale, as_of)) = match &args.from {
         Some(file) => (file.clone(), (None, None)),
         None => {
@@ -91,7 +102,7 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
         }
     };
     let (sender, seen) = watch::channel((0, 0));
-    let (unpacked, target) = (scratch.path().join("state"), folder.clone());
+    let (unpacked, target) = (scratch.path().join("state"), staged.clone());
     let jobs = Jobs::new();
     let work = jobs.blocking("export", move || {
         let on_progress = |done, total| {
@@ -102,6 +113,7 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
     });
     let exported = progress::follow(out, "export", &seen, work).await?;
     let exported = exported.context("the export was aborted")??;
+    move_contents(&staged, folder).with_context(failed)?;
     if out.is_json() {
         out.value(&ExportResult { folder: folder.clone(), exported, stale, as_of });
         return Ok(Exit::Done);

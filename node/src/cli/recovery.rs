@@ -19,6 +19,8 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
 
+use super::new_folders::NewFolders;
+
 /// The file that lists entries that may never have been acknowledged.
 const TAIL_FILE: &str = "recovered-tail.txt";
 
@@ -157,19 +159,29 @@ struct Preview<'a> {
     up_to: String,
 }
 
-/// The data folder, locked for this command.
+/// The data folder, locked for this command. A new folder that stays unused is removed again.
 struct LockedFolder {
     folder: Folder,
+    created: NewFolders,
     lock: Lock,
     name: String,
     name_given: bool,
     host: String,
 }
 
+impl Drop for LockedFolder {
+    fn drop(&mut self) {
+        if self.created.contains(self.folder.path()) {
+            self.lock.remove_from_unused_folder();
+        }
+    }
+}
+
 impl LockedFolder {
     /// Locks the folder. `running` is the hint for a folder in which a node runs.
     fn open(target: &FolderArgs, running: &str) -> Result<Self, Failure> {
         let folder = Folder::find(target.data.as_deref())?;
+        let created = NewFolders::record(folder.path());
         folder.create()?;
         let lock = folder.lock(SystemClock.wall_millis()).map_err(|error| {
             if matches!(error, FolderError::Held { .. }) {
@@ -180,7 +192,7 @@ impl LockedFolder {
         let flags = Flags { name: target.name.clone(), ..Flags::default() };
         let config = Config::load(folder.clone(), flags).context("invalid settings")?;
         let name_given = config.name_given;
-        Ok(Self { folder, lock, name: config.name, name_given, host: config.host })
+        Ok(Self { folder, created, lock, name: config.name, name_given, host: config.host })
     }
 
     /// Creates the staging folder inside the data folder, and returns the parameters of the
@@ -277,7 +289,13 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     locked.adopt(&staging.data, &made.cluster)?;
     locked.clear()?;
     let up = locked.up(&args.target);
-    drop(locked.lock);
+    if made.has_lost_attachments {
+        out.warning(&format!(
+            "the repositories in {} are damaged or were partly removed, so their commits were not \
+             restored. Everything else is intact. If you need the commits, restore another backup",
+            args.file.display()
+        ));
+    }
     if out.is_json() {
         out.value(&NewCluster::new(&made, path));
         return Ok(Exit::Done);

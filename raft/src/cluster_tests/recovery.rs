@@ -137,6 +137,11 @@ async fn damage_and_truncation_are_told_apart_in_every_file() {
     let layout = layout(&whole);
     assert_eq!(layout.last().unwrap().name, "shop");
     for Position { name, header, content, end } in layout.into_iter().skip(1) {
+        let mut zeroed = whole.clone();
+        zeroed[header..content].fill(0);
+        if name != "attachments" {
+            assert_refused(&zeroed, format!("is damaged in {name}:"));
+        }
         // In an empty file, the last byte is the header's.
         for position in [header, header + 124, content - 1, content.min(end - 1), end - 1] {
             assert_refused(&whole[..position], format!("is truncated in {name}:"));
@@ -144,6 +149,37 @@ async fn damage_and_truncation_are_told_apart_in_every_file() {
             flipped[position] ^= 1;
             assert_refused(&flipped, format!("is damaged in {name}:"));
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn zeroed_attachments_are_told_apart_from_the_end_of_a_backup() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let node = Node::found(&folders[0], Arc::new(SystemClock)).await;
+    let (file, objects) = (folders[1].path().join("backup.tar"), folders[1].path().join("objects"));
+    fs::write(&objects, vec![7; 1_100_000]).unwrap();
+    let mut backup = node.cluster.backup().await.unwrap().value;
+    backup.attach("shop", fs::File::open(&objects).unwrap()).unwrap();
+    let mut whole = Vec::new();
+    backup.write(&mut whole).unwrap();
+    drop(backup);
+    node.stop().await;
+
+    let list = layout(&whole).into_iter().find(|it| it.name == "attachments").unwrap();
+    let (state, attached) = whole.split_at(list.header);
+    let warns = |zeros: usize, rest: &[u8]| {
+        fs::write(&file, [state, vec![0; zeros].as_slice(), rest].concat()).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let (to, attachments) = (folder.path().join("state"), folder.path().join("attachments"));
+        unpack(&file, &to, Some(&attachments), &|_, _| {}).unwrap()
+    };
+    // An interrupted `remove_attachments` leaves 1,024 zeros.
+    for zeros in [512, 1_024, 4_096, attached.len()] {
+        assert!(warns(zeros, &attached[zeros..]), "{zeros} zeros");
+    }
+    // The end of an archive, and the padding of another tar program.
+    for zeros in [512, 1_024, 10_240] {
+        assert!(!warns(zeros, &[]), "{zeros} zeros");
     }
 }
 

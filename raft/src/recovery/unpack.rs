@@ -20,6 +20,8 @@ use crate::wire::unseal;
 const READ_BYTES: usize = 1 << 20;
 /// The maximum size of the list of attachments, which is enough for thousands of files.
 const ATTACHMENTS_BYTES_MAX: u64 = 1 << 20;
+/// The maximum number of zeros after an archive. Other tar programs pad it, usually to 10 KiB.
+const PADDING_BYTES_MAX: u64 = 1 << 20;
 
 /// Returns the names of a backup file's attachments, without checking their contents.
 ///
@@ -80,6 +82,8 @@ pub fn open_backup(
 /// Unpacks a backup's state into a new folder, checks all of it, and makes it durable. Unpacks its
 /// attachments only if they have a folder too. `progress` receives the bytes read and the total.
 ///
+/// Returns whether attachments were wanted, and have left only unreadable remains.
+///
 /// # Errors
 /// See [`BackupError`]; the folder then holds whatever was unpacked.
 pub(crate) fn unpack(
@@ -87,7 +91,7 @@ pub(crate) fn unpack(
     to: &Path,
     attachments_to: Option<&Path>,
     progress: &dyn Fn(u64, u64),
-) -> Result<Manifest, BackupError> {
+) -> Result<bool, BackupError> {
     let unusable = |path: &Path| {
         let path = path.to_owned();
         move |source| BackupError::Io { path, source }
@@ -107,13 +111,25 @@ pub(crate) fn unpack(
     if let Some(text) = verify(to, &manifest).map_err(unusable(path))? {
         return Err(BackupError::TooNew { path: path.into(), text });
     }
-    if let Some(folder) = attachments_to {
-        for file in unpacking.attachment_list()? {
-            fs::create_dir_all(folder).map_err(unusable(folder))?;
-            unpacking.file(&file, folder)?;
-        }
+    let Some(folder) = attachments_to else { return Ok(false) };
+    let list = unpacking.attachment_list()?;
+    if list.is_empty() {
+        return has_remains(archive.into_inner()).map_err(unusable(path));
     }
-    Ok(manifest)
+    fs::create_dir_all(folder).map_err(unusable(folder))?;
+    for file in &list {
+        unpacking.file(file, folder)?;
+    }
+    Ok(false)
+}
+
+/// Returns whether more than padding follows the block of zeros at which `tar` has stopped.
+///
+/// A zeroed header looks like an interrupted [`remove_attachments`], so this is not an error.
+fn has_remains(rest: impl Read) -> io::Result<bool> {
+    let mut bytes = Vec::new();
+    rest.take(PADDING_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    Ok(length_of(&bytes) > PADDING_BYTES_MAX || bytes.iter().any(|byte| *byte != 0))
 }
 
 /// A file that records when a read reaches its end, which the errors of `tar` do not tell.

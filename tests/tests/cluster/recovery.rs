@@ -113,6 +113,27 @@ async fn format_1_backups_can_be_restored() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_commands_remove_only_the_folders_that_they_created() {
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let paths = ["cut.tar", "own", "own/new/data"].map(|name| folder.path().join(name));
+    let [file, own, new] = paths.each_ref().map(|path| path.to_str().unwrap());
+    let golden = include_bytes!("../../golden/backup-1.tar");
+    std::fs::write(file, &golden[..golden.len() / 2]).unwrap();
+    std::fs::create_dir(own).unwrap();
+    let idle = Node::new("idle");
+    for (args, expected) in [
+        (&["restore", file, "--data", new][..], "is truncated"),
+        (&["recover", "--data", new], "is not the data folder"),
+        (&["export", new, "--from", file], "is truncated"),
+        (&["export", own, "--from", file], "is truncated"),
+    ] {
+        let refused = idle.nexus(args).await;
+        assert!(refused.code() != 0 && refused.stderr.contains(expected), "{refused}");
+        assert_eq!(std::fs::read_dir(own).unwrap().count(), 0, "{args:?}");
+    }
+}
+
 /// Reads a file of an export.
 fn exported(folder: &Path, name: &str) -> String {
     std::fs::read_to_string(folder.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
