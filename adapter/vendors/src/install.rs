@@ -337,20 +337,31 @@ fn check_home(home: &Path) -> Result<(), InstallError> {
     if home.is_dir() { Ok(()) } else { Err(InstallError::Home(home.to_owned())) }
 }
 
-/// Returns the path by which agents should start the running binary, and whether it is on the
-/// `PATH`.
+/// Returns the path by which agents should start the running binary, and whether the binary or its
+/// npm launcher is on the `PATH`.
 ///
 /// An entry on the `PATH` survives upgrades; the file behind it may have a version in its name.
 pub fn program(running: &Path, search_path: &OsStr) -> (PathBuf, bool) {
-    let real = running.canonicalize().ok();
-    let on_path = std::env::split_paths(search_path)
+    let Ok(real) = running.canonicalize() else { return (running.to_owned(), false) };
+    let entries: Vec<(PathBuf, PathBuf)> = std::env::split_paths(search_path)
         .filter(|folder| folder.is_absolute())
         .filter_map(|folder| Some(folder.join(running.file_name()?)))
-        .find(|named| real.is_some() && named.canonicalize().ok() == real);
-    match on_path {
-        Some(named) => (named, true),
-        None => (running.to_owned(), false),
+        .filter_map(|named| named.canonicalize().ok().map(|target| (named, target)))
+        .collect();
+    if let Some((named, _)) = entries.iter().find(|(_, target)| *target == real) {
+        return (named.clone(), true);
     }
+    // Agents start the binary itself, because the launcher would start Node.js for every hook.
+    (running.to_owned(), entries.iter().any(|(_, target)| is_npm_launcher(target, &real)))
+}
+
+/// Returns whether `script` is `node_modules/PACKAGE/bin/*.js`, and `binary` is in the same
+/// `node_modules`. A copy in the cache of npx does not count, because it is temporary.
+fn is_npm_launcher(script: &Path, binary: &Path) -> bool {
+    let modules = script.ancestors().nth(3).filter(|folder| folder.ends_with("node_modules"));
+    script.extension().is_some_and(|extension| extension == "js")
+        && script.iter().all(|part| part != "_npx")
+        && modules.is_some_and(|folder| binary.starts_with(folder))
 }
 
 /// Quotes a word for a shell.

@@ -527,3 +527,24 @@ fn binary_is_referenced_by_its_link_on_the_path() {
     assert_eq!(program(&running, &path.unwrap()), (home.path("bin/nexus"), true));
     assert_eq!(program(&running, OsStr::new("/none")), (running, false));
 }
+
+#[test]
+fn npm_launcher_puts_only_its_own_binary_on_the_path() {
+    for (prefix, binary, is_on_path) in [
+        ("lib", "lib/node_modules/nexus-lan-linux-x64/bin/nexus", true),
+        ("lib", "lib/node_modules/nexus-lan/node_modules/nexus-lan-linux-x64/bin/nexus", true),
+        ("lib", "other/node_modules/nexus-lan-linux-x64/bin/nexus", false),
+        ("_npx/1", "_npx/1/node_modules/nexus-lan-linux-x64/bin/nexus", false),
+    ] {
+        let launcher = format!("{prefix}/node_modules/nexus-lan/bin/nexus.js");
+        let home = Home::new(&[]);
+        for file in [home.path(&launcher), home.path(binary)] {
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, "").unwrap();
+        }
+        std::fs::create_dir(home.path("bin")).unwrap();
+        symlink(home.path(&launcher), home.path("bin/nexus")).unwrap();
+        let running = home.path(binary);
+        assert_eq!(program(&running, home.path("bin").as_os_str()), (running, is_on_path));
+    }
+}
