@@ -66,6 +66,8 @@ pub async fn create(
         expires_at: time::text(created.expires_at_millis),
         seed_command: format!("{command}{seeds}"),
         line: None,
+        platforms: Vec::new(),
+        warnings: Vec::new(),
         command,
         code,
         addresses: addresses.iter().map(SocketAddr::to_string).collect(),

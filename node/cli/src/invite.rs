@@ -148,6 +148,9 @@ async fn create(args: &InviteArgs, out: &mut Out) -> Result<Exit, Failure> {
     if let Ok(view) = node.get::<ClusterView>(PATH_CLUSTER).await {
         signer_warning(&view).inspect(|warning| out.warning(warning));
     }
+    for warning in &made.warnings {
+        out.warning(warning);
+    }
     if out.is_json() {
         out.value(&made);
     } else if let Some(reusable) = made.reusable {
@@ -177,6 +180,10 @@ fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
     if let Some(line) = &made.line {
         out.note("\nOn a machine without nexus, paste this. It downloads nexus from here:\n");
         out.line(&format!("  {line}"));
+    }
+    if !made.platforms.is_empty() {
+        let platforms: Vec<&str> = made.platforms.iter().map(String::as_str).collect();
+        out.note(&format!("\nThe download is available for {}.", join_names(&platforms, "and")));
     }
     out.note("\nOn a machine that has nexus:\n");
     out.line(&format!("  {}", made.command));

@@ -86,10 +86,10 @@ impl BootstrapServer {
         Self { binaries: data.join(ARCHIVE_FOLDER), cluster, jobs, open: Arc::default() }
     }
 
-    /// Starts the server, and returns the command that downloads the binary and joins. Returns
-    /// `None` on failure, in which case the invite still works.
+    /// Starts the server, and returns the invite with the command that downloads the binary and
+    /// joins. Returns `None` on failure, in which case the invite still works.
     #[boxed]
-    pub async fn join_command(&self, node: &str, invite: &NewInvite) -> Option<String> {
+    pub async fn with_download(&self, node: &str, invite: &NewInvite) -> Option<NewInvite> {
         let addresses = invite.addresses.iter().filter_map(|address| address.parse().ok());
         let addresses: Vec<SocketAddr> = addresses.collect();
         let preferred = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first())?;
@@ -102,7 +102,8 @@ impl BootstrapServer {
         };
         let url = format!("http://{}", SocketAddr::new(preferred.ip(), open.port));
         let seeds: Vec<String> = addresses.iter().map(|at| format!("--seed {at}")).collect();
-        let script = script(node, &url, &seeds.join(" "), &open.catalog());
+        let catalog = open.catalog();
+        let script = script(node, &url, &seeds.join(" "), &catalog);
         let hash = HEXLOWER.encode(&Sha256::digest(&script));
         let name: String = hash.chars().take(8).collect();
         let mut scripts = nexus_rt::lock(&open.scripts);
@@ -114,11 +115,14 @@ impl BootstrapServer {
         let no_answer = format!("{node} does not answer: has the invite expired or been revoked?");
         // Before version 15, macOS has only `shasum`, which picks the algorithm by the hash length.
         let check = "if command -v sha256sum; then sha256sum -c -; else shasum -c -; fi";
-        Some(format!(
+        let line = Some(format!(
             "f=$(mktemp) && (curl -fsSo $f {url}/{name} || wget -qO $f {url}/{name} || \
              ! echo '{no_answer}' >&2) && echo \"{hash}  $f\" | {check} >/dev/null && sh $f \
              {arguments}"
-        ))
+        ));
+        let platforms = catalog.binaries.keys().cloned().collect();
+        let warnings = catalog.damaged.values().cloned().collect();
+        Some(NewInvite { line, platforms, warnings, ..invite.clone() })
     }
 
     /// Returns the running server, starting it if needed. Picks up new archives.
@@ -191,7 +195,7 @@ fn script(node: &str, url: &str, seeds: &str, catalog: &Catalog) -> String {
         let Packed { hash, glibc, .. } = &*binary.packed;
         format!("  \"{system}\") hash=\"{hash}\" glibc=\"{glibc}\" ;;")
     });
-    let damaged = catalog.damaged.iter().map(|system| format!("  \"{system}\") damaged ;;"));
+    let damaged = catalog.damaged.keys().map(|system| format!("  \"{system}\") damaged ;;"));
     let cases: Vec<String> = cases.chain(damaged).collect();
     let systems: Vec<&str> = catalog.binaries.keys().map(String::as_str).collect();
     SCRIPT
@@ -256,7 +260,7 @@ mod tests {
         let (mut catalog, binary) = (Catalog::default(), packed(b"\x7fELF GLIBC_2.28"));
         let case = format!("\"Linux riscv64\") hash=\"{}\" glibc=\"2.28\"", binary.hash);
         catalog.add("Linux riscv64".to_owned(), binary);
-        catalog.damaged.insert("Darwin arm64".to_owned());
+        catalog.damaged.insert("Darwin arm64".to_owned(), String::new());
         let script = script("desk", "http://10.0.0.1:5689", "--seed 10.0.0.1:5689", &catalog);
         assert!(!script.contains('@'), "{script}");
         for part in [case.as_str(), "--seed 10.0.0.1:5689", "\"Darwin arm64\") damaged"] {

@@ -39,8 +39,8 @@ impl Shared {
             // After a failure nobody gets the code, so the invite cannot be used.
             self.node.agents.own_machines.add_invite(&created.id)?;
         }
-        let line = self.bootstrap_server.join_command(&self.node.name(), &created).await;
-        Ok(NewInvite { line, ..created })
+        let served = self.bootstrap_server.with_download(&self.node.name(), &created).await;
+        Ok(served.unwrap_or(created))
     }
 }
 

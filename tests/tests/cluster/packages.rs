@@ -144,6 +144,7 @@ async fn each_package_installs_runs_and_uninstalls() {
         assert_eq!(installed.code(), 0, "{name}: {installed}");
         let ended = step(FIRST_STEPS).await;
         assert!(ended.code() == 0 && ended.stdout.ends_with("all is as said\n"), "{name}: {ended}");
+        assert!(!ended.stderr.contains("is not on your PATH"), "{name}: {ended}");
         let removed = step(&remove).await;
         assert_eq!(removed.code(), 0, "{name}: {removed}");
         let left = step("find $P -name 'nexus*' | grep -v '/doc/' || true").await;
@@ -266,7 +267,9 @@ async fn a_mac_gets_its_own_archive_and_verifies_it_with_shasum() {
     let mut pack = Command::new("tar");
     pack.current_dir(&programs).args(["-czf", "nexus-0.8.0-macos-aarch64.tar.gz", "mac"]);
     assert_eq!(run(pack).await.code(), 0);
-    let line = text(&node.invite(&["--voter"]).await["line"]);
+    let made = node.invite(&["--voter"]).await;
+    assert!(made["platforms"][0] == "Darwin arm64" && made["warnings"].is_null(), "{made}");
+    let line = text(&made["line"]);
 
     let ended = paste(home().path(), AS_MAC, &line).await;
     let expected = "signed as lan.nexus.node\nit runs: up --detach";
@@ -279,4 +282,8 @@ async fn a_mac_gets_its_own_archive_and_verifies_it_with_shasum() {
 
     std::fs::write(programs.join("SHA256SUMS"), "00  nexus-0.8.0-macos-aarch64.tar.gz\n").unwrap();
     assert_refused("the archive for Darwin arm64 on desk is damaged").await;
+    let ended = node.nexus(&["invite"]).await.success();
+    for words in ["available for Linux", "cannot serve Darwin arm64", "the checksum differs"] {
+        assert!(ended.stderr.contains(words), "{words}: {ended}");
+    }
 }

@@ -67,6 +67,12 @@ pub struct NewInvite {
     /// and joins the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<String>,
+    /// The platforms for which `line` has a binary, as `uname -sm` prints them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub platforms: Vec<String>,
+    /// A warning for each damaged archive, whose platform is not served.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// This node's addresses, as `host:port`.
     pub addresses: Vec<String>,
     /// Set if the invite is reusable.

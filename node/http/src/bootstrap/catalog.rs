@@ -1,7 +1,7 @@
 //! The binaries that an invite offers: the running one, and one archive for each other platform.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ type Listing = BTreeMap<String, (u64, Option<SystemTime>)>;
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
     pub(super) binaries: BTreeMap<String, Binary>,
-    /// The platforms whose archive is unreadable, or has the wrong checksum.
-    pub(super) damaged: BTreeSet<String>,
+    /// A warning for each platform whose archive is unreadable, or has the wrong checksum.
+    pub(super) damaged: BTreeMap<String, String>,
     listing: Listing,
 }
 
@@ -55,7 +55,7 @@ impl Catalog {
         names.sort_by_key(|name| Reverse(preference(name)));
         for name in names {
             let Some(system) = system_of(&name) else { continue };
-            if self.binaries.contains_key(&system) || self.damaged.contains(&system) {
+            if self.binaries.contains_key(&system) || self.damaged.contains_key(&system) {
                 continue;
             }
             let path = folder.join(name);
@@ -64,7 +64,11 @@ impl Catalog {
                 Err(error) => {
                     let path = path.display();
                     tracing::warn!(%path, %error, "cannot serve this binary archive");
-                    self.damaged.insert(system);
+                    let warning = format!(
+                        "cannot serve {system}, because {path} is damaged ({error}). Replace the \
+                         archive, then create a new invite"
+                    );
+                    self.damaged.insert(system, warning);
                 }
             }
         }
