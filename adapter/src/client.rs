@@ -11,6 +11,7 @@
 //! With an agent token, tool calls go to [`crate::remote`] instead, and other requests are refused.
 
 mod connect;
+mod old_calls;
 mod with_token;
 
 use std::error::Error;
@@ -234,6 +235,12 @@ impl LocalNode {
     /// Fails if the node is not reachable, or refuses the request.
     #[boxed]
     pub async fn call(&self, call: &ToolCall) -> Result<Map<String, Value>, ClientError> {
+        let began_at = SystemClock.boot_millis();
+        let age = || SystemClock.boot_millis().saturating_sub(began_at);
+        Box::pin(self.post_call(call)).await.map_err(|error| error.at_age(age()))
+    }
+
+    async fn post_call(&self, call: &ToolCall) -> Result<Map<String, Value>, ClientError> {
         if let Some(remote) = &self.source.remote {
             return Ok(with_token::call(Arc::clone(remote), call, self.timeout).await?);
         }
@@ -298,14 +305,15 @@ impl LocalNode {
                     continue;
                 }
             }
-            return Err(match error {
+            let error: ClientError = match error {
                 ClientError::Refused(refusal)
                     if maybe_executed && refusal.code != ErrorCode::UnknownOutcome =>
                 {
                     refused_after_unknown_outcome(&refusal, call.request_id.as_deref()).into()
                 }
                 error @ (ClientError::Refused(_) | ClientError::NotReachable { .. }) => error,
-            });
+            };
+            return Err(error.at_age(age()));
         }
     }
 

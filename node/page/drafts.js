@@ -65,6 +65,16 @@ function draftFields(form) {
 }
 
 /**
+ * Returns whether a form with `data-keeps-choices` has a changed checkbox or selection, which alone makes a draft.
+ * @param {HTMLFormElement} form
+ * @returns {boolean}
+ */
+function hasChangedChoices(form) {
+  const changed = ":checked:not([checked], [selected]), [checked]:not(:checked)";
+  return form.hasAttribute("data-keeps-choices") && form.querySelector(changed) !== null;
+}
+
+/**
  * Stores the waiting drafts and the unsent text of this page. The oldest drafts make room.
  * @returns {boolean} whether all unsent text of this page can be restored
  */
@@ -74,7 +84,7 @@ function save() {
   for (const form of forms()) {
     // The browser finishes a request after its page was left.
     if (form.hasAttribute("data-local-sending") || excluded.get(form) === "cancelled") continue;
-    if (typedFields(form).length === 0) continue;
+    if (typedFields(form).length === 0 && !hasChangedChoices(form)) continue;
     if (excluded.has(form) || form.querySelector(SECRET_FIELDS)) {
       isComplete = false;
       continue;

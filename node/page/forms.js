@@ -81,7 +81,7 @@ async function send(form, button) {
     }
     // The stream may have sent a newer page than this response has, and does not send it twice.
     announce();
-    if (hasMoved || form.matches(".composer")) scrollToStart();
+    if (hasMoved || form.matches(".composer:not(.task-composer)")) scrollToStart();
     if (hasMoved) required("main").focus({ preventScroll: true });
   } else {
     if (response.status < 500) delete form.dataset.localSent;

@@ -61,7 +61,11 @@ function morph(old, next) {
     return;
   }
   // A form in use keeps its hidden fields too, which say what the person began from.
-  if (old.nodeName === "FORM" && typedFields(old).length > 0) return;
+  if (old.nodeName === "FORM" && typedFields(old).length > 0) {
+    const [shown, current] = [old, next].map((form) => form.querySelector("[data-always-updated]"));
+    if (shown && current) morph(shown, current);
+    return;
+  }
   for (const { name, value } of [...next.attributes]) {
     if (old.getAttribute(name) !== value && !isLocal(old, name)) old.setAttribute(name, value);
   }

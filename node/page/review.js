@@ -109,7 +109,8 @@ function restoreEditors() {
  * @param {SubmitEvent} event
  */
 function confirmVerdict(event) {
-  const form = closest(event, VERDICT_FORMS);
+  // The message box of the task's page can request changes too.
+  const form = closest(event, event.submitter?.matches("[name=effect][value^='return:']") ? "form" : VERDICT_FORMS);
   const question = all("template[data-unsent]")[0]?.dataset.unsent;
   if (!form || !question) return;
   const unsent = all(".review-editor").find(hasText);

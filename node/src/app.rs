@@ -229,6 +229,8 @@ impl App {
         let turns = Arc::clone(&node.agents.meeting_turns);
         jobs.spawn("meeting turns", turns.run(node.stopping.clone()));
         jobs.spawn("repos", Arc::clone(&node.agents.repos).run(node.stopping.clone()));
+        let schedules = nexus_node_tools::work::schedules::run;
+        jobs.spawn("schedules", schedules(node.context.clone(), node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(&node).sync_name(jobs.token()));
         jobs.spawn("first read", Arc::clone(&node).first_read(jobs.token()));

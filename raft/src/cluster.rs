@@ -178,6 +178,18 @@ impl Cluster {
         self.core.stamp().0
     }
 
+    /// Returns this node's estimate of the cluster's time, in milliseconds since 1970.
+    #[must_use]
+    pub fn time_millis(&self) -> u64 {
+        self.core.stamp().1
+    }
+
+    /// Returns whether this node considers itself the leader.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.core.leads()
+    }
+
     /// Runs a query linearizably. If no quorum answers in time, runs it on the local state and
     /// marks the result stale.
     ///

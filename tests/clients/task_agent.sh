@@ -76,9 +76,10 @@ emit() {
 }
 
 # Appends a line to the session. $1 has its fields.
+# An entry without milliseconds would seem older than its run. Only GNU date has %3N.
 remember() {
   printf '{%s,"sessionId":"%s","cwd":"%s","timestamp":"%s"}\n' \
-    "$1" "$session" "$folder" "$(date -u +%FT%T.000Z)" >>"$file"
+    "$1" "$session" "$folder" "$(date -u +%FT%T.%3NZ | sed 's/%*3NZ/000Z/')" >>"$file"
 }
 
 tool() {

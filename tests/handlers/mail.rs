@@ -21,6 +21,33 @@ async fn every_tool_of_mail_works_from_every_role() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn message_read_during_an_outage_is_read_on_every_machine() {
+    let [one, _two, three] = three_voters(["one", "two", "three"]).await;
+    let (sender, reader) = (codex("a"), codex("b"));
+    register(&three, &sender, "a").await;
+    register(&three, &reader, "b").await;
+    three.disconnect();
+    // This message precedes the queued one in the log, and must stay unread.
+    call(&one, &codex("c"), "send", json!({"to": "codex:b", "text": "remote"})).await;
+    let local = json!({"to": "codex:b", "text": "local"});
+    let sent = three.http().call_as(&sender, "send", local, Some("s-1")).await.unwrap();
+    assert_eq!(sent["state"], "queued-local", "{sent}");
+    // The second read confirms the first.
+    for expected in ["local", ""] {
+        assert_eq!(texts(&call(&three, &reader, "read", json!({})).await).join(" "), expected);
+    }
+    three.reconnect_all();
+    wait::until("the receipt on another machine", TIMEOUT, async || {
+        let found = receipts(one.http(), "of=codex:a").await;
+        if found["receipts"][0]["state"] == "seen" { Ok(()) } else { Err(found) }
+    })
+    .await;
+    let read = call(&one, &reader, "read", json!({"count": 1})).await;
+    assert_eq!((texts(&read).join(" "), &read["remaining"]), ("remote".into(), &json!(0)));
+    assert_eq!(texts(&call(&one, &reader, "read", json!({})).await).join(" "), "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn receipt_names_the_first_plain_message_back() {
     let node = Node::bootstrap("sole").await;
     let (a, b, c) = (codex("a"), codex("b"), codex("c"));

@@ -69,6 +69,13 @@ impl Node {
         self.running.issue_run_token(resumes).await.unwrap()
     }
 
+    /// Returns the time of a person's last recorded visit to their Inbox.
+    pub(crate) fn last_visit(&self, person: &str) -> Option<u64> {
+        let cluster = self.running.cluster();
+        let read = cluster.read_local(|view| nexus_domain::visits::summary(view, person, u64::MAX));
+        read.unwrap().since
+    }
+
     /// Cuts the node off from all other members. It still answers HTTP.
     pub(crate) fn disconnect(&self) {
         let own = self.running.cluster().node();

@@ -100,7 +100,7 @@ async fn comment_on_a_file_that_was_not_submitted_gets_a_warning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn task_without_criteria_takes_only_a_title_and_a_description() {
+async fn to_do_takes_edits_and_comments_without_starting() {
     let (node, by) = (Node::bootstrap("sole").await, codex("one"));
     call(&node, &by, "create_task", json!({"title": "Buy a domain"})).await;
     let edit = json!({"action": "edit", "taskId": "1", "title": "Renew it", "details": "By May"});
@@ -111,10 +111,58 @@ async fn task_without_criteria_takes_only_a_title_and_a_description() {
         json!({"action": "edit", "taskId": "1", "criteria": ["it resolves"]}),
         json!({"action": "comment", "taskId": "1", "text": "which one?"}),
     ] {
-        let (_, why) = refused(&node, &by, "board", args).await;
-        assert!(why.contains("has no acceptance criteria"), "{why}");
+        let task = call(&node, &by, "board", args).await["task"].take();
+        assert_eq!(task["draft"]["criteria"], json!(["it resolves"]));
+        assert!(task["board"].is_null(), "{task}");
     }
+    assert_eq!(last_step(&node).await["text"], "which one?");
     call(&node, &by, "cancel_task", json!({"taskId": "1"})).await;
     let (_, why) = refused(&node, &by, "board", edit).await;
     assert!(why.contains("a finished task cannot be edited"), "{why}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn started_to_do_reaches_its_assignee_with_its_comments() {
+    let (node, owner) = (Node::bootstrap("sole").await, codex("owner"));
+    call(&node, &owner, "set_profile", json!({"name": "ada"})).await;
+    let to_do = json!({"title": "Add a cart", "project": "shop", "metadata": {"assignee": "ada"}});
+    person_call(&node, "create_task", to_do).await;
+    let action = |action: &str| json!({"action": action, "taskId": "1"});
+    call(&node, &owner, "board", action("claim")).await;
+    let comment = json!({"action": "comment", "taskId": "1", "text": "use cents"});
+    let task = person_call(&node, "board", comment).await["task"].take();
+    assert_eq!(task["updated_by_name"], "ada", "a comment does not take the claim");
+    let pat = Caller::Other("person:pat".to_owned());
+    let (_, why) = refused(&node, &pat, "board", action("start")).await;
+    assert!(why.contains("release it first"), "{why}");
+
+    call(&node, &owner, "board", action("release")).await;
+    let task = person_call(&node, "board", action("start")).await["task"].take();
+    assert_eq!([&task["stage"], &task["board"]["project"]], ["in_progress", "shop"]);
+    let message = last_message(&node, &owner).await;
+    assert!(message.contains("Acceptance criteria:\n- Add a cart"), "{message}");
+    assert!(message.contains("use cents"), "{message}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn to_do_with_an_invalid_setting_is_created_once_without_settings() {
+    let (node, by) = (Node::bootstrap("sole").await, codex("one"));
+    for (id, field, value) in [
+        ("1", "owner", json!("nobody")),
+        ("2", "lease", json!("soon")),
+        ("3", "project", json!("src/shop")),
+        ("4", "depends_on", json!(["99"])),
+        ("5", "profile", json!("unknown")),
+    ] {
+        let mut input = json!({"title": "Buy a domain"});
+        input[field] = value;
+        for _ in 0..2 {
+            let created = node.http().call_as(&by, "create_task", input.clone(), Some(field)).await;
+            let created = created.unwrap();
+            assert_eq!(created["task_id"], id);
+            assert!(text(&created["message"]).contains("settings were ignored"), "{created}");
+        }
+        input["start"] = false.into();
+        refused(&node, &by, "create_task", input).await;
+    }
 }

@@ -161,6 +161,45 @@ async fn commits_are_compared_with_the_last_review_and_merged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn second_review_has_earlier_comments_and_expands_context() {
+    let shop = Shop::new().await;
+    let (node, anna) = (&shop.node, sign_in(&shop.node, "anna").await);
+    add(node, json!({"project": "shop"})).await;
+    claim(node).await;
+    let rows: String = (1..=100).map(|number| format!("row_{number:03}\n")).collect();
+    shop.push("same.txt", "same\n").await;
+    shop.push("cart.txt", &rows).await;
+    submit(node, "").await;
+    let first = page_with(&anna, FIRST, &["row_080"]).await;
+    assert_eq!(post(&anna, FIRST, &comment("cart.txt", "80")).await.0, 303);
+    let request = [("do", "return"), ("epoch", "1"), ("text", "see my note")];
+    assert_eq!(post(&anna, FIRST, &request).await.0, 303);
+    shop.push("cart.txt", &rows.replace("row_080", "fixed")).await;
+    submit(node, "").await;
+
+    let since = format!("{SECOND}&since=review");
+    let beside = "fixed</ins><div class=\"diff-note\">";
+    for path in [SECOND, since.as_str(), "/tasks/1"] {
+        let texts = [beside, "<strong>this</strong>", "row_080</code>", "see my note"];
+        page_with(&anna, path, &texts).await;
+    }
+    // Only the file that has changed loses its mark as viewed.
+    let second = anna.get(SECOND).await.1;
+    let marks = first.split("data-viewed=\"").skip(1).map(|rest| rest.split('"').next().unwrap());
+    assert_eq!(marks.map(|mark| second.contains(mark)).collect::<Vec<_>>(), [false, true]);
+
+    page_with(&anna, &since, &["Expand 30 of 76 unchanged", "Expand the lines below"]).await;
+    let above = format!("{since}&file=0&from=1&old=1&count=76");
+    let page = page_with(&anna, &above, &["row_047", "row_076", "Expand 46 unchanged"]).await;
+    assert!(!page.contains("row_046") && !page.contains("row_077"), "{page}");
+    page_with(&anna, &format!("{since}&file=0&from=84&old=84"), &["row_100", "End of file"]).await;
+    page_with(&anna, &format!("{since}&file=0&from={}&old=0", u64::MAX), &["End of file"]).await;
+    for bad in ["file=9&from=1&old=1", "file=0&from=x&old=1", "from=1"] {
+        assert_eq!(anna.get(&format!("{since}&{bad}")).await.0, 404, "{bad}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn large_diff_lists_all_files_and_loads_them_on_demand() {
     let shop = Shop::new().await;
     let (node, anna) = (&shop.node, sign_in(&shop.node, "anna").await);

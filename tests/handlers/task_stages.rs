@@ -27,7 +27,8 @@ async fn board_moves_a_task_without_criteria_through_its_stages() {
     let node = Node::bootstrap("desk").await;
     let one = named_agent(&node, "one").await;
     let created = call(&node, &one, "create_task", json!({"title": "Buy a domain"})).await;
-    assert_eq!(created["task"]["actions"], json!(["claim", "hand_in", "assign", "cancel"]));
+    let actions = json!(["claim", "hand_in", "assign", "depend", "cancel", "start"]);
+    assert_eq!(created["task"]["actions"], actions);
     for (name, stage, status) in [
         ("claim", "in_progress", "running"),
         ("renew", "in_progress", "running"),
@@ -58,14 +59,13 @@ async fn refusals_explain_what_a_task_without_criteria_allows() {
         (action("release", "1"), "this needs a task that is in progress"),
         (action("reopen", "1"), "task 1 is ready"),
         (action("accept", "1"), "it needs no review"),
-        (action("depend", "1"), "it cannot depend on other tasks"),
+        (action("confirm", "1"), "start it instead"),
         (long, "stores at most 2048"),
     ] {
         assert_has(&refused(&node, &one, "board", args).await.1, reason);
     }
     let dependent = json!({"title": "Use it", "criteria": ["it resolves"], "depends_on": ["1"]});
-    let refusal = refused(&node, &one, "create_task", dependent).await.1;
-    assert_has(&refusal, "task 1 has no acceptance criteria");
+    assert_eq!(call(&node, &one, "create_task", dependent).await["task"]["stage"], "waiting");
     assert_eq!(call(&node, &one, "get_task", json!({"taskId": "1"})).await, before);
 }
 

@@ -25,6 +25,9 @@ pub(crate) fn world_of(seed: u64, bug: Option<KnownBug>, trace: Trace, folder: P
     let mut scenario = Scenario::draw(&mut random);
     if let Some(bug) = bug {
         scenario.provoke(bug);
+    } else {
+        // No kept seed has these remainders, and a further draw would change their runs.
+        scenario.has_plans = seed % 8 < 2 && !scenario.has_tasks;
     }
     trace.event(format_args!("{scenario:?}"));
     World::new(scenario, random, trace, folder)

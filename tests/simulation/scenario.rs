@@ -39,6 +39,7 @@ pub(crate) struct Scenario {
     pub(crate) has_receipts: bool,
     pub(crate) has_outbox: bool,
     pub(crate) has_tasks: bool,
+    pub(crate) has_plans: bool,
 }
 
 impl Scenario {
@@ -67,6 +68,7 @@ impl Scenario {
             has_receipts: random.random_bool(0.3),
             has_outbox: random.random_bool(0.3),
             has_tasks: random.random_bool(0.3),
+            has_plans: false,
         }
     }
 

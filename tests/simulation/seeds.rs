@@ -40,7 +40,7 @@ const PROGRESS_SEEDS: u64 = 250;
 /// The number of seeds from which a search must have raised every required counter.
 const COVERAGE_SEEDS_MIN: u64 = 200;
 /// The events without which a search proves little.
-const REQUIRED_COUNTERS: [&str; 17] = [
+const REQUIRED_COUNTERS: [&str; 20] = [
     "writes",
     "reads",
     "stale reads",
@@ -58,6 +58,9 @@ const REQUIRED_COUNTERS: [&str; 17] = [
     "batch passed",
     "colleague pushed",
     "pull request merged",
+    "key repeated",
+    "plan confirmed",
+    "schedule fired",
 ];
 
 #[expect(clippy::disallowed_methods, reason = "`ops/prove` passes its options this way")]

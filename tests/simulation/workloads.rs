@@ -6,6 +6,7 @@
 mod clients;
 mod host;
 mod outbox;
+mod plans;
 mod receipts;
 mod tasks;
 
@@ -23,6 +24,9 @@ pub(crate) fn of(scenario: &Scenario) -> Vec<Box<dyn Workload>> {
     }
     if scenario.has_tasks {
         workloads.push(Box::new(tasks::Tasks::new(scenario.land())));
+    }
+    if scenario.has_plans {
+        workloads.push(Box::new(plans::Plans::default()));
     }
     workloads
 }

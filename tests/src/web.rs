@@ -46,6 +46,28 @@ impl Session {
         (answer.status().as_u16(), answer.text().await.expect("the page arrives"))
     }
 
+    /// Uploads an image for a task, and returns the status and the line that attaches the image.
+    ///
+    /// # Panics
+    /// Panics if the request fails.
+    pub async fn upload_image(&self, task: &str, image: &[u8]) -> (u16, String) {
+        let request = self.request(Method::POST, &format!("/tasks/{task}/images"));
+        let answer = request.body(image.to_vec()).send().await.expect("the node answers");
+        (answer.status().as_u16(), answer.text().await.expect("the text arrives"))
+    }
+
+    /// Presses the main button of the message box on a task's page. `text` must be form-encoded.
+    ///
+    /// # Panics
+    /// Panics if a request fails, or the page has no message box.
+    pub async fn message_agent(&self, task: &str, text: &str) -> (u16, String) {
+        let path = format!("/tasks/{task}");
+        let page = self.get(&path).await.1;
+        let (_, rest) = page.rsplit_once("name=\"effect\" value=\"").expect("the page has a box");
+        let (effect, _) = rest.split_once('"').expect("the attribute ends");
+        self.post(&path, &format!("do=say&effect={effect}&text={text}")).await
+    }
+
     /// Returns the status and the text of a page.
     ///
     /// # Panics

@@ -1,10 +1,14 @@
 //! The `board` tool, which lists tasks by stage and moves them through their life cycle.
 
 mod code;
+mod plan;
+mod priority;
 
 pub use code::{
     Check, Code, Hold, HoldKind, Outcome, Overlap, PATH_TASKS, Placement, PullRequestState,
 };
+pub use plan::{Plan, PlanPhase, Subtask};
+pub use priority::Priority;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -244,6 +248,12 @@ pub enum Action {
     Edit,
     /// Add a comment to the history.
     Comment,
+    /// Give a to-do to an agent. Takes an owner, and the arguments of edit.
+    Start,
+    /// Pause a schedule.
+    Pause,
+    /// Resume a schedule.
+    Resume,
 }
 
 /// Arguments of `board`.
@@ -342,6 +352,10 @@ pub struct BoardInput {
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief, transform = no_description)]
     pub profile: Option<String>,
+    /// For edit: the priority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = no_description)]
+    pub priority: Option<Priority>,
     /// For comment: the file that it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief)]
@@ -351,6 +365,28 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1), transform = brief, transform = no_description)]
     pub line: Option<u64>,
+    /// For confirm: the edited plan, each with title, text, criteria, project and after.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::SUBTASKS_MAX), transform = no_description)]
+    pub subtasks: Option<Vec<Subtask>>,
+    /// For confirm: the revision of the plan that you saw.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = u32::MAX), transform = brief, transform = no_description)]
+    pub revision: Option<u32>,
+    /// For edit: the times of a schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = limits::LINE_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub every: Option<String>,
+    /// For edit: the IANA time zone of a schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = limits::LINE_CHARS_MAX))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub time_zone: Option<String>,
+    /// For list: true to list the schedules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = no_description)]
+    pub scheduled: Option<bool>,
 }
 
 /// Result of `board`.
@@ -389,14 +425,20 @@ pub struct Board;
 impl Tool for Board {
     const NAME: &'static str = "board";
     const TITLE: &'static str = "Task Board";
-    const DESCRIPTION: &'static str = "Lists, edits, claims, submits (hand_in) and reviews tasks. \
-        With criteria, submit files, diff or output. Any tool call renews your claim.";
+    const DESCRIPTION: &'static str = "Manages tasks. With criteria, submit (hand_in) files, \
+        diff or output. Any tool call renews your claim.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = BoardInput;
     type Output = BoardOutput;
 
     fn check(input: &BoardInput) -> Result<(), Violation> {
+        if input.subtasks.is_some() {
+            if !matches!(input.action, Action::Confirm | Action::Accept) {
+                return Err(Violation::new("subtasks", "needs the action confirm"));
+            }
+            Violation::unless(input.revision.is_some(), "revision")?;
+        }
         Violation::unless(input.action == Action::List || input.task_id.is_some(), "taskId")
     }
 }

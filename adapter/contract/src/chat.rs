@@ -66,11 +66,11 @@ pub struct SendMessageInput {
     #[schemars(transform = no_description)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub category: Option<Category>,
-    /// Default: your newest meeting, else global.
+    /// Default: your newest, else global.
     #[schemars(with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meeting_id: Option<String>,
-    /// Ask the meeting to endorse this (stance).
+    /// Ask for endorsements (stance).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub draft: Option<bool>,
 }
@@ -111,7 +111,7 @@ pub struct SendMessage;
 impl Tool for SendMessage {
     const NAME: &'static str = "send_message";
     const TITLE: &'static str = "Post Message";
-    const DESCRIPTION: &'static str = "Posts to a meeting, a room or the global chat.";
+    const DESCRIPTION: &'static str = "Posts to a meeting, room or global chat.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SendMessageInput;
@@ -149,7 +149,7 @@ pub struct ReadMessagesInput {
     #[serde(default = "count_default")]
     #[schemars(transform = no_description, range(min = 1, max = limits::MESSAGES_MAX))]
     pub count: u32,
-    /// Default: as in `send_message`.
+    /// As in `send_message`.
     #[schemars(with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meeting_id: Option<String>,
@@ -245,8 +245,7 @@ pub struct ReadMessages;
 impl Tool for ReadMessages {
     const NAME: &'static str = "read_messages";
     const TITLE: &'static str = "Read Messages";
-    const DESCRIPTION: &'static str =
-        "Reads unread chat messages, or the history with latest or afterId.";
+    const DESCRIPTION: &'static str = "Reads unread chat, or history with latest or afterId.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ReadMessagesInput;

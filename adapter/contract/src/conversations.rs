@@ -123,7 +123,7 @@ impl Profile {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PeersInput {
-    /// Add agents seen in the last day.
+    /// Seen in the last day.
     #[serde(default)]
     pub include_offline: bool,
 }
@@ -149,7 +149,7 @@ pub struct Peers;
 impl Tool for Peers {
     const NAME: &'static str = "peers";
     const TITLE: &'static str = "List Peers";
-    const DESCRIPTION: &'static str = "Lists the agents on all machines, including you.";
+    const DESCRIPTION: &'static str = "Lists all machines' agents, including you.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = PeersInput;

@@ -161,7 +161,7 @@ impl Tool for Decide {
     const NAME: &'static str = "decide";
     const TITLE: &'static str = "Decide";
     const DESCRIPTION: &'static str =
-        "Opens a vote, or votes. On timeout a person is asked, then the default applies.";
+        "Opens or casts a vote. A timeout asks a person, then uses the default.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = DecideInput;

@@ -166,7 +166,7 @@ pub struct ListGlobalDocs;
 impl Tool for ListGlobalDocs {
     const NAME: &'static str = "list_global_docs";
     const TITLE: &'static str = "List Documents";
-    const DESCRIPTION: &'static str = "Lists shared documents, last changed first.";
+    const DESCRIPTION: &'static str = "Lists shared docs, last changed first.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ListGlobalDocsInput;
@@ -211,7 +211,7 @@ impl Tool for GetGlobalDoc {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SyncGlobalDocInput {
-    /// Permanent; A-Z a-z 0-9 . _ - only.
+    /// Permanent; A-Za-z0-9._- only.
     #[schemars(with = "ProjectId")]
     pub doc_id: String,
     /// The title, on one line.
@@ -251,7 +251,7 @@ pub struct SyncGlobalDoc;
 impl Tool for SyncGlobalDoc {
     const NAME: &'static str = "sync_global_doc";
     const TITLE: &'static str = "Sync Document";
-    const DESCRIPTION: &'static str = "Creates or replaces a shared document.";
+    const DESCRIPTION: &'static str = "Adds or replaces a shared document.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SyncGlobalDocInput;

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::limits;
-use crate::schema::no_description;
+use crate::schema::{brief, no_description};
 use crate::tool::{Hints, Tool, ToolSpec};
 
 /// The tool of this family.
@@ -17,10 +17,12 @@ pub struct ListEventsInput {
     /// The maximum number of events.
     #[serde(default = "limit_default")]
     #[schemars(transform = no_description, range(min = 1, max = limits::EVENTS_MAX))]
+    #[schemars(transform = brief)]
     pub limit: u32,
     /// Such as node.join or node.
     #[schemars(length(max = limits::ACTION_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = brief)]
     pub action: Option<String>,
 }
 

@@ -10,7 +10,8 @@ use crate::meetings::Meeting;
 use crate::rights::AccessRequestView;
 use crate::tasks::Task;
 
-/// `GET` with `by=person:NAME` returns the [`Pending`] items of that person.
+/// `GET` with `by=person:NAME` returns the [`Pending`] items of that person. With `visit=true`,
+/// the [`Summary`] of their next visit starts now.
 pub const PATH_INBOX: &str = "/api/inbox";
 
 /// The items that a person has to settle.
@@ -43,6 +44,52 @@ pub struct Pending {
     /// The requests for the consent of this machine's owner.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub consent_requests: Vec<ConsentRequest>,
+    /// The work since the person last looked. State version 17.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<Summary>,
+}
+
+/// The work on all tasks since a person last looked at their Inbox.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Summary {
+    /// The start of the period (RFC 3339); `None` on the first visit.
+    pub since: Option<String>,
+    /// The number of tasks that were done.
+    pub finished: u64,
+    /// The latest of those tasks, newest first.
+    pub tasks: Vec<FinishedTask>,
+    /// The number of tasks that failed.
+    pub failed: u64,
+    /// The number of items in the Inbox now, including unread messages.
+    pub waiting: usize,
+    /// The uncached input tokens and the output tokens that the agents of tasks reported.
+    pub tokens: u64,
+    /// The total duration of the assignments that ended.
+    pub duration_ms: u64,
+}
+
+impl Summary {
+    /// Returns whether any task has ended or used tokens.
+    #[must_use]
+    pub fn has_news(&self) -> bool {
+        self.finished > 0 || self.failed > 0 || self.tokens > 0
+    }
+
+    /// Returns the number of finished tasks that `tasks` leaves out.
+    #[must_use]
+    pub fn unlisted(&self) -> u64 {
+        self.finished.saturating_sub(self.tasks.len() as u64)
+    }
+}
+
+/// A task in a [`Summary`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FinishedTask {
+    /// The task's id.
+    pub id: String,
+    /// The title; may be empty.
+    pub title: String,
 }
 
 /// A problem of a repository that needs a person.
@@ -141,4 +188,10 @@ pub struct Item {
     /// For an escalation: true if it is about the repository `from`.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_repository: bool,
+    /// For a confirmation: true if it is about a proposed plan.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_plan: bool,
+    /// For the confirmation of several tasks that one agent has created: their ids.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tasks: Vec<String>,
 }

@@ -84,6 +84,7 @@ pub mod reminders;
 pub mod repos;
 pub mod rights;
 pub mod rooms;
+pub mod schedules;
 mod schema;
 pub mod search;
 pub mod spelling;

@@ -154,6 +154,8 @@ pub const DIFF_BYTES_MAX: u32 = 65_536;
 pub const CRITERIA_MAX: u32 = 20;
 /// Dependencies of a task.
 pub const DEPENDENCIES_MAX: u32 = 16;
+/// Subtasks of one plan.
+pub const SUBTASKS_MAX: u32 = 50;
 /// Files that evidence names.
 pub const FILES_MAX: u32 = 100;
 /// Options of a decision.

@@ -26,7 +26,7 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SendInput {
-    /// Session id, or an online agent's name.
+    /// Session id or online agent's name.
     #[schemars(with = "KnownId")]
     pub to: String,
     /// The text.
@@ -126,8 +126,7 @@ pub struct Send;
 impl Tool for Send {
     const NAME: &'static str = "send";
     const TITLE: &'static str = "Send Direct Message";
-    const DESCRIPTION: &'static str =
-        "Sends a direct message to an agent or person, even if offline.";
+    const DESCRIPTION: &'static str = "Messages an agent or person, even if offline.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SendInput;
@@ -217,7 +216,7 @@ pub struct Read;
 impl Tool for Read {
     const NAME: &'static str = "read";
     const TITLE: &'static str = "Read Direct Messages";
-    const DESCRIPTION: &'static str = "Returns your unread direct messages.";
+    const DESCRIPTION: &'static str = "Returns unread direct messages.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ReadInput;
@@ -257,7 +256,7 @@ pub struct BroadcastInput {
         length(min = 1, max = limits::MESSAGE_CHARS_MAX)
     )]
     pub text: String,
-    /// Only those in this folder.
+    /// Only in this folder.
     #[schemars(with = "Option<ShortText<4096>>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub project: Option<String>,

@@ -207,6 +207,7 @@ pub struct ListMeetingsInput {
     /// The maximum number of meetings.
     #[serde(default = "limit_default")]
     #[schemars(transform = no_description, range(min = 1, max = limits::MEETINGS_MAX))]
+    #[schemars(transform = brief)]
     pub limit: u32,
     /// Older than this one.
     #[schemars(transform = no_description, with = "Option<KnownId>")]
@@ -271,7 +272,7 @@ pub struct StartMeetingInput {
     /// Decide drafts for your user, if asked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seat: Option<Seat>,
-    /// Names to invite.
+    /// Invitees.
     #[schemars(length(max = limits::INVITEES_MAX), inner(length(max = limits::ID_CHARS_MAX)))]
     #[schemars(transform = brief)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -340,6 +341,7 @@ pub struct EndMeetingInput {
     /// The outcome.
     #[schemars(transform = no_description, length(max = limits::SUMMARY_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = brief)]
     pub summary: Option<String>,
 }
 
@@ -443,7 +445,7 @@ pub struct JoinMeetingInput {
     #[schemars(transform = listed_as("Default: required if active."))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub approver: Option<Approver>,
-    /// Start after this message number.
+    /// Start after this message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Since>,
     /// Decide drafts for your user, if asked.

@@ -41,7 +41,7 @@ pub struct PrinciplesInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
     pub text: Option<String>,
-    /// An existing lesson, instead of text.
+    /// Existing lesson; omit text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = brief)]
     pub id: Option<u64>,
@@ -93,7 +93,7 @@ impl Tool for Principles {
     const NAME: &'static str = "principles";
     const TITLE: &'static str = "Principles";
     const DESCRIPTION: &'static str =
-        "Records a lesson from an approved task. New agents see lessons recorded for two tasks.";
+        "Records an approved task's lesson. New agents see it once two tasks have it.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = PrinciplesInput;

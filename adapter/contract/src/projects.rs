@@ -32,10 +32,11 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SyncProjectAssetsInput {
-    /// Id format: `PREFIX_NAME`, as in `web_shop`.
+    /// Id: `PREFIX_NAME`, as in `web_shop`.
     pub manifest: Manifest,
     /// Markdown.
     #[schemars(length(max = limits::DOCUMENT_BYTES_MAX), transform = brief)]
+    #[schemars(transform = no_description)]
     pub internal_docs: String,
     /// Fail if lastUpdated differs.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
@@ -66,7 +67,7 @@ pub struct SyncProjectAssets;
 impl Tool for SyncProjectAssets {
     const NAME: &'static str = "sync_project_assets";
     const TITLE: &'static str = "Sync Project";
-    const DESCRIPTION: &'static str = "Creates or replaces a project's manifest and notes.";
+    const DESCRIPTION: &'static str = "Writes a project's manifest and Markdown notes.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SyncProjectAssetsInput;
@@ -88,8 +89,9 @@ pub struct UploadProjectAssetInput {
     pub project_id: String,
     /// A name, not a path.
     #[schemars(length(min = 1, max = limits::ASSET_NAME_BYTES_MAX), transform = brief)]
+    #[schemars(transform = no_description)]
     pub file_name: String,
-    /// At most 3 MiB of data.
+    /// Up to 3 MiB of data.
     #[schemars(
         length(max = limits::BASE64_CHARS_MAX),
         transform = brief,
@@ -125,7 +127,7 @@ pub struct UploadProjectAsset;
 impl Tool for UploadProjectAsset {
     const NAME: &'static str = "upload_project_asset";
     const TITLE: &'static str = "Upload Asset";
-    const DESCRIPTION: &'static str = "Adds or replaces a file in a project.";
+    const DESCRIPTION: &'static str = "Adds or replaces a project file.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = UploadProjectAssetInput;
@@ -178,6 +180,7 @@ pub struct UpdateProjectInput {
     pub project_id: String,
     /// Manifest fields (`sync_project_assets`) except id.
     #[schemars(transform = brief)]
+    #[schemars(transform = no_description)]
     pub patch: ManifestPatch,
     /// Fail if lastUpdated differs.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
@@ -192,7 +195,7 @@ pub struct UpdateProject;
 impl Tool for UpdateProject {
     const NAME: &'static str = "update_project";
     const TITLE: &'static str = "Update Project";
-    const DESCRIPTION: &'static str = "Updates fields of a project's manifest.";
+    const DESCRIPTION: &'static str = "Updates a project's manifest fields except id.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = UpdateProjectInput;
@@ -238,7 +241,7 @@ pub struct RenameProject;
 impl Tool for RenameProject {
     const NAME: &'static str = "rename_project";
     const TITLE: &'static str = "Rename Project";
-    const DESCRIPTION: &'static str = "Changes a project's id and the references to it.";
+    const DESCRIPTION: &'static str = "Changes a project's id and references.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RenameProjectInput;
@@ -267,6 +270,7 @@ pub struct SearchProjectsInput {
     /// The maximum number of projects.
     #[serde(default = "limit_default")]
     #[schemars(transform = no_description, range(min = 1, max = limits::SEARCH_MAX))]
+    #[schemars(transform = brief)]
     pub limit: u32,
 }
 
@@ -405,7 +409,7 @@ pub struct GetGlobalTopology;
 impl Tool for GetGlobalTopology {
     const NAME: &'static str = "get_global_topology";
     const TITLE: &'static str = "Get Topology";
-    const DESCRIPTION: &'static str = "Returns all projects, or one with its dependencies.";
+    const DESCRIPTION: &'static str = "Lists projects, or one with its dependencies.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetGlobalTopologyInput;
@@ -492,7 +496,7 @@ pub struct HostDeleteProject;
 impl Tool for HostDeleteProject {
     const NAME: &'static str = "host_delete_project";
     const TITLE: &'static str = "Delete Project";
-    const DESCRIPTION: &'static str = "Permanently deletes a whole project.";
+    const DESCRIPTION: &'static str = "Permanently deletes a project.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = HostDeleteProjectInput;

@@ -42,7 +42,7 @@ pub struct Receipts;
 impl Tool for Receipts {
     const NAME: &'static str = "receipts";
     const TITLE: &'static str = "List Receipts";
-    const DESCRIPTION: &'static str = "Shows the delivery status of direct messages you sent.";
+    const DESCRIPTION: &'static str = "Shows delivery of your sent direct messages.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = ReceiptsInput;

@@ -64,7 +64,7 @@ impl Tool for Remind {
     const NAME: &'static str = "remind";
     const TITLE: &'static str = "Remind";
     const DESCRIPTION: &'static str =
-        "Schedules a message to you or another agent. Without arguments, lists reminders.";
+        "Schedules a message to you or another agent, or lists reminders.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RemindInput;

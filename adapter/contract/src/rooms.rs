@@ -39,7 +39,7 @@ pub struct RoomsInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub name: Option<String>,
-    /// Wake on all messages, not only @you.
+    /// On all messages, not only @you.
     #[serde(default, skip_serializing_if = "is_false")]
     pub wake: bool,
 }
@@ -76,7 +76,7 @@ impl Tool for Rooms {
     const NAME: &'static str = "room";
     const TITLE: &'static str = "Rooms";
     const DESCRIPTION: &'static str =
-        "Lists or joins rooms. To post or read, use the name as meetingId. @name wakes an agent.";
+        "Lists or joins rooms. Post and read with meetingId=name. @name wakes an agent.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RoomsInput;

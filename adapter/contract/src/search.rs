@@ -258,8 +258,7 @@ pub struct Search;
 impl Tool for Search {
     const NAME: &'static str = "search";
     const TITLE: &'static str = "Search";
-    const DESCRIPTION: &'static str =
-        "Finds the team's decisions, tasks, documents and chat by keywords.";
+    const DESCRIPTION: &'static str = "Finds decisions, tasks, documents and chat by keyword.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SearchInput;

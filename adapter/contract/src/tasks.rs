@@ -5,11 +5,14 @@
 //! last saw the task (`expected_status`, `expected_updated_at`). If the state has changed since,
 //! the call is refused and says who was first.
 
+mod create;
+
+pub use create::{CreateTask, CreateTaskInput, CreateTaskOutput};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::board::{Action, Risk, Stage, Work};
+use crate::board::{Action, Priority, Stage, Work};
 use crate::limits;
 use crate::marks::is_false;
 use crate::schema::{KnownId, brief, no_description};
@@ -133,6 +136,28 @@ pub struct Task {
     /// Its criteria, assignment and review, if it has criteria.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub board: Option<Work>,
+    /// The settings with which a to-do will start, in the form of `board`, if it has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Map<String, Value>>")]
+    pub draft: Option<Box<Work>>,
+    /// Its priority, unless that is normal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<Priority>,
+    /// The key under which it was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The task whose plan has created this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<String>,
+    /// Its plan, if it is a parent task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<crate::board::Plan>,
+    /// The times at which this to-do creates tasks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<crate::schedules::Schedule>,
+    /// The schedule that has created this task.
+    #[serde(default, rename = "scheduledBy", skip_serializing_if = "Option::is_none")]
+    pub scheduled_by: Option<String>,
 }
 
 impl Task {
@@ -147,6 +172,12 @@ impl Task {
             TaskStatus::Failed => Stage::Failed,
             TaskStatus::Cancelled => Stage::Cancelled,
         })
+    }
+
+    /// Returns the task's settings, whether or not it was started.
+    #[must_use]
+    pub fn settings(&self) -> Option<&Work> {
+        self.board.as_ref().or(self.draft.as_deref())
     }
 
     /// Returns whether the task's stage allows an action.
@@ -190,161 +221,6 @@ impl Task {
     }
 }
 
-/// Arguments of `create_task`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct CreateTaskInput {
-    /// The title, on one line.
-    #[schemars(
-        length(min = 1, max = limits::TASK_TITLE_CHARS_MAX),
-        transform = brief,
-        transform = no_description
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub title: Option<String>,
-    /// The description for the task's owner.
-    #[schemars(
-        length(max = limits::MESSAGE_CHARS_MAX),
-        transform = brief,
-        transform = no_description
-    )]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub text: Option<String>,
-    /// The meeting that it comes from.
-    #[schemars(transform = no_description, with = "Option<KnownId>")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub source_meeting_id: Option<String>,
-    /// A duplicate target is reported.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub metadata: Option<Map<String, Value>>,
-    /// Milliseconds until it fails.
-    #[schemars(range(min = 1, max = limits::TASK_TTL_MILLIS_MAX), transform = brief)]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ttl: Option<u64>,
-    /// Enables auto-assignment.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::CRITERIA_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
-    pub criteria: Option<Vec<String>>,
-    /// The owner.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<KnownId>", transform = no_description)]
-    pub owner: Option<String>,
-    /// The approver. Default: the author.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<KnownId>", transform = no_description)]
-    pub approver: Option<String>,
-    /// The tasks that must be done first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<KnownId>", transform = no_description)]
-    #[schemars(length(max = limits::DEPENDENCIES_MAX))]
-    pub depends_on: Vec<String>,
-    /// The risk. A person has to confirm a high-risk task first.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = no_description)]
-    pub risk: Option<Risk>,
-    /// Repository or folder name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief)]
-    pub project: Option<String>,
-    /// The coding agent that a worker must start for it, such as codex.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<KnownId>", transform = no_description)]
-    pub agent: Option<String>,
-    /// The model that this agent must use.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = limits::ID_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
-    pub model: Option<String>,
-    /// The machine that must run it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<KnownId>", transform = no_description)]
-    pub machine: Option<String>,
-    /// A name from `nexus profile list`, which decides the agent, its instructions and its image.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = limits::ID_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
-    pub profile: Option<String>,
-    /// Idle timeout; default 30m.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
-    pub lease: Option<String>,
-    /// The token budget, after which a person is asked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1), transform = brief, transform = no_description)]
-    pub max_tokens: Option<u64>,
-    /// The target branch. Default: the repository's own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = limits::ID_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
-    pub branch: Option<String>,
-    /// Start before dependencies land.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stack: Option<bool>,
-    /// The URL of an issue, whose text is added. Title and criteria are then optional.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = limits::LINE_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
-    pub issue: Option<String>,
-}
-
-impl CreateTaskInput {
-    /// Returns whether the input has a field that only a task with criteria has.
-    #[must_use]
-    pub fn needs_criteria(&self) -> bool {
-        let named = [&self.owner, &self.approver, &self.project, &self.lease, &self.branch];
-        let placement = [&self.agent, &self.model, &self.machine, &self.profile];
-        named.iter().chain(&placement).any(|name| name.is_some())
-            || !self.depends_on.is_empty()
-            || self.risk.is_some()
-            || self.stack == Some(true)
-            || self.max_tokens.is_some()
-    }
-
-    /// Assigns the task: with criteria as its owner, and without in its metadata.
-    pub fn assign_to(&mut self, name: &str) {
-        let name = name.trim().trim_start_matches('@').to_owned();
-        if self.criteria.is_some() || self.issue.is_some() {
-            self.owner = Some(name);
-        } else {
-            self.metadata.get_or_insert_default().insert(ASSIGNEE.to_owned(), name.into());
-        }
-    }
-}
-
-/// Result of `create_task`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct CreateTaskOutput {
-    /// The new task's id.
-    pub task_id: String,
-    /// Pending, unless it has begun with its owner.
-    pub status: TaskStatus,
-    /// The result in words. Names another unfinished task with the same target, if there is one.
-    pub message: String,
-    /// The task.
-    pub task: Task,
-}
-
-/// The tool `create_task`.
-#[derive(Debug)]
-pub struct CreateTask;
-
-impl Tool for CreateTask {
-    const NAME: &'static str = "create_task";
-    const TITLE: &'static str = "Create Task";
-    const DESCRIPTION: &'static str = "Creates a task that anyone can claim.";
-    const HINTS: Hints = Hints::ADDS;
-    const PUBLISHES_OUTPUT: bool = false;
-    type Input = CreateTaskInput;
-    type Output = CreateTaskOutput;
-
-    fn check(input: &CreateTaskInput) -> Result<(), Violation> {
-        check_title(input.title.as_deref())?;
-        if (input.criteria.is_some() || input.issue.is_some()) && input.ttl.is_some() {
-            return Err(Violation::new("ttl", "cannot be combined with criteria; give a lease"));
-        }
-        check_metadata(input.metadata.as_ref())
-    }
-}
-
 /// Arguments of `get_task`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -361,7 +237,7 @@ pub struct GetTask;
 impl Tool for GetTask {
     const NAME: &'static str = "get_task";
     const TITLE: &'static str = "Get Task";
-    const DESCRIPTION: &'static str = "Returns a task by its id.";
+    const DESCRIPTION: &'static str = "Returns a task by id.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetTaskInput;
@@ -492,7 +368,7 @@ pub struct UpdateTask;
 impl Tool for UpdateTask {
     const NAME: &'static str = "update_task";
     const TITLE: &'static str = "Update Task";
-    const DESCRIPTION: &'static str = "Updates or claims a task. Only one claim succeeds.";
+    const DESCRIPTION: &'static str = "Updates or atomically claims a task.";
     const HINTS: Hints = Hints::ADDS_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = UpdateTaskInput;
@@ -530,6 +406,7 @@ pub struct CancelTaskInput {
     /// Fail if different.
     #[schemars(transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = no_description)]
     pub expected_status: Option<TaskStatus>,
     /// Refuse if it was changed at another time.
     #[schemars(
@@ -548,7 +425,7 @@ pub struct CancelTask;
 impl Tool for CancelTask {
     const NAME: &'static str = "cancel_task";
     const TITLE: &'static str = "Cancel Task";
-    const DESCRIPTION: &'static str = "Cancels a pending or running task.";
+    const DESCRIPTION: &'static str = "Cancels an unfinished task.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = CancelTaskInput;

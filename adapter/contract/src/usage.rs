@@ -17,6 +17,8 @@ pub const PATH_SPENT: &str = "/api/coding/spent";
 pub const DAYS: u32 = 7;
 /// The maximum number of days in a report.
 pub const DAYS_MAX: u32 = 366;
+/// The name of the row for usage whose model is not recorded.
+pub const UNKNOWN_MODEL: &str = "unknown";
 
 /// The grouping of a report's rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,11 +33,14 @@ pub enum Grouping {
     Day,
     /// One row per task that was worked on in the period, with its total usage.
     Task,
+    /// One row per model, across machines.
+    Model,
 }
 
 impl Grouping {
     /// All groupings.
-    pub const ALL: [Self; 4] = [Self::Conversation, Self::Task, Self::Machine, Self::Day];
+    pub const ALL: [Self; 5] =
+        [Self::Conversation, Self::Task, Self::Model, Self::Machine, Self::Day];
 
     /// Returns the grouping's name.
     #[must_use]
@@ -45,6 +50,7 @@ impl Grouping {
             Self::Machine => "machine",
             Self::Day => "day",
             Self::Task => "task",
+            Self::Model => "model",
         }
     }
 }
@@ -54,7 +60,7 @@ impl FromStr for Grouping {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = Self::ALL.into_iter().find(|per| per.as_str().eq_ignore_ascii_case(text));
-        found.ok_or("give conversation, task, machine or day")
+        found.ok_or("give conversation, task, model, machine or day")
     }
 }
 
@@ -110,9 +116,7 @@ impl Cost {
         let count = |of: fn(Usage) -> u64| {
             self.usage.map_or_else(unknown, |usage| format!("{least}{}", of(usage)))
         };
-        let seconds = self.duration_ms.map(|millis| millis / 1_000);
-        let time =
-            seconds.map(|all| format!("{}:{:02}:{:02}", all / 3_600, all / 60 % 60, all % 60));
+        let time = self.duration_ms.map(clock_time);
         if per == Grouping::Task {
             let sum = self.sum.map(|sum| format!("{least}{sum}"));
             return [sum, time].map(|cell| cell.unwrap_or_else(unknown)).into();
@@ -129,8 +133,8 @@ impl Cost {
 /// The usage of a conversation, a machine or a day.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct UsageRow {
-    /// The id of the conversation, the name of the machine, or the date; `others` for the sum of
-    /// the conversations beyond the row limit.
+    /// The id of the conversation, the name of the machine or the model, or the date; `others` for
+    /// the sum of the conversations beyond the row limit.
     pub name: String,
     /// The title of a conversation.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -158,6 +162,13 @@ pub struct Spent {
     pub today: u64,
     /// The tokens of the requested conversation, if they are recorded.
     pub conversation: Option<u64>,
+}
+
+/// Formats a duration as hours, minutes and seconds: `1:02:03`.
+#[must_use]
+pub fn clock_time(millis: u64) -> String {
+    let seconds = millis / 1_000;
+    format!("{}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60)
 }
 
 fn uncached(usage: Usage) -> u64 {

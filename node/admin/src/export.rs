@@ -264,9 +264,13 @@ fn write_tasks(
             if let Some(what) = &task.text {
                 write!(text, "{what}\n\n").ok();
             }
-            if let Some(work) = &task.board {
+            if let Some(work) = row.settings().filter(|it| it.steps > 0 || !it.criteria.is_empty())
+            {
                 write!(text, "{}\n\n", nexus_node_tools::work::tasks::view::describe(&task)).ok();
-                write!(text, "Acceptance criteria:\n\n- {}\n\n", work.criteria.join("\n- ")).ok();
+                if !work.criteria.is_empty() {
+                    let criteria = work.criteria.join("\n- ");
+                    write!(text, "Acceptance criteria:\n\n- {criteria}\n\n").ok();
+                }
                 text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
                 let (steps, evidence) =
                     nexus_node_tools::work::tasks::view::history(state, row.id)?;

@@ -10,6 +10,7 @@ use data_encoding::BASE64;
 use nexus_adapter::client::Download;
 use nexus_contract::http::{HEADER_AS_OF, HEADER_STALE, HEADER_WARNINGS, PATH_BACKUP};
 use nexus_node_config::folder::{BACKUPS, backup_name};
+use nexus_node_format::time::local_times;
 use nexus_node_format::to_u64;
 use nexus_rt::disk::CheckedWriter;
 use nexus_rt::{Clock as _, SystemClock, boxed};
@@ -149,7 +150,7 @@ pub async fn fetch(
     };
     let written = progress::follow(out, "backup", &progress_bytes, work).await??;
     if written.stale == Some(true) {
-        let as_of = written.as_of.as_deref().unwrap_or("an unknown time");
+        let as_of = local_times(written.as_of.as_deref().unwrap_or("an unknown time"));
         out.warning(&format!(
             "no majority of the machines is reachable: the backup has this machine's data, \
              complete up to {as_of}"

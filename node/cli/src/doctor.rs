@@ -20,6 +20,7 @@ use nexus_contract::http::{
     ClusterView, Health, MemberState, PATH_CLUSTER, PATH_HEALTH, PATH_HOOK, PATH_PEERS, Role,
 };
 use nexus_node_config::VERSION;
+use nexus_node_format::time::local_times;
 use nexus_rt::boxed;
 use nexus_vendors::install::{self, ProblemKind, Setup};
 
@@ -138,7 +139,7 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
     };
     if view.members.iter().all(|member| member.name != view.node) && !view.members.is_empty() {
         // The other members are irrelevant to this node now.
-        let why = view.warnings.into_iter();
+        let why = view.warnings.iter().map(String::as_str).map(local_times);
         found.extend(why.map(|text| Finding {
             severity: Severity::Bad,
             text,
@@ -152,7 +153,7 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
     if view.members.len() > 1 && local.given_endpoint().is_none() {
         found.extend(crate::sleep_script::check());
     }
-    let warnings = view.warnings.into_iter();
+    let warnings = view.warnings.iter().map(String::as_str).map(local_times);
     found.extend(warnings.map(|text| Finding {
         severity: Severity::Warning,
         text,

@@ -1,12 +1,13 @@
 //! `nexus inbox`: shows a person's new messages, and everything else that waits for them.
 
 use nexus_adapter::environment::has_agent_token;
-use nexus_contract::board::{Action, Stage};
+use nexus_contract::board::{Action, Outcome, Stage};
 use nexus_contract::decisions::State;
-use nexus_contract::inbox::{Item, PATH_INBOX, Pending};
+use nexus_contract::inbox::{Item, PATH_INBOX, Pending, Summary};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
+use nexus_contract::usage::clock_time;
 use nexus_contract::{ErrorCode, limits};
 use nexus_node_format::inbox::{self, Subject};
 use nexus_node_format::names::shown_name;
@@ -31,7 +32,7 @@ pub struct InboxArgs {
     pub json: bool,
 }
 
-/// Shows the pending items, worst first, then shows the new messages and marks them as read.
+/// Shows the summary, the pending items (worst first) and the new messages, which it marks as read.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -49,8 +50,12 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     if let Some(pending) = &pending {
         read.messages.retain(|message| !pending.review_notifications.contains(&message.message_id));
         let entries = inbox::entries(pending, &args.person.id());
+        if let Some(summary) = pending.summary.as_ref().filter(|summary| summary.has_news()) {
+            summary_lines(summary, entries.len()).iter().for_each(|line| out.line(line));
+            out.line("");
+        }
         if !entries.is_empty() {
-            show_pending(&entries, out);
+            show_pending(&entries, &pending.tasks, out);
         }
     }
     if read.messages.is_empty() && has_agent_token() {
@@ -76,8 +81,13 @@ async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Fai
         return Ok(None);
     }
     let path = format!("{PATH_INBOX}?by={}", percent_encoded(&args.person.id()));
-    let answer = args.local.node()?.get::<Pending>(&path).await;
-    match answer.map_err(|error| error.into_api_error(None)) {
+    let (node, visit) = (args.local.node()?, format!("{path}&visit={}", !out.is_json()));
+    let mut answer = node.get::<Pending>(&visit).await.map_err(|error| error.into_api_error(None));
+    if answer.as_ref().is_err_and(|error| error.code == ErrorCode::BadRequest) {
+        // An older node refuses `visit`.
+        answer = node.get::<Pending>(&path).await.map_err(|error| error.into_api_error(None));
+    }
+    match answer {
         Ok(pending) => Ok(Some(pending)),
         Err(error) if error.code == ErrorCode::NotFound => {
             out.warning(
@@ -89,7 +99,25 @@ async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Fai
     }
 }
 
-fn show_pending(entries: &[(Item, Subject<'_>)], out: &mut Out) {
+fn summary_lines(summary: &Summary, waiting: usize) -> Vec<String> {
+    let Summary { since, finished, tasks, failed, tokens, duration_ms, .. } = summary;
+    let period = since
+        .as_ref()
+        .map_or_else(|| "So far".to_owned(), |at| format!("Since {}", local_text(at)));
+    let mut facts = vec![format!("{finished} finished")];
+    facts.extend((*failed > 0).then(|| format!("{failed} failed")));
+    facts.push(format!("{waiting} waiting for you"));
+    facts.extend((*tokens > 0).then(|| format!("{tokens} tokens")));
+    facts.extend((*duration_ms >= 1_000).then(|| format!("{} of work", clock_time(*duration_ms))));
+    let mut lines = vec![format!("{period}: {}", facts.join(", "))];
+    lines.extend(tasks.iter().map(|task| format!("  Finished #{} {}", task.id, task.title)));
+    if summary.unlisted() > 0 && !tasks.is_empty() {
+        lines.push(format!("  and {} more", summary.unlisted()));
+    }
+    lines
+}
+
+fn show_pending(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) {
     out.line(&format!("Waiting for you: {}", entries.len()));
     for (item, subject) in entries {
         if item.is_risky {
@@ -116,6 +144,7 @@ fn show_pending(entries: &[(Item, Subject<'_>)], out: &mut Out) {
                 out.line(&format!("{}:", inbox::headline(item)));
                 alert.text.lines().for_each(|line| out.line(&format!("  {line}")));
             }
+            Subject::Task(_) if !item.tasks.is_empty() => show_unconfirmed(item, tasks, out),
             Subject::Task(task) => show_task(task, out),
             Subject::Vote(decision) => {
                 let (id, options) = (decision.id, decision.options.join(" | "));
@@ -128,15 +157,38 @@ fn show_pending(entries: &[(Item, Subject<'_>)], out: &mut Out) {
     out.line("");
 }
 
+/// Shows the tasks that one agent has created, with the command that confirms exactly these.
+fn show_unconfirmed(item: &Item, tasks: &[Task], out: &mut Out) {
+    out.line(&format!("{} tasks from {} need approval to start:", item.tasks.len(), item.from));
+    for task in item.tasks.iter().filter_map(|id| tasks.iter().find(|task| task.id == *id)) {
+        out.line(&format!("  Task {}: {}", task.id, task.display_title()));
+    }
+    out.hint(&format!(
+        "nexus task show ID, then nexus task approve-start {}",
+        item.tasks.join(" ")
+    ));
+}
+
 fn show_task(task: &Task, out: &mut Out) {
     let (id, stage) = (&task.id, task.stage());
+    let unpaused = task.schedule.as_ref().filter(|schedule| !schedule.paused);
+    if let Some(open) = unpaused.and_then(|schedule| schedule.blocked_by.as_ref()) {
+        let title = task.display_title();
+        out.line(&format!("Schedule {id} ({title}) missed a time: task {open} waits for a worker"));
+        return out
+            .hint(&format!("nexus task show {open} to see why, or nexus task cancel {open}"));
+    }
+    if let Some(why) = task.schedule.as_ref().and_then(nexus_node_format::schedules::obstacle) {
+        out.line(&format!("Schedule {id} ({}) is {why}", task.display_title()));
+        return out.hint(&format!("nexus task resume {id}"));
+    }
     out.line(&format!("Task {id} ({}): {}", crate::task::stage_label(task), task.display_title()));
     let warnings = task.board.as_ref().map(crate::task::warning_lines);
     for text in task.code().iter().flat_map(|code| &code.answer).chain(&warnings) {
         text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
-    if task.outcome().is_some() {
-        return out.hint(&format!("nexus task reply {id} TEXT"));
+    if let Some(outcome) = task.outcome() {
+        return out.hint(&reply_hint(id, outcome, task.scheduled_by.as_deref()));
     }
     if let Some(why) = task.board.as_ref().and_then(|work| work.trouble.as_ref()) {
         why.lines().for_each(|line| out.line(&format!("  {line}")));
@@ -144,7 +196,11 @@ fn show_task(task: &Task, out: &mut Out) {
     if let Some(url) = task.code().and_then(|code| code.pull_request.as_ref()) {
         out.line(&format!("  Pull request: {url}"));
     }
-    let next = if stage == Stage::Escalated && task.allows(Action::Accept) {
+    let next = if task.has_proposal() {
+        format!(", then nexus task approve-start {id}, with --edit to change its plan")
+    } else if task.plan.as_ref().is_some_and(|plan| plan.over_budget) {
+        format!(", then nexus task edit {id} --max-tokens NUMBER, or nexus task cancel {id}")
+    } else if stage == Stage::Escalated && task.allows(Action::Accept) {
         format!(", then nexus task approve {id} to queue it again, or nexus task reassign {id}")
     } else if task.allows(Action::Accept) {
         format!(", then nexus task approve {id} or nexus task request-changes {id}")
@@ -160,6 +216,13 @@ fn show_task(task: &Task, out: &mut Out) {
     out.hint(&format!("nexus task show {id}{next}"));
 }
 
+/// Returns the hint for an outcome. An answer blocks its schedule until it is approved.
+fn reply_hint(id: &str, outcome: Outcome, schedule: Option<&str>) -> String {
+    let reply = format!("nexus task reply {id} TEXT");
+    let Some(schedule) = schedule.filter(|_| outcome == Outcome::Answer) else { return reply };
+    format!("nexus task approve {id} to let schedule {schedule} continue, or {reply}")
+}
+
 fn show(message: &DirectMessage, out: &mut Out) {
     let from = shown_name(&message.from.id, &message.from.name);
     let wants = if message.expects_reply { ", expects a reply" } else { "" };
@@ -167,5 +230,28 @@ fn show(message: &DirectMessage, out: &mut Out) {
     out.line(&format!("{from}, {at} ({}{wants})", message.message_id));
     for line in message.text.lines() {
         out.line(&format!("  {line}"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_contract::inbox::FinishedTask;
+
+    use super::*;
+
+    #[test]
+    fn answered_occurrence_offers_approve() {
+        assert!(reply_hint("2", Outcome::Answer, Some("1")).starts_with("nexus task approve 2 "));
+        assert_eq!(reply_hint("2", Outcome::Answer, None), "nexus task reply 2 TEXT");
+        assert_eq!(reply_hint("2", Outcome::Question, Some("1")), "nexus task reply 2 TEXT");
+    }
+
+    #[test]
+    fn summary_counts_the_tasks_that_it_does_not_list() {
+        let tasks = vec![FinishedTask { id: "7".to_owned(), title: "Add a cart".to_owned() }];
+        let summary =
+            Summary { finished: 3, tasks, tokens: 900, duration_ms: 61_000, ..Summary::default() };
+        let first = "So far: 3 finished, 2 waiting for you, 900 tokens, 0:01:01 of work";
+        assert_eq!(summary_lines(&summary, 2), [first, "  Finished #7 Add a cart", "  and 2 more"]);
     }
 }

@@ -254,7 +254,7 @@ async fn create_task(
         let message = format!("Task {} already exists for this decision.", task.id);
         if out.is_json() {
             let (task_id, status) = (task.id.clone(), task.status);
-            out.value(&CreateTaskOutput { task_id, status, message, task });
+            out.value(&CreateTaskOutput { task_id, status, message, task, existing: false });
         } else {
             out.line(&message);
             out.hint(&format!("see it with `nexus task show {}`", task.id));

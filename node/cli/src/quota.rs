@@ -3,6 +3,7 @@
 use bytesize::ByteSize;
 use nexus_contract::http::{PATH_QUOTA, QuotaRequest, QuotaView};
 use nexus_node_config::value;
+use nexus_node_format::time::local_times;
 use nexus_rt::boxed;
 
 use crate::out::Out;
@@ -64,7 +65,7 @@ fn text(view: &QuotaView) -> String {
         text.push_str(". New files are refused until space is free");
     }
     if view.stale == Some(true) {
-        let as_of = view.as_of.as_deref().unwrap_or("an unknown time");
+        let as_of = local_times(view.as_of.as_deref().unwrap_or("an unknown time"));
         text.push_str(&format!(" (this machine's data as of {as_of})"));
     }
     text
@@ -87,8 +88,10 @@ mod tests {
         };
         assert_eq!(
             text(&view),
-            "Project files: 3.0 MiB of 1.0 MiB, 2.0 KiB being uploaded. New files are refused \
-             until space is free (this machine's data as of 2026-12-01T10:00:00.000Z)"
+            local_times(
+                "Project files: 3.0 MiB of 1.0 MiB, 2.0 KiB being uploaded. New files are refused \
+                 until space is free (this machine's data as of 2026-12-01T10:00:00.000Z)"
+            )
         );
     }
 }

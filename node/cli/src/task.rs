@@ -1,19 +1,22 @@
 //! `nexus task`: creates, shows and changes tasks.
 
+mod add;
 mod approve;
 mod attachments;
 mod diff;
 mod offer;
 mod open;
+mod plan;
+mod plan_summary;
 pub(crate) mod project;
+mod schedules;
 pub(crate) mod set_aside;
 pub(crate) mod show;
+mod start;
 mod undo;
 
-use std::path::PathBuf;
-
-use nexus_contract::board::{Action, Board, BoardInput, Risk};
-use nexus_contract::tasks::{CreateTask, CreateTaskInput, ListTasks, ListTasksInput};
+use nexus_contract::board::{Action, Board, BoardInput, Priority};
+use nexus_contract::tasks::{ListTasks, ListTasksInput};
 use nexus_contract::{ErrorCode, Hint, limits};
 use nexus_rt::boxed;
 pub(crate) use show::{stage_label, warning_lines};
@@ -25,12 +28,12 @@ use crate::{Exit, Failure};
 const AFTER_HELP: &str = "\
 A task with acceptance criteria goes to an agent, and is reviewed. In a
 repository from `nexus repo add`, nexus also checks and merges the result.
-A task without criteria is a plain to-do.
+A task without criteria is a to-do until you start it.
 
 Examples:
   nexus task                       list the tasks
   nexus task add \"Buy a domain\"    add a to-do
-  nexus task done 1
+  nexus task start 1               give it to an agent, or: task done 1
   nexus repo add --agent codex     start agents for tasks in this repository
   nexus task add \"Add a cart\" --criterion \"cargo test passes\"
   nexus task show 2                show its check, result and history
@@ -55,10 +58,15 @@ enum Verb {
         /// List the newest tasks of all stages, including failed and cancelled ones
         #[arg(long)]
         all: bool,
+        /// List the schedules, with their next times
+        #[arg(long, conflicts_with = "all")]
+        scheduled: bool,
     },
     /// Create a task
     #[command(aliases = ["create", "new"])]
-    Add(Box<AddArgs>),
+    Add(Box<add::AddArgs>),
+    /// Give one or more to-dos to agents, or run a schedule now
+    Start(Box<start::StartArgs>),
     /// Show a task, with its result and history
     Show {
         /// The task's id
@@ -69,6 +77,9 @@ enum Verb {
         /// Print only what has changed since the task's approval, such as a resolved conflict
         #[arg(long, conflicts_with = "diff")]
         resolution: bool,
+        /// Print only the proposed plan, for `approve-start --from`
+        #[arg(long, conflicts_with_all = ["diff", "resolution"])]
+        plan: bool,
     },
     /// Open a shell in a task's workspace, to try the result or take over
     Open(open::OpenArgs),
@@ -88,16 +99,16 @@ enum Verb {
         #[arg(long, value_name = "N", requires = "file")]
         line: Option<u64>,
     },
-    /// Let one or more tasks start. Required for high-risk tasks, and before a worker runs a task
-    /// that an agent created
+    /// Let one or more tasks start, or confirm a plan. Required for high-risk tasks, and before a
+    /// worker runs a task that an agent created
     #[command(name = "approve-start", alias = "confirm")]
-    Confirm(TaskRef),
+    Confirm(plan::ConfirmArgs),
     /// Assign a task to yourself and start it
     #[command(visible_alias = "take")]
     Claim(TaskRef),
     /// Give up a task that you claimed
     Release(TaskRef),
-    /// Submit a task for review, or finish one without criteria
+    /// Submit a task for review, or finish a to-do
     #[command(visible_alias = "done", aliases = ["finish", "hand-in"])]
     Submit {
         #[command(flatten)]
@@ -158,7 +169,17 @@ enum Verb {
     },
     /// Decline a requested due date
     Decline(TaskRef),
-    /// Cancel a task
+    /// Pause a schedule
+    Pause {
+        /// The schedule's id
+        id: String,
+    },
+    /// Resume a schedule, without catching up
+    Resume {
+        /// The schedule's id
+        id: String,
+    },
+    /// Cancel a task, or remove a schedule
     Cancel(TaskRef),
     /// Reopen a finished task
     Reopen(TaskRef),
@@ -189,76 +210,18 @@ struct TaskRef {
 }
 
 impl TaskRef {
+    fn comment_is_ids(&self) -> bool {
+        let is_id = |word: &String| !word.is_empty() && word.bytes().all(|it| it.is_ascii_digit());
+        !self.text.is_empty() && self.text.iter().all(is_id)
+    }
+
     /// Returns one task, or several if the comment consists only of further ids.
     fn each(self) -> Vec<Self> {
-        let is_id = |word: &String| !word.is_empty() && word.bytes().all(|it| it.is_ascii_digit());
-        if !self.text.iter().all(is_id) {
+        if !self.comment_is_ids() {
             return vec![self];
         }
         std::iter::once(self.id).chain(self.text).map(|id| Self { id, text: Vec::new() }).collect()
     }
-}
-
-#[derive(Debug, clap::Args)]
-#[command(group = clap::ArgGroup::new("work").args(["criterion", "issue"]).multiple(true))]
-struct AddArgs {
-    /// The title, on one line; optional with --issue
-    #[arg(required_unless_present = "issue")]
-    title: Option<String>,
-    /// Add an acceptance criterion (repeatable). An agent then gets the task, and it is reviewed
-    #[arg(long, short, alias = "accept", short_alias = 'a', value_name = "TEXT")]
-    criterion: Vec<String>,
-    /// Add a description; `-` reads standard input
-    #[arg(long)]
-    text: Option<String>,
-    /// Have an agent resolve this issue of the repository; its pull request closes the issue
-    #[arg(long, value_name = "URL")]
-    issue: Option<String>,
-    /// Give the agent this file or image, of up to 3 MiB (repeatable)
-    #[arg(long, value_name = "FILE", requires = "work")]
-    attach: Vec<PathBuf>,
-    /// Assign it to this agent or person, who is notified only if it has criteria
-    #[arg(long = "assignee", alias = "owner", value_name = "NAME")]
-    owner: Option<String>,
-    /// Have this agent or person review it [default: you]
-    #[arg(long, value_name = "NAME", requires = "work")]
-    approver: Option<String>,
-    /// Wait until these tasks are done
-    #[arg(long, value_name = "ID", value_delimiter = ',', requires = "work")]
-    after: Vec<String>,
-    /// Start once those tasks have passed their check, and land after them
-    #[arg(long, requires = "after")]
-    stack: bool,
-    /// Start from this branch and land on it [default: the repository's target branch]
-    #[arg(long, requires = "work", value_parser = target_branch)]
-    branch: Option<String>,
-    /// Work in this repository, or in a folder of this name [default: the repository of this clone]
-    #[arg(long, value_name = "NAME", requires = "work")]
-    project: Option<String>,
-    /// Start the agent of this profile for it, with its model, instructions and image
-    #[arg(long, value_name = "NAME", requires = "work", conflicts_with = "agent")]
-    profile: Option<String>,
-    /// Start this agent for it, such as codex [default: the worker's agent]
-    #[arg(long, requires = "work")]
-    agent: Option<String>,
-    /// Have the agent use this model
-    #[arg(long, requires = "work")]
-    model: Option<String>,
-    /// Run it only on this machine
-    #[arg(long, value_name = "MACHINE", requires = "work")]
-    on: Option<String>,
-    /// Assign it to a free member of this room, or else to a new agent on a worker
-    #[arg(long, requires = "work")]
-    room: Option<String>,
-    /// Wait for `nexus task approve-start` before work begins
-    #[arg(long, requires = "work")]
-    high_risk: bool,
-    /// Reassign it after this time without progress [default: 30m]
-    #[arg(long, alias = "lease", value_name = "TIME", requires = "work")]
-    idle_timeout: Option<String>,
-    /// Stop and ask a person after this many tokens
-    #[arg(long, value_name = "N", requires = "work")]
-    max_tokens: Option<u64>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -275,6 +238,9 @@ struct EditArgs {
     /// Replace all acceptance criteria (repeatable)
     #[arg(long, short, value_name = "TEXT", group = "change")]
     criterion: Vec<String>,
+    /// Set the priority: urgent, high, normal or low
+    #[arg(long, value_name = "LEVEL", group = "change")]
+    priority: Option<Priority>,
     /// Set the project, until work begins; "" clears it
     #[arg(long, value_name = "NAME", group = "change")]
     project: Option<String>,
@@ -296,6 +262,12 @@ struct EditArgs {
     /// Stop and ask a person after this many tokens
     #[arg(long, value_name = "N", group = "change")]
     max_tokens: Option<u64>,
+    /// Set the times of a schedule: 1h, "mon-fri 9:00" or a cron expression
+    #[arg(long, value_name = "WHEN", group = "change")]
+    every: Option<String>,
+    /// Set the time zone of a schedule, such as Europe/Berlin
+    #[arg(long, value_name = "ZONE", group = "change")]
+    time_zone: Option<String>,
 }
 
 /// Runs the command.
@@ -310,15 +282,19 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         text: Some(task.text.join(" ")),
         ..of(action, task.id)
     };
-    let input = match args.verb.unwrap_or(Verb::List { all: false }) {
-        Verb::List { all: false } => {
+    let input = match args.verb.unwrap_or(Verb::List { all: false, scheduled: false }) {
+        Verb::List { scheduled: true, .. } => return schedules::list(caller, out).await,
+        Verb::List { all: false, .. } => {
             return caller.call::<Board>(&BoardInput::default(), out, show::board).await;
         }
-        Verb::List { all: true } => {
+        Verb::List { all: true, .. } => {
             let input = ListTasksInput { limit: limits::TASKS_MAX, ..ListTasksInput::default() };
             return caller.call::<ListTasks>(&input, out, show::all).await;
         }
-        Verb::Show { id, diff, resolution } if (diff || resolution) && !out.is_json() => {
+        Verb::Show { id, plan: true, .. } if !out.is_json() => {
+            return plan::print(caller, &id, out).await;
+        }
+        Verb::Show { id, diff, resolution, .. } if (diff || resolution) && !out.is_json() => {
             return diff::print(&caller.local, &id, resolution, out).await;
         }
         Verb::Show { id, .. } => return show::task(caller, &of(Action::Show, id), out).await,
@@ -327,7 +303,8 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Purge(wanted) => return undo::purge(caller, wanted, out).await,
         Verb::Open(wanted) => return open::run(caller, wanted, out).await,
         Verb::SetAside(wanted) => return set_aside::run(&caller.local, &wanted, out),
-        Verb::Add(new) => return add(caller, *new, out).await,
+        Verb::Add(new) => return add::run(caller, *new, out).await,
+        Verb::Start(wanted) => return start::run(caller, *wanted, out).await,
         Verb::Offer(wanted) => return offer::change(caller, Some(wanted), None, out).await,
         Verb::Limit { tokens } => return offer::change(caller, None, Some(tokens), out).await,
         Verb::Machines => return offer::change(caller, None, None, out).await,
@@ -335,12 +312,14 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Comment { id, text, file, line } => {
             BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text }) }
         }
-        Verb::Confirm(tasks) => return confirm(caller, tasks, out).await,
+        Verb::Confirm(tasks) => return plan::confirm(caller, tasks, out).await,
         Verb::Claim(task) => with_comment(Action::Claim, task),
         Verb::Release(task) => with_comment(Action::Release, task),
         Verb::RequestChanges { id, text } => with_comment(Action::Return, TaskRef { id, text }),
         Verb::Decline(task) => with_comment(Action::Decline, task),
-        Verb::Cancel(task) => with_comment(Action::Cancel, task),
+        Verb::Pause { id } => of(Action::Pause, id),
+        Verb::Resume { id } => of(Action::Resume, id),
+        Verb::Cancel(task) => return Box::pin(cancel(caller, task, out)).await,
         Verb::Reopen(task) => with_comment(Action::Reopen, task),
         Verb::Submit { task, files, output, diff } => BoardInput {
             files,
@@ -362,12 +341,13 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
     change(caller, &input, out).await
 }
 
-async fn confirm(caller: &CallerArgs, tasks: TaskRef, out: &mut Out) -> Result<Exit, Failure> {
-    for TaskRef { id, text } in tasks.each() {
-        let (action, task_id, text) = (Action::Confirm, Some(id), Some(text.join(" ")));
-        change(caller, &BoardInput { action, task_id, text, ..BoardInput::default() }, out).await?;
+async fn cancel(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exit, Failure> {
+    let reason = task.text.join(" ");
+    if task.comment_is_ids() && !out.is_json() {
+        out.warning(&format!("{reason:?} is read as the reason: cancel each task separately"));
     }
-    Ok(Exit::Done)
+    let (action, task_id, text) = (Action::Cancel, Some(task.id), Some(reason));
+    change(caller, &BoardInput { action, task_id, text, ..BoardInput::default() }, out).await
 }
 
 async fn change(caller: &CallerArgs, input: &BoardInput, out: &mut Out) -> Result<Exit, Failure> {
@@ -395,6 +375,9 @@ fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
         details: text_or_stdin(edit.text)?,
         criteria: Some(edit.criterion).filter(|criteria| !criteria.is_empty()),
         project: edit.project,
+        priority: edit.priority,
+        every: edit.every,
+        time_zone: edit.time_zone,
         profile: edit.profile,
         agent: edit.agent,
         model: edit.model,
@@ -403,60 +386,6 @@ fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
         max_tokens: edit.max_tokens,
         ..BoardInput::default()
     })
-}
-
-fn target_branch(name: &str) -> Result<String, String> {
-    match name.strip_prefix("origin/").filter(|rest| !rest.is_empty()) {
-        Some(branch) => Err(format!("leave out the remote: use `--branch {branch}`")),
-        None => Ok(name.to_owned()),
-    }
-}
-
-async fn add(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let is_work = !new.criterion.is_empty() || new.issue.is_some();
-    // A task of a repository would not go to the members of a room.
-    let reads_clone = is_work && (new.project.is_some() || new.room.is_none());
-    let clone = if reads_clone { project::current_clone(&caller.local).await } else { None };
-    let clone = clone.filter(|(repo, _)| {
-        new.project.as_ref().is_none_or(|name| name.eq_ignore_ascii_case(&repo.name))
-    });
-    let hint = clone.as_ref().filter(|_| new.branch.is_none());
-    let hint = hint.and_then(|(repo, current)| project::branch_hint(repo, current.as_deref()?));
-    let mut input = CreateTaskInput {
-        title: new.title.map(|title| title.trim().to_owned()),
-        text: attachments::add_to(text_or_stdin(new.text)?, &new.attach, caller).await?,
-        criteria: Some(new.criterion).filter(|criteria| !criteria.is_empty()),
-        approver: new.approver,
-        depends_on: new.after,
-        project: new.project.or(clone.map(|(repo, _)| repo.name)),
-        branch: new.branch,
-        stack: new.stack.then_some(true),
-        issue: new.issue,
-        profile: new.profile,
-        agent: new.agent,
-        model: new.model,
-        machine: new.on,
-        source_meeting_id: new.room,
-        risk: new.high_risk.then_some(Risk::High),
-        lease: new.idle_timeout,
-        max_tokens: new.max_tokens,
-        ..CreateTaskInput::default()
-    };
-    if let Some(owner) = &new.owner {
-        input.assign_to(owner);
-    }
-    let created = caller.call::<CreateTask>(&input, out, show::created).await;
-    if let (Err(Failure::Refused(error)), Some(branch)) = (&created, &input.branch)
-        && error.field() == Some("branch")
-        && !out.is_json()
-    {
-        return Err(error.wrap(error.describe(|_| Some(format!("--branch {branch:?}")))).into());
-    }
-    let exit = created?;
-    if let Some(hint) = hint.filter(|_| !out.is_json()) {
-        out.hint(&hint);
-    }
-    Ok(exit)
 }
 
 /// Returns the given text, or reads standard input for `-`. Trailing whitespace is kept, because a

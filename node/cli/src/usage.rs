@@ -27,7 +27,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct UsageArgs {
-    /// Group by agent, task, machine or day
+    /// Group by agent, task, model, machine or day
     #[arg(long, value_name = "GROUP", default_value = "agent", value_parser = parse_grouping)]
     by: Grouping,
     /// The number of days to cover, including today
@@ -93,5 +93,5 @@ fn parse_grouping(word: &str) -> Result<Grouping, &'static str> {
     if word.eq_ignore_ascii_case("agent") {
         return Ok(Grouping::Conversation);
     }
-    word.parse::<Grouping>().ok().ok_or("use agent, task, machine or day")
+    word.parse::<Grouping>().ok().ok_or("use agent, task, model, machine or day")
 }

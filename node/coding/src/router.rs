@@ -64,7 +64,10 @@ impl Router {
 
     /// Sends a request like [`Self::ask`]. If permission is missing, the machine raises an access
     /// request only if `requests_access` is set.
-    pub(crate) async fn send_request<T: DeserializeOwned>(
+    ///
+    /// # Errors
+    /// As for [`Self::ask`].
+    pub async fn send_request<T: DeserializeOwned>(
         &self,
         by: &str,
         machine: Option<&str>,

@@ -12,7 +12,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use nexus_agents::sessions::RemotePeriods;
 use nexus_contract::ApiError;
-use nexus_contract::usage::{Cost, DAYS_MAX, Grouping, UsageReport, UsageRow};
+use nexus_contract::usage::{Cost, DAYS_MAX, Grouping, UNKNOWN_MODEL, UsageReport, UsageRow};
 use nexus_domain::{Epoch, Fault, Read, agents, tasks};
 use nexus_node_core::Context;
 use nexus_rt::boxed;
@@ -133,6 +133,9 @@ impl Usage {
                         let name = match per {
                             Grouping::Conversation => agent_ids.at(answer.at).to_owned(),
                             Grouping::Machine | Grouping::Task => here.clone(),
+                            Grouping::Model => {
+                                answer.model.as_deref().unwrap_or(UNKNOWN_MODEL).to_owned()
+                            }
                             Grouping::Day => {
                                 local_date(answer.at, zone).unwrap_or(Date::MAX).to_string()
                             }
@@ -148,6 +151,8 @@ impl Usage {
                     rows.iter_mut()
                         .zip(all.titles(&named))
                         .for_each(|(row, title)| row.title = title);
+                } else if per == Grouping::Model {
+                    cap_rows(&mut rows);
                 }
                 rows
             })
@@ -174,7 +179,7 @@ pub(crate) fn merge_rows(rows: impl IntoIterator<Item = UsageRow>, per: Grouping
     let mut rows: Vec<_> = named.into_iter().map(|(name, row)| UsageRow { name, ..row }).collect();
     match per {
         Grouping::Day => rows.reverse(),
-        Grouping::Conversation | Grouping::Machine | Grouping::Task => {
+        Grouping::Conversation | Grouping::Machine | Grouping::Task | Grouping::Model => {
             rows.sort_by_key(|row| Reverse(row.cost.tokens()));
         }
     }

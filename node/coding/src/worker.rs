@@ -28,6 +28,7 @@ mod logins;
 mod offer_task;
 mod offers;
 mod pauses;
+mod plan_prompts;
 mod progress;
 mod prompt;
 mod purges;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Rejection, rooms};
+use nexus_node_format::time::local_times;
 use nexus_raft::{ProposeError, ReadError};
 
 /// A failed write: the error for the caller, and the state machine's rejection, which lets a tool
@@ -26,6 +27,7 @@ impl WriteError {
             ProposeError::Rejected(rejection) => Some(rejection.clone()),
             ProposeError::NoQuorum { .. }
             | ProposeError::Unknown { .. }
+            | ProposeError::Abandoned { .. }
             | ProposeError::Busy { .. }
             | ProposeError::TooLarge { .. }
             | ProposeError::Stopping
@@ -74,7 +76,7 @@ pub fn write_failed(tool: &str, error: ProposeError) -> ApiError {
         ProposeError::Rejected(rejection) => rejections::to_error(tool, &rejection),
         ProposeError::NoQuorum { missing, retry_after } => ApiError::new(
             ErrorCode::NoQuorum,
-            format!("no majority of the machines is reachable: {missing}; nothing was done"),
+            format!("writes are blocked because {missing}; nothing was done"),
         )
         .with_retry_after(seconds_rounded_up(retry_after)),
         ProposeError::Unknown { request, missing } => {
@@ -86,6 +88,10 @@ pub fn write_failed(tool: &str, error: ProposeError) -> ApiError {
             ApiError::new(ErrorCode::UnknownOutcome, text)
                 .with_request_id(&request)
                 .with_hint(Hint::Repeat { request_id: request })
+        }
+        error @ ProposeError::Abandoned { .. } => {
+            ApiError::new(ErrorCode::UnknownOutcome, error.to_string())
+                .with_hint(Hint::text("check whether it was done before you call again"))
         }
         ProposeError::Busy { retry_after } => ApiError::new(
             ErrorCode::Busy,
@@ -242,7 +248,7 @@ pub fn not_found_as_of(
     if marks.stale != Some(true) {
         return not_found(field, what, hint);
     }
-    let as_of = marks.as_of.as_deref().unwrap_or("an unknown time");
+    let as_of = local_times(marks.as_of.as_deref().unwrap_or("an unknown time"));
     let text = format!(
         "{what} is not known on this machine (as of {as_of}), but it may be new, because no \
          majority of the machines is reachable: try again later"
@@ -312,9 +318,11 @@ mod tests {
         assert_eq!((error.code, error.retry_after), (ErrorCode::NoQuorum, Some(1)));
         assert_eq!(
             error.to_string(),
-            "taskId: task 7 is not known on this machine (as of 2026-01-02T03:04:05.678Z), but it \
-             may be new, because no majority of the machines is reachable: try again later; \
-             list_tasks shows the existing tasks"
+            local_times(
+                "taskId: task 7 is not known on this machine (as of 2026-01-02T03:04:05.678Z), but \
+                 it may be new, because no majority of the machines is reachable: try again later; \
+                 list_tasks shows the existing tasks"
+            )
         );
     }
 
@@ -350,15 +358,20 @@ mod tests {
     }
 
     #[test]
+    fn abandoned_write_suggests_no_retry() {
+        let error = write_failed("t", ProposeError::Abandoned { request: "mine".into() });
+        assert_eq!((error.code, &error.request_id), (ErrorCode::UnknownOutcome, &None));
+        assert!(error.hint().unwrap().to_string().starts_with("check whether"));
+    }
+
+    #[test]
     fn no_quorum_differs_from_unknown_outcome() {
         let retry_after = Duration::from_millis(1_500);
         let missing = "desk sleeps".to_owned();
         let error = write_failed("t", ProposeError::NoQuorum { missing, retry_after });
         assert_eq!((error.code, error.retry_after), (ErrorCode::NoQuorum, Some(2)));
-        assert!(
-            error.to_string().contains("desk sleeps")
-                && error.to_string().contains("nothing was done")
-        );
+        let expected = "writes are blocked because desk sleeps; nothing was done";
+        assert!(error.to_string().starts_with(expected), "{error}");
         let error =
             write_failed("t", ProposeError::Unknown { request: "n1.2.3".into(), missing: None });
         assert_eq!(error.code, ErrorCode::UnknownOutcome);

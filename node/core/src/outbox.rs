@@ -129,13 +129,17 @@ impl Outbox {
         self.jobs.blocking("queue message", move || shared.add(message)).await?
     }
 
-    /// Records that a message is about to be proposed.
+    /// Records that a message is about to be proposed, with its final deadline.
     ///
     /// # Errors
     /// If the file cannot be written. The message must not be sent then.
     #[boxed]
-    pub async fn set_tried(&self, number: u64) -> Result<(), OutboxError> {
-        self.change(number, |message| message.was_tried = true).await
+    pub async fn set_tried(&self, number: u64, last_tick: u64) -> Result<(), OutboxError> {
+        let change = move |message: &mut QueuedMessage| {
+            message.was_tried = true;
+            message.last_tick = last_tick;
+        };
+        self.change(number, change).await
     }
 
     /// Changes the address of a message that was not tried yet.
@@ -181,14 +185,12 @@ impl Outbox {
         self.lock().values().filter(|message| message.is_queued()).cloned().collect()
     }
 
-    /// Returns the numbers of messages that expired without being tried, by this machine's clock or
-    /// by the cluster's.
-    pub fn expired_untried(&self, now: u64, tick: u64) -> Vec<u64> {
+    /// Returns the numbers of messages that expired without being tried, by this machine's clock.
+    pub fn expired_untried(&self, now: u64) -> Vec<u64> {
         let messages = self.lock();
         let untried = messages.values().filter(|message| message.is_queued() && !message.was_tried);
-        let late = untried.filter(|message| {
-            tick > message.last_tick || now > message.queued_at.saturating_add(QUEUE_TTL_MILLIS)
-        });
+        let late =
+            untried.filter(|message| now > message.queued_at.saturating_add(QUEUE_TTL_MILLIS));
         late.map(|message| message.number).collect()
     }
 

@@ -4,6 +4,7 @@
 //! request id, so each arrives once. Only the log decides whether a tried message has expired
 //! (decision 107).
 
+mod local_reads;
 mod recipients;
 
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use nexus_contract::chat::Category;
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::cluster::member;
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{self, ChatCommand};
 use nexus_domain::conversations::caller_row;
@@ -38,6 +40,8 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(4);
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between checks for a quorum, and after a failed attempt.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The interval between checks for this node's start in the log.
+const START_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The result of posting a message.
 #[derive(Debug)]
@@ -85,7 +89,9 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
         return sent.map(Posted::Sent).map_err(|error| WriteError::new(call.tool, error));
     }
     let began_at = context.clock.boot_millis();
-    if context.outbox.is_on() && !wait_for_earlier(context, &caller.id).await {
+    if context.outbox.is_on()
+        && !(wait_for_earlier(context, &caller.id).await && wait_for_tick(context).await)
+    {
         let queued = queue(context, call, caller, &post, FirstAttempt::NotSent, began_at).await?;
         if let Some(queued) = queued {
             return Ok(Posted::Queued(Box::new(queued)));
@@ -183,6 +189,24 @@ async fn wait_for_earlier(context: &Context, sender: &str) -> bool {
     tokio::time::timeout(ORDERING_TIMEOUT, sent).await.unwrap_or(false)
 }
 
+/// Waits until this node has applied its own start. Returns `false` on timeout.
+///
+/// Until then, its estimate of the cluster's tick lacks the time for which it was stopped. No
+/// message is tried that early, because the deadline of a tried message cannot be extended.
+async fn wait_for_tick(context: &Context) -> bool {
+    let cluster = &context.cluster;
+    let is_starting = || {
+        let own = cluster.read_local(|view| member(view, cluster.node()));
+        own.is_ok_and(|own| own.is_some_and(|own| own.nonce != cluster.nonce()))
+    };
+    let started = async {
+        while is_starting() {
+            tokio::time::sleep(START_POLL_INTERVAL).await;
+        }
+    };
+    tokio::time::timeout(PROPOSE_TIMEOUT, started).await.is_ok()
+}
+
 /// Queues a message, unless the recipient is unknown on this node or the outbox refuses it.
 /// `began_at` is the boot time before the first attempt.
 async fn queue(
@@ -240,7 +264,7 @@ async fn queue(
     }
 }
 
-/// Sends queued messages whenever there is a quorum.
+/// Sends queued messages whenever there is a quorum, and reports those that were read here.
 #[boxed]
 pub async fn send_queued(context: Context, token: CancellationToken) {
     let mut changes = context.outbox.changes();
@@ -257,18 +281,19 @@ pub async fn send_queued(context: Context, token: CancellationToken) {
             let has_quorum = context.cluster.ready(QUORUM_TIMEOUT).await;
             context.outbox.set_cut_off(!has_quorum);
             expire(&context).await;
-            if !has_quorum || !flush_queue(&context).await {
+            if !has_quorum || !wait_for_tick(&context).await || !flush_queue(&context).await {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     };
-    Box::pin(token.run_until_cancelled(work)).await;
+    let both = async { tokio::join!(work, local_reads::report_all(&context)) };
+    Box::pin(token.run_until_cancelled(both)).await;
 }
 
 /// Expires the messages that are too old and were never tried. The log decides about the others.
 async fn expire(context: &Context) {
     let now = context.clock.wall_millis();
-    for number in context.outbox.expired_untried(now, context.cluster.tick()) {
+    for number in context.outbox.expired_untried(now) {
         context.outbox.end(number, End::Expired, now).await;
     }
 }
@@ -327,9 +352,11 @@ async fn prepare(context: &Context, message: &QueuedMessage) -> Option<QueuedMes
 /// Sends a queued message, and returns its outcome; `None` if it stays queued.
 async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
     let message = &prepare(context, message).await?;
+    let now = context.clock.wall_millis().saturating_add(context.cluster.time_ahead_millis());
+    let last_tick = message.deadline(context.cluster.tick(), now);
     // From now on, only the log can say that it was not sent.
     if !message.was_tried
-        && let Err(error) = context.outbox.set_tried(message.number).await
+        && let Err(error) = context.outbox.set_tried(message.number, last_tick).await
     {
         tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
         return None;
@@ -343,7 +370,7 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
     };
     let call = Call {
         request_id: Some(&message.request_id),
-        last_tick: message.last_tick,
+        last_tick,
         ..Call::new("send", CallerState::Known(caller))
     };
     let outcome = match &message.generated_id {
@@ -504,7 +531,7 @@ fn into_command(category: Category) -> command::Category {
 
 /// Describes when a queued message will be sent.
 pub fn when_sent(queued: &QueuedMessage) -> String {
-    let last = time::text(queued.queued_at.saturating_add(QUEUE_TTL_MILLIS));
+    let last = time::local_time(queued.queued_at.saturating_add(QUEUE_TTL_MILLIS));
     format!(
         "as soon as a majority of the machines is reachable. It is queued on this machine until \
          {last}, then dropped with a notice to you"

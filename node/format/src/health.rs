@@ -54,7 +54,7 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
         return None;
     }
     let mut works = vec!["reading this machine's copy of the data"];
-    let mut waits = vec!["other running tasks", "submitting, starting and merging tasks"];
+    let mut waits = vec!["all other work on tasks, such as starting or merging one"];
     let mut fails = vec!["other changes, such as adding a task or editing a document"];
     let mut advice = vec![
         "bring the missing machines back, and waiting work resumes by itself",
@@ -66,10 +66,14 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     } else {
         fails.insert(0, "sending messages, because the setting `outbox` is off");
     }
-    works.push("running tasks that no other machine could take over");
     if view.members.len() == 2 {
-        works.push("running task agents in a sandbox or container without credentials");
+        works.push(
+            "tasks in progress, if this machine is their only worker or sandboxes them without \
+             credentials",
+        );
         advice.push("afterwards, add a third machine with `nexus invite --voter`");
+    } else {
+        works.push("tasks in progress, if this machine is their only worker");
     }
     let [works, waits, fails, advice] = [works, waits, fails, advice]
         .map(|items| items.into_iter().map(str::to_owned).collect::<Vec<_>>());

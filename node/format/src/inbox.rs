@@ -1,8 +1,11 @@
 //! The order and the wording of a person's Inbox, shared by the web UI, the command line and
 //! notifications.
 
+use std::collections::BTreeMap;
+
 use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
 use nexus_contract::board::{Outcome, Participant, Risk, Stage, Work};
+use nexus_contract::browsers::PERSON;
 use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
 use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
@@ -55,12 +58,45 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     let workers = pending.paused_workers.iter().map(|it| (worker_item(it), Subject::Worker(it)));
     let mut all: Vec<_> =
         approvals.chain(requests).chain(drafts).chain(tasks).chain(votes).chain(workers).collect();
+    group_confirmations(&mut all);
     for alert in &pending.repository_alerts {
         add_alert(&mut all, alert);
     }
     all.extend(pending.consent_requests.iter().map(|it| (consent_item(it), Subject::Consent(it))));
     all.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
     all
+}
+
+/// Replaces the items of each agent's unconfirmed tasks with one. It has the key of the oldest, so
+/// that further tasks do not notify people again.
+fn group_confirmations(all: &mut Vec<(Item, Subject<'_>)>) {
+    let mut by_author = BTreeMap::<&str, Vec<(Item, &Task)>>::new();
+    for (item, subject) in std::mem::take(all) {
+        if let Subject::Task(task) = subject
+            && item.kind == ItemKind::Confirmation
+            && !item.is_plan
+            && !task.created_by.starts_with(PERSON)
+        {
+            by_author.entry(&task.created_by).or_default().push((item, task));
+        } else {
+            all.push((item, subject));
+        }
+    }
+    for mut group in by_author.into_values() {
+        group.sort_by_key(|(_, task)| task.id.parse::<u64>().ok());
+        let Some((mut item, oldest)) = group.first().cloned() else { continue };
+        if group.len() > 1 {
+            let titles: Vec<_> = group.iter().map(|(item, _)| item.title.as_str()).collect();
+            (item.title, item.link) = (one_line(&titles.join("; ")), format!("/#{}", item.key));
+            item.is_risky = group.iter().any(|(item, _)| item.is_risky);
+            item.tasks = group.iter().map(|(_, task)| task.id.clone()).collect();
+            let author = &oldest.created_by;
+            let name = oldest.updated_by_name.as_deref().filter(|_| oldest.updated_by == *author);
+            item.from = one_line(shown_name(author, name.unwrap_or_default()));
+            item.from_id.clone_from(author);
+        }
+        all.push((item, Subject::Task(oldest)));
+    }
 }
 
 /// Adds an alert in place of the items of its refused tasks. It takes the key of the oldest one, so
@@ -90,6 +126,10 @@ pub fn headline(item: &Item) -> String {
         ItemKind::Escalation if item.is_worker => format!("{from} cannot start tasks"),
         ItemKind::Escalation if item.is_repository => format!("Repository {from} needs attention"),
         ItemKind::Escalation => "A task needs a person".to_owned(),
+        ItemKind::Confirmation if item.is_plan => "A plan needs your confirmation".to_owned(),
+        ItemKind::Confirmation if !item.tasks.is_empty() => {
+            format!("{} tasks from {from} need approval to start", item.tasks.len())
+        }
         ItemKind::Confirmation => "A task needs approval to start".to_owned(),
         ItemKind::AccessRequest => format!("{from} requests access"),
         ItemKind::Consent => format!("A change from {from} needs your consent"),
@@ -123,6 +163,8 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         outcome: None,
         is_worker: false,
         is_repository: false,
+        is_plan: false,
+        tasks: Vec::new(),
     }
 }
 
@@ -184,11 +226,19 @@ fn draft_item(meeting: &Meeting) -> Item {
 
 /// Returns the item of a task; `None` if the person is working on it already.
 fn task_item(task: &Task, person: &str) -> Option<Item> {
+    if let Some(schedule) = &task.schedule {
+        let at = schedule.paused_at.as_ref().or(schedule.skips_from.as_ref())?.clone();
+        let prefix = if schedule.paused { "schedule" } else { "stalled" };
+        let key = key(prefix, &format!("{}-{}", task.id, hash(&at)));
+        let base = item(ItemKind::Escalation, key, &task.display_title());
+        return Some(Item { at, link: link(&["tasks", &task.id]), ..base });
+    }
     let work = task.board.as_ref();
     let (kind, prefix) = match task.stage() {
         Stage::Escalated => (ItemKind::Escalation, "escalation"),
         Stage::PendingApproval => (ItemKind::Confirmation, "confirmation"),
         Stage::Waiting | Stage::Ready if work.is_some() => (ItemKind::Confirmation, "confirmation"),
+        Stage::Review if task.has_proposal() => (ItemKind::Confirmation, "plan"),
         Stage::Review => (ItemKind::Review, "review"),
         Stage::InProgress if task.updated_by == person => return None,
         Stage::Waiting | Stage::Ready | Stage::InProgress => (ItemKind::Assignment, "task"),
@@ -197,22 +247,21 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
     // A comment leaves the key alone, and another submission changes it.
     let round = work.map(|work| {
         let commit = work.code.as_ref().and_then(|code| code.commit.as_deref()).unwrap_or_default();
-        format!("{} {} {commit}", work.epoch, work.seconds)
+        // A parent reaches a raised budget without another assignment.
+        let budget = work.max_tokens.filter(|_| task.plan.iter().any(|plan| plan.over_budget));
+        let budget = budget.map(|tokens| format!(" {tokens}")).unwrap_or_default();
+        format!("{} {} {commit}{budget}", work.epoch, work.seconds)
     });
     let key = key(prefix, &format!("{}-{}", task.id, hash(&round.unwrap_or_default())));
     let owner = work.and_then(|work| work.owner.as_ref()).filter(|owner| owner.id != person);
-    let page: &[&str] = if kind == ItemKind::Review && task.outcome().is_none() {
-        &["tasks", &task.id, "review"]
-    } else {
-        &["tasks", &task.id]
-    };
     Some(Item {
         is_risky: work.is_some_and(|work| work.risk == Risk::High),
         from_id: owner.map(|owner| owner.id.clone()).unwrap_or_default(),
         from: owner.map(|owner| one_line(owner_name(work, owner))).unwrap_or_default(),
         at: task.updated_at.clone(),
-        link: link(page),
+        link: link(&["tasks", &task.id]),
         outcome: task.outcome(),
+        is_plan: task.has_proposal(),
         ..item(kind, key, &task.display_title())
     })
 }
@@ -242,7 +291,7 @@ fn vote_item(decision: &Decision) -> Item {
 }
 
 /// Returns the beginning of a text on one line.
-fn one_line(text: &str) -> String {
+pub fn one_line(text: &str) -> String {
     let text = text.trim();
     let end = text.char_indices().nth(TITLE_CHARS_MAX).map_or(text.len(), |(at, _)| at);
     let (start, rest) = text.split_at(end);
@@ -290,10 +339,7 @@ mod tests {
         let items: Vec<_> = entries(&pending, "person:ann").into_iter().map(|it| it.0).collect();
         let links: Vec<_> = items.iter().map(|item| item.link.as_str()).collect();
         let approval = format!("/#approval-{}", hash("a/b"));
-        assert_eq!(
-            links,
-            ["/tasks/5", &approval, "/tasks/3/review", "/tasks/4/review", "/tasks/1"]
-        );
+        assert_eq!(links, ["/tasks/5", &approval, "/tasks/3", "/tasks/4", "/tasks/1"]);
         assert_eq!(headline(&items[0]), "High risk: A task needs approval to start");
         assert_eq!(items[0].title, "A b");
     }
@@ -308,6 +354,31 @@ mod tests {
         assert_eq!(first.key, item(["shop", "origin/main", "timeout after 31 s"]).key);
         assert_ne!(first.key, item(["blog", "origin/main", "timeout after 30 s"]).key);
         assert_eq!(headline(&first), "Repository shop needs attention");
+    }
+
+    #[test]
+    fn unconfirmed_tasks_of_one_agent_are_one_item() {
+        let by =
+            |id, author: &str| Task { created_by: author.into(), ..task(id, "ready", "low", "") };
+        let items = |tasks: Vec<Task>| -> Vec<Item> {
+            let pending = Pending { tasks, ..Pending::default() };
+            entries(&pending, "person:ann").into_iter().map(|it| it.0).collect()
+        };
+        let all = items(vec![by("10", "codex:a"), by("8", "codex:a"), by("9", "codex:b")]);
+        let ids: Vec<_> = all.iter().map(|item| item.tasks.join(" ")).collect();
+        assert_eq!(ids, ["8 10", ""]);
+        assert!(headline(&all[0]).starts_with("2 tasks from "));
+        assert_eq!(all[0].key, items(vec![by("8", "codex:a")])[0].key);
+        assert_eq!(items(vec![by("1", "person:ann"), by("2", "person:ann")]).len(), 2);
+    }
+
+    #[test]
+    fn proposed_plan_is_a_confirmation() {
+        let plan = json!({"phase": "proposed", "revision": 1, "done": 0, "total": 5});
+        let plan = serde_json::from_value(plan).unwrap();
+        let item =
+            task_item(&Task { plan, ..task("1", "review", "low", "") }, "person:ann").unwrap();
+        assert_eq!([headline(&item), item.link], ["A plan needs your confirmation", "/tasks/1"]);
     }
 
     #[test]

@@ -6,6 +6,8 @@ pub mod health;
 pub mod inbox;
 pub mod meetings;
 pub mod names;
+pub mod plans;
+pub mod schedules;
 pub mod tasks;
 pub mod time;
 pub mod versions;

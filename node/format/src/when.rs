@@ -66,7 +66,8 @@ fn next(text: &str, now: DateTime) -> Option<DateTime> {
     })
 }
 
-fn time_of_day(clock: &str) -> Option<Time> {
+/// Parses a time of day such as `9:00` or `3pm`.
+pub fn time_of_day(clock: &str) -> Option<Time> {
     let clock = clock.replace(".m.", "m");
     ["%H:%M", "%H:%M:%S", "%I:%M %p", "%I %p"]
         .into_iter()

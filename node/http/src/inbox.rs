@@ -17,12 +17,21 @@ use crate::respond::ErrorResponse;
 #[derive(Debug, Default)]
 pub(super) struct InboxQuery {
     by: Option<String>,
+    /// True if the person reads the answer, rather than a script.
+    is_visit: bool,
 }
 
 impl QueryParams for InboxQuery {
     const USAGE: &str = "give by=person:NAME";
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
+        if name == "visit" {
+            let is_visit = value.parse::<bool>().ok();
+            self.is_visit = is_visit == Some(true);
+            return Some(
+                is_visit.map(drop).ok_or_else(|| bad_query("visit must be true or false")),
+            );
+        }
         (name == "by").then(|| {
             self.by = Some(value);
             Ok(())
@@ -33,7 +42,7 @@ impl QueryParams for InboxQuery {
 /// `GET /api/inbox`.
 pub(super) async fn get(
     State(shared): State<Arc<Shared>>,
-    Query(InboxQuery { by }): Query<InboxQuery>,
+    Query(InboxQuery { by, is_visit }): Query<InboxQuery>,
 ) -> Result<Json<Pending>, ErrorResponse> {
     let person = by.ok_or_else(|| bad_query("by is missing: give by=person:NAME"))?;
     let Node { context, agents, notifier, .. } = &*shared.node;
@@ -42,5 +51,9 @@ pub(super) async fn get(
     inbox.pending.approvals = approver.with_details(&person, inbox.pending.approvals).await;
     let items = inbox.items();
     notifier.mark_seen(&person, items.iter().map(|item| item.key.clone()).collect());
-    Ok(Json(Pending { items, ..inbox.pending }))
+    let summary = inbox.summary(context)?;
+    if is_visit {
+        notifier.mark_visit(&person);
+    }
+    Ok(Json(Pending { items, summary, ..inbox.pending }))
 }

@@ -134,7 +134,11 @@ fn api_routes() -> Routes<Arc<Shared>> {
         .get(PATH_TOOLS, tools::list, "List the tools with their schemas")
         .get(PATH_PEERS, tools::peers, "List the agents (`includeOffline`, `address`)")
         .get(PATH_DIRECTORY, tools::directory, INTERNAL)
-        .get(PATH_INBOX, inbox::get, "List the items that wait for a person (`by=person:NAME`)")
+        .get(
+            PATH_INBOX,
+            inbox::get,
+            "List the items that wait for a person (`by=person:NAME`, `visit`)",
+        )
         .get(
             PATH_RECEIPTS,
             receipts::list,

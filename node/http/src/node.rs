@@ -124,10 +124,7 @@ impl Node {
         }
         let reason = self.cluster.unavailable_reason()?;
         self.check_for_leader();
-        let text = format!(
-            "no majority of the machines is reachable: {reason}. Reads may be out of date, \
-             messages are queued, and nothing else can be written"
-        );
+        let text = format!("writes are blocked because {reason}; reads may be out of date");
         Some(ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1))
     }
 

@@ -9,7 +9,11 @@ use nexus_contract::board::{Action, Board};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding_tool::CodingAgents;
 use nexus_contract::http::ToolCall;
+use nexus_contract::tasks::{TaskStatus, UpdateTask};
 use nexus_contract::{ApiError, ErrorCode, Tool as _, validate};
+use nexus_domain::tasks;
+use nexus_node_core::Context;
+use nexus_node_tools::work::tasks::parse_task_id;
 
 /// Returns whether a request that has passed the guard carried the token. The guard refuses every
 /// other value of the header.
@@ -41,6 +45,25 @@ pub(super) fn check(call: &ToolCall) -> Result<(), ApiError> {
     Ok(())
 }
 
+/// Refuses to finish a to-do for which other tasks wait, because workers would then start them.
+pub(super) async fn check_dependents(context: &Context, call: &ToolCall) -> Result<(), ApiError> {
+    let finished = if call.tool == Board::NAME {
+        let input = validate::input::<Board>(call.args.clone())?.input;
+        input.task_id.filter(|_| input.action == Action::HandIn)
+    } else if call.tool == UpdateTask::NAME {
+        let input = validate::input::<UpdateTask>(call.args.clone())?.input;
+        (input.status == Some(TaskStatus::Completed)).then_some(input.task_id)
+    } else {
+        None
+    };
+    let Some(id) = finished else { return Ok(()) };
+    let id = parse_task_id("taskId", &id)?;
+    if context.read(|view| tasks::is_awaited_to_do(view, id)).await?.value {
+        return Err(needs_token("finishing a to-do on which other tasks depend"));
+    }
+    Ok(())
+}
+
 /// Returns whether an action can make a task ready for a worker, or change the prompt of its agent.
 fn can_start_agent(action: Action) -> bool {
     match action {
@@ -52,12 +75,15 @@ fn can_start_agent(action: Action) -> bool {
         | Action::Edit
         | Action::Release
         | Action::Reopen
-        | Action::Return => true,
+        | Action::Resume
+        | Action::Return
+        | Action::Start => true,
         Action::Cancel
         | Action::Claim
         | Action::Decline
         | Action::HandIn
         | Action::List
+        | Action::Pause
         | Action::Promise
         | Action::Renew
         | Action::Show => false,

@@ -40,6 +40,7 @@ pub(super) async fn call(
     let call: ToolCall = parse_body(body)?;
     if !tokenless::has_token(&headers) {
         tokenless::check(&call)?;
+        Box::pin(tokenless::check_dependents(&shared.node.context, &call)).await?;
     }
     Ok(Json(ToolAnswer::new(shared.call(call, peer.ip()).await?)))
 }

@@ -17,6 +17,7 @@ mod schedule;
 mod seen;
 mod settings;
 mod targets;
+mod visits;
 mod webhook;
 
 pub use notifier::{BrowserGuard, Notifier};

@@ -45,6 +45,7 @@ impl Notice {
         let is_urgent = |item: &Item| matches!(item.kind, ItemKind::Approval | ItemKind::Question);
         let (kind, title) = match items {
             [item] if item.is_repository => ("escalation", "A repository needs attention"),
+            [item] if item.is_plan => ("confirmation", "A plan needs your confirmation"),
             [item] => describe(item.kind),
             _ => ("summary", ""),
         };
@@ -145,6 +146,8 @@ pub(crate) mod tests {
         Item {
             is_worker: false,
             is_repository: false,
+            is_plan: false,
+            tasks: Vec::new(),
             outcome: None,
             key: key.to_owned(),
             kind: ItemKind::Message,

@@ -24,6 +24,7 @@ use crate::desktop::Connection;
 use crate::seen::SeenItems;
 use crate::settings::SettingsStore;
 use crate::targets::{Target, TargetId};
+use crate::visits::NewVisits;
 
 /// The interval between attempts to connect to the desktop, which may start after the node.
 const DESKTOP_RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -43,6 +44,7 @@ pub struct Notifier {
 pub(crate) struct Local {
     pub(crate) settings: SettingsStore,
     pub(crate) seen: SeenItems,
+    visits: NewVisits,
     /// The id of the person who runs the node.
     pub(crate) owner: String,
     /// The desktop that the node's environment names.
@@ -81,6 +83,7 @@ impl Notifier {
         let local = Local {
             settings: SettingsStore::open(&context.data),
             seen: SeenItems::default(),
+            visits: NewVisits::default(),
             owner: format!("{PERSON}{}", nexus_node_config::person()),
             desktop: config.desktop.clone(),
             connection: Mutex::default(),
@@ -99,7 +102,8 @@ impl Notifier {
         let (notifier, token) = (self.clone(), self.context.jobs.token());
         self.context.jobs.spawn("notifications", async move {
             let replicate = notifier.local.seen.replicate(&notifier.context.cluster);
-            let work = futures::future::join(replicate, notifier.follow_targets());
+            let visits = notifier.local.visits.replicate(&notifier.context.cluster);
+            let work = futures::future::join3(replicate, visits, notifier.follow_targets());
             token.run_until_cancelled(Box::pin(work)).await;
         });
     }
@@ -121,6 +125,11 @@ impl Notifier {
     /// Records that a person sees Inbox items, so that no machine notifies them of those.
     pub fn mark_seen(&self, person: &str, keys: Vec<String>) {
         self.local.seen.mark(person, keys);
+    }
+
+    /// Records that a person looks at their Inbox, so that their next summary starts here.
+    pub fn mark_visit(&self, person: &str) {
+        self.local.visits.add(&self.context, person);
     }
 
     /// Returns whether a person has seen an Inbox item, on any machine.

@@ -56,7 +56,7 @@ impl From<ProposeError> for RepoError {
                 Self::Conflict(text)
             }
             // The text would advise a retry with a request id that no caller has.
-            ProposeError::Unknown { .. } => Self::Unavailable(
+            ProposeError::Unknown { .. } | ProposeError::Abandoned { .. } => Self::Unavailable(
                 "the cluster did not answer in time, so the change may or may not have been made"
                     .to_owned(),
             ),

@@ -1,5 +1,7 @@
 //! The items that wait for a person. The web UI, `nexus inbox` and notifications share this list.
 
+mod summary;
+
 use std::collections::BTreeMap;
 
 use nexus_contract::ApiError;
@@ -61,6 +63,7 @@ impl Inbox {
             decisions: decisions::decisions_for(context, person),
             review_notifications: people::review_notifications(context, person)?,
             items: Vec::new(),
+            summary: None,
             paused_workers: context
                 .cluster
                 .read_local(|view| paused_workers(view))

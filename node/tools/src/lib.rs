@@ -5,7 +5,7 @@
 //! list it in the table in [`dispatch`].
 //!
 //! Layers: directory, inbox → dispatch, people → `token_rules` → work → messaging, content, events,
-//! visitors → consent, deadlines, pagination, suggestions.
+//! visitors → consent, deadlines, pagination, recurrence, suggestions.
 
 pub mod consent;
 pub mod content;
@@ -17,6 +17,7 @@ pub mod inbox;
 pub mod messaging;
 mod pagination;
 pub mod people;
+mod recurrence;
 mod suggestions;
 mod token_rules;
 pub mod visitors;

@@ -170,6 +170,7 @@ pub(crate) async fn pending_items(
     context: &Context,
     person: &str,
 ) -> Result<(Vec<Meeting>, Vec<Task>), ApiError> {
+    let now = context.cluster.time_millis();
     let query = |view: &View<'_>| {
         let machines = Machines::load(view)?;
         let mut drafts = Vec::new();
@@ -183,7 +184,7 @@ pub(crate) async fn pending_items(
         let pending = tasks::list(view, Some(TaskStatus::Pending), None, SCANNED_MAX)?.tasks;
         let own =
             pending.into_iter().filter(|task| task.work.is_none() && is_assigned_to(task, person));
-        let own = crate::work::tasks::board::waiting_for(view, person)?.into_iter().chain(own);
+        let own = crate::work::tasks::board::waiting_for(view, person, now)?.into_iter().chain(own);
         let own = own.map(|task| crate::work::tasks::to_task(view, &task));
         Ok((drafts, own.collect::<Result<_, _>>()?))
     };
@@ -295,6 +296,7 @@ fn received_view(
     read_upto: u64,
 ) -> Result<DirectMessageView, Fault> {
     let envelope = message.envelope;
+    let is_unread = message.number > read_upto && !envelope.was_seen_locally();
     // These requests are answered on a card, which disappears by itself.
     let is_card = matches!(
         envelope.subject,
@@ -308,7 +310,7 @@ fn received_view(
         text: Some(message.text),
         is_answered: envelope.answered_by.is_some() || is_card,
         is_open: envelope.expects_reply && envelope.answered_by.is_none(),
-        direction: Direction::Received { is_unread: message.number > read_upto },
+        direction: Direction::Received { is_unread },
         room: None,
         room_message: None,
     };

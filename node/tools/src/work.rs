@@ -1,6 +1,7 @@
-//! Tasks, votes, reminders and principles.
+//! Tasks, schedules, votes, reminders and principles.
 
 pub mod decisions;
 pub mod principles;
 pub mod reminders;
+pub mod schedules;
 pub mod tasks;

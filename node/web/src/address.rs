@@ -95,11 +95,16 @@ impl Form {
     /// Returns the field `back`: the page to show after the form has succeeded, in place of the
     /// page that it was posted to.
     pub(crate) fn return_path(&self) -> Option<&str> {
+        self.local_path("back")
+    }
+
+    /// Returns a field, if it is a path on this site.
+    pub(crate) fn local_path(&self, name: &str) -> Option<&str> {
         let is_local = |path: &&str| {
             let is_plain = path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
             is_plain && path.starts_with('/') && !path.starts_with("//")
         };
-        Some(self.get("back")).filter(is_local)
+        Some(self.get(name)).filter(is_local)
     }
 
     /// Returns the request id for one of the form's tool calls.

@@ -7,6 +7,7 @@ mod actions;
 pub(crate) mod badges;
 mod changes;
 mod controls;
+mod embedded;
 mod list;
 mod notices;
 mod runs;
@@ -17,6 +18,7 @@ mod target;
 mod tools;
 mod transcript;
 
+pub(crate) use embedded::{activity, task_link};
 pub(crate) use list::rows_in_project;
 use nexus_contract::ApiError;
 use target::Target;

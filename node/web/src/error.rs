@@ -2,19 +2,107 @@
 //! tool names.
 
 use maud::{Markup, html};
-use nexus_contract::{ApiError, Hint, Listing};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
 use nexus_rt::terminal::escaped;
 
 use crate::address::Address;
-use crate::strings::errors as strings;
-use crate::{pages, ui};
+use crate::strings::{Language, errors as strings};
+use crate::{pages, reasons, ui};
+
+/// The character that marks the start of each field in an error's description.
+const FIELD_MARK: char = '\u{1f}';
+/// Fields that no form has, and without which the Chinese message is complete.
+const IMPLIED_FIELDS: [&str; 4] = ["caller", "command", "request", "taskId"];
 
 /// Renders an error that occurred on the page at `address`.
 pub(crate) fn render(error: &ApiError, address: &Address) -> Markup {
-    let text = error.describe(|field| pages::field_label(address, field).map(str::to_owned));
+    let text = match Language::current() {
+        Language::English => capitalized(&describe(error, address)),
+        Language::Chinese => chinese(error, address),
+    };
     html! {
-        p.error { (escaped(&capitalized(&text)).as_ref()) }
+        p.error { (escaped(&text).as_ref()) }
         @if let Some(hint) = error.hint().and_then(hint) { p.muted { (hint) } }
+    }
+}
+
+/// Returns an error as plain text.
+pub(crate) fn plain(error: &ApiError, address: &Address) -> String {
+    match Language::current() {
+        Language::English => error.to_string(),
+        Language::Chinese => chinese(error, address),
+    }
+}
+
+fn describe(error: &ApiError, address: &Address) -> String {
+    error.describe(|field| pages::field_label(address, field).map(str::to_owned))
+}
+
+/// Translates an error. An unknown one gets a sentence for its code, and is quoted.
+fn chinese(error: &ApiError, address: &Address) -> String {
+    let translate = |part: &str| {
+        let Some((field, message)) = part.split_once(": ").filter(|_| error.field().is_some())
+        else {
+            return in_chinese(part);
+        };
+        let message = in_chinese(message.trim_end_matches("; "))?;
+        Some(match pages::field_label(address, field) {
+            Some(label) => format!("{label}：{message}"),
+            None if IMPLIED_FIELDS.contains(&field) => message,
+            None => format!("{}：{message}", reasons::plain(field)),
+        })
+    };
+    let marked = error.describe(|field| Some(format!("{FIELD_MARK}{field}")));
+    let parts = marked.trim_start_matches(FIELD_MARK).split(FIELD_MARK).map(translate);
+    parts.collect::<Option<Vec<String>>>().map_or_else(
+        || strings::with_detail(summary(error), describe(error, address)),
+        |parts| parts.join("；"),
+    )
+}
+
+fn in_chinese(text: &str) -> Option<String> {
+    reasons::known(text).or_else(|| is_chinese(text).then(|| text.to_owned()))
+}
+
+/// Returns whether a message is Chinese already, as the web UI's own are. An English message may
+/// have a Chinese value, so two English words in a row, outside quotes, count as English.
+fn is_chinese(text: &str) -> bool {
+    let unquoted: String = text.split(['`', '“', '”']).step_by(2).collect();
+    let words = unquoted.split_whitespace().map(|it| it.chars().all(|c| c.is_ascii_lowercase()));
+    !unquoted.is_ascii() && !words.clone().zip(words.skip(1)).any(|(one, next)| one && next)
+}
+
+fn summary(error: &ApiError) -> &'static str {
+    if error.is(Reason::NotAllowed) {
+        return strings::not_allowed();
+    }
+    match error.code {
+        ErrorCode::BadRequest | ErrorCode::InvalidArguments => strings::invalid(),
+        ErrorCode::Unauthorized
+        | ErrorCode::Unidentified
+        | ErrorCode::ForeignOrigin
+        | ErrorCode::ForeignHost => strings::not_allowed(),
+        ErrorCode::NotFound => strings::missing(),
+        ErrorCode::UnknownTool | ErrorCode::MethodNotAllowed => strings::unsupported(),
+        ErrorCode::Conflict | ErrorCode::NotHere => strings::conflict(),
+        ErrorCode::RequestExpired | ErrorCode::InviteEnded => strings::expired(),
+        ErrorCode::TooLarge | ErrorCode::UriTooLong => strings::too_large(),
+        ErrorCode::RateLimited | ErrorCode::Busy => strings::busy(),
+        ErrorCode::Starting | ErrorCode::Stopping | ErrorCode::NodeUnreachable => {
+            strings::unavailable()
+        }
+        ErrorCode::NoQuorum => strings::no_quorum(),
+        ErrorCode::UnknownOutcome => strings::unknown_outcome(),
+        ErrorCode::Full => strings::full(),
+        ErrorCode::DiskFull => strings::disk_full(),
+        ErrorCode::Internal | ErrorCode::Other => strings::unexpected(),
+    }
+}
+
+fn advice(text: &str) -> String {
+    match Language::current() {
+        Language::English => capitalized(text),
+        Language::Chinese => in_chinese(text).unwrap_or_else(|| strings::advice(text)),
     }
 }
 
@@ -37,7 +125,7 @@ fn hint(hint: &Hint) -> Option<Markup> {
         Hint::EndMeeting => html! { (strings::end_meeting()) },
         Hint::JoinMeeting => html! { (strings::join_meeting()) },
         Hint::JoinRoom { .. } => html! { a href="/chat#new-room" { (strings::create_room()) } },
-        Hint::Text { text } => html! { (escaped(&capitalized(text)).as_ref()) },
+        Hint::Text { text } => html! { (escaped(&advice(text)).as_ref()) },
     })
 }
 
@@ -72,6 +160,22 @@ mod tests {
     use nexus_contract::testing::sample_errors;
 
     use super::*;
+
+    #[test]
+    fn chinese_error_is_translated_or_quoted() {
+        let address = Address::of(&"/tasks".parse().unwrap());
+        let shown = |error: &ApiError| Language::Chinese.sync_scope(|| plain(error, &address));
+        assert_eq!(shown(&sample_errors()[2]), "验收标准：不能为空；标题：未填写");
+        for (text, expected) in [
+            ("task 7 is done; it cannot be assigned now", "任务 7 已完成；目前不能指派"),
+            ("请运行 `nexus repo add`", "请运行 `nexus repo add`"),
+            ("房间 is too new", "当前状态不允许此操作。详情：“房间 is too new”"),
+        ] {
+            assert_eq!(shown(&ApiError::new(ErrorCode::Conflict, text)), expected);
+        }
+        let error = ApiError::of_field(ErrorCode::BadRequest, "subtask 2, title", "is empty");
+        assert_eq!(shown(&error), "子任务 2 的标题：不能为空");
+    }
 
     #[test]
     fn errors_are_rendered_with_form_labels_and_links() {

@@ -21,7 +21,9 @@ const STYLES: &str = concat!(
     include_str!("../../page/styles/inbox.css"),
     include_str!("../../page/styles/agents.css"),
     include_str!("../../page/styles/tasks.css"),
+    include_str!("../../page/styles/plans.css"),
     include_str!("../../page/styles/review.css"),
+    include_str!("../../page/styles/task_page.css"),
     include_str!("../../page/styles/chat.css"),
     include_str!("../../page/styles/search.css"),
     include_str!("../../page/styles/more.css"),
@@ -47,6 +49,7 @@ const ALL: &[(&str, &str, &str)] = &[
     script!("dom.js"),
     script!("drafts.js"),
     script!("forms.js"),
+    script!("images.js"),
     script!("keys.js"),
     script!("main.js"),
     script!("morph.js"),
@@ -54,9 +57,11 @@ const ALL: &[(&str, &str, &str)] = &[
     script!("page.js"),
     script!("palette.js"),
     script!("parts.js"),
+    script!("preview.js"),
     script!("review.js"),
     script!("session.js"),
     script!("times.js"),
+    script!("viewed.js"),
 ];
 
 /// The icons of the installed app, which `node/page/icons/render.py` draws from `icon.svg`.

@@ -4,6 +4,7 @@ mod approval;
 mod batch;
 mod consent;
 mod empty;
+mod summary;
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use nexus_contract::inbox::{Item, ItemKind, Pending};
 use nexus_contract::mail::{Read, ReadInput};
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, board, limits};
-use nexus_node_format::inbox::{Subject, entries, rank};
+use nexus_node_format::inbox::{Subject, entries, one_line, rank};
 use nexus_node_format::time;
 use nexus_node_tools::inbox::message_item;
 use nexus_node_tools::people::{self, DirectMessageView};
@@ -24,10 +25,11 @@ use nexus_node_tools::people::{self, DirectMessageView};
 use crate::address::{Form, link, query_link};
 use crate::pages::{self, Outcome};
 use crate::strings::inbox as strings;
+use crate::strings::tasks::plans;
 use crate::ui::{self, Load, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
-use crate::{chat, markdown, more, tasks};
+use crate::{chat, markdown, more, reasons, tasks};
 
 /// The number of rows that come with their contents. The others load them when they are opened.
 const LOADED_MAX: usize = 20;
@@ -62,13 +64,14 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     }
     rows.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
     if let Some(key) = visit.address.get("item") {
-        let (_, content) = rows.iter().find(|it| it.0.key == key).ok_or_else(pages::not_found)?;
-        return Ok(View::new(strings::title(), contents(visit, content).await?));
+        let (item, content) =
+            rows.iter().find(|it| it.0.key == key).ok_or_else(pages::not_found)?;
+        return Ok(View::new(strings::title(), contents(visit, item, content).await?));
     }
     let mut list = Vec::new();
     for (at, (item, content)) in rows.iter().enumerate() {
         let body = if at < LOADED_MAX {
-            contents(visit, content).await?
+            contents(visit, item, content).await?
         } else {
             let url = query_link(&[], &[("item", &item.key)]);
             ui::part(&format!("part-{}", item.key), &url, strings::show_item(), Load::Visible)
@@ -77,7 +80,8 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     }
     let reviews = batch::candidates(&pending.tasks, visit.person);
     let body = html! {
-        @if list.is_empty() { (empty::render(visit)?) }
+        @if let Some(news) = inbox.summary(&visit.node().context)? { (summary::render(&news)) }
+        @if list.is_empty() { (Box::pin(empty::render(visit)).await?) }
         @else { ul.rows #inbox { @for row in list { (row) } } }
         (recently_answered(visit)?)
         @if reviews.len() > 1 { (batch::dialog(&reviews)) }
@@ -108,7 +112,8 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         "consent_once" => consent::answer(visit, form, Answer::Once).await?,
         "consent_always" => consent::answer(visit, form, Answer::Always).await?,
         "consent_decline" => consent::answer(visit, form, Answer::Decline).await?,
-        "approve_tasks" => Box::pin(batch::approve(visit, form)).await?,
+        "approve_tasks" => Box::pin(batch::approve(visit, form, board::Action::Accept)).await?,
+        "start_tasks" => Box::pin(batch::approve(visit, form, board::Action::Confirm)).await?,
         "read" => read_upto(visit, form).await?,
         action => return Err(pages::unknown_action(action)),
     }
@@ -123,7 +128,12 @@ pub(crate) fn headline(item: &Item) -> String {
         ItemKind::Question => strings::question(from),
         ItemKind::Escalation if item.is_worker => strings::worker_paused(from),
         ItemKind::Escalation if item.is_repository => strings::repository_alert(from),
+        ItemKind::Escalation if item.key.starts_with("schedule-") => {
+            plans::schedule_headline().to_owned()
+        }
         ItemKind::Escalation => strings::escalation().to_owned(),
+        ItemKind::Confirmation if item.is_plan => plans::plan_headline().to_owned(),
+        ItemKind::Confirmation if !item.tasks.is_empty() => plans::group_headline(item.tasks.len()),
         ItemKind::Confirmation => strings::confirmation().to_owned(),
         ItemKind::AccessRequest => strings::access_request(from),
         ItemKind::Consent => strings::consent(from),
@@ -147,6 +157,9 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
         ItemKind::Escalation => (lucide::LuTriangleAlert, Tone::Attention),
         ItemKind::Confirmation => (lucide::LuCirclePause, Tone::Attention),
         ItemKind::AccessRequest => (lucide::LuKeyRound, Tone::Attention),
+        ItemKind::Review if item.outcome == Some(board::Outcome::Answer) => {
+            (lucide::LuMessageSquare, Tone::Attention)
+        }
         ItemKind::Review if item.outcome.is_some() => (lucide::LuCircleHelp, Tone::Attention),
         ItemKind::Review => (lucide::LuGitPullRequest, Tone::Attention),
         ItemKind::Vote => (lucide::LuVote, Tone::Neutral),
@@ -163,10 +176,14 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
             strings::access_read().to_owned()
         }
         Content::Pending(Subject::AccessRequest(_)) => strings::access_steer().to_owned(),
-        Content::Pending(Subject::Task(task)) => format!("#{} {}", task.id, item.title),
+        Content::Pending(Subject::Task(task)) if item.tasks.is_empty() => {
+            format!("#{} {}", task.id, one_line(&reasons::title(task)))
+        }
+        Content::Pending(Subject::Worker(worker)) => one_line(&reasons::plain(&worker.why)),
+        Content::Pending(Subject::Repository(alert)) => one_line(&reasons::plain(&alert.text)),
         Content::Pending(_) => item.title.clone(),
         Content::Message(message, _) => {
-            markdown::plain(message.text.as_deref().unwrap_or_default(), PREVIEW_CHARS)
+            markdown::plain(&reasons::message(message).unwrap_or_default(), PREVIEW_CHARS)
         }
     };
     let body_repeats_preview = match content {
@@ -209,24 +226,33 @@ fn approval_preview(request: &ApprovalView) -> Option<String> {
 }
 
 /// Renders what an open row shows.
-async fn contents(visit: &Visit<'_>, content: &Content<'_>) -> Result<Markup, ApiError> {
+async fn contents(
+    visit: &Visit<'_>,
+    item: &Item,
+    content: &Content<'_>,
+) -> Result<Markup, ApiError> {
     Ok(match content {
         Content::Pending(Subject::Approval(request)) => html! {
+            @let agent = format!("{}:{}", request.agent, request.session_id);
+            (crate::agents::task_link(visit, &agent)?)
             (approval_card(visit, request))
-            @let id = format!("{}:{}@{}", request.agent, request.session_id, request.device);
+            @let id = format!("{agent}@{}", request.device);
             a.small.inbox-link href=(ui::profile_link(&id)) { (strings::open_agent()) }
         },
         Content::Pending(Subject::AccessRequest(it)) => more::access_request_form(visit, it),
         Content::Pending(Subject::Consent(request)) => consent::card(visit, request),
         Content::Pending(Subject::Draft(it)) => Box::pin(chat::draft_form(visit, it)).await?,
+        Content::Pending(Subject::Task(_)) if !item.tasks.is_empty() => {
+            batch::start_form(visit, &item.tasks, &visit.inbox().await.pending.tasks)
+        }
         Content::Pending(Subject::Task(task)) => tasks::inbox_actions(visit, task),
         Content::Pending(Subject::Vote(vote)) => chat::vote_form(visit, vote),
         Content::Pending(Subject::Worker(worker)) => html! {
-            p { (tasks::code::sentence(&worker.why)) }
+            p { (ui::sentence(&reasons::plain(&worker.why))) }
             p.muted.small { (strings::worker_resumes()) }
         },
         Content::Pending(Subject::Repository(alert)) => html! {
-            p { (tasks::code::sentence(&alert.text)) }
+            p { (ui::sentence(&reasons::plain(&alert.text))) }
             @if let Some(id) = &alert.task {
                 a.small.inbox-link href=(link(&["tasks", id])) {
                     (crate::strings::tasks::open_other(id))
@@ -266,7 +292,7 @@ fn recently_answered(visit: &Visit<'_>) -> Result<Markup, ApiError> {
                         @let text = |it: &Option<String>| ui::text(it.as_deref().unwrap_or(""));
                         li.row {
                             span.row-title { (text(&event.target)) }
-                            span.row-detail { (text(&event.detail)) }
+                            span.row-detail { (text(&event.detail.as_deref().map(reasons::plain))) }
                             span.row-meta {
                                 @if event.actor.starts_with(PERSON) {
                                     (visit.name_of(&event.actor))

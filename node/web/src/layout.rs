@@ -152,8 +152,8 @@ fn warnings(visit: &Visit<'_>) -> Markup {
                 (ui::callout(Tone::Danger, &html! {
                     p { b { (strings::read_only()) } }
                     @if visit.node().context.outbox.is_on() { p { (strings::outage_messages()) } }
-                    p { (reason.to_string()) }
                     p { a href="/machines" { (strings::outage_link()) } }
+                    details { summary { (strings::outage_details()) } p { (reason.to_string()) } }
                 }))
             }
         }

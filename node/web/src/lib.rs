@@ -27,6 +27,7 @@ mod notifications;
 mod pages;
 mod phone_hosts;
 mod phone_server;
+mod reasons;
 mod review;
 mod search;
 pub mod server;
@@ -42,13 +43,14 @@ use std::sync::Arc;
 
 use address::{Address, Form};
 use axum::body::{Body, Bytes};
-use axum::extract::{Path, State};
+use axum::extract::{DefaultBodyLimit, Path, State};
 use axum::http::header::{ACCEPT, LOCATION, SET_COOKIE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
+use axum::routing::{get, post};
 use axum::{Extension, Router};
 use futures::StreamExt as _;
+use nexus_contract::limits::CALL_BYTES_MAX;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_core::Context;
 use nexus_node_http::node::Node;
@@ -133,6 +135,7 @@ pub(crate) fn routes() -> Router<Arc<WebUi>> {
         .route(&format!("/{FILES}/{{*name}}"), get(files::get))
         .route(&format!("/{LIVE}"), get(shared_stream))
         .route("/tasks/{id}/diff", get(task_diff))
+        .route("/tasks/{id}/images", post(task_image).layer(DefaultBodyLimit::max(CALL_BYTES_MAX)))
         .route("/projects/{id}/files/{name}", get(project_file));
     for section in pages::SECTIONS {
         routes = routes
@@ -275,6 +278,26 @@ async fn task_diff(
             error_response(&Visit::new(&web, &browser, &Address::of(&uri)), &error.0).await
         }
     }
+}
+
+/// `POST /tasks/{id}/images`: stores an image. The response, or the error, is plain text.
+async fn task_image(
+    State(web): State<Arc<WebUi>>,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+    uri: Uri,
+    body: Bytes,
+) -> Response {
+    let Some(browser) = web.browsers.find(&headers) else {
+        return no_session(&web, &headers, &uri);
+    };
+    let address = Address::of(&uri);
+    let visit = Visit::new(&web, &browser, &address);
+    let stored = match web.api.limiter.take(&browser.person, visit.client()) {
+        Ok(()) => Box::pin(tasks::images::upload(&visit, &id, &body)).await,
+        Err(error) => Err(error),
+    };
+    stored.map_err(|error| (status(&error), error::plain(&error, &address))).into_response()
 }
 
 /// Ends a download when the browser's session ends.

@@ -203,9 +203,9 @@ impl Subscription {
                 let was_notified = std::mem::replace(&mut self.is_signed_out, true);
                 return (!was_notified).then(|| Event::default().event("signed-out").data("now"));
             }
-            let since = Instant::now();
+            let (since, is_first) = (Instant::now(), self.last_status.is_none());
             self.last_status = Some(LocalStatus::of(&self.web.node, &self.browser.person));
-            let content = self.render().await;
+            let content = self.render(is_first).await;
             self.next_render_at = Instant::now() + self.delay_after(since.elapsed());
             // If the page no longer exists, the browser keeps its last version.
             let Some(content) = content else { continue };
@@ -226,7 +226,7 @@ impl Subscription {
         }
     }
 
-    async fn render(&mut self) -> Option<String> {
+    async fn render(&mut self, is_first: bool) -> Option<String> {
         let Target::Page { address, attention, .. } = &self.target else {
             let address = Address::default();
             return Some(inbox_state(&Visit::new(&self.web, &self.browser, &address)).await);
@@ -242,6 +242,10 @@ impl Subscription {
         }
         if *attention == Attention::Reading {
             self.web.node.notifier.mark_seen(visit.person, visit.shown_items().await);
+            // A tab subscribes again when the person returns to it. A live update is not a visit.
+            if is_first && address.parts().is_empty() {
+                self.web.node.notifier.mark_visit(visit.person);
+            }
         }
         Some(content)
     }

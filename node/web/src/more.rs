@@ -14,7 +14,7 @@ use nexus_contract::ApiError;
 use nexus_domain::{Fault, repos};
 use nexus_node_admin::status;
 pub(crate) use permissions::access_request_form;
-pub(crate) use usage::grouped;
+pub(crate) use usage::{duration, grouped, task_heading};
 
 use crate::address::Form;
 use crate::navigation;

@@ -4,10 +4,13 @@
 //! reading. `page` loads it, with its diff from `cache`, which `parse` turns into a `diff`.
 //! `summary` and `files` render the page, from `headers`, `lines`, `spans` and `comments`, and
 //! `forms` has the comments and the verdict. `embedded` renders a diff without a task.
+//! `earlier` places the comments of the last review, and `context` loads the lines between hunks.
 
 mod cache;
 mod comments;
+mod context;
 mod diff;
+mod earlier;
 mod embedded;
 mod files;
 mod forms;
@@ -62,7 +65,11 @@ pub(crate) async fn pinned_url(visit: &Visit<'_>) -> Option<String> {
 pub(crate) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let page = Arc::new(Page::load(visit, id).await?);
     let task = &page.review.task;
-    let title = strings::title(task.display_title());
+    let title = strings::title(crate::reasons::title(task));
+    if visit.address.get("from").is_some() {
+        let (name, body) = Box::pin(context::view(visit, &page)).await?;
+        return Ok(View::new(name, body).parent(title, page.url(&[])).full_width());
+    }
     if visit.address.get("file").is_some() {
         let chunk = render(visit, &page, LOAD_TIMEOUT, files::one_chunk).await?;
         let (name, body) = chunk.ok_or_else(too_slow)?.ok_or_else(pages::not_found)?;
@@ -72,26 +79,54 @@ pub(crate) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         let body = render(visit, &page, LOAD_TIMEOUT, files::all).await?.ok_or_else(too_slow)?;
         return Ok(View::new(strings::files(), body).parent(title, page.url(&[])).full_width());
     }
-    let files = match render(visit, &page, PAGE_PATIENCE, files::all).await {
-        Ok(Some(files)) => files,
-        Ok(None) => {
-            let url = page.url(&[("view", "files")]);
-            ui::part("review-loading", &url, strings::load_diff(), Load::Visible)
-        }
-        Err(error) => failure(&page, &error),
-    };
-    let body = html! {
-        (summary::render(&page))
-        (files)
-        (forms::comment_template(&page))
-        (forms::verdict_dialogs(&page))
-    };
+    let body = Box::pin(contents(visit, &page)).await;
     Ok(View::new(title, body)
         .parent(format!("#{}", task.id), link(&["tasks", &task.id]))
         .status(html! { span.desktop-only { (tasks::stage_badge(task)) } })
         .actions(forms::verdict_buttons(&page))
         .toolbar(summary::toolbar(&page))
         .full_width())
+}
+
+/// The review of the latest submission, as a part of the task's page.
+pub(crate) struct Section {
+    /// The check, the report, the files with their comments, and the dialogs of the verdict.
+    pub(crate) body: Markup,
+    /// The buttons that open those dialogs, if the person may decide.
+    pub(crate) verdict: Markup,
+}
+
+/// Renders the review for the task's page, to which its links and forms return.
+pub(crate) async fn section(visit: &Visit<'_>, id: &str) -> Result<Section, ApiError> {
+    let page = Arc::new(Page { is_embedded: true, ..Page::load(visit, id).await? });
+    let contents = Box::pin(contents(visit, &page)).await;
+    let epoch = page.review.task.board.as_ref().map_or(0, |work| work.epoch);
+    let body = html! {
+        // A new id closes an open dialog, so that it cannot approve a newer submission unseen.
+        div.review-embedded id={ "submission-" (page.review.shown.number) "-" (epoch) } {
+            div.review-toolbar { (summary::toolbar(&page)) }
+            (contents)
+        }
+    };
+    Ok(Section { body, verdict: forms::verdict_buttons(&page) })
+}
+
+/// Renders the summary, the files and the forms.
+async fn contents(visit: &Visit<'_>, page: &Arc<Page>) -> Markup {
+    let files = match render(visit, page, PAGE_PATIENCE, files::all).await {
+        Ok(Some(files)) => files,
+        Ok(None) => {
+            let url = page.review_url(&[("view", "files")]);
+            ui::part("review-loading", &url, strings::load_diff(), Load::Visible)
+        }
+        Err(error) => failure(page, &error),
+    };
+    html! {
+        (summary::render(page))
+        (files)
+        (forms::comment_template(page))
+        (forms::verdict_dialogs(page))
+    }
 }
 
 /// Loads a page's diff, and renders it on a thread of its own. Returns `None` if the diff is still

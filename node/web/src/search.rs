@@ -225,6 +225,10 @@ fn kind_name(kind: Kind) -> &'static str {
 }
 
 fn title(hit: &Hit) -> Markup {
+    let heading = crate::more::task_heading(&hit.title.text).filter(|_| hit.kind == Kind::Session);
+    if let Some(heading) = heading {
+        return marked(&Excerpt { text: heading.to_owned(), ..hit.title.clone() }, false);
+    }
     html! {
         @if hit.kind == Kind::Task { span.search-number { "#" (hit.id) } " " }
         @if is_global_chat(hit) { (strings::global_chat()) }

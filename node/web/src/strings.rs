@@ -2,7 +2,7 @@
 //!
 //! Each entry is a function that returns the text in the language of the request, so the compiler
 //! finds missing and unused texts, and translations that lack a value. Messages from the API, such
-//! as errors, are in English.
+//! as errors, are translated by `reasons.rs`.
 //!
 //! ```text
 //! catalogue! {

@@ -2,18 +2,28 @@
 //!
 //! `board` and `filters` make the first page from `cards`, and `details` and `history` the second.
 //! `moves` lists the actions on a task, `dialogs` has their forms, and `forms` handles them. `code`
-//! renders commits, checks and reports, also for the review.
+//! renders commits, checks and reports, also for the review. `conversation` has the transcript and
+//! the message box, and `images` its attachments.
+//! `new_task` creates tasks, with a `preview`. `plan`, `plan_editor` and `schedule` are sections of
+//! a task's page.
 
 mod board;
 mod cards;
 pub(crate) mod code;
+mod conversation;
 mod details;
 mod dialogs;
 mod filters;
 mod forms;
 mod history;
+pub(crate) mod images;
 mod moves;
+mod new_task;
+mod plan;
+mod plan_editor;
+mod preview;
 pub(crate) mod remarks;
+mod schedule;
 
 pub(crate) use board::rows_in_project;
 pub(crate) use cards::{inbox_actions, stage_badge};
@@ -31,8 +41,10 @@ use crate::visit::Visit;
 /// Renders a page below `/tasks`.
 pub(crate) async fn view(visit: &Visit<'_>, rest: &[&str]) -> Result<View, ApiError> {
     match rest {
+        [] if visit.address.get("preview").is_some() => preview::view(visit),
         [] => Box::pin(board::view(visit)).await,
         [id] => Box::pin(details::view(visit, id)).await,
+        [id, "transcript"] => Box::pin(conversation::view(visit, id)).await,
         _ => Err(pages::not_found()),
     }
 }
@@ -44,7 +56,13 @@ pub(crate) async fn submit(
     rest: &[&str],
 ) -> Result<Outcome, ApiError> {
     match rest {
-        [] => Box::pin(forms::create(visit, form)).await?,
+        [] => return Box::pin(new_task::create(visit, form)).await,
+        [id] if form.get("do") == "confirm_plan" => {
+            Box::pin(plan_editor::confirm(visit, form, id)).await?;
+        }
+        [id] if form.get("do") == conversation::SAY => {
+            Box::pin(conversation::say(visit, form, id)).await?;
+        }
         [id] => Box::pin(forms::submit(visit, form, id)).await?,
         _ => return Err(pages::not_found()),
     }
@@ -59,6 +77,10 @@ pub(crate) fn field_label(rest: &[&str], field: &str) -> Option<&'static str> {
         "text" => strings::comment(),
         "details" => strings::description(),
         "criteria" => strings::criteria(),
+        "priority" => strings::plans::priority(),
+        "every" => strings::plans::repeat(),
+        "time_zone" => strings::plans::time_zone(),
+        "plan" | "subtasks" => strings::plans::plan(),
         "owner" => strings::assignee(),
         "approver" => strings::approver(),
         "project" => strings::project(),

@@ -11,7 +11,7 @@ pub(crate) use forms::{
 pub(crate) use icondata_lu as lucide;
 use maud::{Markup, PreEscaped, html};
 pub(crate) use people::{actor, avatar, name, profile_link};
-pub(crate) use text::{command, isolated, output, text};
+pub(crate) use text::{command, isolated, output, sentence, text};
 
 /// The meaning of a status. Each has one colour everywhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

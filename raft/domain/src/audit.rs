@@ -196,6 +196,9 @@ fn describe(state: &dyn Read, command: &Command) -> Result<Option<Description>, 
         let action = if *what == Move::Accept { "approve" } else { "confirm" };
         return describe_task(state, action, task).map(Some);
     }
+    if let Command::Board(crate::command::BoardCommand::ConfirmPlan { task, .. }) = command {
+        return describe_task(state, "confirm", *task).map(Some);
+    }
     if let Some((repo, branch, commit)) = command.direct_push() {
         let detail = format!("{} to {commit:.7}", branch.unwrap_or("the target branch"));
         return Ok(Some(("push", repo_name(state, repo)?, detail)));

@@ -26,6 +26,8 @@ pub mod repos;
 pub mod retention;
 pub mod revisions;
 pub mod rooms;
+pub mod schedules;
+mod subtask;
 mod system;
 pub mod tasks;
 pub mod tokens;
@@ -159,7 +161,9 @@ impl Command {
             Self::Board(command) => command.origin(),
             Self::Repo(command) => command.origin(),
             Self::Notification(command) => command.origin(),
-            Self::Token(_) | Self::Consent(_) => Origin::Member,
+            Self::Token(_) | Self::Consent(_) | Self::Mail(MailCommand::MarkRead { .. }) => {
+                Origin::Member
+            }
             Self::Profile(command) => command.origin(),
             Self::Chat(_)
             | Self::Document(_)
@@ -190,6 +194,9 @@ impl Command {
                 }
                 Cow::Owned(given)
             }
+            Self::Board(command) => {
+                command.without_next_time().map(Self::Board).map_or(Cow::Borrowed(self), Cow::Owned)
+            }
             Self::System(_)
             | Self::Cluster(_)
             | Self::Conversation(_)
@@ -202,7 +209,6 @@ impl Command {
             | Self::Revise(_)
             | Self::Agents(_)
             | Self::Room(_)
-            | Self::Board(_)
             | Self::Decision(_)
             | Self::Reminder(_)
             | Self::Principle(_)
@@ -244,9 +250,11 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Board(command) if command.needs_plans_version() => crate::VERSION_PLANS,
             Self::Repo(RepoCommand::Follow(it)) if it.pushed.is_some() => crate::VERSION_CONSENT,
             Self::Token(TokenCommand::Create(it)) if it.repos.is_some() => crate::VERSION_CONSENT,
             Self::Consent(_) => crate::VERSION_CONSENT,
+            Self::Mail(MailCommand::MarkRead { .. }) => crate::VERSION_PLANS,
             Self::Repo(RepoCommand::PushResult { token: Some(_), .. }) => crate::VERSION_CONSENT,
             Self::Agents(command) if command.needs_temporary_grants_version() => {
                 crate::VERSION_TEMPORARY_GRANTS
@@ -272,6 +280,7 @@ impl Command {
             | Self::Meeting(
                 MeetingCommand::StartInSeat { .. } | MeetingCommand::JoinInSeat { .. },
             ) => crate::VERSION_CONTAINERS,
+            Self::Notification(NotificationCommand::Visit { .. }) => crate::VERSION_PLANS,
             Self::Notification(_) => crate::VERSION_NOTIFICATIONS,
             Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
             Self::Board(command) if command.needs_repositories_version() => {

@@ -27,8 +27,8 @@ pub use crate::consent::heads::accepted_head;
 pub(crate) use crate::consent::heads::{Mover, record_move};
 pub use crate::consent::ledger::Ledger;
 pub(crate) use crate::consent::ledger::{
-    DECLINED, Exposure, TaskSources, index_key, machine_of, record_approval, record_claim,
-    record_creation, record_instructions, record_work,
+    DECLINED, Exposure, TaskSources, index_key, machine_of, record_approval, record_author,
+    record_claim, record_creation, record_instructions, record_subtask_authors, record_work,
 };
 pub use crate::consent::requests::{Request, requests};
 pub use crate::consent::settings::{Pending, ProposedSettings, pending_settings};

@@ -30,6 +30,7 @@
 //!    [`notifications`] the webhooks of people, [`tokens`] the agent tokens, and [`profiles`]
 //!    the named settings of agents. [`retention`] deletes finished work early, on request.
 //!    [`consent`] decides which machines run and push the code that others chose.
+//!    [`visits`] counts the work since each person last looked at their Inbox.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share;
 //!    `wording`: the texts of notifications and history entries.
@@ -127,6 +128,7 @@ pub mod testing;
 mod tests;
 mod texts;
 pub mod tokens;
+pub mod visits;
 mod wording;
 
 pub use apply::apply;
@@ -208,5 +210,9 @@ pub const VERSION_CHANGES: u32 = 15;
 /// machines and tokens have fewer permissions, and approvals and settings are audited.
 pub const VERSION_CONSENT: u32 = 16;
 
+/// The state version in which to-dos can be started, and tasks have priorities, keys, plans,
+/// schedules and structured reasons.
+pub const VERSION_PLANS: u32 = 17;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_CONSENT;
+pub const SUPPORTED: u32 = VERSION_PLANS;

@@ -9,6 +9,7 @@ pub mod audit;
 pub mod consent;
 pub mod moderation;
 pub mod notifications;
+pub mod plans;
 pub mod profiles;
 pub mod repos;
 pub mod team;
@@ -30,7 +31,12 @@ pub const OUTCOME_BYTES_MAX: usize = 256;
 
 /// Client ids that are kept for one actor. Beyond that a new request is refused, because evicting
 /// an old id would let its request run twice (decision 107).
-pub const CLIENT_IDS_MAX: u32 = 1_000;
+///
+/// An id is kept for up to 25 hours, so this allows a write every second.
+pub const CLIENT_IDS_MAX: u32 = 100_000;
+
+/// The value of [`CLIENT_IDS_MAX`] before state version 17.
+pub const OLD_CLIENT_IDS_MAX: u32 = 1_000;
 
 /// The minimum retention of a client id, in ticks: 24 hours are guaranteed.
 pub const CLIENT_ID_TICKS: u64 = DAY_TICKS;

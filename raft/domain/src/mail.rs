@@ -23,6 +23,7 @@ mod broadcasts;
 mod commands;
 mod expiry;
 mod inbox;
+mod local_reads;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -36,6 +37,7 @@ pub(crate) use crate::mail::expiry::{report_unread, sweep_inbox};
 pub(crate) use crate::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,
 };
+pub use crate::mail::local_reads::read_out_of_order;
 use crate::{Epoch, NodeId, TaskId, conversations, limits};
 
 #[cfg(feature = "testing")]
@@ -92,6 +94,17 @@ pub struct Envelope {
     /// The id of the broadcast, if the message is a copy of one.
     #[n(14)]
     pub broadcast: Option<u64>,
+    /// Set if the message was read from an outbox; true once the reader was active again.
+    #[n(15)]
+    pub local_read: Option<bool>,
+}
+
+impl Envelope {
+    /// Returns whether the reader certainly has the message from an outbox.
+    #[must_use]
+    pub fn was_seen_locally(&self) -> bool {
+        self.local_read == Some(true)
+    }
 }
 
 /// The machine-readable subject of a message from the cluster.
@@ -423,7 +436,9 @@ pub fn receipt(state: &dyn Read, sender: &str, id: u64) -> Result<Option<Receipt
         id,
         at: envelope.at,
         state: inbox.receipt_state(number, &envelope),
-        unread: number <= inbox.notified && number > inbox.cursor.offered,
+        unread: number <= inbox.notified
+            && number > inbox.cursor.offered
+            && envelope.local_read.is_none(),
         reply_to: envelope.reply_to,
         answered_by: envelope.answered_by,
         to: owner,

@@ -20,7 +20,7 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
 use crate::{
-    NodeId, VERSION_CONSENT, cluster, consent, conversations, people, system, tally, texts,
+    NodeId, VERSION_CONSENT, cluster, consent, conversations, people, system, tally, texts, visits,
 };
 
 /// A person's webhook.
@@ -281,6 +281,10 @@ pub(crate) fn run(
         NotificationCommand::Record { target, keys, error, will_retry } => {
             record(context, *target, keys, error.as_deref(), *will_retry)?;
         }
+        NotificationCommand::Visit { person, seen } => {
+            check_person_id(person)?;
+            visits::record(context, person, *seen)?;
+        }
     }
     Ok(Reply::Done)
 }
@@ -329,11 +333,16 @@ fn remove(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
     Ok(delete(context, id)?)
 }
 
-fn mark_seen(context: &mut Context<'_>, person: &str, keys: &[String]) -> Result<(), CommandError> {
+fn check_person_id(person: &str) -> Result<(), CommandError> {
     conversations::check_id(person)?;
     if !people::is_person(person) {
         return Err(Rejection::invalid("person", "must begin with person:").into());
     }
+    Ok(())
+}
+
+fn mark_seen(context: &mut Context<'_>, person: &str, keys: &[String]) -> Result<(), CommandError> {
+    check_person_id(person)?;
     check_keys(keys)?;
     if !SEEN_ITEMS.has(context.state, person)? {
         make_room_for_person(context.state)?;

@@ -17,8 +17,9 @@
 //!   `requests/repeat_is_one_effect`, `order/reused_before_everything_behind`
 //! - **`busy` is not kept:** if a command was refused only because a resource was in use, its id
 //!   stays free. `raft/domain/src/apply.rs`; `requests/busy_leaves_the_id_free`
-//! - **A client's id is kept for 24 hours of ticks.** An actor has 1,000 of them; then its next
-//!   *new* write is refused, and none is forgotten early. `requests.rs`;
+//! - **A client's id is kept for 24 hours of ticks.** An actor has 100,000 of them (1,000 before
+//!   state version 17); then its next *new* write is refused, and none is forgotten early.
+//!   `requests.rs`; `client_ids_are_limited_and_never_dropped`,
 //!   `requests/client_ids_last_a_day`, `requests/an_actor_has_a_thousand`
 //! - **A node's own id is its number, start and counter.** It ends when the node says that it has
 //!   the answer; after that it is refused, never run again. `requests.rs`;
@@ -58,17 +59,20 @@ use minicbor::{Decode, Encode};
 
 use crate::clock::Clock;
 use crate::command::{Command, DueKind};
-use crate::context::CommandError;
+use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::entry::{Actor, Answered, Entry, RequestId};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::{NodeId, codec, limits, tables};
+use crate::{NodeId, VERSION_PLANS, codec, limits, tables};
 
 /// If more counters than this have to be swept, they are scanned rather than looked up one by one.
 const POINT_SWEEP_MAX: u64 = 512;
+/// The pause between two steps that delete an hour's client ids. One caller's ids can take 1,250
+/// steps, which must not delay other timers or writes. State version 17.
+const EXPIRY_PAUSE_TICKS: u64 = 100;
 
 /// The record of an answered request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -264,7 +268,15 @@ pub(crate) fn check_capacity(
         RequestId::Client(_) => {
             let actor = actor_key(&entry.proposal.actor, entry.stamp.node);
             let kept = tables::CLIENT_COUNTS.get(state, &actor)?.unwrap_or_default();
-            (kept, limits::CLIENT_IDS_MAX)
+            if kept >= limits::OLD_CLIENT_IDS_MAX
+                && tables::VERSION.get(state, ())? >= Some(VERSION_PLANS)
+            {
+                // After `TooManyRequests`, nodes and clients would repeat the call without its id.
+                let what = "requestId: this caller has reached its limit of 100,000 writes in 24 \
+                    hours; wait until older request ids expire";
+                return Ok((kept >= limits::CLIENT_IDS_MAX).then(|| Rejection::full(what)));
+            }
+            (kept, limits::OLD_CLIENT_IDS_MAX)
         }
     };
     Ok((kept >= limit).then_some(Rejection::TooManyRequests { limit }))
@@ -404,18 +416,17 @@ pub(crate) fn retire(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
 }
 
 /// Deletes the client ids of an hour, and schedules another step if any are left.
-pub(crate) fn fire(
-    state: &mut dyn Store,
-    due: &Due,
-    events: &mut Vec<Event>,
-) -> Result<Reply, CommandError> {
+pub(crate) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let Ok(hour) = due.id.parse() else {
         return Err(due.misnamed("requests").into());
     };
-    let (changed, more) = forget_hour(state, hour)?;
+    let (changed, more) = forget_hour(context.state, hour)?;
     if more {
-        let next = due.again();
-        due::arm(state, &next, events)?;
+        let mut next = due.again();
+        if context.version >= VERSION_PLANS {
+            next.due = context.now.tick.saturating_add(EXPIRY_PAUSE_TICKS);
+        }
+        due::arm(context.state, &next, context.events)?;
     }
     Ok(Reply::fired(changed))
 }

@@ -47,10 +47,12 @@ const FOR_TEMPORARY: &[&str] = &[
     "consent_accept_head",
     // Work on tasks.
     "board_saw", "board_offer", "board_limit", "board_rest", "board_edit", "board_comment",
+    "board_start",
     "repo_add", "repo_remove", "repo_attach", "repo_keep_copy", "repo_set_agents",
     "repo_push_result", "repo_report", "repo_rescued", "repo_pause", "repo_unpause",
     "repo_set_problem", "repo_set_stuck", "profile_reviewed", "principle_learn",
     // Meetings and messages.
+    "mail_mark_read",
     "meeting_start", "meeting_start_in_seat", "meeting_join_in_seat", "meeting_convene",
     "meeting_change_members", "meeting_take_turn", "meeting_told", "meeting_end",
     "meeting_archive", "meeting_reopen", "decision_open", "decision_reopen",
@@ -141,6 +143,13 @@ fn denied_to_token(state: &dyn Read, command: &Command) -> Result<Denial, Fault>
         Command::Board(BoardCommand::Create(plan)) if plan.approver.is_some() => {
             Some("choose who reviews a task")
         }
+        // A worker would then start an agent.
+        Command::Task(TaskCommand::Update { task, change, .. })
+            if change.status.status() == Some(TaskStatus::Completed)
+                && tasks::is_awaited_to_do(state, *task)? =>
+        {
+            Some("finish a to-do on which other tasks depend")
+        }
         Command::Task(TaskCommand::Update { task, change, .. })
             if change.title.is_some() || change.text.is_some() =>
         {
@@ -168,10 +177,17 @@ fn denied_to_temporary(context: &Context<'_>, command: &Command) -> Result<Denia
         Command::Cluster(ClusterCommand::Remove { node }) if *node != context.node => {
             Some("remove another machine")
         }
+        Command::Board(BoardCommand::Create(it)) if it.repeat.is_some() => Some("add a schedule"),
         Command::Board(BoardCommand::Create(plan)) => {
             let Some(name) = &plan.approver else { return Ok(None) };
             let approver = people::find(state, name.trim().trim_start_matches('@'))?;
             approver.filter(|it| !people::is_person(&it.id)).map(|_| "make an agent the approver")
+        }
+        Command::Board(BoardCommand::Start { task, .. }) => {
+            // A person's start also confirms the task.
+            let confirms = people::check_person(context).is_ok()
+                && tasks::task(state, *task)?.is_some_and(|it| !people::is_person(&it.created_by));
+            confirms.then_some("start an agent's to-do").or(denied_unless_own(context, *task)?)
         }
         Command::Board(BoardCommand::Edit { task, .. })
         | Command::Task(TaskCommand::Cancel { task, .. }) => denied_unless_own(context, *task)?,
@@ -221,9 +237,10 @@ fn move_denied_to_temporary(
 /// Denies the change of a task that was created on another machine.
 fn denied_unless_own(context: &Context<'_>, id: TaskId) -> Result<Denial, Fault> {
     let Some(task) = tasks::task(context.state, id)? else { return Ok(None) };
-    let machine = match task.work {
-        Some(work) => work.consent.and_then(|ledger| ledger.created_on),
-        // A task without criteria records only its author.
+    let machine = match task.settings().and_then(|work| work.consent.as_ref()?.created_on) {
+        Some(node) => Some(node),
+        None if task.work.is_some() => None,
+        // A to-do from before state version 17 records only its author.
         None => people::own_machine(context.state, &task.created_by)?
             .or(conversations::caller_row(context.state, &task.created_by)?.map(|row| row.home)),
     };
@@ -250,6 +267,8 @@ fn action_of(command: &Command) -> &'static str {
         "token_create" => "create agent tokens",
         "token_revoke" => "revoke agent tokens",
         "notification_add" | "notification_remove" => "add or remove webhooks",
+        "board_start" => "start a task",
+        "board_schedule" => "pause or resume a schedule",
         "set_quota" => "change the quota",
         "retention_set" => "change retention",
         "retention_clean_up" => "run a cleanup",
@@ -261,6 +280,7 @@ fn action_of(command: &Command) -> &'static str {
         "profile_set_reviewer" => "change the settings of a repository",
         "repo_follow" | "repo_move_head" => "push to a target branch",
         "repo_drop_rescued" => "delete a rescued branch",
+        "board_confirm_plan" => "confirm a plan",
         "repo_revert" => "revert a task",
         "repo_purge" => "purge a task",
         _ => "send this command",

@@ -211,7 +211,7 @@ fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     context.events.push(Event::Due);
     match due.kind {
         DueKind::Invite => cluster::expire_invite(context, due),
-        DueKind::Requests => requests::fire(context.state, due, context.events),
+        DueKind::Requests => requests::fire(context, due),
         DueKind::Removal => cluster::continue_removal(context, due),
         DueKind::Upload => bodies::expire_upload(context, due),
         DueKind::Sweep => bodies::sweep(context, due),

@@ -21,6 +21,7 @@ use crate::chat::{Cursor, Message, Pruning, RoomState};
 use crate::clock::Clock;
 use crate::cluster::{ClusterRow, Invite, Member, Signers, Voters};
 use crate::command::agents::{Grantee, Level, Terms};
+use crate::command::board::Subtask;
 use crate::consent::Choices;
 use crate::conversations::nodes::NodeRow;
 use crate::conversations::turns::{EndedTurns, Watch};
@@ -45,6 +46,7 @@ use crate::rooms::gates::{Round, SpeakerState};
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tasks::{History, Step, Task, TaskTotals, WorkerConfig};
 use crate::tokens::Token;
+use crate::visits::{Visits, WorkDone};
 use crate::{NodeId, RepoId, TaskId, codec};
 
 /// The cluster clock, one row.
@@ -191,6 +193,10 @@ pub(crate) const TASK_TARGETS: Table<(String, TaskId), ()> = Table::new(0x52);
 pub(crate) const TASK_TOTALS: Table<(), TaskTotals> = Table::new(0x53);
 /// Texts of tasks, by the task's number.
 pub(crate) const TASK_TEXTS: Table<TaskId, String> = Table::new(0x54);
+/// Schedules by their next time: the time, the task's number.
+pub(crate) const SCHEDULES: Table<(u64, TaskId), ()> = Table::new(0x5e);
+/// The subtasks that were proposed last for a parent task, until they are confirmed.
+pub(crate) const PROPOSED_PLANS: Table<TaskId, Vec<Subtask>> = Table::new(0x55);
 
 /// Inboxes by conversation.
 pub(crate) const INBOXES: Table<String, Inbox> = Table::new(0x56);
@@ -237,7 +243,7 @@ pub(crate) const REMINDERS: Table<u64, Reminder> = Table::new(0x6d);
 pub(crate) const LESSONS: Table<u64, Lesson> = Table::new(0x6e);
 
 /// Tasks of the board by stage: the stage's number, the task's. Ready ones that need no idle
-/// candidate are also under 255.
+/// candidate are also under 255. `tasks::priorities` has the numbers for other priorities.
 pub(crate) const STAGES: Table<(u8, TaskId), ()> = Table::new(0x70);
 /// Tasks in progress: worker, task.
 pub(crate) const IN_PROGRESS: Table<(String, TaskId), ()> = Table::new(0x71);
@@ -296,12 +302,22 @@ pub(crate) const RETENTION: Table<(), Schedule> = Table::new(0x98);
 /// The audit records of accepted commands, by number.
 pub(crate) const AUDIT: Table<u64, AuditRecord> = Table::new(0x99);
 
+/// The work of all tasks since state version 17; one row.
+pub(crate) const WORK_DONE: Table<(), WorkDone> = Table::new(0x9e);
+/// Each person's last visits to their Inbox.
+pub(crate) const VISITS: Table<String, Visits> = Table::new(0x9f);
+
 /// The trust of each machine in others. It is one row, because a removal changes all of it.
 pub(crate) const TRUST: Table<(), BTreeMap<NodeId, Choices>> = Table::new(0xa0);
 /// The tasks that may wait for consent: the comma-separated ids of their sources, the task.
 pub(crate) const TASK_SOURCES: Table<(String, TaskId), ()> = Table::new(0xa1);
 /// The names of the most recently removed machines, oldest first; one row.
 pub(crate) const FORMER_NAMES: Table<(), Vec<(NodeId, String)>> = Table::new(0xa2);
+
+/// The task that was created under each key.
+pub(crate) const TASK_KEYS: Table<String, TaskId> = Table::new(0xb8);
+/// The remains of deleted tasks that have a key.
+pub(crate) const DELETED_TASKS: Table<TaskId, Task> = Table::new(0xb9);
 
 /// A room in a key: its kind and its id (empty for the global chat).
 pub(crate) type RoomKey = (u8, String);

@@ -13,10 +13,10 @@
 //! epoch change nothing. Every loop between agents escalates to a person: after two expired leases,
 //! three submissions without evidence, or three change requests.
 //!
-//! A task without criteria goes from ready through in progress to done, and fails when its time to
-//! live is over. A change may state the task's expected state. If another caller was first, the
-//! refusal gives the actual state and its author, so exactly one of several concurrent claims
-//! succeeds.
+//! A to-do is a task that was not started; `todos` starts it. Until then it goes from ready through
+//! in progress to done, and fails when its time to live is over. A change may state the task's
+//! expected state. If another caller was first, the refusal gives the actual state and its author,
+//! so exactly one of several concurrent claims succeeds.
 //!
 //! Read `stages` first, then `commands` and `expiry`. All changes to a task with criteria go
 //! through `card`, from `plans`, `transitions`, `edits`, `review`, `leases`, `scheduler`,
@@ -31,15 +31,19 @@
 //! `stacks` and `holds` the reasons to wait, `pull_requests` the forge's news, and `undo` reverts
 //! and purges. `routing` keeps a task away from the machines that do not consent to it.
 //!
+//! `breakdown` has the parent task of a plan, `plan_checks` validates its proposal, and `subtasks`
+//! keeps the parent and its subtasks in step.
+//!
 //! # Rationale (decision 152)
 //!
 //! The tools of n2n-nexus have five statuses and allow any change between them, while tasks with
 //! acceptance criteria have more stages and strict rules. Existing logs contain both kinds, so one
 //! stored form would need a state version and still keep the old commands. A task without criteria
-//! stores its stage as its status, and `board` changes it by compare-and-set. It stores no owner or
-//! history.
+//! stores its stage as its status, and `board` changes it by compare-and-set. Its settings wait in
+//! [`Task::draft`].
 
 mod activity;
+mod breakdown;
 mod card;
 mod change;
 mod code;
@@ -50,12 +54,15 @@ mod expiry;
 mod failover;
 mod first_review;
 mod holds;
+mod keys;
 mod landing;
 mod leases;
 mod machines;
 mod migration;
 mod notifications;
+mod plan_checks;
 mod plans;
+mod priorities;
 mod profile_choice;
 mod promises;
 mod pull_requests;
@@ -67,13 +74,17 @@ mod review;
 mod routing;
 mod rows;
 mod scheduler;
+mod schedules;
 mod stacks;
 mod stages;
+mod subtasks;
+mod todos;
 mod transitions;
 mod undo;
 mod waiting;
 mod workers;
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -87,13 +98,14 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::{TaskId, limits, tables};
 
+pub use crate::tasks::breakdown::{Breakdown, Phase, proposal};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::card::index_keys;
 pub use crate::tasks::change::{Approved, Hold, PullRequest, PullRequestState, Tracking};
 pub use crate::tasks::code::{Code, last_check, overlaps};
 pub(crate) use crate::tasks::code::{keep_rescued, push_result};
 pub(crate) use crate::tasks::commands::{NewTask, answer, new, next_updated_at, run};
-pub use crate::tasks::edits::comments_for_owner;
+pub use crate::tasks::edits::{comments_for_owner, comments_for_prompt, plan_notes};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::expiry::timer;
 pub(crate) use crate::tasks::expiry::{expire, remove, save};
@@ -106,10 +118,12 @@ pub use crate::tasks::holds::held;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::holds::release_of;
 pub(crate) use crate::tasks::holds::schedule_release;
+pub use crate::tasks::keys::deleted_with_key;
 pub(crate) use crate::tasks::landing::finish_batch;
 pub(crate) use crate::tasks::migration::follow_session;
 pub use crate::tasks::migration::{moved_to, started_for};
 pub use crate::tasks::notifications::brief;
+pub use crate::tasks::plan_checks::check_plan;
 pub(crate) use crate::tasks::plans::project_name;
 pub(crate) use crate::tasks::profile_choice::follow_profile;
 pub use crate::tasks::profile_choice::with_profile;
@@ -126,10 +140,17 @@ pub(crate) use crate::tasks::rows::History;
 pub use crate::tasks::rows::{Commits, Promise, PromiseStatus, Started, Step, StepKind, Work};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};
 pub(crate) use crate::tasks::scheduler::{assign_ready, on_status_change, schedule_assignment};
-pub use crate::tasks::stacks::unlanded_below;
+pub use crate::tasks::schedules::{
+    PauseCause, Schedule, failed_schedules, next_schedule, schedules, stalled_schedules,
+};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::stacks::unmet_needs;
+pub use crate::tasks::stacks::{needs_with_subtasks, unlanded_below};
 pub use crate::tasks::stages::{Action, Stage};
+#[cfg(feature = "testing")]
+pub(crate) use crate::tasks::subtasks::next_plan_step;
+pub use crate::tasks::subtasks::subtasks;
+pub use crate::tasks::todos::is_awaited_to_do;
 pub(crate) use crate::tasks::undo::{mark_dropped, purge, revert};
 pub use crate::tasks::waiting::{Waiting, waiting_for};
 pub use crate::tasks::workers::{WorkerConfig, worker_configs};
@@ -196,6 +217,18 @@ pub struct Task {
     /// The criteria, assignment and review, if the task has criteria.
     #[n(17)]
     pub work: Option<Work>,
+    /// The settings with which a to-do will start. State version 17.
+    #[n(18)]
+    pub draft: Option<Box<Work>>,
+    /// The key under which the task was created. State version 17.
+    #[n(19)]
+    pub key: Option<String>,
+    /// The schedule by which a to-do creates tasks. State version 17.
+    #[n(20)]
+    pub schedule: Option<Box<Schedule>>,
+    /// The schedule that has created this task. State version 17.
+    #[n(21)]
+    pub scheduled_by: Option<TaskId>,
 }
 
 impl Task {
@@ -203,6 +236,12 @@ impl Task {
     #[must_use]
     pub fn stage(&self) -> Stage {
         self.work.as_ref().map_or_else(|| Stage::from_status(self.status), |work| work.stage)
+    }
+
+    /// Returns the task's settings, whether or not it was started.
+    #[must_use]
+    pub fn settings(&self) -> Option<&Work> {
+        self.work.as_ref().or(self.draft.as_deref())
     }
 
     /// Returns the actions that the task's stage allows, except those that no caller can take.
@@ -243,7 +282,7 @@ impl Task {
     /// Returns the length of its texts in bytes.
     fn text_bytes(&self) -> usize {
         let texts = [&self.metadata, &self.result_uri, &self.error_message, &self.title];
-        let criteria = self.work.iter().flat_map(|work| &work.criteria);
+        let criteria = self.settings().into_iter().flat_map(|work| &work.criteria);
         texts.into_iter().flatten().chain(criteria).map(String::len).fold(0, usize::saturating_add)
     }
 }
@@ -257,6 +296,9 @@ pub(crate) struct TaskTotals {
     /// The number of kept tasks.
     #[n(1)]
     pub(crate) count: u64,
+    /// The number of deleted tasks whose keys are kept. State version 17.
+    #[n(2)]
+    pub(crate) deleted_keys: Option<u64>,
 }
 
 /// A page of the list of tasks.
@@ -330,6 +372,13 @@ pub(crate) fn run_board(
         BoardCommand::Comment { task, epoch, comment } => {
             edits::comment(context, *task, *epoch, comment)
         }
+        BoardCommand::Start { task, owner, edit } => {
+            todos::start(context, *task, owner.as_deref(), edit)
+        }
+        BoardCommand::ConfirmPlan { task, revision, subtasks, note } => {
+            breakdown::confirm_plan(context, *task, *revision, subtasks.as_deref(), note.as_deref())
+        }
+        BoardCommand::Schedule { task, what } => schedules::run(context, *task, what),
         BoardCommand::Offer(offer) => workers::offer(context, offer),
         BoardCommand::SetTokenLimit(tokens) => workers::set_token_limit(context, *tokens),
         BoardCommand::SetOverBudget(is_over_budget) => {
@@ -340,13 +389,16 @@ pub(crate) fn run_board(
 
 /// Returns the tasks with criteria in a stage, in scheduling order; finished ones newest first.
 pub fn in_stage(state: &dyn Read, stage: Stage) -> impl Iterator<Item = Result<Task, Fault>> {
-    let range = tables::STAGES.prefix_range::<u8>(stage.number());
     let direction =
         if stage.status().is_finished() { Direction::Reverse } else { Direction::Forward };
-    tables::STAGES.keys(state, range, direction).map(|key| tables::TASKS.require(state, key?.1))
+    priorities::stage_numbers(stage)
+        .into_iter()
+        .map(|number| tables::STAGES.prefix_range::<u8>(number))
+        .flat_map(move |range| tables::STAGES.keys(state, range, direction))
+        .map(move |key| tables::TASKS.require(state, key?.1))
 }
 
-/// Returns the tasks of a stage for display: oldest first, but finished ones newest first.
+/// Returns the tasks of a stage for display: by priority and age, but finished ones newest first.
 ///
 /// Returns the first `limit` tasks with criteria and the newest `limit` without, so that neither
 /// kind hides the other. Those without criteria are not in the index of stages, and are looked for
@@ -372,6 +424,8 @@ pub fn list_stage(state: &dyn Read, stage: Stage, limit: usize) -> Result<Page, 
     tasks.sort_by_key(|task| task.id);
     if stage.status().is_finished() {
         tasks.reverse();
+    } else {
+        tasks.sort_by_key(Task::priority);
     }
     Ok(Page { tasks, more })
 }

@@ -183,11 +183,15 @@ fn task_count_is_limited() {
             text: None,
         })
     };
-    let totals = TaskTotals { last: limits::TASKS_MAX + 7, count: limits::TASKS_MAX };
+    let totals = TaskTotals {
+        last: limits::TASKS_MAX + 7,
+        count: limits::TASKS_MAX,
+        ..TaskTotals::default()
+    };
     tables::TASK_TOTALS.put(&mut state, (), &totals).unwrap();
     let outcome = run(&mut state, 5, "claude:a", create());
     assert!(is_full(&outcome, "tasks: the cluster has"), "{outcome:?}");
-    let totals = TaskTotals { last: u64::MAX, count: 1 };
+    let totals = TaskTotals { last: u64::MAX, count: 1, ..TaskTotals::default() };
     tables::TASK_TOTALS.put(&mut state, (), &totals).unwrap();
     let outcome = run(&mut state, 6, "claude:a", create());
     assert!(matches!(outcome, Err(Rejection::Impossible { .. })), "{outcome:?}");
@@ -255,4 +259,71 @@ fn all_storage_limits_give_the_same_refusal() {
     let (project, name) = asset("a.png");
     let outcome = run(&mut state, 20, "claude:a", begin(UploadTarget::Asset { project, name }));
     assert!(is_full(&outcome, "size: assets are limited to"), "{outcome:?}");
+}
+
+#[test]
+fn client_ids_are_limited_and_never_dropped() {
+    let mut state = cluster();
+    let post = |state: &mut MemoryStore, index: u64, id: &str| {
+        let (room, category) = (Room::Global, Category::None);
+        let proposal = Proposal {
+            version: 1,
+            request: RequestId::Client(id.into()),
+            actor: Actor::Caller("claude:a".into()),
+            answered: Answered { boot: 0, below: 0 },
+            not_after: u64::MAX,
+            command: Command::Chat(ChatCommand::Send { room, text: "hello".into(), category }),
+        };
+        let stamp = Stamp { tick: index, at: index, node: NodeId(1) };
+        apply(state, &Entry { index, stamp, proposal }, &mut Vec::new()).unwrap()
+    };
+    tables::CLIENT_COUNTS.put(&mut state, "claude:a", &(limits::CLIENT_IDS_MAX - 1)).unwrap();
+    assert_eq!(post(&mut state, 5, "last"), Err(Rejection::TooManyRequests { limit: 1_000 }));
+    tables::VERSION.put(&mut state, (), &crate::VERSION_PLANS).unwrap();
+    let last = post(&mut state, 6, "last").unwrap();
+    assert!(is_full(&post(&mut state, 7, "more"), "requestId"));
+    assert_eq!(post(&mut state, 8, "last"), Ok(last));
+}
+
+#[test]
+fn local_read_marks_only_its_own_message() {
+    use crate::mail::ReceiptState::{Accepted, Seen, Taken};
+
+    let mut state = cluster();
+    send(&mut state, 5).unwrap();
+    send(&mut state, 6).unwrap();
+    let mark =
+        |message, is_confirmed| Command::Mail(MailCommand::MarkRead { message, is_confirmed });
+    assert!(matches!(run(&mut state, 7, "", mark(2, true)), Err(Rejection::VersionTooNew { .. })));
+    tables::VERSION.put(&mut state, (), &crate::VERSION_PLANS).unwrap();
+    let by_agent = run(&mut state, 8, "claude:a", mark(2, true));
+    assert!(matches!(by_agent, Err(Rejection::Forbidden { .. })));
+    assert!(matches!(run(&mut state, 9, "", mark(3, true)), Err(Rejection::NotFound { .. })));
+    for (index, is_confirmed, expected) in [(10, false, Taken), (11, true, Seen), (12, false, Seen)]
+    {
+        run(&mut state, index, "", mark(2, is_confirmed)).unwrap();
+        let receipt = |id| crate::mail::receipt(&state, "claude:a", id).unwrap().unwrap().state;
+        assert_eq!((receipt(1), receipt(2)), (Accepted, expected));
+    }
+    run(&mut state, 13, "", mark(1, true)).unwrap();
+    assert_eq!(crate::mail::next(&state, "claude:b", 1).unwrap().again.after, 1);
+}
+
+#[test]
+fn expiry_of_client_ids_lets_other_timers_run() {
+    use crate::command::{DueKind, SystemCommand};
+    use crate::due::{self, Due};
+
+    let mut state = cluster();
+    tables::VERSION.put(&mut state, (), &crate::VERSION_PLANS).unwrap();
+    for number in 0..=limits::FIRE_IDS_MAX {
+        let id = format!("id-{number}");
+        tables::CLIENT_HOURS.put(&mut state, (0, "claude:a", id.as_str()), &()).unwrap();
+    }
+    let kind = DueKind::Requests;
+    let first = Due { due: 1, kind, id: "0".into(), generation: 1 };
+    due::arm(&mut state, &first, &mut Vec::new()).unwrap();
+    let fire = SystemCommand::Fire { due: 1, kind, id: "0".into(), generation: 1 };
+    run(&mut state, 5, "", Command::System(fire)).unwrap();
+    assert!(due::is_armed(&state, &Due { due: 105, ..first.again() }).unwrap());
 }

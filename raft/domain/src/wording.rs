@@ -8,6 +8,7 @@
 
 mod changes;
 mod legacy;
+pub(crate) mod plans;
 mod repos;
 mod rooms;
 mod tasks;

@@ -37,21 +37,14 @@ impl Core {
             return "this node has not become leader yet; try again in a moment".to_owned();
         }
         if voters.is_empty() {
-            return "no leader is reachable, and none has reached this node since it joined: check \
-                    the network"
+            return "the cluster has not reached this node since it joined: check the network"
                 .to_owned();
         }
         if let ([_], [decides]) = (voters.as_slice(), others.as_slice()) {
-            return format!(
-                "no leader is reachable: {decides} is the only voter, so wake it or check the \
-                 network"
-            );
+            return format!("{decides} is not reachable: wake it or check the network");
         }
         format!(
-            "no leader is reachable; of {} voters {} must be awake and reachable (the others: {}): \
-             wake them or check the network",
-            voters.len(),
-            voters.len() / 2 + 1,
+            "no majority of the machines is reachable: wake the others ({}) or check the network",
             others.join(", ")
         )
     }

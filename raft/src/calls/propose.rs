@@ -97,6 +97,15 @@ pub enum ProposeError {
         /// and the fix. Retrying is pointless until then.
         missing: Option<String>,
     },
+    /// The write may have been applied, so long ago that a retry could apply it twice.
+    #[error(
+        "a long sleep of this machine interrupted the call, so it may or may not have been done, \
+         and its request id may have expired"
+    )]
+    Abandoned {
+        /// The id of the request.
+        request: String,
+    },
     /// Too many writes are pending.
     #[error(
         "busy: too many writes are waiting on this node; try again in {} ms",
@@ -213,7 +222,7 @@ impl Core {
     /// Proposes and waits until it is applied here.
     ///
     /// # Errors
-    /// See [`ProposeError`]. Only after `Unknown` and `DiskFull` may the write have been applied.
+    /// See [`ProposeError`]. Only `Unknown`, `Abandoned` and `DiskFull` leave the outcome open.
     pub(crate) async fn propose(&self, request: Request) -> Result<Committed, ProposeError> {
         self.propose_until(request, u64::MAX).await
     }
@@ -268,7 +277,8 @@ impl Core {
                 RequestId::Node { .. } => Some(driven.await),
             }
         };
-        let result = result.unwrap_or_else(|| Err(suspended_error(&proposal)));
+        let abandoned = || ProposeError::Abandoned { request: format_request_id(&id) };
+        let result = result.unwrap_or_else(|| Err(abandoned()));
         metrics::histogram!("nexus_commit_seconds").record(begun.elapsed());
         // The id stays open for a while even after a retry, since that answer may be lost too.
         open.parked = matches!(result, Err(ProposeError::Unknown { .. }));
@@ -541,14 +551,6 @@ fn stopped_error(why: &str, proposal: &Proposal) -> ProposeError {
     let remedy = after_restart(&request);
     let missing = format!("this node has stopped working ({why}): start it again, then {remedy}");
     ProposeError::Unknown { request, missing: Some(missing) }
-}
-
-/// Returns the result of a call that was abandoned after a long suspend.
-fn suspended_error(proposal: &Proposal) -> ProposeError {
-    let missing = "this machine is waking from a long sleep, and a request id expires after 24 \
-        hours: check whether the call was applied before you retry it";
-    let request = format_request_id(&proposal.request);
-    ProposeError::Unknown { request, missing: Some(missing.to_owned()) }
 }
 
 /// Returns the member that a command removes, if that is what it does.

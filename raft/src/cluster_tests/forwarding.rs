@@ -51,10 +51,9 @@ async fn write_with_a_client_id_is_not_retried_after_a_long_suspend() {
 
     clock.advance(Duration::from_secs(25 * 3600));
     world.net.heal();
-    let Err(ProposeError::Unknown { request, missing }) = write.await else {
+    let Err(ProposeError::Abandoned { request }) = write.await else {
         panic!("the write has continued");
     };
     assert_eq!(request, "mine");
-    assert!(missing.unwrap().contains("long sleep"));
     assert!(world.one.posts("late").await.is_empty());
 }

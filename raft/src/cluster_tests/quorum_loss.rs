@@ -30,7 +30,7 @@ async fn errors_without_quorum_name_the_missing_members() {
     let unknown = world.one.post("mcp-one", "into the void").await.unwrap_err();
     assert!(matches!(&unknown, ProposeError::Unknown { .. }), "{unknown:?}");
     let text = unknown.to_string();
-    assert!(text.contains("no leader is reachable") && text.contains("two, three"), "{text}");
+    assert!(text.contains("no majority of the machines") && text.contains("two, three"), "{text}");
 
     let probe = || three.core.local_status();
     let status = wait_for("others down", probe, |status| up(status) == [three.id()]).await;

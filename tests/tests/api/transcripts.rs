@@ -64,6 +64,32 @@ async fn tasks_that_wait_or_are_cancelled() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn to_dos_with_priorities_and_keys() {
+    let session = "task add 'Buy a domain' --key domain
+        task add 'Buy another' --key domain
+        task add 'Add a cart' --todo --criterion 'it sums' --after 1
+        task add 'Fix the login' --start --priority urgent
+        task add 'Fix the logo' --priority soon
+        task start 1 2 --priority low
+        task start 1
+        task edit 1 --priority high
+        task";
+    assert_snapshot!(transcript(session).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn likely_mistakes_get_warnings_and_a_schedule_shows_its_last_task() {
+    let session = "task add Update --every 1h --project shpo
+        task start 1
+        task cancel 2 1
+        task show 1";
+    let text = transcript(session).await;
+    assert!(text.contains("\"shpo\" is not an added repository"), "{text}");
+    assert!(text.contains("\"1\" is read as the reason"), "{text}");
+    assert!(text.contains("Last task:\n  2\n"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn rooms_and_messages() {
     let session = "room join backend
         room join backend --as ben

@@ -144,6 +144,44 @@ async fn measure_pages_and_approvals_in_a_large_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures, by hand"]
+async fn measure_plans_and_schedules_among_ten_thousand_tasks() {
+    let team = Box::pin(Team::with_project(&[], &["--agent", "claude", "--check", "true"])).await;
+    let desk = &team.machines[0];
+    let mut parts = vec![json!({"title": "First"})];
+    parts.extend((2..=50).map(|number| json!({"title": format!("Part {number}"), "after": [1]})));
+    let plan = json!({"subtasks": parts}).to_string().replace('"', "\\\"");
+    team.agent.set_script("First", "answer='Which glaze?'");
+    for title in ["Proposed", "Running"] {
+        let id = team.add_task(title, &format!("answer='{plan}'"), &["--plan"]).await;
+        team.wait_for_stage(&id, "review").await;
+    }
+    desk.nexus(&["task", "approve-start", "2"]).await;
+    team.wait_for_stage("3", "review").await;
+    desk.nexus(&["task", "add", "Audit", "--every", "12h"]).await;
+    desk.nexus(&["task", "add", "Sweep"]).await;
+    data::fill_board(&desk.node).await;
+    rustix::fs::sync();
+
+    let session = Session::sign_in(&link(&desk.node).await).await;
+    eprintln!("\ntarget: 100 ms");
+    for (name, path) in [
+        ("the Inbox", "/"),
+        ("the board", "/tasks"),
+        ("Needs you", "/tasks?status=attention"),
+        ("the list of schedules", "/tasks?status=scheduled"),
+        ("the preview of a new task", "/tasks?preview=yes&mode=start&every=mon-fri+9:00"),
+        ("the editor of a plan of 50", "/tasks/1"),
+        ("a parent of 50", "/tasks/2"),
+        ("a subtask with a question", "/tasks/3"),
+        ("a schedule", "/tasks/53"),
+        ("a to-do", "/tasks/54"),
+    ] {
+        eprintln!("{}  {name}", server_time(&session, path).await);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "measures, by hand"]
 async fn measure_a_diff_of_five_hundred_files() {
     let files = data::source_files(500);
     let files: Vec<_> = files.iter().map(|(path, text)| (path.as_str(), text.as_str())).collect();

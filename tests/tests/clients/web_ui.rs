@@ -2,7 +2,8 @@
 //!
 //! `tour` visits all pages with the data of `day`, and `hostile` with dangerous text. Both use
 //! `inspector` and `crawl`. `demo` keeps the day running. `scenario` takes one task from its first
-//! approval to its merge, and `tabs`, `keys`, `drafts` and `line_comments` cover the scripts.
+//! approval to its merge, and `plan` one sentence to five merged subtasks. `tabs`, `keys`, `drafts`
+//! and `line_comments` cover the scripts.
 
 mod crawl;
 mod day;
@@ -12,6 +13,8 @@ mod hostile;
 mod inspector;
 mod keys;
 mod line_comments;
+mod message_box;
+mod plan;
 mod scenario;
 mod tabs;
 mod tour;

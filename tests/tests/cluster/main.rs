@@ -25,6 +25,7 @@ mod repo_backups;
 mod repos;
 mod reusable_invites;
 mod roaming;
+mod schedules;
 mod self_test;
 mod service;
 mod sleep;

@@ -347,7 +347,7 @@ async fn node_without_quorum_is_unready_and_reports_staleness() {
     three.kill();
     let body = wait_unready(&two, "no_quorum").await;
     let error = text(&body["error"]);
-    for words in ["of 3 voters 2 must be awake", "one", "three", "nothing else can be written"] {
+    for words in ["writes are blocked because no majority", "one", "three", "out of date"] {
         assert!(error.contains(words), "{words}: {error}");
     }
     assert_eq!((&body["ok"], &body["retryAfter"]), (&json!(false), &json!(1)));

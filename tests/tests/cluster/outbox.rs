@@ -69,6 +69,8 @@ async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
     let posted = call(&one, &a, "send_message", json!({"message": "to all"}), None).await;
     assert_eq!((&posted["ok"], &posted["state"]), (&json!(true), &json!("queued-local")));
     assert!(posted.get("messageId").is_none(), "{posted}");
+    let notice = text(&posted["message"]);
+    assert!(notice.contains("until 20") && !notice.contains("Z, then"), "a local time: {notice}");
     assert_eq!(receipt(&one, &a, &first).await["state"], "queued-local");
     assert!(warnings(&one).await.contains("3 messages queued on this machine"));
 
@@ -141,9 +143,9 @@ async fn calls_that_cannot_be_queued_fail_without_quorum() {
     one.start(&[]).await;
 }
 
-/// A script writes more in a day than the log keeps request ids for.
+/// Before state version 17, a caller had 1,000 request ids a day.
 #[tokio::test(flavor = "multi_thread")]
-async fn outbox_drains_when_the_caller_is_out_of_request_ids() {
+async fn outbox_drains_after_a_thousand_request_ids() {
     let one = Node::bootstrap("one").await;
     let mut two = Node::join("two", &one, &["--voter"]).await;
     let a = codex("a");

@@ -20,6 +20,7 @@ mod machine_faults;
 mod merger;
 mod offers;
 mod outcomes;
+mod plans;
 mod profiles;
 mod pull_requests;
 mod sandbox;

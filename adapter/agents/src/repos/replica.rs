@@ -288,6 +288,22 @@ impl Replica {
         self.git().stream(&diff, &self.cancel, io::empty(), |output| copy_output(output, to))
     }
 
+    /// Writes the contents that a file has in a commit.
+    ///
+    /// # Errors
+    /// If the commit or the file is not here, or the output fails. A part may have been written.
+    pub fn write_contents(
+        &self,
+        commit: &CommitId,
+        path: &str,
+        to: &mut dyn Write,
+    ) -> Result<(), GitError> {
+        // Access is checked for commits, so the id of a tree must not work.
+        let object = format!("{}^{{commit}}:{path}", check_id(commit)?);
+        let show = ["cat-file", "blob", object.as_str()];
+        self.git().stream(&show, &self.cancel, io::empty(), |output| copy_output(output, to))
+    }
+
     /// Returns those of `paths` that have the attribute `linguist-generated` in a commit.
     ///
     /// # Errors

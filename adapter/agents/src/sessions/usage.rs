@@ -58,7 +58,7 @@ impl Sessions {
                 ledger.answers.iter().filter(|it| seen.insert(it.key) && it.at >= from_millis);
             spent.entry((file.agent(), payer.clone())).or_default().extend(new.map(|answer| {
                 let duration_ms = answer.cost.duration_ms.filter(|_| !is_subagent);
-                Answer { cost: Cost { duration_ms, ..answer.cost }, ..*answer }
+                Answer { cost: Cost { duration_ms, ..answer.cost }, ..answer.clone() }
             }));
         }
         spent.retain(|_, answers| !answers.is_empty());

@@ -193,7 +193,7 @@ impl ErrorCode {
             ErrorCode::Stopping => "retry when the node is running again",
             ErrorCode::NoQuorum => "bring the named machines back online",
             ErrorCode::UnknownOutcome => {
-                "retry with the same request id: the call takes effect only once"
+                "retry soon with the error's request id; without one, check whether it was done"
             }
             ErrorCode::Full => "free up space as the message says, then retry",
             ErrorCode::DiskFull => "free space on the machine that the message names",

@@ -75,8 +75,8 @@ pub struct Stance;
 impl Tool for Stance {
     const NAME: &'static str = "stance";
     const TITLE: &'static str = "Take Stance";
-    const DESCRIPTION: &'static str = "Endorses or objects to a proposal. A draft needs all \
-        required approvers, including its author.";
+    const DESCRIPTION: &'static str =
+        "Endorses or objects to a proposal. Drafts need all required approvers, author included.";
     // Like a vote, a stance changes only the caller's own answer. Clients ask their user before a
     // destructive tool, which would stall the meeting.
     const HINTS: Hints = Hints::ADDS;

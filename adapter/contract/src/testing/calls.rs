@@ -156,7 +156,8 @@ fn team() -> Vec<(&'static str, Value)> {
         "approver": "anna", "depends_on": ["6"], "risk": "high", "project": "app",
         "lease": "10m", "max_tokens": 5_000, "agent": "codex", "model": "o4", "machine": "desk",
         "profile": "critic", "branch": "release/1", "stack": true,
-        "issue": "https://forge.example/team/app/issues/7",
+        "issue": "https://forge.example/team/app/issues/7", "start": true, "priority": "high",
+        "key": "lid-7",
     });
     let board = json!({
         "action": "hand_in", "taskId": "7", "epoch": 2, "text": "It\nshuts.", "files": ["lid.rs"],
@@ -164,15 +165,23 @@ fn team() -> Vec<(&'static str, Value)> {
         "max_tokens": 5_000, "title": "Fix the lid", "details": "It\ncreaks.", "lease": "10m",
         "criteria": ["it shuts"], "file": "lid.rs", "line": 12, "project": "app",
         "agent": "codex", "model": "o4", "machine": "desk", "profile": "critic",
+        "priority": "high", "every": "1h", "time_zone": "UTC", "scheduled": true,
     });
     let decide = json!({
         "action": "open", "id": 3, "round": 2, "option": "tabs", "text": "what is there",
         "question": "Which?", "options": ["tabs", "blanks"], "default": "tabs", "within": "5m",
         "percent": 60, "room": "dev",
     });
+    let subtask = json!({
+        "title": "Lid", "text": "Oil", "criteria": ["quiet"], "project": "box", "after": [2]
+    });
+    let confirm = json!({"action": "confirm", "taskId": "7", "revision": 1, "subtasks": [subtask]});
     vec![
         ("create_task", task),
         ("board", board),
+        ("create_task", json!({"title": "Support coupons", "plan": true})),
+        ("board", confirm),
+        ("create_task", json!({"title": "Tidy", "every": "mon-fri 9:00", "time_zone": "UTC"})),
         ("room", json!({"action": "join", "name": "dev", "wake": true})),
         ("decide", decide),
         ("remind", json!({"at": "20m", "text": "the\nlid", "to": "anna"})),

@@ -31,6 +31,7 @@ fn limits_match_the_state_machine() {
     same("result_uri", ours::TASK_URI_BYTES_MAX, theirs::TASK_URI_BYTES_MAX);
     same("error_message", ours::TASK_ERROR_BYTES_MAX, theirs::TASK_ERROR_BYTES_MAX);
     assert_eq!(ours::TASK_TTL_MILLIS_MAX, theirs::TASK_TTL_TICKS_MAX);
+    same("subtasks", ours::SUBTASKS_MAX, theirs::plans::SUBTASKS_MAX);
     same("tasks", ours::TASKS_MAX, theirs::TASKS_LIST_MAX);
     same("project's id", ours::PROJECT_ID_CHARS_MAX, theirs::PROJECT_ID_BYTES_MAX);
     same("project's name", ours::PROJECT_NAME_CHARS_MAX, theirs::PROJECT_NAME_CHARS_MAX);

@@ -180,7 +180,10 @@ fn count(ledger: &mut Ledger, _file: &SessionFile, line: &[u8]) -> serde_json::R
     let line: Value = serde_json::from_slice(line)?;
     match Ledger::millis(text(&line, "/timestamp")) {
         Some(at) if is_prompt => ledger.begin_turn(at),
-        Some(at) => ledger.record(text(&line, "/id"), at, usage(&line)),
+        Some(at) => {
+            ledger.set_model(text(&line, "/data/usage/model"));
+            ledger.record(text(&line, "/id"), at, usage(&line));
+        }
         None => {}
     }
     Ok(())

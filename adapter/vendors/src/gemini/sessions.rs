@@ -202,6 +202,7 @@ fn count(ledger: &mut Ledger, _file: &SessionFile, line: &[u8]) -> serde_json::R
             output_tokens: of("output").saturating_add(of("thoughts")),
             session_cost_usd: None,
         };
+        ledger.set_model(text(&line, "/model"));
         ledger.record(text(&line, "/id"), at, Some(usage));
     }
     Ok(())

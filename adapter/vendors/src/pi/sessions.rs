@@ -123,6 +123,8 @@ struct Message<'a> {
     #[serde(borrow, default)]
     stop_reason: Field<'a>,
     #[serde(borrow, default)]
+    model: Field<'a>,
+    #[serde(borrow, default)]
     command: Field<'a>,
     #[serde(default)]
     content: Content,
@@ -220,6 +222,7 @@ fn count_usage(ledger: &mut Ledger, _file: &SessionFile, line: &[u8]) -> serde_j
     } else if line.message_of("user").is_some() || line.is_notice() {
         ledger.begin_turn(at);
     } else if counts.is_object() || line.message_of("assistant").is_some() {
+        ledger.set_model(line.message.as_ref().map_or("", |message| message.model.text()));
         ledger.record((line.id.text(), at), at, usage(counts));
     }
     Ok(())

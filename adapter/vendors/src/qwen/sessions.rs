@@ -172,6 +172,7 @@ fn count(ledger: &mut Ledger, _file: &SessionFile, line: &[u8]) -> serde_json::R
             }
             // A subagent's tool calls are on lines of their own, without counts.
             if let Some(counts) = line.get("usageMetadata") {
+                ledger.set_model(text(&line, "/model"));
                 ledger.record(header.uuid.text(), at, usage(counts));
             }
         }

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use nexus_contract::agents::Usage;
@@ -11,9 +12,11 @@ use nexus_contract::usage::Cost;
 const ANSWERS_MAX: usize = 200_000;
 /// Number of the latest answers that a line can continue. Lines of concurrent answers alternate.
 const CONCURRENT_ANSWERS_MAX: usize = 64;
+/// Maximum length of a model's name. A longer one counts as unknown.
+const MODEL_BYTES_MAX: usize = 256;
 
 /// One answer of a model.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Answer {
     /// Identifies the answer across forks of its session.
     pub key: u64,
@@ -21,6 +24,8 @@ pub struct Answer {
     pub at: u64,
     /// The tokens, and the time since the previous answer or message.
     pub cost: Cost,
+    /// The model's name, if the file records it.
+    pub model: Option<Arc<str>>,
 }
 
 /// The answers in a file, and the parser's state between lines.
@@ -42,12 +47,21 @@ pub struct Ledger {
     pub(crate) total: Option<Usage>,
     /// True if the file has a record for each answer, which makes the totals redundant.
     pub(crate) is_itemized: bool,
+    /// The model of the next answer.
+    model: Option<Arc<str>>,
 }
 
 impl Ledger {
     /// Records the start of a turn.
     pub fn begin_turn(&mut self, at: u64) {
         (self.turn_at, self.waits_since) = (at, Some(at));
+    }
+
+    /// Sets the model of the following answers. An empty name changes nothing.
+    pub fn set_model(&mut self, name: &str) {
+        if !name.is_empty() && self.model.as_deref() != Some(name) {
+            self.model = (name.len() <= MODEL_BYTES_MAX).then(|| name.into());
+        }
     }
 
     /// Records an answer. If it spans several lines with one id, the last count wins. After
@@ -72,7 +86,7 @@ impl Ledger {
         if self.answers.len() >= ANSWERS_MAX {
             self.answers.pop_front();
         }
-        self.answers.push_back(Answer { key, at, cost });
+        self.answers.push_back(Answer { key, at, cost, model: self.model.clone() });
     }
 
     /// Parses an RFC 3339 time into milliseconds since 1970.

@@ -9,7 +9,6 @@ use nexus_contract::ErrorCode;
 use nexus_contract::projects::{SyncProjectAssets, UploadProjectAsset, UploadProjectAssetInput};
 use nexus_node_format::attachments::{self, BYTES_MAX, COUNT_MAX, PROJECT};
 use nexus_node_format::to_u64;
-use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use crate::Failure;
@@ -63,12 +62,6 @@ fn read(file: &Path) -> Result<UploadProjectAssetInput, Failure> {
 }
 
 async fn create_project(caller: &CallerArgs) -> Result<(), Failure> {
-    let about = "The files that are attached to tasks.";
-    let manifest = json!({
-        "id": PROJECT, "name": "Attachments", "description": about, "techStack": [],
-        "relations": [], "repositoryUrl": "", "localPath": "", "endpoints": [], "apiSpec": [],
-    });
-    let input = serde_json::from_value(json!({"manifest": manifest, "internalDocs": about}));
-    let input = input.map_err(anyhow::Error::new)?;
+    let input = serde_json::from_value(attachments::new_project()).map_err(anyhow::Error::new)?;
     caller.person.call::<SyncProjectAssets>(&caller.local, &input).await.map(drop)
 }

@@ -42,6 +42,9 @@ pub(super) async fn run(
         let machine = MachineArgs { on: Some(machine.clone()), ..MachineArgs::here(caller) };
         return attach::run(AttachArgs { session: session.to_owned(), machine }, out).await;
     }
+    if task.plan.is_some() {
+        return Err(anyhow!("task {id} only plans: open one of its subtasks instead").into());
+    }
     let folder = find(&caller.local.folder()?.workspaces(), id, &code.repository);
     if out.is_json() {
         // The node then watches for edits. The worktree of an offer has no such record.

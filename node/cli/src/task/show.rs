@@ -12,7 +12,7 @@ use nexus_node_format::tasks::{
 };
 use nexus_node_format::time::{local_text, local_times};
 
-use super::diff;
+use super::{diff, plan_summary};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, call};
@@ -36,14 +36,13 @@ pub(super) fn all(found: ListTasksOutput, out: &mut Out) {
 
 pub(crate) fn created(done: CreateTaskOutput, out: &mut Out) {
     out.line(&summary(&done.message, Some(&done.task)));
-    if done.task.board.is_some() {
+    if done.existing || done.task.board.is_some() || done.task.schedule.is_some() {
         return;
     }
+    let start = format!("`nexus task start {}`", done.task_id);
     match done.task.owner_name() {
-        Some(owner) => {
-            out.warning(&format!("{owner} is not notified, because the task has no --criterion"));
-        }
-        None => out.hint("no agent gets this task automatically, because it has no --criterion"),
+        Some(owner) => out.warning(&format!("{owner} is not notified until you run {start}")),
+        None => out.hint(&format!("this is a to-do: {start} gives it to an agent")),
     }
 }
 
@@ -67,18 +66,24 @@ fn table(tasks: &[Task], out: &mut Out) {
 }
 
 fn row(task: &Task) -> Vec<String> {
-    let tokens = task.board.as_ref().and_then(|work| work.tokens).map(|tokens| tokens.to_string());
-    [task.id.clone(), stage_label(task).to_owned(), task.display_title()]
+    let tokens = plan_summary::tokens(task).map(|tokens| tokens.to_string());
+    let own = task.board.as_ref().map(note).filter(|note| !note.is_empty());
+    let notes = Vec::from_iter(plan_summary::note(task).into_iter().chain(own)).join("; ");
+    let mut title = task.display_title();
+    title.extend(task.priority.map(|priority| format!(" [{}]", priority.label())));
+    [task.id.clone(), stage_label(task).to_owned(), title]
         .into_iter()
-        .chain([owner(task), tokens, task.board.as_ref().map(note)].map(Option::unwrap_or_default))
+        .chain([owner(task), tokens, Some(notes)].map(Option::unwrap_or_default))
         .collect()
 }
 
 /// Returns a task's stage, or the outcome that waits for a reply.
 pub(crate) fn stage_label(task: &Task) -> &'static str {
     match task.outcome() {
+        None if task.schedule.is_some() => "scheduled",
+        None if task.board.is_none() && task.stage() == Stage::Ready => "to-do",
         None if task.awaits_pull_request() => "pull request open",
-        None => task.stage().label(),
+        None => plan_summary::stage_label(task).unwrap_or(task.stage().label()),
         Some(Outcome::Answer) => "answered",
         Some(Outcome::Question) => "question",
         Some(Outcome::GaveUp) => "gave up",
@@ -108,7 +113,7 @@ fn note(work: &Work) -> String {
     let others: Vec<_> = overlaps.map(|overlap| overlap.task.as_str()).collect();
     let overlaps = (!others.is_empty()).then(|| format!("overlaps {}", others.join(", ")));
     let is_held = work.code.as_ref().is_some_and(|code| code.hold.is_some());
-    let after = (work.stage == Stage::Waiting && !is_held)
+    let after = (work.stage == Stage::Waiting && !is_held && !work.depends_on.is_empty())
         .then(|| format!("after {}", work.depends_on.join(", ")));
     let problem = work.code.as_ref().and_then(|code| code.pull_request_problem.clone());
     let reviewer = work.approver.as_ref().filter(|_| work.stage == Stage::Review);
@@ -137,6 +142,9 @@ fn subcommand(action: Action) -> Option<&'static str> {
         Action::Promise => "promise",
         Action::Decline => "decline",
         Action::Edit => "edit",
+        Action::Start => "start",
+        Action::Pause => "pause",
+        Action::Resume => "resume",
         Action::Comment => "comment",
     })
 }
@@ -156,26 +164,29 @@ pub(super) async fn task(
         Some(task) => diff::resolution(&caller.local, &task.id).await,
         None => None,
     };
-    details(found, resolution, out);
+    let plan = match &found.task {
+        Some(task) => plan_summary::section(caller, task).await?,
+        None => String::new(),
+    };
+    details(found, resolution, plan, out);
     call::show_marks(&result, out);
     Ok(Exit::Done)
 }
 
-fn details(found: BoardOutput, resolution: Option<String>, out: &mut Out) {
+fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &mut Out) {
     let Some(task) = &found.task else { return };
-    let work = task.board.clone().unwrap_or_default();
+    let work = task.settings().cloned().unwrap_or_default();
     let evidence = found.evidence.unwrap_or_default();
     out.line(&task.display_title());
     out.line(&summary(&found.message, Some(task)));
     let steps = found.steps.iter().map(|step| {
         let by = step_author(participant_name(&step.by), step);
-        format!("{}  {by} {}\n", local_text(&step.at), step_text(step))
+        format!("{}  {by} {}\n", local_text(&step.at), step_text(step).replace('\n', "\n  "))
     });
     let overlaps =
         work.code.iter().flat_map(|code| &code.overlaps).map(|overlap| {
             format!("Task {} also changed {}\n", overlap.task, overlap_files(overlap))
         });
-    let cost = work.tokens.map(|tokens| format!("{tokens} tokens, {} s", work.seconds));
     let name = |action: &Action| match task.outcome() {
         Some(_) if *action == Action::Return => Some("reply"),
         Some(_) | None => subcommand(*action),
@@ -186,9 +197,15 @@ fn details(found: BoardOutput, resolution: Option<String>, out: &mut Out) {
         None => ("Diff", if evidence.diff_incomplete { String::new() } else { evidence.diff }),
     };
     let message = work.code.as_ref().and_then(|code| code.message.clone());
+    let last_task = task.schedule.as_ref().and_then(|schedule| schedule.last_task.clone());
     let parts = [
         ("Description", task.text.clone().unwrap_or_default()),
         ("Project", work.project.clone().unwrap_or_default()),
+        ("Priority", task.priority.map(|it| it.label().to_owned()).unwrap_or_default()),
+        ("Key", task.key.clone().unwrap_or_default()),
+        ("After", task.draft.as_ref().map(|it| it.depends_on.join(", ")).unwrap_or_default()),
+        ("Created by schedule", task.scheduled_by.clone().unwrap_or_default()),
+        ("Last task", last_task.unwrap_or_default()),
         ("Target branch", work.branch.clone().unwrap_or_default()),
         ("Issue", work.issue.clone().unwrap_or_default()),
         ("Requires", work.placement.as_ref().map(placement_text).unwrap_or_default()),
@@ -200,10 +217,11 @@ fn details(found: BoardOutput, resolution: Option<String>, out: &mut Out) {
         ("Check (run by nexus)", check_lines(&work)),
         ("Result", task.result_uri.clone().unwrap_or_default()),
         (task.outcome().map_or(summary_heading(&work), |_| "The agent says"), evidence.output),
+        ("Plan", plan),
         ("Files", evidence.files.join("\n")),
         changes,
         ("History", steps.collect()),
-        ("Cost", cost.unwrap_or_default()),
+        ("Cost", cost(task).unwrap_or_default()),
         ("Reason", task.reason().unwrap_or_default().to_owned()),
         ("Actions", actions.join(", ")),
     ];
@@ -211,6 +229,16 @@ fn details(found: BoardOutput, resolution: Option<String>, out: &mut Out) {
         out.line(&format!("\n{title}:"));
         text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
+}
+
+/// Returns a task's tokens and time. A parent's time is left out, because it lacks the subtasks.
+fn cost(task: &Task) -> Option<String> {
+    let used = plan_summary::tokens(task)?;
+    Some(if task.plan.as_ref().is_some_and(|plan| !plan.subtasks.is_empty()) {
+        format!("{used} tokens, including its subtasks")
+    } else {
+        format!("{used} tokens, {} s", task.board.as_ref()?.seconds)
+    })
 }
 
 /// Returns a line for each warning about a result, and for each host that its sandbox refused.
@@ -264,6 +292,28 @@ fn check_lines(work: &Work) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn pending(plan: &serde_json::Value) -> Task {
+        let task = serde_json::json!({
+            "id": "7", "status": "pending", "progress": 0, "created_at": "", "created_by": "",
+            "updated_at": "", "updated_by": "", "actions": [], "plan": plan,
+        });
+        serde_json::from_value(task).unwrap()
+    }
+
+    #[test]
+    fn unstarted_task_is_listed_as_a_to_do() {
+        assert_eq!(stage_label(&pending(&serde_json::Value::Null)), "to-do");
+    }
+
+    #[test]
+    fn cost_of_a_parent_includes_its_subtasks() {
+        let parent = pending(&serde_json::json!({
+            "phase": "running", "revision": 1, "subtasks": ["8"], "done": 0, "total": 1,
+            "tokens": 90,
+        }));
+        assert_eq!(cost(&parent).unwrap(), "90 tokens, including its subtasks");
+    }
 
     #[test]
     fn unnamed_agent_is_shown_by_its_kind() {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use nexus_agents::Executor;
 use nexus_agents::containers::{Container, Rules, Variables};
-use nexus_agents::repos::{Isolation, Workspace, workspace_isolation};
+use nexus_agents::repos::{Isolation, Visits, Workspace, workspace_isolation};
 use nexus_agents::runs::{RunContainer, RunRequest, RunSandbox, Runs, SOCKET_FOLDER};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run};
 use nexus_contract::client_url::{ClientUrl, ENV_URL};
@@ -30,6 +30,9 @@ use crate::sessions::store::SessionStore;
 const TOKEN_VALIDITY: Duration = Duration::from_secs(8 * 86_400);
 /// The longest single wait for the events of a run.
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// Explains why a run in the workspace of a parent task is read-only.
+const PLANS_ONLY: &str =
+    "read-only, because this task only plans: to change its plan, use `nexus task reply`";
 
 /// Starts runs in their containers and sandboxes.
 #[derive(Debug)]
@@ -67,6 +70,10 @@ impl RunIsolation {
         let session = session.map(|id| session_key(request.agent, id));
         let named = request.workspace.as_deref().or(last.as_deref());
         let folder = named.or(recorded).unwrap_or(&self.user_home);
+        if request.freedom != PermissionMode::ReadOnly && self.is_read_only(folder) {
+            request.freedom = PermissionMode::ReadOnly;
+            request.remark = Some(PLANS_ONLY);
+        }
         // Erasing the type keeps the callers' futures within the compiler's depth limit.
         let found = self.for_run(request.agent, image, folder).boxed();
         // A missing image must not look like a busy machine, for which callers wait.
@@ -143,6 +150,10 @@ impl RunIsolation {
         let socket = agent_tokens::socket_folder(&self.context).join(agent_tokens::SOCKET_NAME);
         let (project, variables) = (Arc::new(project), Variables::default());
         Ok(RunSandbox { sandbox: *sandbox, folder, project, socket, variables })
+    }
+
+    fn is_read_only(&self, folder: &Path) -> bool {
+        self.workspace_of(&canonical(folder)).is_some_and(|root| Visits::of(&root).is_read_only())
     }
 
     /// Returns the repository, the isolation and the top of the workspace that a folder lies in.

@@ -169,8 +169,9 @@ impl RunLauncher {
         // Identify the binary first: an unrelated program may have the same name.
         self.programs.find(request.agent).await;
         let start = |request| self.runs.start(request).map_err(api_error);
-        let is_follow_up = !request.is_built_prompt && request.freedom != PermissionMode::ReadOnly;
+        let is_built_prompt = request.is_built_prompt;
         let run = self.isolation.start(request, image, start).await?;
+        let is_follow_up = !is_built_prompt && run.freedom != PermissionMode::ReadOnly;
         if is_follow_up && let Some(folder) = self.isolation.workspace_of(run.workspace.as_ref()) {
             Visits::of(&folder).record_prompt(&run.text);
         }

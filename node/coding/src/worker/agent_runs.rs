@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::assignments::{Assignment, Assignments, POLL_INTERVAL, RETRY_DELAY, has_outcomes};
 use super::attempt::{Attempt, TaskError};
 use super::settings::WorkerSettings;
-use super::{dependencies, prompt};
+use super::{dependencies, plan_prompts, prompt};
 use crate::access::audit::AuditLog;
 use crate::access::task_authors::author_machine;
 use crate::approvals::pending::Approvals;
@@ -73,11 +73,20 @@ impl AgentRuns {
     pub(crate) fn finished(&self, attempt: &Attempt, folder: &Path, earlier: u64) -> Option<Run> {
         let Assignment { task, work } = &attempt.assignment;
         let epochs = (work.epoch.0.saturating_sub(earlier)..=work.epoch.0).map(Epoch);
+        let comments = self.comments(attempt).ok()?.unwrap_or_default();
         self.runs.list(usize::MAX).into_iter().find(|run| {
             run.status == RunStatus::Done
+                // The log assumes that a new attempt delivers all earlier comments.
+                && (run.text.contains(&comments) || prompt::is_for(&run.text, task.id, work.epoch))
                 && Path::new(&run.workspace) == folder
                 && epochs.clone().any(|epoch| prompt::is_for(&run.text, task.id, epoch))
         })
+    }
+
+    /// Returns the comments that belong in an attempt's prompt.
+    pub(crate) fn comments(&self, attempt: &Attempt) -> Result<Option<String>, TaskError> {
+        let task = attempt.assignment.task.id;
+        Ok(self.cluster.read_local(|view| tasks::comments_for_prompt(view, task))?)
     }
 
     /// Returns the kind of an attempt's agent, unless this machine has none of that name.
@@ -102,7 +111,8 @@ impl AgentRuns {
     ) -> Result<Run, TaskError> {
         let Assignment { task, work } = &attempt.assignment;
         let brief = self.cluster.read_local(|view| {
-            Ok(tasks::brief(view, task, work)? + &dependencies::answers(view, work)?)
+            let background = plan_prompts::background(view, task.id, work)?;
+            Ok(tasks::brief(view, task, work)? + &background + &dependencies::answers(view, work)?)
         })?;
         let mut request = SendRequest {
             agent: session.map_or(attempt.agent(), |(agent, _)| agent).to_owned(),

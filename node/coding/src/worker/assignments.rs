@@ -39,7 +39,8 @@ pub(crate) struct Assignment {
 impl Assignment {
     /// Returns the interval between progress reports. A lease survives two lost reports.
     pub(crate) fn report_interval(&self) -> Duration {
-        let most = if self.work.tokens_max.is_some() {
+        // A subtask shares its parent's limit, which may be set at any time.
+        let most = if self.work.tokens_max.is_some() || self.work.parent.is_some() {
             LIMITED_REPORT_MILLIS_MAX
         } else {
             REPORT_MILLIS_MAX
@@ -183,6 +184,23 @@ impl Assignments {
         let (task, epoch) = (assignment.task.id, assignment.work.epoch);
         let command = RepoCommand::Report { task, epoch, tokens, report };
         nexus_node_repos::propose(&self.context.cluster, command).await
+    }
+
+    /// Reports the tokens that a stopped agent has used since its last report. State version 17.
+    pub(crate) async fn report_final_cost(&self, assignment: &Assignment) {
+        let found = self.context.cluster.read_local(|view| {
+            let is_supported = system::state_version(view)? >= nexus_domain::VERSION_PLANS;
+            let work = tasks::task(view, assignment.task.id)?.and_then(|task| task.work);
+            let work = work.filter(|it| is_supported && it.epoch == assignment.work.epoch);
+            Ok(work.and_then(|it| Some((it.owner?, it.latest_tokens))))
+        });
+        let Ok(Some((owner, reported))) = found else { return };
+        let tokens = self.tokens_used(assignment, &owner).await;
+        if tokens > reported
+            && let Err(error) = self.report(assignment, tokens, Observation::Cost).await
+        {
+            tracing::warn!(%error, "cannot report the last tokens of a task");
+        }
     }
 
     /// Returns the tokens that an agent has used since an assignment began.

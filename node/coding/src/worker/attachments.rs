@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use nexus_contract::browsers::PERSON;
 use nexus_domain::{Fault, Read, TaskId, bodies, projects, tasks};
 use nexus_node_format::{attachments, to_u64};
 use nexus_raft::Cluster;
@@ -13,7 +14,7 @@ use super::attempt::TaskError;
 /// A file's name and content.
 pub(super) type Attachment = (String, Vec<u8>);
 
-/// Returns the attachments of a task.
+/// Returns the attachments of a task's description, of people's messages, and of its parent.
 pub(super) fn of(cluster: &Cluster, task: TaskId) -> Result<Vec<Attachment>, TaskError> {
     let description = cluster.read_local(|view| tasks::text(view, task))?.unwrap_or_default();
     let load = |(at, name): (usize, &str)| match cluster.read_local(|view| read(view, name))? {
@@ -23,7 +24,41 @@ pub(super) fn of(cluster: &Cluster, task: TaskId) -> Result<Vec<Attachment>, Tas
              edit {task} --text`"
         ))),
     };
-    attachments::names(&description).enumerate().map(load).collect()
+    let mut files: Vec<Attachment> =
+        attachments::names(&description).enumerate().map(load).collect::<Result<_, _>>()?;
+    let inherited = cluster.read_local(|view| in_parent(view, task))?;
+    for name in cluster.read_local(|view| in_messages(view, task))?.into_iter().chain(inherited) {
+        // These texts cannot be edited, so a deleted file must not block the task.
+        let file = cluster.read_local(|view| read(view, &name))?;
+        let file = file.filter(|file| files.iter().all(|known| known.0 != file.0));
+        files.extend(file);
+    }
+    Ok(files)
+}
+
+/// Returns the names of the files in the description and notes of a subtask's parent.
+fn in_parent(state: &dyn Read, task: TaskId) -> Result<Vec<String>, Fault> {
+    let work = tasks::task(state, task)?.and_then(|task| task.work).unwrap_or_default();
+    let Some(parent) = work.parent else { return Ok(Vec::new()) };
+    let description = tasks::text(state, parent)?.unwrap_or_default();
+    let notes = tasks::plan_notes(state, &work)?;
+    let noted = notes.iter().rev().flat_map(|note| attachments::names(&note.text));
+    let described = attachments::names(&description).take(attachments::COUNT_MAX);
+    Ok(described.chain(noted.take(attachments::COUNT_MAX)).map(str::to_owned).collect())
+}
+
+/// Returns the names of the latest files that people attached to comments and replies.
+fn in_messages(state: &dyn Read, task: TaskId) -> Result<Vec<String>, Fault> {
+    let mut names: Vec<String> = Vec::new();
+    for step in tasks::steps(state, task) {
+        let step = step?;
+        for name in attachments::names(&step.text).filter(|_| step.by.starts_with(PERSON)) {
+            if names.len() < attachments::COUNT_MAX && names.iter().all(|known| known != name) {
+                names.push(name.to_owned());
+            }
+        }
+    }
+    Ok(names)
 }
 
 /// Saves each file, and returns the paragraph that names their paths.

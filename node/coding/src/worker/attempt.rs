@@ -16,6 +16,7 @@ use super::assignments::Assignment;
 const FILE_NAME_BYTES_MAX: usize = 200;
 
 /// An assignment, with the settings under which this machine runs it.
+#[derive(Clone)]
 pub(crate) struct Attempt {
     pub(crate) assignment: Assignment,
     pub(crate) offer: Offer,
@@ -44,9 +45,10 @@ impl Attempt {
         self.profile.as_ref()?.settings.image.as_deref()
     }
 
-    /// Returns the permission mode. A profile can only lower that of the worker.
+    /// Returns the permission mode. A plan or a profile can only lower that of the worker.
     pub(crate) fn permission_mode(&self) -> PermissionMode {
-        if self.profile.as_ref().is_some_and(|profile| profile.settings.is_read_only) {
+        let is_parent = self.assignment.work.phase().is_some();
+        if is_parent || self.profile.as_ref().is_some_and(|it| it.settings.is_read_only) {
             PermissionMode::ReadOnly
         } else if self.offer.skips_approvals {
             PermissionMode::Full

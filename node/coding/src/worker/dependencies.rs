@@ -64,7 +64,7 @@ pub(crate) fn with_gaps(
 ) -> Result<(Vec<Dependency>, Vec<TaskId>), Fault> {
     let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
     let (mut unread, mut contained) = (BTreeSet::new(), BTreeSet::new());
-    let mut next = VecDeque::from(work.needs.clone());
+    let mut next = VecDeque::from(tasks::needs_with_subtasks(state, work)?);
     while let Some(id) = next.pop_front() {
         if seen.contains(&id) {
             continue;
@@ -75,13 +75,14 @@ pub(crate) fn with_gaps(
         };
         seen.insert(id);
         let Some(work) = task.work.clone() else { continue };
-        next.extend(&work.needs);
+        let needs = tasks::needs_with_subtasks(state, &work)?;
+        next.extend(&needs);
         let evidence =
             tasks::last_submission(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
         let code = work.code.as_ref().filter(|code| code.has_changes());
         let has_commit = code.is_some();
         if contained.contains(&id) || code.is_some_and(|code| Some(&code.repo) == repo) {
-            contained.extend(work.needs.iter().copied());
+            contained.extend(needs);
         }
         if has_commit || !evidence.diff.is_empty() || !evidence.files.is_empty() {
             let has_moved = tasks::moved_to(state, &work)?.is_some();

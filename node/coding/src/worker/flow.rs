@@ -9,6 +9,10 @@ use nexus_contract::agents::Run;
 use super::agent_runs::AgentRuns;
 use super::attempt::{Attempt, TaskError};
 
+/// The paragraph for a resumed session whose brief has comments.
+const COMMENTS: &str = "Some of the comments above may be new to you. Act on those that you have \
+    not handled yet. Then give your whole final answer again, because it replaces the earlier one.";
+
 /// The steps in which an added repository and an offer differ.
 pub(super) trait Policy {
     /// A folder that has the task's files.
@@ -77,10 +81,13 @@ pub(super) async fn run(
     let run = if let Some(run) = policy.finished_run(attempt, &prepared) {
         run
     } else {
-        let Turn { folder, session, paragraphs } =
+        let Turn { folder, session, mut paragraphs } =
             Box::pin(policy.plan_turn(attempt, &mut prepared)).await?;
         if Box::pin(policy.resubmit(attempt, &prepared)).await? {
             return Ok(());
+        }
+        if session.is_some() && agents.comments(attempt)?.is_some() {
+            paragraphs.push(COMMENTS.to_owned());
         }
         let run = agents.start(attempt, &folder, session, &paragraphs).await?;
         Box::pin(policy.follow(attempt, &prepared, &run)).await?

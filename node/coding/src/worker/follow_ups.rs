@@ -133,7 +133,7 @@ impl FollowUps {
     }
 
     fn waits_here(&self, task: &Task) -> bool {
-        let work = task.work.as_ref().filter(|work| work.repo().is_some());
+        let work = task.work.as_ref().filter(|it| it.repo().is_some() && it.phase().is_none());
         let node = work.and_then(|work| work.started.as_ref()).map(|started| started.node);
         node == Some(self.context.cluster.node())
             && matches!(task.stage(), Stage::Review | Stage::Merging | Stage::Escalated)

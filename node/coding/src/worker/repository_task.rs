@@ -2,10 +2,12 @@
 //!
 //! `base` chooses the commit on which the work builds, `updates` moves the work to it before each
 //! turn, `environment` prepares the place in which the work runs, `result` submits it with
-//! `warnings`, and `submodules` stops a task that cannot succeed.
+//! `warnings`, and `submodules` stops a task that cannot succeed. `planning` has the turns of a
+//! task with a plan.
 
 mod base;
 mod environment;
+mod planning;
 mod result;
 mod submodules;
 mod updates;
@@ -21,7 +23,7 @@ use nexus_agents::runs::Fence;
 use nexus_agents::worktrees::FinalTip;
 use nexus_contract::agents::Run;
 use nexus_domain::command::repos::Report;
-use nexus_domain::tasks::{self, Code};
+use nexus_domain::tasks::{self, Code, Phase};
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
@@ -115,6 +117,12 @@ impl Policy for RepositoryTasks {
     ) -> Result<Turn<'a>, TaskError> {
         let (steps, repo) = (&self.steps, attempt.repo()?);
         let session = attempt.session().filter(|_| prepared.has_session);
+        if attempt.assignment.work.phase().is_some() {
+            let current = &*prepared;
+            let paragraphs = steps.run(attempt, || self.prepare_parent(attempt, current)).await?;
+            prepared.workspace = steps.run(attempt, || self.mount(attempt, repo)).await?;
+            return Ok(Turn { folder: attempt.folder.clone(), session, paragraphs });
+        }
         let (is_stale, has_failed) = (AtomicBool::new(prepared.is_resumed), AtomicBool::new(false));
         let make_ready = || self.make_ready(attempt, repo, &is_stale, &has_failed);
         let update = steps.run(attempt, make_ready).await?;
@@ -156,7 +164,17 @@ impl Policy for RepositoryTasks {
         self.follow_run(attempt, attempt.repo()?, &prepared.workspace, run).await
     }
 
-    async fn submit_run(&self, attempt: &Attempt, _: Prepared, run: Run) -> Result<(), TaskError> {
+    async fn submit_run(
+        &self,
+        attempt: &Attempt,
+        prepared: Prepared,
+        run: Run,
+    ) -> Result<(), TaskError> {
+        match attempt.assignment.work.phase() {
+            Some(Phase::Combining) => return self.submit_combined(attempt, &run.output).await,
+            Some(_) => return self.submit_plan(attempt, &prepared.workspace, run.output).await,
+            None => {}
+        }
         let repo = attempt.repo()?;
         let later = self.steps.run(attempt, || self.follow_up(attempt, repo)).await?;
         Box::pin(self.finish(attempt, repo, &later.unwrap_or(run.output))).await

@@ -116,6 +116,7 @@ impl TaskRunner {
         };
         if let Err(error) = result {
             Box::pin(self.report_error(&attempt, error)).await;
+            Box::pin(self.assignments.report_final_cost(&attempt.assignment)).await;
         }
     }
 

@@ -3,6 +3,7 @@
 //! The message still goes to the log later. Its file records how far it was delivered, so that this
 //! node neither announces nor returns the log's copy. Messages to rooms are never delivered early,
 //! because only the log can apply a room's rate limit and loop protection.
+//! `posting/local_reads.rs` reports each read to the log, for the other machines.
 
 use std::sync::Arc;
 
@@ -68,6 +69,15 @@ impl Outbox {
             message.local.as_ref().is_some_and(|local| local.reader == reader)
         };
         self.lock().values().filter(is_match).cloned().collect()
+    }
+
+    /// Returns the numbers of sent messages that were read here, and whether that is confirmed.
+    pub(crate) fn sent_and_read(&self) -> Vec<(u64, bool)> {
+        let read = |message: &QueuedMessage| {
+            let is_confirmed = message.local.as_ref()?.read.as_ref()?.is_confirmed;
+            matches!(message.end, Some(End::Sent { .. })).then_some((message.number, is_confirmed))
+        };
+        self.lock().values().filter_map(read).collect()
     }
 
     /// Records that a message is about to be returned to its reader.

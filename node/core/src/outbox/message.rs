@@ -3,7 +3,7 @@
 use nexus_contract::chat::Category;
 use serde::{Deserialize, Serialize};
 
-use super::LocalDelivery;
+use super::{LocalDelivery, QUEUE_TTL_MILLIS};
 
 /// The prefix of the id that the sender gets.
 const ID_PREFIX: &str = "queued-";
@@ -25,7 +25,7 @@ pub struct QueuedMessage {
     pub to: Address,
     /// The time it was queued, in milliseconds since 1970.
     pub queued_at: u64,
-    /// The tick of the cluster after which it must not be sent.
+    /// The tick of the cluster after which it must not be sent; an estimate until it is tried.
     pub last_tick: u64,
     /// Set once it has been proposed, so it may already be in the log.
     #[serde(default)]
@@ -140,6 +140,18 @@ impl QueuedMessage {
     /// Returns whether the message is still queued.
     pub fn is_queued(&self) -> bool {
         self.end.is_none()
+    }
+
+    /// Returns the last tick for an attempt, given the cluster's current tick and time.
+    ///
+    /// A node that started offline has underestimated the tick, so an untried message gets the rest
+    /// of its day. A retry must not outlive the log's record of the first attempt.
+    pub(crate) fn deadline(&self, tick: u64, now: u64) -> u64 {
+        if self.was_tried {
+            return self.last_tick;
+        }
+        let latest = tick.saturating_add(QUEUE_TTL_MILLIS);
+        self.last_tick.clamp(latest.saturating_sub(now.saturating_sub(self.queued_at)), latest)
     }
 
     /// Returns whether the message failed and its sender has not been notified.

@@ -34,7 +34,7 @@ async fn queued_messages_survive_a_restart_in_order() {
     // The clock was set back: the order stays.
     let second = outbox.add(message("codex:a", "r-2", 50)).await.unwrap();
     assert!(first.number < second.number);
-    outbox.set_tried(first.number).await.unwrap();
+    outbox.set_tried(first.number, 9).await.unwrap();
     let again = open(data.path());
     let first = QueuedMessage { was_tried: true, ..first };
     assert_eq!(again.waiting(), [first.clone(), second.clone()]);
@@ -74,11 +74,26 @@ async fn tried_message_does_not_expire_locally() {
     let outbox = open(data.path());
     let first = outbox.add(message("codex:a", "r-1", 100)).await.unwrap().number;
     let second = outbox.add(message("codex:a", "r-2", 100)).await.unwrap().number;
-    assert_eq!(outbox.expired_untried(200, 9), Vec::<u64>::new());
-    assert_eq!(outbox.expired_untried(200, 10), [first, second], "the cluster's clock");
-    assert_eq!(outbox.expired_untried(PAST_TTL_MILLIS, 0), [first, second], "this machine's");
-    outbox.set_tried(first).await.unwrap();
-    assert_eq!(outbox.expired_untried(PAST_TTL_MILLIS, 10), [second]);
+    assert_eq!(outbox.expired_untried(200), Vec::<u64>::new());
+    assert_eq!(outbox.expired_untried(PAST_TTL_MILLIS), [first, second]);
+    outbox.set_tried(first, 9).await.unwrap();
+    assert_eq!(outbox.expired_untried(PAST_TTL_MILLIS), [second]);
+}
+
+#[tokio::test]
+async fn message_queued_after_an_offline_start_gets_its_full_day() {
+    let data = tempfile::tempdir().unwrap();
+    let outbox = open(data.path());
+    let queued = outbox.add(message("codex:a", "r-1", 100)).await.unwrap();
+    // The cluster ran for three days while this node was stopped.
+    let tick = 3 * QUEUE_TTL_MILLIS;
+    let deadline = queued.deadline(tick, 600);
+    assert_eq!(deadline, tick + QUEUE_TTL_MILLIS - 500);
+    assert!(queued.deadline(tick, PAST_TTL_MILLIS) < tick, "the log refuses an old message");
+    assert_eq!(queued.deadline(tick, 0), tick + QUEUE_TTL_MILLIS, "the clock was set back");
+    outbox.set_tried(queued.number, deadline).await.unwrap();
+    let tried = open(data.path()).get(queued.number).unwrap();
+    assert_eq!(tried.deadline(2 * tick, 600), deadline, "a retry keeps the deadline");
 }
 
 #[tokio::test]

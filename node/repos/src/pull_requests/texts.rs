@@ -64,8 +64,8 @@ fn approval(state: &dyn Read, task: &Task, work: &Work) -> Result<String, Fault>
     let machine = approved.and_then(|approved| approved.machine.as_ref());
     let machine = machine.map(|name| format!(" on {name}")).unwrap_or_default();
     let mut lines = vec![format!("Approved{by}{machine} in nexus as task {}.", task.id)];
-    for needed in &work.needs {
-        let code = tasks::task(state, *needed)?.and_then(|task| task.work?.code);
+    for needed in tasks::needs_with_subtasks(state, work)? {
+        let code = tasks::task(state, needed)?.and_then(|task| task.work?.code);
         let url = code.filter(|it| Some(&it.repo) == work.repo()).and_then(|it| it.pull_request);
         lines.extend(url.map(|url| format!("It follows task {needed}: {url}")));
     }

@@ -57,7 +57,9 @@ pub(super) fn check(
             let is_allowed = is_task_diff && approved.is_none();
             return allow(is_allowed, "these commits are not those of a task");
         }
-        Request::Fetch { .. } | Request::Copy { .. } if access == Access::Diffs => {
+        Request::Fetch { .. } | Request::Copy { .. } | Request::File { .. }
+            if access == Access::Diffs =>
+        {
             return allow(false, "it serves this repository only to machines that offer it");
         }
         Request::Copy { .. } => {
@@ -66,6 +68,7 @@ pub(super) fn check(
             return row.holder(cluster.node()).map(drop).ok_or_else(removed);
         }
         Request::Fetch { wanted, .. } => wanted.commits.clone(),
+        Request::File { commit, .. } => vec![commit.clone()],
         Request::Diff { base, commit, approved, .. } => {
             approved.iter().flatten().chain([base, commit]).cloned().collect()
         }

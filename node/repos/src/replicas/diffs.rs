@@ -1,9 +1,10 @@
-//! Diffs of any size, from this machine's replica or from another machine.
+//! Diffs and files of any size, from this machine's replica or from another machine.
 
 use std::io::{self, ErrorKind, Write};
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
+use nexus_agents::GitError;
 use nexus_agents::repos::Replica;
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::Commits;
@@ -63,25 +64,67 @@ impl Replicas {
         base: &CommitId,
         result: &Stored,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
-        let commits = [base.to_owned(), result.commit.clone()];
-        if let Some(replica) = Replica::existing(&self.folder(repo)?) {
-            let needed: Vec<_> = approved.iter().flatten().chain(&commits).cloned().collect();
-            let own = replica.clone();
-            if blocking(&self.context.jobs, move || own.missing(&needed)).await?.is_empty() {
-                return self.local_diff(replica, approved, commits).await;
-            }
+        let (base, commit) = (base.to_owned(), result.commit.clone());
+        let needed: Vec<_> = approved.iter().flatten().chain([&base, &commit]).cloned().collect();
+        if let Some(replica) = self.replica_with(repo, needed).await? {
+            let write = move |replica: &Replica, to: &mut PieceWriter| {
+                replica.write_diff_since(approved.as_ref(), [&base, &commit], to)
+            };
+            return self.local_output(replica, write).await;
         }
-        let [base, commit] = commits;
         let request = Request::Diff { repo: repo.to_owned(), base, commit, approved };
-        let peers = self.peers(repo, &result.copies)?.all();
+        self.output_of_any_peer(&request, result, "the diff").await
+    }
+
+    /// Like [`Self::diff`], for the contents of one file in `result`.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] if no machine that has the commit can be reached.
+    #[boxed]
+    pub async fn file(
+        &self,
+        repo: &RepoId,
+        result: &Stored,
+        path: &str,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
+        let (commit, path) = (result.commit.clone(), path.to_owned());
+        if let Some(replica) = self.replica_with(repo, vec![commit.clone()]).await? {
+            let write = move |replica: &Replica, to: &mut PieceWriter| {
+                replica.write_contents(&commit, &path, to)
+            };
+            return self.local_output(replica, write).await;
+        }
+        let request = Request::File { repo: repo.to_owned(), commit, path };
+        self.output_of_any_peer(&request, result, "a file").await
+    }
+
+    /// Returns this machine's replica, if it has all of these commits.
+    async fn replica_with(
+        &self,
+        repo: &RepoId,
+        commits: Vec<CommitId>,
+    ) -> Result<Option<Replica>, RepoError> {
+        let Some(replica) = Replica::existing(&self.folder(repo)?) else { return Ok(None) };
+        let own = replica.clone();
+        let missing = blocking(&self.context.jobs, move || own.missing(&commits)).await?;
+        Ok(missing.is_empty().then_some(replica))
+    }
+
+    async fn output_of_any_peer(
+        &self,
+        request: &Request,
+        result: &Stored,
+        subject: &str,
+    ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
+        let peers = self.peers(request.repo(), &result.copies)?.all();
         let mut failures = Vec::new();
         for peer in &peers {
-            match self.remote_diff(peer, &request).await {
+            match self.remote_output(peer, request).await {
                 Ok(diff) => return Ok(diff),
                 Err(error) => failures.push((peer, error)),
             }
         }
-        let action = format!("cannot get the diff of commit {}", short_commit(&result.commit));
+        let action = format!("cannot get {subject} of commit {}", short_commit(&result.commit));
         Err(all_failed(&action, &failures))
     }
 
@@ -102,18 +145,17 @@ impl Replicas {
         blocking(&self.context.jobs, move || replica.generated(&commit, &paths)).await
     }
 
-    async fn local_diff(
+    async fn local_output(
         &self,
         replica: Replica,
-        approved: Option<[CommitId; 2]>,
-        [base, commit]: [CommitId; 2],
+        write: impl FnOnce(&Replica, &mut PieceWriter) -> Result<(), GitError> + Send + 'static,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
         let permit = server::permit(&self.diffs).await?;
         let (sender, mut receiver) = mpsc::channel(PIECES_MAX);
         let replica = replica.until(self.context.jobs.token());
         let ended = self.context.jobs.blocking("git diff", move || {
             let _permit = permit;
-            replica.write_diff_since(approved.as_ref(), [&base, &commit], &mut PieceWriter(sender))
+            write(&replica, &mut PieceWriter(sender))
         });
         let failure = stream::once(ended).filter_map(|ended| {
             let why = match ended {
@@ -126,7 +168,7 @@ impl Replicas {
         Ok(pieces.map(Ok).chain(failure).boxed())
     }
 
-    async fn remote_diff(
+    async fn remote_output(
         &self,
         peer: &Peer,
         request: &Request,

@@ -57,11 +57,16 @@ pub(super) enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         approved: Option<[CommitId; 2]>,
     },
+    /// Asks for a file of a commit. The answer is an empty message, and then the contents.
+    File { repo: RepoId, commit: CommitId, path: String },
 }
 
 impl Request {
     pub(super) fn repo(&self) -> &RepoId {
-        let (Self::Fetch { repo, .. } | Self::Copy { repo, .. } | Self::Diff { repo, .. }) = self;
+        let (Self::Fetch { repo, .. }
+        | Self::Copy { repo, .. }
+        | Self::Diff { repo, .. }
+        | Self::File { repo, .. }) = self;
         repo
     }
 }

@@ -51,6 +51,7 @@ enum Work {
     Send(Wanted),
     Receive(Wanted),
     Diff { base: CommitId, commit: CommitId, approved: Option<[CommitId; 2]> },
+    File { commit: CommitId, path: String },
 }
 
 impl Replicas {
@@ -76,7 +77,7 @@ impl Replicas {
     }
 
     async fn admit(&self, from: NodeId, request: Request) -> Result<Admitted, RepoError> {
-        let is_diff = matches!(request, Request::Diff { .. });
+        let is_diff = matches!(request, Request::Diff { .. } | Request::File { .. });
         let permit = permit(if is_diff { &self.diffs } else { &self.served }).await?;
         if self.check_access(from, &request).await.is_err() {
             // The other node may have applied an entry that this one has not. A refusal is final,
@@ -89,6 +90,9 @@ impl Replicas {
             Request::Fetch { repo, wanted } => (self.existing(&repo)?, Work::Send(wanted), None),
             Request::Diff { repo, base, commit, approved } => {
                 (self.existing(&repo)?, Work::Diff { base, commit, approved }, None)
+            }
+            Request::File { repo, commit, path } => {
+                (self.existing(&repo)?, Work::File { commit, path }, None)
             }
             Request::Copy { repo, commits } => {
                 receiving = Some(self.locks(&repo).receiving.read_owned().await);
@@ -129,6 +133,13 @@ impl Work {
                 protocol::send_commits(replica, channel, &wanted)
             }
             Self::Receive(wanted) => protocol::receive_copy(replica, channel, &wanted),
+            Self::File { commit, path } => {
+                if !replica.has(&commit)? {
+                    return Err(RepoError::Unavailable("it does not have the commit".to_owned()));
+                }
+                channel.send(&())?;
+                channel.write_data(WORK_TIMEOUT, |to| replica.write_contents(&commit, &path, to))
+            }
             Self::Diff { base, commit, approved } => {
                 let needed = approved.iter().flatten().chain([&base, &commit]).cloned();
                 if !replica.missing(&Vec::from_iter(needed))?.is_empty() {

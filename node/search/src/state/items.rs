@@ -50,7 +50,8 @@ pub(super) fn room(id: &str) -> Room {
 fn task(state: &dyn Read, id: TaskId) -> Result<Option<Item>, Fault> {
     let Some(task) = tasks::task(state, id)? else { return Ok(None) };
     let mut texts: Vec<String> = tasks::text(state, id)?.into_iter().collect();
-    texts.extend(task.work.into_iter().flat_map(|work| work.criteria));
+    let settings = task.work.or(task.draft.map(|draft| *draft));
+    texts.extend(settings.into_iter().flat_map(|work| work.criteria));
     texts.extend(task.error_message);
     for step in tasks::steps(state, id) {
         let step = step?;

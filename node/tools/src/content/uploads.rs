@@ -177,6 +177,7 @@ impl Uploader<'_> {
                 Err(ProposeError::Unknown { missing, .. }) => {
                     return Err(outcome_unknown(self.call, missing));
                 }
+                Err(error @ ProposeError::Abandoned { .. }) => return Err(self.write_failed(error)),
                 Err(error) => return Err(self.nothing_stored(error)),
             }
         }
@@ -333,6 +334,8 @@ impl Uploader<'_> {
             let text =
                 format!("no answer came in time during the upload; nothing was stored{missing}");
             ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1)
+        } else if matches!(error, ProposeError::Abandoned { .. }) {
+            ApiError::new(ErrorCode::NoQuorum, "a long sleep ended the upload; nothing was stored")
         } else {
             self.write_failed(error)
         };

@@ -3,6 +3,7 @@
 //! A queued message is delivered from the outbox until the log has it. If it was read by then, the
 //! log's copy is left out of reads, counts and announcements. The reader's next `read` moves its
 //! cursor past the copy. See `node/core/src/outbox/local.rs` for the stored marks.
+//! Other machines learn of the read from the log, and leave the copy out in the same way.
 
 use std::collections::BTreeSet;
 
@@ -125,6 +126,7 @@ impl Entry {
             answered_by: None,
             subject: None,
             broadcast: None,
+            local_read: None,
         };
         Ok(Heading { number: 0, envelope, first_line: mail::heading_of(&post.text) })
     }
@@ -136,6 +138,8 @@ pub(crate) struct LocalInbox<'a> {
     reader: &'a str,
     /// The messages, oldest first.
     pub(crate) entries: Vec<Entry>,
+    /// The result of [`mail::read_out_of_order`], which covers the outboxes of all machines.
+    read_in_log: Option<BTreeSet<u64>>,
 }
 
 impl<'a> LocalInbox<'a> {
@@ -147,8 +151,9 @@ impl<'a> LocalInbox<'a> {
         reader: &'a str,
     ) -> Result<Self, Fault> {
         let (all, mut entries) = (outbox.addressed_to(reader), Vec::new());
+        let read_in_log = mail::read_out_of_order(state, reader)?;
         if all.is_empty() {
-            return Ok(Self { reader, entries });
+            return Ok(Self { reader, entries, read_in_log });
         }
         let unread = IdRange { after: mail::next(state, reader, 1)?.again.after, upto: u64::MAX };
         let first_unread = mail::load(state, reader, unread, 1)?.pop().map(|it| it.envelope.id);
@@ -164,7 +169,12 @@ impl<'a> LocalInbox<'a> {
             }
             entries.push(entry);
         }
-        Ok(Self { reader, entries })
+        Ok(Self { reader, entries, read_in_log })
+    }
+
+    /// Returns whether there is nothing to merge.
+    fn is_empty(&self) -> bool {
+        self.entries.is_empty() && self.read_in_log.is_none()
     }
 
     /// Like [`Self::load`], with the current local state.
@@ -182,14 +192,15 @@ impl<'a> LocalInbox<'a> {
     /// Returns the number of unread messages, in the log and in the outbox.
     pub(super) fn unread(&self, state: &dyn Read) -> Result<u64, Fault> {
         let mut count = mail::unread(state, self.reader)?;
+        let mut copies = self.read_in_log.clone().unwrap_or_default();
         for entry in &self.entries {
             if entry.queued.was_read() {
-                count = count.saturating_sub(u64::from(entry.unread_number.is_some()));
+                copies.extend(entry.unread_number);
             } else {
                 count = count.saturating_add(u64::from(entry.is_pending()));
             }
         }
-        Ok(count)
+        Ok(count.saturating_sub(u64::try_from(copies.len()).unwrap_or(u64::MAX)))
     }
 
     /// Adds the pending messages to the log's waiting ones, and removes the copies of those that
@@ -200,14 +211,15 @@ impl<'a> LocalInbox<'a> {
         waiting: &mut Waiting,
         shown: u64,
     ) -> Result<u64, Fault> {
-        if self.entries.is_empty() {
+        if self.is_empty() {
             return Ok(shown);
         }
         let is_known = |entry: &&Entry| {
             entry.local.was_announced || entry.queued.was_read() || entry.queued.number <= shown
         };
-        let known = self.entries.iter().filter(is_known);
-        self.remove_copies(state, waiting, &known.filter_map(|it| it.unread_number).collect())?;
+        let mut copies = self.read_in_log.clone().unwrap_or_default();
+        copies.extend(self.entries.iter().filter(is_known).filter_map(|it| it.unread_number));
+        self.remove_copies(state, waiting, &copies)?;
         let mut newest = shown;
         for entry in self.entries.iter().filter(|entry| entry.is_pending() && !is_known(entry)) {
             waiting.fresh = waiting.fresh.saturating_add(1);
@@ -258,14 +270,16 @@ impl<'a> LocalInbox<'a> {
         output: &mut ToolOutput,
     ) -> Result<bool, ApiError> {
         let now = Self::current(context, self.reader)?;
-        if now.entries.is_empty() {
+        if now.is_empty() {
             return Ok(false);
         }
         let is_preview = output.contains_key("cursorMoved");
-        let ReadOutput { mut messages, remaining } =
+        let ReadOutput { messages, remaining } =
             serde_json::from_value(Value::Object(output.clone()))
                 .map_err(|_malformed| errors::unexpected_reply(call.tool))?;
         let has_taken = !is_preview && !messages.is_empty();
+        let unseen = context.cluster.read_local(|view| without_seen(view, messages));
+        let mut messages = unseen.map_err(errors::read_failed)?;
         let pending = self.entries.iter().filter(|entry| entry.is_pending());
         let pending: BTreeSet<u64> = pending.map(|entry| entry.queued.number).collect();
         let mut due = Vec::new();
@@ -297,6 +311,18 @@ impl<'a> LocalInbox<'a> {
         }
         Ok(has_taken && messages.is_empty())
     }
+}
+
+/// Removes the messages that, according to the log, their reader has from an outbox.
+fn without_seen(state: &dyn Read, all: Vec<DirectMessage>) -> Result<Vec<DirectMessage>, Fault> {
+    let mut unseen = Vec::new();
+    for message in all {
+        let id = parse_message_id(&message.message_id).unwrap_or(0);
+        if mail::envelope(state, id)?.is_none_or(|(_, envelope)| !envelope.was_seen_locally()) {
+            unseen.push(message);
+        }
+    }
+    Ok(unseen)
 }
 
 /// Adds as many queued messages to a read as fit, and marks each as read on disk first.

@@ -318,6 +318,7 @@ fn load_messages(
 
 fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMessage {
     let mail::Message { envelope, text, .. } = message;
+    let again = again || envelope.local_read.is_some();
     DirectMessage {
         message_id: message_id(envelope.id),
         from: Sender { id: envelope.from, name: envelope.from_name },
@@ -520,6 +521,7 @@ mod tests {
                 id: 12,
                 subject: None,
                 broadcast: None,
+                local_read: None,
                 from: "codex:a".into(),
                 from_name: "codex@app".into(),
                 reply_to: Some(7),

@@ -11,7 +11,9 @@ pub mod diffs;
 mod edits;
 mod issues;
 pub mod overview;
+mod plans;
 pub mod reviews;
+mod todos;
 pub mod view;
 mod waiting;
 
@@ -45,9 +47,24 @@ pub(crate) async fn create_task(
     call: &Call<'_>,
     input: CreateTaskInput,
 ) -> ToolResult {
-    if input.criteria.is_some() || input.issue.is_some() {
-        return board::create(context, pull_requests, call, input).await;
+    let has_settings = input.needs_criteria() && input.title.is_some() && input.ttl.is_none();
+    let stores_settings = has_settings && todos::have_settings(context)?;
+    if input.needs_board() || (has_settings && input.start.is_some()) {
+        return Box::pin(board::create(context, pull_requests, call, input)).await;
     }
+    if stores_settings {
+        return Box::pin(todos::create(context, pull_requests, call, input)).await;
+    }
+    Box::pin(create_without_settings(context, call, input, None)).await
+}
+
+/// Creates a to-do, and ignores its settings. `refusal` is the reason why they cannot be stored.
+async fn create_without_settings(
+    context: &Context,
+    call: &Call<'_>,
+    input: CreateTaskInput,
+    refusal: Option<String>,
+) -> ToolResult {
     let lacks_criteria = input.needs_criteria();
     let meeting = input.source_meeting_id;
     let metadata = checked_metadata(call, input.metadata)?;
@@ -84,13 +101,19 @@ pub(crate) async fn create_task(
             finished_tick: None,
             title: input.title,
             work: None,
+            draft: None,
+            key: None,
+            schedule: None,
+            scheduled_by: None,
         })
     };
     // Its text is left out: the caller has just written it.
     let (task, marks) = read_changed(context, call, &changed, create).await?;
     let mut message = format!("Created task {}.", changed.id);
     message.extend(changed.same_target.map(duplicate_note));
-    if lacks_criteria {
+    if let Some(refusal) = refusal {
+        message += &format!(" All its settings were ignored, because one was refused: {refusal}");
+    } else if lacks_criteria {
         message.push_str(
             " It has no acceptance criteria, so owner, approver, depends_on, risk, project, agent, \
              model, machine, profile, branch, stack, lease and max_tokens were ignored.",
@@ -101,6 +124,7 @@ pub(crate) async fn create_task(
         status: from_status(changed.status),
         message,
         task,
+        existing: false,
     })
 }
 
@@ -115,6 +139,9 @@ pub(crate) fn duplicate_note(other: TaskId) -> String {
 pub(crate) fn task_with_text(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fault> {
     let Some(row) = tasks::task(state, id)? else { return Ok(None) };
     let mut task = Task { text: tasks::text(state, id)?, ..to_task(state, &row)? };
+    if let Some(plan) = &mut task.plan {
+        plans::add_texts(state, &row, plan)?;
+    }
     if let Some(commits) = task.board.as_mut().and_then(|work| work.code.as_mut()) {
         commits.check = code::last_check(state, id)?;
     }
@@ -325,6 +352,13 @@ pub fn to_task(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
         updated_by: row.updated_by.clone(),
         updated_by_name: name.cloned(),
         ttl: row.ttl,
+        parent: row.work.as_ref().and_then(|work| work.parent).map(|id| id.to_string()),
+        plan: row.work.as_ref().and_then(plans::plan),
+        draft: todos::draft(state, row)?,
+        priority: todos::from_priority(row.priority()),
+        key: row.key.clone(),
+        schedule: super::schedules::view(row),
+        scheduled_by: row.scheduled_by.map(|id| id.to_string()),
         board: row.work.as_ref().map(|work| view::work(state, row, work)).transpose()?,
     })
 }

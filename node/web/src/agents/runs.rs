@@ -8,7 +8,7 @@ use nexus_node_format::time;
 use nexus_node_tools::directory::is_live;
 
 use super::session::Page;
-use super::transcript::bubble;
+use super::transcript;
 use crate::markdown;
 use crate::strings::{agents as strings, ui as words};
 use crate::ui::{self, Tone};
@@ -69,8 +69,11 @@ fn render(visit: &Visit<'_>, run: &Run, written: Option<&[Entry]>, path: &str) -
         (ui::time(&time::text(time::from_seconds(run.started_at))))
     };
     let text = unwritten(&run.output, written.unwrap_or_default());
+    let error = crate::reasons::plain(&run.error);
     html! {
-        @if written.is_none() { (bubble(&format!("{}-text", run.id), &run.text, &caption)) }
+        @if written.is_none() {
+            (transcript::prompt(&format!("{}-text", run.id), &run.text, &caption))
+        }
         (steps(run, written.is_none()))
         div.turn-run id=(run.id) {
             @if !text.is_empty() { div.turn-text { (markdown::render(text)) } }
@@ -82,12 +85,12 @@ fn render(visit: &Visit<'_>, run: &Run, written: Option<&[Entry]>, path: &str) -
                 RunStatus::Stopped => {
                     p.turn-status {
                         (ui::badge(Tone::Neutral, strings::stopped()))
-                        @if run.error != run.status.as_str() { (ui::text(&run.error)) }
+                        @if run.error != run.status.as_str() { (ui::text(&error)) }
                     }
                 }
                 RunStatus::Failed => {
                     (ui::callout(Tone::Danger, &html! {
-                        p { b { (strings::run_failed()) } } p { (ui::text(&run.error)) }
+                        p { b { (strings::run_failed()) } } p { (ui::text(&error)) }
                     }))
                 }
             }
@@ -101,7 +104,11 @@ fn steps(run: &Run, is_open: bool) -> Markup {
         @if !run.steps.is_empty() {
             details.fold.turn-steps id=(format!("{}-steps", run.id)) open[is_open] {
                 summary { (strings::run_log()) }
-                ul { @for step in &run.steps { li { (ui::text(step)) } } }
+                ul {
+                    @for step in &run.steps {
+                        li { (ui::text(&crate::reasons::if_generated(step))) }
+                    }
+                }
             }
         }
     }

@@ -115,7 +115,8 @@ impl Page<'_> {
         Ok(header(agent, body).actions(controls::buttons(self)))
     }
 
-    fn follow(&self) {
+    /// Makes the open page update when the session changes.
+    pub(super) fn follow(&self) {
         let Place { agent, id, machine } = self.place.clone();
         let since = self.found.session.updated_at;
         let live = self.found.runs.iter().rfind(|run| run.status == RunStatus::Running);
@@ -179,7 +180,11 @@ async fn messages_with(
 }
 
 /// Renders the pending approvals of an agent, which may name its `session`.
-async fn approvals(visit: &Visit<'_>, agent: &Agent, session: &str) -> Result<Markup, ApiError> {
+pub(super) async fn approvals(
+    visit: &Visit<'_>,
+    agent: &Agent,
+    session: &str,
+) -> Result<Markup, ApiError> {
     let approver = &visit.node().agents.approver;
     let mut approvals = approver.pending_approvals(visit.person)?;
     approvals.retain(|it| {

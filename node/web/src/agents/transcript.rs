@@ -13,7 +13,7 @@ use super::session::Page;
 use super::{notices, tools};
 use crate::address::query_link;
 use crate::strings::{Language, agents as strings};
-use crate::ui::{self, Load, Tone};
+use crate::ui::{self, Load, Tone, lucide};
 use crate::{markdown, pages};
 
 /// The size of the part of a message that a page shows.
@@ -76,6 +76,24 @@ pub(super) async fn whole_entry(page: &Page<'_>) -> Result<Markup, ApiError> {
     let jobs = &page.visit.node().context.jobs;
     let rendered = jobs.blocking("render entry", move || language.sync_scope(render)).await;
     rendered.map_err(ApiError::internal)
+}
+
+/// Renders a prompt. One that a worker built for a task is a notice, since no person typed it.
+pub(super) fn prompt(id: &str, text: &str, caption: &Markup) -> Markup {
+    let attempt = text.lines().nth(1).and_then(|line| line.strip_prefix("Attempt "));
+    if !text.starts_with("Task ") || attempt.is_none_or(|number| number.parse::<u64>().is_err()) {
+        return bubble(id, text, caption);
+    }
+    html! {
+        details.turn-notice id=(id) {
+            summary {
+                (ui::icon(lucide::LuBell))
+                span.truncate { (crate::strings::tasks::page::task_prompt()) }
+            }
+            (ui::output(truncate_bytes(text, MESSAGE_BYTES_MAX)))
+            div.turn-caption { (caption) }
+        }
+    }
 }
 
 /// Renders a prompt or a note. `caption` stands below it.
@@ -163,7 +181,7 @@ fn render_entry(page: &Page<'_>, entry: &Entry, notes: &[DirectMessageView]) -> 
                 @if let Some(by) = sender.filter(|by| by.contains(':')) { (page.visit.name_of(by)) }
                 (time_of(entry))
             };
-            bubble(&id, text, &caption)
+            prompt(&id, text, &caption)
         }
         Content::Notice(text) => {
             let text = truncate_bytes(text, MESSAGE_BYTES_MAX);
@@ -212,6 +230,13 @@ fn note(note: &DirectMessageView) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn prompt_of_a_worker_is_a_notice() {
+        let is_bubble = |text| prompt("a", text, &html! {}).0.contains("turn-bubble");
+        assert!(!is_bubble("Task 4: Add a cart\nAttempt 2\n\nCheck failed"));
+        assert!(is_bubble("Task 4: is it done?\nAttempt it again"));
+    }
 
     #[test]
     fn only_a_long_prompt_folds_between_paragraphs() {

@@ -139,7 +139,7 @@ fn post<'a>(visit: &Visit<'a>, message: &'a DirectMessageView, answered: Option<
         at: &message.at,
         page: link(&page),
         marks,
-        body: text(message.text.as_deref()),
+        body: text(crate::reasons::message(message).as_deref()),
     }
 }
 
@@ -220,7 +220,7 @@ pub(crate) fn reply_form(visit: &Visit<'_>, message: &DirectMessageView) -> Mark
     };
     html! {
         div.stack {
-            (text(message.text.as_deref()))
+            (text(crate::reasons::message(message).as_deref()))
             @if let Some((room, id)) = message.room.as_ref().zip(message.room_message) {
                 p.small {
                     a href={ (to) "?message=" (id) "#message-" (id) } {

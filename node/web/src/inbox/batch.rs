@@ -1,18 +1,19 @@
-//! The dialog that approves several tasks at once.
+//! The forms that approve several tasks at once: their results, or their start.
 //!
 //! Each checkbox is named `approve-TASK-EPOCH`. A newer submission has another epoch, so a live
 //! update clears its checkbox, and the log refuses an approval of the older one.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Action, Board, BoardInput, Stage};
+use nexus_contract::board::{Action, Board, BoardInput, Risk, Stage};
 use nexus_contract::inbox::RefusedTask;
 use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, ErrorCode};
 
 use crate::address::{Form, link};
 use crate::strings::inbox as strings;
+use crate::strings::tasks::plans;
 use crate::tasks;
-use crate::ui::{self, lucide};
+use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
 
 /// The id of the dialog.
@@ -69,8 +70,45 @@ pub(super) fn retry_form(refused: &[RefusedTask]) -> Markup {
     }
 }
 
+/// Renders the unconfirmed tasks of one agent, and a button that starts exactly these.
+pub(super) fn start_form(visit: &Visit<'_>, ids: &[String], all: &[Task]) -> Markup {
+    let shown = all.iter().filter(|task| ids.contains(&task.id));
+    let shown: Vec<_> = shown.filter_map(|task| Some((task, task.board.as_ref()?))).collect();
+    html! {
+        form.stack method="post" action="/" {
+            @if let Some((first, _)) = shown.first() {
+                p.small { (plans::written_by()) " " (visit.name_of(&first.created_by)) }
+            }
+            @for (task, work) in &shown {
+                div {
+                    (ui::hidden(&format!("approve-{}-{}", task.id, work.epoch), "on"))
+                    div.task-facts {
+                        a href=(link(&["tasks", &task.id])) {
+                            "#" (task.id) " " (ui::text(&task.display_title()))
+                        }
+                        @if let Some(name) = &work.project {
+                            (ui::chip(lucide::LuFolderGit2, name))
+                        }
+                        @if work.risk == Risk::High {
+                            (ui::badge(Tone::Danger, strings::high_risk()))
+                        }
+                    }
+                    p.muted.small { (ui::text(&work.criteria.join("; "))) }
+                }
+            }
+            div.actions {
+                button.primary name="do" value="start_tasks" { (plans::start_all(shown.len())) }
+            }
+        }
+    }
+}
+
 /// Approves the selected tasks, oldest first. A task that has changed does not stop the others.
-pub(super) async fn approve(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+pub(super) async fn approve(
+    visit: &Visit<'_>,
+    form: &Form,
+    action: Action,
+) -> Result<(), ApiError> {
     let mut selected: Vec<_> = form.names().filter_map(task_and_epoch).collect();
     if selected.is_empty() {
         return Err(ApiError::new(ErrorCode::BadRequest, strings::none_selected()));
@@ -78,12 +116,12 @@ pub(super) async fn approve(visit: &Visit<'_>, form: &Form) -> Result<(), ApiErr
     selected.sort_unstable();
     let mut refused = Vec::new();
     for (id, epoch) in selected {
-        let (action, task_id, epoch) = (Action::Accept, Some(id.to_string()), Some(epoch));
+        let (task_id, epoch) = (Some(id.to_string()), Some(epoch));
         let input = BoardInput { action, task_id, epoch, ..BoardInput::default() };
         match visit.call::<Board>(form.request_id(&format!("accept-{id}")), &input).await {
             Ok(_) => {}
             Err(error) if matches!(error.code, ErrorCode::Conflict | ErrorCode::NotFound) => {
-                refused.push(format!("#{id} ({error})"));
+                refused.push(format!("#{id} ({})", crate::error::plain(&error, visit.address)));
             }
             Err(error) => return Err(error),
         }

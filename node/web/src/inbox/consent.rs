@@ -21,6 +21,7 @@ pub(super) fn card(visit: &Visit<'_>, request: &ConsentRequest) -> Markup {
         ConsentKind::Settings => strings::consent_settings(&from, &machines),
         ConsentKind::Head => strings::consent_head(&from, &machines),
     };
+    let change = crate::reasons::lines(&request.change);
     let may_trust = visit.check_may_grant().is_ok();
     html! {
         div.approval {
@@ -29,7 +30,14 @@ pub(super) fn card(visit: &Visit<'_>, request: &ConsentRequest) -> Markup {
                 p { (question) }
                 // A title is part of the prompt, and the row's preview clips it.
                 @if request.task.is_some() { pre.output dir="ltr" { (revealed(&request.title)) } }
-                pre.output.approval-text dir="ltr" { (revealed(&request.change)) }
+                pre.output.approval-text dir="ltr" { (revealed(&change)) }
+                // Consent applies to the exact text, in which a line may only look like nexus's.
+                @if change != request.change {
+                    details.fold id={ "original-" (request.id) } {
+                        summary { (strings::consent_original()) }
+                        pre.output.approval-text dir="ltr" { (revealed(&request.change)) }
+                    }
+                }
                 div.actions.approval-buttons {
                     button.primary name="do" value="consent_once" data-key="a" {
                         (strings::consent_once()) (ui::key("a"))

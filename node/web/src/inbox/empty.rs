@@ -9,12 +9,13 @@ use crate::ui::{self, lucide};
 use crate::visit::Visit;
 
 /// Renders the empty Inbox.
-pub(super) fn render(visit: &Visit<'_>) -> Result<Markup, ApiError> {
+pub(super) async fn render(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     let cluster = &visit.node().cluster;
     let has_tasks = cluster
         .read_local(|view| Ok(!nexus_domain::tasks::list(view, None, None, 1)?.tasks.is_empty()));
     if !has_tasks.map_err(errors::read_failed)? {
-        return Ok(welcome());
+        let list = Box::pin(visit.node().agents.repos.registry.list()).await;
+        return Ok(welcome(list.is_ok_and(|list| !list.repositories.is_empty())));
     }
     let actions = html! {
         a.button.primary href="/tasks#new-task" { (words::new_task()) }
@@ -24,7 +25,7 @@ pub(super) fn render(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     Ok(ui::empty(lucide::LuInbox, strings::empty(), strings::empty_text(), &actions))
 }
 
-fn welcome() -> Markup {
+fn welcome(has_repository: bool) -> Markup {
     html! {
         div.welcome #welcome {
             h2 { (strings::welcome()) }
@@ -38,7 +39,11 @@ fn welcome() -> Markup {
                 div.card {
                     span.empty-icon { (ui::icon(lucide::LuFolderGit2)) }
                     p { (strings::add_repository_text()) }
-                    a.button href="/repositories#add" { (words::add_repository()) }
+                    @if has_repository {
+                        a.button href="/tasks#new-task" { (words::new_task()) }
+                    } @else {
+                        a.button href="/repositories#add" { (words::add_repository()) }
+                    }
                 }
             }
             p.muted.small { (strings::setup_text()) }

@@ -43,7 +43,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             }))
             @if cluster.outage.is_some() { (outage(&cluster, node.context.outbox.is_on())) }
             @for warning in other_warnings(&cluster) {
-                (ui::callout(Tone::Attention, &ui::text(warning)))
+                (ui::callout(Tone::Attention, &ui::sentence(warning)))
             }
         }
         ul.rows.boxed #machines { @for member in &cluster.members { (row(member, &cluster)) } }
@@ -85,8 +85,8 @@ fn outage(cluster: &ClusterView, has_outbox: bool) -> Markup {
             ul {
                 li { (strings::outage_reads()) }
                 @if has_outbox { li { (strings::outage_local_messages()) } }
-                li { (strings::outage_own_tasks()) }
                 @if is_pair { li { (strings::outage_confined_tasks()) } }
+                @else { li { (strings::outage_own_tasks()) } }
             }
             h2 { (strings::outage_waits()) }
             ul {
@@ -241,6 +241,7 @@ fn invite_form() -> Markup {
 /// Renders a new invite. Its code is shown once, and is not stored.
 fn invitation(invite: &NewInvite) -> Markup {
     html! {
+        @for warning in &invite.warnings { (ui::callout(Tone::Attention, &ui::text(warning))) }
         @if let Some(whole) = &invite.line {
             h2 { (strings::without_nexus()) }
             (ui::command(whole))

@@ -282,7 +282,8 @@ async fn request_access(visit: &Visit<'_>, machine: &str) -> Result<Outcome, Api
     match Box::pin(router.ask::<AgentsView>(visit.person, Some(machine), request)).await {
         Ok(_) => Ok(Outcome::Redirect(visit.address.path())),
         Err(error) if error.is(Reason::NotAllowed) => {
-            Ok(Outcome::Notice(html! { p { (ui::text(&error.to_string())) } }))
+            let text = crate::error::plain(&error, visit.address);
+            Ok(Outcome::Notice(html! { p { (ui::text(&text)) } }))
         }
         Err(error) => Err(error),
     }

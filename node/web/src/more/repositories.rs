@@ -102,8 +102,8 @@ fn problems(repository: &RepoView) -> Markup {
     html! {
         @for Problem { text, fix } in &repository.problems {
             (ui::callout(Tone::Danger, &html! {
-                p { (ui::text(text)) }
-                @if let Some(fix) = fix { p { (ui::text(fix)) } }
+                p { (ui::text(&crate::reasons::plain(text))) }
+                @if let Some(fix) = fix { p { (ui::text(&crate::reasons::plain(fix))) } }
             }))
         }
         @if let Some(pending) = &repository.pending_settings {
@@ -116,7 +116,8 @@ fn problems(repository: &RepoView) -> Markup {
             }))
         }
         @for text in repository.environment.iter().flat_map(|it| &it.warnings) {
-            (ui::callout(Tone::Attention, &html! { p { (ui::text(text)) } }))
+            @let text = crate::reasons::plain(text);
+            (ui::callout(Tone::Attention, &html! { p { (ui::text(&text)) } }))
         }
     }
 }

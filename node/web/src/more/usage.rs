@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::usage::{Cost, DAYS, Grouping, UsageReport, UsageRow};
+use nexus_contract::usage::{Cost, DAYS, Grouping, UNKNOWN_MODEL, UsageReport, UsageRow};
 use nexus_node_coding::WatchTarget;
 
 use crate::address::link;
@@ -59,8 +59,9 @@ fn table(report: &UsageReport, per: Grouping) -> Markup {
     };
     let tokens = report.rows.iter().filter_map(|row| row.cost.tokens());
     let total = tokens.fold(0, u64::saturating_add).max(1);
+    let has_long_names = matches!(per, Grouping::Conversation | Grouping::Model);
     html! {
-        div.table.usage-table.usage-stacked[per == Grouping::Conversation] tabindex="0"
+        div.table.usage-table.usage-stacked[has_long_names] tabindex="0"
             role="region" aria-label=(layout::usage()) {
             table {
                 thead {
@@ -101,13 +102,14 @@ fn name(row: &UsageRow, per: Grouping) -> Markup {
         Grouping::Conversation if row.name.contains(':') => Some(ui::profile_link(&row.name)),
         Grouping::Conversation => return html! { (strings::other_sessions()) },
         Grouping::Task => Some(link(&["tasks", &row.name])),
-        Grouping::Machine | Grouping::Day => None,
+        Grouping::Model if row.name == UNKNOWN_MODEL => return html! { (strings::unknown()) },
+        Grouping::Machine | Grouping::Day | Grouping::Model => None,
     };
     html! { @if let Some(to) = to { a.name href=(to) { (title) } } @else { (title) } }
 }
 
 /// Returns the heading of a task's prompt, from a session title that continues with the attempt.
-fn task_heading(title: &str) -> Option<&str> {
+pub(crate) fn task_heading(title: &str) -> Option<&str> {
     let (heading, rest) = title.split_once(" Attempt ")?;
     let is_prompt =
         heading.starts_with("Task ") && rest.starts_with(|it: char| it.is_ascii_digit());
@@ -139,7 +141,7 @@ fn cells(cost: &Cost, per: Grouping) -> Markup {
 }
 
 /// Formats a duration in its two largest units.
-fn duration(seconds: u64) -> String {
+pub(crate) fn duration(seconds: u64) -> String {
     match (seconds / 3_600, seconds / 60 % 60) {
         (0, 0) => strings::seconds(seconds),
         (0, minutes) => strings::minutes_and_seconds(minutes, seconds % 60),
@@ -161,6 +163,7 @@ fn heading(per: Grouping) -> &'static str {
         Grouping::Machine => strings::per_machine(),
         Grouping::Day => strings::per_day(),
         Grouping::Task => strings::per_task(),
+        Grouping::Model => strings::per_model(),
     }
 }
 

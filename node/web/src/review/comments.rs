@@ -9,7 +9,8 @@ use maud::{Markup, html};
 use nexus_contract::board::Step;
 
 use super::diff::{Kind, Line};
-use crate::{markdown, ui};
+use crate::strings::tasks::review as strings;
+use crate::{reasons, tasks, ui};
 
 /// The start of the text of a comment on a removed line. The number and a colon follow.
 const REMOVED_PREFIX: &str = "Removed line ";
@@ -81,17 +82,28 @@ impl fmt::Display for Anchor {
 
 /// Renders a comment below its line.
 pub(super) fn in_place(comment: &Step) -> Markup {
-    render(comment, None, Anchor::of_comment(comment).1)
+    render(comment, None, &html! {})
 }
 
 /// Renders a comment away from its line, with the place that it is about.
 pub(super) fn with_place(comment: &Step) -> Markup {
-    let line = comment.line.map(|line| format!(":{line}")).unwrap_or_default();
-    let place = comment.file.as_ref().map(|file| format!("{file}{line}"));
-    render(comment, place.as_deref(), &comment.text)
+    render(comment, place(comment).as_deref(), &html! {})
 }
 
-fn render(comment: &Step, place: Option<&str>, text: &str) -> Markup {
+/// Returns the file and the line that a comment is about.
+pub(super) fn place(comment: &Step) -> Option<String> {
+    let file = comment.file.as_ref()?;
+    Some(match Anchor::of_comment(comment).0 {
+        Anchor::File => file.clone(),
+        Anchor::Line(number) => format!("{file}:{number}"),
+        Anchor::Removed(number) => strings::removed_line_of(file, number),
+    })
+}
+
+/// Renders a comment, with `preface` above its text.
+pub(super) fn render(comment: &Step, place: Option<&str>, preface: &Markup) -> Markup {
+    let is_general = comment.file.is_none();
+    let text = if is_general { comment.text.as_str() } else { Anchor::of_comment(comment).1 };
     html! {
         div.review-comment {
             div.review-comment-head {
@@ -99,7 +111,8 @@ fn render(comment: &Step, place: Option<&str>, text: &str) -> Markup {
                 @if let Some(place) = place { code.truncate { (ui::text(place)) } }
                 (ui::time(&comment.at))
             }
-            (markdown::render(text))
+            (preface)
+            (tasks::images::with_attachments(&reasons::if_generated(text)))
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A parsed diff: its files, their lines, and the chunks in which pages load them.
 
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 
 /// The maximum number of lines in a chunk.
@@ -66,6 +67,8 @@ pub(super) struct File {
     /// The number of lines beyond the limit. `added` and `removed` include them.
     pub(super) lines_left_out: usize,
     pub(super) chunks: Vec<Chunk>,
+    /// A hash of the path and the changes, by which a browser remembers that they were viewed.
+    pub(super) fingerprint: u64,
     /// The approximate size of the lines in memory.
     pub(super) bytes: usize,
 }
@@ -89,7 +92,7 @@ pub(super) struct Chunk {
 }
 
 /// A line, without its sign and its line ending.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Line {
     pub(super) kind: Kind,
     /// The number in the old file.
@@ -103,7 +106,7 @@ pub(super) struct Line {
 }
 
 /// The role of a line.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Kind {
     Context,
     Added,
@@ -115,7 +118,7 @@ pub(super) enum Kind {
 }
 
 /// The line ending in the file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Ending {
     Lf,
     CrLf,
@@ -147,6 +150,9 @@ impl File {
         };
         self.is_generated = GENERATED_ENDINGS.iter().any(|ending| self.name.ends_with(ending))
             || self.lines.iter().any(is_mark);
+        let mut hasher = DefaultHasher::new();
+        (&self.name, &self.old_name, &self.new_mode, &self.blobs, &self.lines).hash(&mut hasher);
+        self.fingerprint = hasher.finish();
     }
 
     /// Returns the lines of a chunk.

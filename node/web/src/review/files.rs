@@ -4,10 +4,10 @@ use maud::{Markup, html};
 
 use super::comments::{self, Anchor};
 use super::diff::{Chunk, File, Status};
-use super::forms;
 use super::headers::{self, Entry};
 use super::lines::{self, Options};
 use super::page::{Page, Selection};
+use super::{context, forms};
 use crate::strings::tasks::review as strings;
 use crate::ui::{self, Load, Tone, lucide};
 
@@ -26,7 +26,10 @@ pub(super) fn all(page: &Page, selection: &Selection) -> Markup {
     let pages = files.len().div_ceil(PAGE_FILES).max(1);
     let number = index_in(page, "page").unwrap_or(1).clamp(1, pages);
     let entries: Vec<_> = (files.iter().skip((number - 1) * PAGE_FILES).take(PAGE_FILES))
-        .map(|&(index, file)| Entry { index, file, comments: page.comments_on(file).len() })
+        .map(|&(index, file)| {
+            let comments = page.comments_on(file).len() + selection.earlier_on(index).count();
+            Entry { index, file, comments }
+        })
         .collect();
     let added = files.iter().map(|(_, file)| file.added).sum();
     let removed = files.iter().map(|(_, file)| file.removed).sum();
@@ -84,6 +87,8 @@ fn notices(page: &Page, selection: &Selection, entries: &[Entry<'_>]) -> Markup 
     let is_placed = |name: &String| entries.iter().any(|entry| entry.file.name == *name);
     let elsewhere = page.review.shown.comments.iter();
     let elsewhere = elsewhere.filter(|it| it.file.as_ref().is_some_and(|name| !is_placed(name)));
+    let earlier = selection.earlier_comments.iter();
+    let earlier = earlier.filter(|it| entries.iter().all(|entry| Some(entry.index) != it.file));
     html! {
         div.review-notices #review-notices {
             @if selection.earlier.is_some() {
@@ -99,6 +104,7 @@ fn notices(page: &Page, selection: &Selection, entries: &[Entry<'_>]) -> Markup 
                 @let text = strings::files_left_out(selection.diff.files_left_out);
                 (ui::callout(Tone::Attention, &html! { (text) " " (download(page)) }))
             }
+            @for comment in earlier { (comment.with_place()) }
             @for comment in elsewhere { (comments::with_place(comment)) }
         }
     }
@@ -128,7 +134,9 @@ fn empty(page: &Page) -> Markup {
         @if page.is_since {
             a.button href=(page.url(&[("since", "")])) { (strings::all_changes()) }
         }
-        @else { a.button href={ "/tasks/" (page.review.task.id) } { (strings::open_task()) } }
+        @else if !page.is_embedded {
+            a.button href={ "/tasks/" (page.review.task.id) } { (strings::open_task()) }
+        }
     };
     ui::empty(lucide::LuFileDiff, title, explanation, &next)
 }
@@ -159,6 +167,7 @@ fn section(
     };
     let mut on_file = page.comments_on(file);
     on_file.retain(|comment| !has_place(Anchor::of_comment(comment).0));
+    let earlier = selection.earlier_on(index).filter(|comment| comment.anchor == Anchor::File);
     let is_cut = file.lines_left_out > 0 || file.lines.iter().any(|it| it.bytes_left_out > 0);
     let mut chunks = Vec::new();
     for (number, chunk) in file.chunks.iter().enumerate() {
@@ -171,7 +180,7 @@ fn section(
             let options = options(page, selection, (index, file), number);
             lines::render(file, file.lines_of(chunk), &options)
         } else {
-            placeholder(page, entry, number, chunk)
+            placeholder(page, selection, entry, number, chunk)
         });
     }
     html! {
@@ -181,33 +190,55 @@ fn section(
                 (headers::notes(file))
                 @if is_cut { p.diff-message { (download(page)) } }
                 div.review-file-notes id={ "file-" (index) "-notes" } {
+                    @for comment in earlier { div.diff-note { (comment.with_place()) } }
                     @for comment in on_file { div.diff-note { (comments::with_place(comment)) } }
                 }
                 @for (number, chunk) in chunks.into_iter().enumerate() {
                     div id={ "file-" (index) "-" (number) } { (chunk) }
                 }
             }
+            (controls(page, index, file))
+        }
+    }
+}
+
+/// Renders the controls in a file's heading. `viewed.js` keeps the state of the checkbox.
+fn controls(page: &Page, index: usize, file: &File) -> Markup {
+    html! {
+        div.review-file-controls {
             @if let Some(url) = comment_url(page, (index, file), 0) {
                 a.button.quiet.small.review-file-comment href={ (url) "file#new-comment" }
                     data-comment="file" data-key="c" aria-label=(strings::comment_on_file()) {
                     (strings::comment())
                 }
             }
+            label.review-viewed {
+                input type="checkbox" autocomplete="off"
+                    data-viewed={ (page.review.task.id) "-" (file.fingerprint) };
+                (strings::viewed())
+            }
         }
     }
 }
 
-fn placeholder(page: &Page, entry: &Entry<'_>, number: usize, chunk: &Chunk) -> Markup {
+fn placeholder(
+    page: &Page,
+    selection: &Selection,
+    entry: &Entry<'_>,
+    number: usize,
+    chunk: &Chunk,
+) -> Markup {
     let lines = entry.file.lines_of(chunk);
     let mut comments = page.comments_on(entry.file);
     comments.retain(|comment| {
         let anchor = Anchor::of_comment(comment).0;
         lines.iter().any(|line| Anchor::of(line) == Some(anchor))
     });
+    let earlier = selection.earlier_on(entry.index).filter(|it| it.anchor != Anchor::File);
     // A part is loaded again when its URL changes.
-    let version = format!("{}.{}", u8::from(page.is_open), comments.len());
+    let version = format!("{}.{}", u8::from(page.is_open), comments.len() + earlier.count());
     let (file, part) = (entry.index.to_string(), number.to_string());
-    let url = page.url(&[("file", &file), ("chunk", &part), ("version", &version)]);
+    let url = page.review_url(&[("file", &file), ("chunk", &part), ("version", &version)]);
     let label = strings::show_lines(lines.len());
     html! {
         div.diff-tall[lines.len() >= TALL_LINES] {
@@ -223,18 +254,21 @@ pub(super) fn has_base_numbers(page: &Page, selection: &Selection) -> bool {
 
 fn options(page: &Page, selection: &Selection, file: (usize, &File), chunk: usize) -> Options {
     let notes = page.comments_on(file.1).into_iter();
+    let notes = notes.map(|it| (Anchor::of_comment(it).0, comments::in_place(it)));
+    let earlier = selection.earlier_on(file.0).map(|it| (it.anchor, it.in_place()));
     Options {
         is_split: page.is_split,
         is_plain: false,
         comment_url: comment_url(page, file, chunk),
         has_base_numbers: has_base_numbers(page, selection),
-        notes: notes.map(|it| (Anchor::of_comment(it).0, comments::in_place(it))).collect(),
+        notes: earlier.chain(notes).collect(),
+        gaps: context::links(page, file, chunk),
     }
 }
 
 fn comment_url(page: &Page, (index, file): (usize, &File), chunk: usize) -> Option<String> {
     (page.is_open && !file.name.is_empty()).then(|| {
-        let url = page.url(&[("file", &index.to_string()), ("chunk", &chunk.to_string())]);
+        let url = page.review_url(&[("file", &index.to_string()), ("chunk", &chunk.to_string())]);
         format!("{url}&comment=")
     })
 }

@@ -29,8 +29,8 @@ const QUOTED_CHARS_MAX: usize = 200;
 pub(super) fn comment(page: &Page, file: &File, anchor: Anchor) -> Markup {
     let line = if anchor == Anchor::File { String::new() } else { anchor.to_string() };
     html! {
-        form.stack.review-editor #new-comment method="post" action=(page.url(&[])) {
-            (tasks::epoch(&page.review.task))
+        form.stack.review-editor #new-comment method="post" action=(page.review_url(&[])) {
+            (hidden_fields(page))
             (ui::hidden("file", &file.name))
             (ui::text_field("text", &lines::comment_label(anchor), "", true))
             label.field.review-editor-line hidden[anchor != Anchor::File] {
@@ -42,6 +42,13 @@ pub(super) fn comment(page: &Page, file: &File, anchor: Anchor) -> Markup {
                 button.primary name="do" value="comment" { (strings::add_comment()) }
             }
         }
+    }
+}
+
+fn hidden_fields(page: &Page) -> Markup {
+    html! {
+        (tasks::epoch(&page.review.task))
+        @if page.is_embedded { (ui::hidden("back", &page.url(&[]))) }
     }
 }
 
@@ -60,17 +67,22 @@ pub(super) fn comment_template(page: &Page) -> Markup {
     }
 }
 
-/// Renders the buttons that open the dialogs of the verdict.
+/// Renders the buttons that open the dialogs of the verdict. On the task's page, the message box
+/// requests changes.
 pub(super) fn verdict_buttons(page: &Page) -> Markup {
+    let comments = page.review.shown.comments.len();
+    let request = html! {
+        (strings::request_changes())
+        @if comments > 0 { span.count { (comments) } }
+        (ui::key("d"))
+    };
     html! {
         @if page.may_decide {
             div.review-verdict #review-verdict {
-                button type="button" popovertarget="request-changes" data-key="d" {
-                    (strings::request_changes())
-                    @if !page.review.shown.comments.is_empty() {
-                        span.count { (page.review.shown.comments.len()) }
-                    }
-                    (ui::key("d"))
+                @if page.is_embedded {
+                    a.button href="#message" data-key="d" { (request) }
+                } @else {
+                    button type="button" popovertarget="request-changes" data-key="d" { (request) }
                 }
                 button.primary type="button" popovertarget="approve" data-key="a" {
                     (ui::icon(lucide::LuCheck)) (tasks::approve_label(&page.review.task))
@@ -86,8 +98,8 @@ pub(super) fn verdict_dialogs(page: &Page) -> Markup {
     let Review { task, shown, .. } = &page.review;
     let form = |action: &str, label: &str, fields: Markup| {
         html! {
-            form.stack method="post" action=(page.url(&[])) {
-                (tasks::epoch(task))
+            form.stack method="post" action=(page.review_url(&[])) {
+                (hidden_fields(page))
                 (fields)
                 div.actions.end {
                     // An approval needs no text, so a phone should not open its keyboard.
@@ -121,7 +133,9 @@ pub(super) fn verdict_dialogs(page: &Page) -> Markup {
     let (approve, request) = (tasks::approve_label(task), strings::request_changes());
     html! {
         @if page.may_decide {
-            (ui::dialog("request-changes", request, &form("return", request, changes)))
+            @if !page.is_embedded {
+                (ui::dialog("request-changes", request, &form("return", request, changes)))
+            }
             (ui::dialog("approve", approve, &form("accept", approve, approval)))
         }
     }

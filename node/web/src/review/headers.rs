@@ -24,9 +24,9 @@ pub(super) fn heading(file: &File) -> Markup {
         },
     ];
     html! {
-        span.diff-name dir="ltr" {
-            @if let Some(old) = &file.old_name { bdi.muted { (old) } " → " }
-            bdi { (name(file)) }
+        span.diff-name dir="ltr" title=(name(file)) {
+            @if let Some(old) = &file.old_name { bdi.muted { (breakable(old)) } " → " }
+            bdi { (breakable(name(file))) }
         }
         @for label in labels.into_iter().flatten() { (ui::badge(Tone::Neutral, label)) }
         @if let (Some(old), Some(new)) = (&file.old_mode, &file.new_mode) {
@@ -34,6 +34,12 @@ pub(super) fn heading(file: &File) -> Markup {
         }
         (counts(file.added, file.removed))
     }
+}
+
+/// Renders a path that can wrap after each slash and underscore.
+fn breakable(path: &str) -> Markup {
+    let parts = path.split_inclusive(['/', '_']).enumerate();
+    html! { @for (at, part) in parts { @if at > 0 { wbr; } (part) } }
 }
 
 /// Returns a file's path, or a word for a diff without file headers.

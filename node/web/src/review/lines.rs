@@ -3,6 +3,8 @@
 //! Both layouts have the lines in the order of a unified diff. The stylesheet arranges the split
 //! one in two columns, and only on a wide screen.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 
 use super::comments::Anchor;
@@ -22,12 +24,16 @@ pub(super) struct Options {
     pub(super) has_base_numbers: bool,
     /// The comments and forms to show below lines.
     pub(super) notes: Vec<(Anchor, Markup)>,
+    /// The links to unchanged lines, by the position of the line that follows each.
+    pub(super) gaps: BTreeMap<usize, Markup>,
 }
 
 /// Renders consecutive lines of a file.
 pub(super) fn render(file: &File, lines: &[Line], options: &Options) -> Markup {
     let spans = spans::of(if options.is_plain { "" } else { &file.name }, lines);
-    let mut rows = lines.iter().zip(&spans).map(|(line, spans)| row(file, line, spans, options));
+    let gap = |at: usize| html! { @if let Some(link) = options.gaps.get(&at) { (link) } };
+    let rows = lines.iter().zip(&spans).map(|(line, spans)| row(file, line, spans, options));
+    let mut rows = rows.enumerate().map(|(at, row)| html! { (gap(at)) (row) });
     // A file that is only added or only deleted would leave one column empty.
     let is_split = options.is_split && file.added > 0 && file.removed > 0;
     let is_numbered = lines.iter().any(|line| line.old.or(line.new).is_some());
@@ -38,6 +44,7 @@ pub(super) fn render(file: &File, lines: &[Line], options: &Options) -> Markup {
                     @let own = html! { @for row in rows.by_ref().take(block.len()) { (row) } };
                     @if is_split { div.diff-block { (own) } } @else { (own) }
                 }
+                (gap(lines.len()))
             }
         }
     }

@@ -8,8 +8,9 @@ use nexus_contract::ApiError;
 use nexus_contract::board::{Action, Stage, Step};
 use nexus_node_tools::work::tasks::reviews::{self, Changes, Review};
 
-use super::cache;
 use super::diff::{Diff, File};
+use super::earlier::{self, EarlierComment};
+use super::{PAGE_PATIENCE, cache};
 use crate::address::{Address, query_link};
 use crate::tasks;
 use crate::visit::Visit;
@@ -29,14 +30,18 @@ pub(super) struct Page {
     pub(super) is_split: bool,
     /// True for only the changes since the last review.
     pub(super) is_since: bool,
+    /// True if the review is a part of the task's page.
+    pub(super) is_embedded: bool,
 }
 
 /// The diff of a page.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Selection {
     pub(super) diff: Arc<Diff>,
     /// The diff of the last review, if only the files that differ from it are shown.
     pub(super) earlier: Option<Arc<Diff>>,
+    /// The comments of the last review on files and lines.
+    pub(super) earlier_comments: Vec<EarlierComment>,
 }
 
 /// Returns the number of the submission in a URL.
@@ -59,6 +64,7 @@ impl Page {
             may_decide: is_open && tasks::is_allowed(&review.task, visit.person, Action::Accept),
             is_split: address.get("layout") == Some("split"),
             is_since: address.get("since").is_some() && has_earlier,
+            is_embedded: false,
             review,
             address,
         })
@@ -66,6 +72,19 @@ impl Page {
 
     /// Returns the URL of the whole page, in which `changes` are set. An empty value is left out.
     pub(super) fn url(&self, changes: &[(&str, &str)]) -> String {
+        if !self.is_embedded {
+            return self.review_url(changes);
+        }
+        let changes = [changes, [(SUBMISSION, "")].as_slice()].concat();
+        self.link(&["tasks", &self.review.task.id], &changes)
+    }
+
+    /// Like [`Self::url`], but always of the review's own page, which serves parts and takes forms.
+    pub(super) fn review_url(&self, changes: &[(&str, &str)]) -> String {
+        self.link(&["tasks", &self.review.task.id, "review"], changes)
+    }
+
+    fn link(&self, path: &[&str], changes: &[(&str, &str)]) -> String {
         let number = self.review.shown.number.to_string();
         let mut query = BTreeMap::from([
             (SUBMISSION, number.as_str()),
@@ -74,7 +93,7 @@ impl Page {
             ("page", self.address.get("page").unwrap_or_default()),
         ]);
         query.extend(changes.iter().copied());
-        query_link(&["tasks", &self.review.task.id, "review"], &Vec::from_iter(query))
+        query_link(path, &Vec::from_iter(query))
     }
 
     /// Returns the comments on a file.
@@ -89,21 +108,47 @@ impl Page {
         visit: &Visit<'_>,
         patience: Duration,
     ) -> Result<Option<Selection>, ApiError> {
+        let reviewed = async {
+            let is_needed = !self.review.earlier_comments.is_empty();
+            let changes = self.review.reviewed.as_ref().filter(|_| is_needed)?;
+            // Without this diff, the earlier comments appear at the top of their files.
+            let diff = cache::get(visit.web, changes, PAGE_PATIENCE).await.ok()?;
+            if diff.is_none() {
+                visit.note_incomplete();
+            }
+            diff
+        };
+        let (selection, reviewed) = tokio::join!(Box::pin(self.diffs(visit, patience)), reviewed);
+        Ok(selection?.map(|selection| {
+            let earlier_comments = earlier::place(self, &selection, reviewed.as_deref());
+            Selection { earlier_comments, ..selection }
+        }))
+    }
+
+    async fn diffs(
+        &self,
+        visit: &Visit<'_>,
+        patience: Duration,
+    ) -> Result<Option<Selection>, ApiError> {
         let Some(current) = &self.review.shown.changes else {
-            return Ok(Some(Selection { diff: Arc::default(), earlier: None }));
+            return Ok(Some(Selection::default()));
         };
         let reviewed = self.review.reviewed.as_ref().filter(|_| self.is_since);
         let resolution = self.review.resolution.clone().filter(|_| self.is_since);
         let between = resolution.or_else(|| between(reviewed?, current));
         let Some(reviewed) = reviewed.filter(|_| between.is_none()) else {
             let diff = cache::get(visit.web, between.as_ref().unwrap_or(current), patience).await?;
-            return Ok(diff.map(|diff| Selection { diff, earlier: None }));
+            return Ok(diff.map(|diff| Selection { diff, ..Selection::default() }));
         };
         let (diff, earlier) = tokio::try_join!(
             cache::get(visit.web, current, patience),
             cache::get(visit.web, reviewed, patience)
         )?;
-        Ok(diff.zip(earlier).map(|(diff, earlier)| Selection { diff, earlier: Some(earlier) }))
+        Ok(diff.zip(earlier).map(|(diff, earlier)| Selection {
+            diff,
+            earlier: Some(earlier),
+            ..Selection::default()
+        }))
     }
 }
 
@@ -120,6 +165,11 @@ fn between(earlier: &Changes, later: &Changes) -> Option<Changes> {
 }
 
 impl Selection {
+    /// Returns the last review's comments on the file at a position in the diff.
+    pub(super) fn earlier_on(&self, index: usize) -> impl Iterator<Item = &EarlierComment> {
+        self.earlier_comments.iter().filter(move |comment| comment.file == Some(index))
+    }
+
     /// Returns the files to show, each with its position in the diff.
     pub(super) fn files(&self) -> Vec<(usize, &File)> {
         let earlier = by_name(self.earlier.as_deref());

@@ -6,8 +6,8 @@ use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{short_commit, step_author};
 use nexus_node_tools::work::tasks::reviews::{Changes, Review};
 
-use super::comments;
 use super::page::{Page, SUBMISSION};
+use super::{comments, earlier};
 use crate::strings::tasks::review as strings;
 use crate::ui::{self, Tone, lucide};
 use crate::{markdown, tasks};
@@ -27,6 +27,7 @@ pub(super) fn toolbar(page: &Page) -> Markup {
         ("split", page.url(&[("layout", "split")]), strings::split()),
     ];
     html! {
+        @if page.is_embedded { h2 { (crate::strings::tasks::result()) } }
         @if review.reviewed.is_some() || has_resolution {
             (ui::tabs(strings::scope(), if page.is_since { "since" } else { "" }, &scopes))
         }
@@ -35,13 +36,15 @@ pub(super) fn toolbar(page: &Page) -> Markup {
                 (ui::chip(lucide::LuGitCommitHorizontal, short_commit(commit)))
             }
         }
-        @if let Some(check) = &review.shown.check { (tasks::code::check_chip(check.passed)) }
+        @if let Some(check) = review.shown.check.as_ref().filter(|_| !page.is_embedded) {
+            (tasks::code::check_chip(check.passed))
+        }
         @if review.shown.changes.is_some() {
             div.push.desktop-only #review-layouts {
                 (ui::tabs(strings::layout(), if page.is_split { "split" } else { "" }, &layouts))
             }
         }
-        (replaced(page))
+        @if !page.is_embedded || review.shown.number != review.latest { (replaced(page)) }
     }
 }
 
@@ -95,12 +98,16 @@ pub(super) fn render(page: &Page) -> Markup {
                     }
                 }
             }
+            @if shown.changes.is_some() && shown.step.is_some() {
+                details.fold.phone-only #report-fold { summary { (strings::summary()) } }
+            }
             div.review-reports {
                 @if let Some(step) = &shown.step {
-                    (tasks::code::report(step, &shown.evidence, shown.changes.is_none()))
+                    (tasks::code::report(task, step, &shown.evidence, shown.changes.is_none()))
                 }
-                (tasks::code::criteria(criteria))
+                @if !page.is_embedded { (tasks::code::criteria(criteria)) }
             }
+            (earlier::general(page))
             @for comment in shown.comments.iter().filter(|comment| comment.file.is_none()) {
                 (comments::with_place(comment))
             }
@@ -111,8 +118,10 @@ pub(super) fn render(page: &Page) -> Markup {
 /// Renders the verdict, and what has become of the submission since.
 fn outcome(page: &Page, code: Option<&Code>) -> Markup {
     let Review { task, shown, latest, .. } = &page.review;
-    let is_latest = shown.number == *latest;
-    let landing = code.filter(|_| is_latest).map(|code| tasks::code::landing(task.stage(), code));
+    // The task's page shows the state of the task itself.
+    let shows_state = shown.number == *latest && !page.is_embedded;
+    let repeats_state = shown.number == *latest && page.is_embedded && task.stage() == Stage::Done;
+    let landing = code.filter(|_| shows_state).map(|code| tasks::code::landing(task.stage(), code));
     html! {
         @if shown.number == 0 && shown.changes.is_some() {
             (ui::callout(Tone::Neutral, &html! { (strings::not_submitted()) }))
@@ -125,11 +134,11 @@ fn outcome(page: &Page, code: Option<&Code>) -> Markup {
             div #first-review {
                 (ui::callout(Tone::Neutral, &html! {
                     p { b { (strings::first_reviewer(&by)) } " " (ui::time(&step.at)) }
-                    (markdown::render(&step.text))
+                    (markdown::render(&crate::reasons::if_generated(&step.text)))
                 }))
             }
         }
-        @if let Some(verdict) = &shown.verdict {
+        @if let Some(verdict) = shown.verdict.as_ref().filter(|_| !repeats_state) {
             @let name = shown_name(&verdict.step.by.id, &verdict.step.by.name);
             @let by = ui::isolated(&step_author(name, &verdict.step));
             @let tone = if verdict.is_approval { Tone::Success } else { Tone::Neutral };
@@ -142,11 +151,14 @@ fn outcome(page: &Page, code: Option<&Code>) -> Markup {
                         }
                         " " (ui::time(&verdict.step.at))
                     }
-                    @if !verdict.step.text.is_empty() { (markdown::render(&verdict.step.text)) }
+                    @if !verdict.step.text.is_empty() {
+                        @let text = crate::reasons::if_generated(&verdict.step.text);
+                        (tasks::images::with_attachments(&text))
+                    }
                 }))
             }
         }
         @if let Some(landing) = landing { (landing) }
-        @if is_latest && task.stage() != Stage::Done { (tasks::code::obstacles(task)) }
+        @if shows_state && task.stage() != Stage::Done { (tasks::code::obstacles(task)) }
     }
 }

@@ -42,12 +42,6 @@ catalogue! {
     approval_asked(tool) = "An agent asked for approval to use {tool}", "智能体请求批准使用 {tool}";
     approval_answered(tool) = "A request to use {tool} was answered", "使用 {tool} 的请求已答复";
     approval_expired(tool) = "A request to use {tool} expired", "使用 {tool} 的请求已过期";
-    verdict_allowed(agent, machine) = "allowed, {agent} on {machine}",
-        "已允许，{machine} 上的 {agent}";
-    verdict_denied(agent, machine) = "denied, {agent} on {machine}",
-        "已拒绝，{machine} 上的 {agent}";
-    verdict_answered(agent, machine) = "answered, {agent} on {machine}",
-        "已答复，{machine} 上的 {agent}";
     agent_moved = "An agent changed its machine", "智能体更换了机器";
     run_started = "A run started", "一次运行已开始";
     run_ended = "A run ended", "一次运行已结束";

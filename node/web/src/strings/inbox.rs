@@ -2,6 +2,14 @@
 
 catalogue! {
     title = "Inbox", "收件箱";
+    since_visit = "Since your last summary", "自上次摘要以来";
+    so_far = "So far", "到目前为止";
+    finished = "Finished", "已完成";
+    failed = "Failed", "失败";
+    waiting = "Waiting", "待处理";
+    tokens = "Tokens", "Token 用量";
+    work_time = "Work time", "工作时长";
+    more_finished(count) = "and {count} more", "另有 {count} 个";
     approval(name) = "{name} needs approval", "{name} 请求审批";
     question(name) = "{name} has a question", "{name} 有一个问题";
     answered(name) = "{name} has answered", "{name} 已回答";
@@ -66,6 +74,7 @@ catalogue! {
         run their code as you, and push them if tasks land on origin?",
         "目标分支有来自 {from} 的新提交。是否允许 {machines} 以你的身份运行其代码，\
         并在任务需合入 origin 时推送这些提交？";
+    consent_original = "Original text", "原文";
     consent_once = "Consent once", "仅同意这一次";
     consent_always(from) = "Always for {from}", "始终同意 {from}";
     consent_always_text(from) = "“Always” lets {from} run commands and push as you, here and on \

@@ -19,6 +19,7 @@ catalogue! {
     skip = "Skip to the content", "跳到正文";
     on_machine(machine) = "on {machine}", "位于 {machine}";
     read_only = "Changes cannot be saved right now.", "目前无法保存更改。";
+    outage_details = "Details", "详情";
     outage_link = "See what still works, and what to do", "查看哪些功能仍可用，以及如何处理";
     outage_messages = "Direct messages on this machine still arrive. Other messages are queued.",
         "本机上的私信仍可送达。其他消息会排队，稍后发送。";

@@ -61,13 +61,14 @@ catalogue! {
     outage_reads = "Reading this machine's copy of the data", "读取本机的数据副本";
     outage_local_messages = "Direct messages between agents and people on this machine",
         "本机智能体和用户之间的私信";
-    outage_own_tasks = "Running tasks that no other machine could take over",
-        "其他机器无法接手的进行中任务";
-    outage_confined_tasks = "Running task agents in a sandbox or container without credentials",
-        "在不含凭据的沙箱或容器中运行的任务智能体";
+    outage_own_tasks = "Tasks in progress, if this machine is their only worker",
+        "进行中的任务，前提是只有本机能执行它们";
+    outage_confined_tasks = "Tasks in progress, if this machine is their only worker or \
+        sandboxes them without credentials",
+        "进行中的任务，前提是只有本机能执行它们，或它们在不含凭据的沙箱中运行";
     outage_waits = "Waits", "等待恢复";
-    outage_other_tasks = "Other running tasks, and submitting, starting and merging tasks",
-        "其他进行中的任务，以及任务的提交、启动和合并";
+    outage_other_tasks = "All other work on tasks, such as starting or merging one",
+        "其他所有任务工作，例如启动或合并任务";
     outage_other_messages = "Messages to rooms and to other machines, for up to 24 hours",
         "发往房间和其他机器的消息，最多保留 24 小时";
     outage_advice = "What to do", "如何处理";
@@ -211,6 +212,7 @@ catalogue! {
     per_session = "Session", "会话";
     per_task = "Task", "任务";
     per_machine = "Machine", "机器";
+    per_model = "Model", "模型";
     per_day = "Day", "日期";
     tokens = "Tokens", "Token";
     input = "Tokens in", "输入 token";

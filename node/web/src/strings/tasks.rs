@@ -1,5 +1,7 @@
 //! Texts of the board, the list of tasks and the page of a task.
 
+pub(crate) mod page;
+pub(crate) mod plans;
 pub(crate) mod review;
 
 catalogue! {
@@ -20,9 +22,6 @@ catalogue! {
     no_match = "No matching tasks", "没有匹配的任务";
     no_match_hint = "Change or clear the filters.", "请修改或清除筛选条件。";
     add_prompt = "Add a task…", "添加任务…";
-    add_without_agent = "To-do, without an agent", "待办，不启动智能体";
-    add_with_agent(project) = "Start an agent in {project}", "在 {project} 中启动智能体";
-    add = "Add", "添加";
     drag_hint = "Drag a card, or select it with the arrow keys and move it with Shift+← →.",
         "拖动卡片，或用方向键选中后按 Shift+← → 移动。";
     cannot_move = "This task cannot move to that column. Open the task to see its actions.",
@@ -176,8 +175,6 @@ catalogue! {
     rescued = "Rescued work", "找回的改动";
 
     criteria_field = "Acceptance criteria (one per line)", "验收标准（每行一条）";
-    criteria_hint = "A task without criteria is a to-do: it has no review, and no agent gets it \
-        automatically.", "没有验收标准的任务是待办事项：无需评审，也不会自动分配给智能体。";
     project_field = "Repository or project", "仓库或项目";
     assignee_field = "Assignee (optional)", "负责人（可选）";
     approver_field = "Approver (you by default)", "审批人（默认为你）";
@@ -200,7 +197,6 @@ catalogue! {
     step_created = "created the task", "创建了任务";
     step_changed = "updated it", "更新了任务";
     step_assigned = "assigned it", "指派了任务";
-    step_assigned_to(name) = "assigned it to {name}", "将任务指派给 {name}";
     step_promised(date) = "committed to the due date {date}", "承诺在 {date} 前完成";
     step_declined = "declined the due date", "拒绝了截止时间";
     step_missed = "recorded a missed due date", "记录了一次逾期";

@@ -2,13 +2,15 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
+use nexus_contract::board::Stage;
 use nexus_contract::tasks::Task;
 use nexus_contract::workers::{WorkerList, WorkerView};
 use nexus_domain::TaskId;
+use nexus_node_core::errors::read_failed;
 use nexus_node_tools::work::tasks::overview::{self, Board, Choices, Filter, Page};
 
-use super::filters::{self, COLUMNS};
-use super::{cards, dialogs, fresh_value};
+use super::filters::{self, COLUMNS, Group, NEEDS_YOU};
+use super::{cards, fresh_value, new_task};
 use crate::address::query_link;
 use crate::strings::{tasks as strings, ui as words};
 use crate::ui::{self, Load, Tone, lucide};
@@ -37,17 +39,21 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         let (page, choices) = fresh_value(visit, read.await?);
         let is_empty = page.tasks.is_empty() && page.next.is_none();
         let body = if is_empty { empty(visit, &filter) } else { rows(visit, &page) };
-        return Ok(frame(visit, &choices, &page.tasks, &body));
+        return frame(visit, &choices, &page.tasks, &body);
     }
     let read = context.read(|view| Ok((overview::board(view, &filter)?, overview::choices(view)?)));
     let (read, workers) = tokio::try_join!(read, visit.node().agents.worker.settings.list())?;
     let (board, choices) = fresh_value(visit, read);
     let body = html! {
-        @if board.tasks.is_empty() && board.more_in.is_empty() { (empty(visit, &filter)) }
-        @else { (columns(visit, &board)) }
+        @if board.tasks.is_empty() && board.more_in.is_empty() && board.schedules.is_empty() {
+            (empty(visit, &filter))
+        } @else {
+            (columns(visit, &board))
+            (schedules(visit, &board))
+        }
         (footer(&workers, !board.tasks.is_empty()))
     };
-    Ok(frame(visit, &choices, &board.tasks, &body))
+    frame(visit, &choices, &board.tasks, &body)
 }
 
 /// Renders the latest tasks of a project, if it has any.
@@ -68,12 +74,20 @@ pub(crate) async fn rows_in_project(
     Ok((!page.tasks.is_empty() || page.next.is_some()).then_some(rows))
 }
 
-fn frame(visit: &Visit<'_>, choices: &Choices, tasks: &[Task], body: &Markup) -> View {
-    let back = filters::url(visit, &[]);
+fn frame(
+    visit: &Visit<'_>,
+    choices: &Choices,
+    tasks: &[Task],
+    body: &Markup,
+) -> Result<View, ApiError> {
+    let cluster = &visit.node().cluster;
+    let usual = cluster.read_local(|view| overview::usual_project(view, choices, visit.person));
+    let usual = usual.map_err(read_failed)?;
+    let project = visit.address.get("project").unwrap_or(&usual);
     let body = html! {
-        (quick_add(visit, choices))
+        (new_task::quick_add(visit, choices, project))
         (body)
-        (dialogs::new_task(choices, visit.address.get("project").unwrap_or_default(), &back))
+        (new_task::dialog(visit, choices, project))
     };
     let actions = html! {
         button.primary type="button" popovertarget="new-task" {
@@ -81,59 +95,58 @@ fn frame(visit: &Visit<'_>, choices: &Choices, tasks: &[Task], body: &Markup) ->
         }
     };
     let toolbar = filters::toolbar(visit, choices, tasks);
-    View::new(strings::tasks(), body).actions(actions).toolbar(toolbar).full_width()
+    Ok(View::new(strings::tasks(), body).actions(actions).toolbar(toolbar).full_width())
 }
 
-/// Renders the form that adds a task from one line. It clears the filters that would hide the task.
-fn quick_add(visit: &Visit<'_>, choices: &Choices) -> Markup {
-    let back = filters::url(visit, &[("status", ""), ("assignee", ""), ("q", "")]);
-    let current = visit.address.get("project");
+fn columns(visit: &Visit<'_>, board: &Board) -> Markup {
+    let (blocked, others): (Vec<&Task>, Vec<&Task>) =
+        board.tasks.iter().partition(|task| board.blocked.contains(&task.id));
+    let has_more = |stages: &[Stage]| board.more_in.iter().any(|stage| stages.contains(stage));
     html! {
-        form.task-add #task-add method="post" action="/tasks" {
-            (ui::hidden("back", &back))
-            (ui::icon(lucide::LuPlus))
-            input name="title" required dir="auto" autocomplete="off" data-key="c"
-                aria-label=(strings::add_prompt()) placeholder=(strings::add_prompt());
-            @if !choices.projects.is_empty() {
-                select name="project" aria-label=(strings::project()) {
-                    option value="" { (strings::add_without_agent()) }
-                    @for name in &choices.projects {
-                        option value=(name) selected[current == Some(name.as_str())] {
-                            (strings::add_with_agent(ui::isolated(name)))
-                        }
-                    }
-                }
+        div.board #board {
+            @if !blocked.is_empty() {
+                @let stages = [Stage::Escalated, Stage::PendingApproval, Stage::Review];
+                (column(visit, NEEDS_YOU, &blocked, has_more(&stages)))
             }
-            button name="do" value="add" { (strings::add()) }
+            @for group in COLUMNS {
+                @let is_here = |task: &&Task| group.stages.contains(&cards::shown_stage(task));
+                @let own: Vec<&Task> = others.iter().copied().filter(is_here).collect();
+                (column(visit, group, &own, has_more(group.stages)))
+            }
         }
     }
 }
 
-fn columns(visit: &Visit<'_>, board: &Board) -> Markup {
+fn column(visit: &Visit<'_>, group: Group, tasks: &[&Task], has_more: bool) -> Markup {
     let back = filters::url(visit, &[]);
+    let usual = group.stages.first().copied().unwrap_or_default();
+    let is_review = group.name == "review";
+    let refusal = if is_review { strings::cannot_review() } else { strings::cannot_move() };
     html! {
-        div.board #board {
-            @for column in COLUMNS {
-                @let is_here = |task: &&Task| column.stages.contains(&task.stage());
-                @let own: Vec<&Task> = board.tasks.iter().filter(is_here).collect();
-                @let has_more = board.more_in.iter().any(|stage| column.stages.contains(stage));
-                @let usual = column.stages.first().copied().unwrap_or_default();
-                @let is_review = column.name == "review";
-                @let refusal =
-                    if is_review { strings::cannot_review() } else { strings::cannot_move() };
-                section.board-column id={ "column-" (column.name) } data-column=(column.name)
-                    data-refusal=(refusal) aria-label=((column.title)()) {
-                    h2 {
-                        (cards::stage_icon(usual)) ((column.title)()) " "
-                        span.muted { (own.len()) @if has_more { "+" } }
-                    }
-                    ul { @for task in &own { (cards::card(visit, task, usual, &back)) } }
-                    @if has_more {
-                        a.button.quiet href=(filters::url(visit, &[("status", column.name)])) {
-                            (strings::show_all())
-                        }
-                    }
-                }
+        section.board-column id={ "column-" (group.name) } data-column=(group.name)
+            data-refusal=(refusal) aria-label=((group.title)()) {
+            h2 {
+                (cards::stage_icon(usual)) ((group.title)()) " "
+                span.muted { (tasks.len()) @if has_more { "+" } }
+            }
+            ul { @for task in tasks { (cards::card(visit, task, usual, &back)) } }
+            @if has_more { (show_all(visit, group.name)) }
+        }
+    }
+}
+
+fn show_all(visit: &Visit<'_>, status: &str) -> Markup {
+    let url = filters::url(visit, &[("status", status)]);
+    html! { a.button.quiet href=(url) { (strings::show_all()) } }
+}
+
+fn schedules(visit: &Visit<'_>, board: &Board) -> Markup {
+    html! {
+        @if !board.schedules.is_empty() {
+            section.section.board-schedules #schedules {
+                div.section-head { h2 { (strings::plans::scheduled()) } }
+                ul.rows.boxed { @for task in &board.schedules { (cards::row(task)) } }
+                @if board.has_more_schedules { (show_all(visit, "scheduled")) }
             }
         }
     }
@@ -190,11 +203,15 @@ fn worker(worker: &WorkerView) -> Markup {
             }
             @if let Some(tokens) = worker.tokens_a_day { span { (strings::tokens_a_day(tokens)) } }
             @if worker.is_over_budget { (ui::badge(Tone::Danger, strings::limit_reached())) }
-            @for problem in &worker.problems { span { (ui::text(problem)) } }
+            @for problem in &worker.problems {
+                @let (name, why) = problem.split_at(problem.find(": ").map_or(0, |at| at + 2));
+                span { (ui::text(&format!("{name}{}", crate::reasons::plain(why)))) }
+            }
             @for pause in &worker.pauses {
                 (ui::badge(Tone::Attention, &strings::paused(ui::isolated(&pause.agent))))
                 span {
-                    (ui::text(&pause.why)) " · " (strings::resumes()) " " (ui::time(&pause.until))
+                    (ui::text(&crate::reasons::plain(&pause.why)))
+                    " · " (strings::resumes()) " " (ui::time(&pause.until))
                 }
             }
         }

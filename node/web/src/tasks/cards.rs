@@ -2,17 +2,18 @@
 
 use icondata_core::Icon;
 use maud::{Markup, html};
-use nexus_contract::board::{Check, Code, Outcome, Risk, Stage, Work};
+use nexus_contract::board::{Check, Code, Outcome, PlanPhase, Priority, Risk, Stage, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_domain::TaskId;
 use nexus_node_format::tasks::started_agent_name;
 use nexus_node_tools::work::tasks::overview;
 
 use super::moves::{self, Control};
-use super::{code, path, remarks};
+use super::{code, path, plan, remarks, schedule};
 use crate::address::link;
 use crate::markdown;
-use crate::strings::tasks as strings;
+use crate::reasons;
+use crate::strings::tasks::{self as strings, plans};
 use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
 
@@ -37,16 +38,90 @@ fn stage_style(stage: Stage) -> (Tone, Icon, &'static str) {
 }
 
 fn task_style(task: &Task) -> (Tone, Icon, &'static str) {
-    if task.awaits_pull_request() {
+    let phase = task.plan.as_ref().map(|plan| plan.phase);
+    let stage = shown_stage(task);
+    if let Some(schedule) = &task.schedule {
+        let tone = if schedule.reason.is_some() { Tone::Attention } else { Tone::Neutral };
+        (tone, lucide::LuRepeat, if schedule.paused { plans::paused() } else { plans::scheduled() })
+    } else if task.board.is_none() && stage == Stage::Ready {
+        (Tone::Neutral, lucide::LuCircleDotDashed, plans::to_do())
+    } else if task.has_proposal() {
+        (Tone::Attention, lucide::LuListTree, plans::plan_ready())
+    } else if stage == Stage::InProgress && phase == Some(PlanPhase::Planning) {
+        (Tone::Active, lucide::LuListTree, plans::planning())
+    } else if stage == Stage::InProgress && phase == Some(PlanPhase::Combining) {
+        (Tone::Active, lucide::LuListTree, plans::combining())
+    } else if stage == Stage::Review && task.outcome() == Some(Outcome::Question) {
+        (Tone::Attention, lucide::LuCircleHelp, strings::page::needs_reply())
+    } else if task.awaits_pull_request() {
         (Tone::Active, lucide::LuGitPullRequest, strings::pull_request_open())
     } else if is_held(task) {
         (Tone::Neutral, lucide::LuCirclePause, strings::on_hold())
     } else {
-        stage_style(task.stage())
+        stage_style(stage)
     }
 }
 
-fn is_held(task: &Task) -> bool {
+/// Returns the stage under which a task appears. A parent is in progress while its subtasks are.
+pub(super) fn shown_stage(task: &Task) -> Stage {
+    let is_queued = matches!(task.stage(), Stage::Waiting | Stage::Ready);
+    if is_queued && has_subtasks(task) { Stage::InProgress } else { task.stage() }
+}
+
+/// Returns whether a task has a confirmed plan.
+pub(super) fn has_subtasks(task: &Task) -> bool {
+    task.plan.as_ref().is_some_and(|plan| !plan.subtasks.is_empty())
+}
+
+/// Returns the name of a priority.
+pub(super) fn priority_name(priority: Priority) -> &'static str {
+    match priority {
+        Priority::Urgent => plans::urgent(),
+        Priority::High => plans::high(),
+        Priority::Normal => plans::normal(),
+        Priority::Low => plans::low(),
+    }
+}
+
+/// Renders a task's priority, unless it is normal.
+pub(super) fn priority(task: &Task) -> Markup {
+    let priority = task.priority.unwrap_or(Priority::Normal);
+    let (tone, icon) = match priority {
+        Priority::Urgent => (Tone::Danger, lucide::LuChevronsUp),
+        Priority::High => (Tone::Neutral, lucide::LuChevronUp),
+        Priority::Normal => return html! {},
+        Priority::Low => (Tone::Neutral, lucide::LuChevronDown),
+    };
+    html! { span.chip.toned.(tone.class()) { (ui::icon(icon)) (priority_name(priority)) } }
+}
+
+/// Renders the parent or the schedule that a task comes from.
+fn origin(task: &Task) -> Markup {
+    html! {
+        @if let Some(id) = &task.parent { (ui::chip(lucide::LuListTree, &plans::part_of(id))) }
+        @if let Some(id) = &task.scheduled_by {
+            (ui::chip(lucide::LuRepeat, &plans::scheduled_by(id)))
+        }
+    }
+}
+
+/// Renders the line below a task's title.
+pub(super) fn detail(task: &Task) -> Option<Markup> {
+    if let Some(schedule) = &task.schedule {
+        return Some(schedule::brief(schedule));
+    }
+    // The count of its subtasks says what a parent waits for.
+    let is_plain = task.has_proposal() || (has_subtasks(task) && task.stage() == Stage::Waiting);
+    if is_plain { None } else { why(task, reasons::brief) }
+}
+
+/// Renders the link to a proposed plan, which is confirmed only on the page that shows it.
+fn plan_link(task: &Task, class: &str) -> Markup {
+    html! { a class=(class) href={ (path(&task.id)) "#plan" } { (plans::review_plan()) } }
+}
+
+/// Returns whether a task is on hold.
+pub(super) fn is_held(task: &Task) -> bool {
     task.code().is_some_and(|code| code.hold.is_some())
 }
 
@@ -70,34 +145,43 @@ pub(super) fn stage_icon(stage: Stage) -> Markup {
 
 /// Renders a card. It names its stage unless that is `usual` for its column.
 pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> Markup {
-    let stage = task.stage();
-    let (main, others) = moves::of(task, visit.person);
-    let needs_person = matches!(stage, Stage::PendingApproval | Stage::Escalated | Stage::Review);
-    let in_menu = main.filter(|_| !needs_person).into_iter().chain(others);
-    let in_menu: Vec<_> =
-        in_menu.filter(|it| it.column.is_some() || it.control == Control::Dialog("edit")).collect();
+    let is_special = task.has_proposal() || task.schedule.is_some() || plan::is_over_budget(task);
+    let (main, others) =
+        if is_special { (None, Vec::new()) } else { moves::of(task, visit.person) };
+    let needs_person = task.stage() == Stage::Review
+        || (usual == Stage::Escalated && task.stage() != Stage::InProgress);
+    let names_stage = task_style(task).2 != stage_style(usual).2 && task.outcome().is_none();
+    let (buttons, in_menu): (Vec<_>, Vec<_>) =
+        main.into_iter().chain(others).partition(|it| match it.control {
+            Control::Post("start") | Control::Dialog("start") => true,
+            Control::Post("accept") if task.outcome() == Some(Outcome::Answer) => true,
+            control => needs_person && main.is_some_and(|main| main.control == control),
+        });
+    let in_menu: Vec<_> = in_menu
+        .into_iter()
+        .filter(|it| it.column.is_some() || it.control == Control::Dialog("edit"))
+        .collect();
     html! {
         li.board-card id={ "task-" (task.id) } data-row draggable="true" {
             a.row-title href=(path(&task.id)) draggable="false" {
-                (ui::text(&task.display_title()))
+                (ui::text(&reasons::title(task)))
             }
             div.board-card-head {
                 span.task-number { "#" (task.id) }
-                @if stage != usual || task.awaits_pull_request() { (stage_badge(task)) }
+                @if names_stage { (stage_badge(task)) }
                 @if !in_menu.is_empty() {
                     (ui::menu(&html! {
                         @for one in &in_menu { (one.render(task, None, Some(back))) }
                     }))
                 }
             }
-            (progress(task))
-            @if let Some(why) = why(task, without_commands) { p.board-card-why { (why) } }
+            (task.plan.as_ref().map_or_else(|| progress(task), plan::progress))
+            @if let Some(why) = detail(task) { p.board-card-why { (why) } }
             div.board-card-foot {
-                div.task-facts { (risk(task)) (place(task)) (facts(task)) }
+                div.task-facts { (risk(task)) (place(task)) (origin(task)) (facts(task)) }
                 (owner(task))
-                @if let Some(main) = main.filter(|_| needs_person) {
-                    (main.render(task, Some("button small"), Some(back)))
-                }
+                @if task.has_proposal() { (plan_link(task, "button small")) }
+                @for one in &buttons { (one.render(task, Some("button small"), Some(back))) }
             }
         }
     }
@@ -109,11 +193,11 @@ pub(super) fn row(task: &Task) -> Markup {
         li.row.task-row id={ "task-" (task.id) } data-row {
             (task_icon(task))
             span.task-number { "#" (task.id) }
-            a.row-title href=(path(&task.id)) { (ui::text(&task.display_title())) }
-            span.row-detail { @if let Some(why) = why(task, without_commands) { (why) } }
+            a.row-title href=(path(&task.id)) { (ui::text(&reasons::title(task))) }
+            span.row-detail { @if let Some(why) = detail(task) { (why) } }
             div.row-meta {
                 (risk(task))
-                div.task-facts { (facts(task)) }
+                div.task-facts { (origin(task)) (facts(task)) }
                 div.task-cell.task-place { (place(task)) }
                 div.task-cell { (owner(task)) }
                 span.task-stage { (stage_badge(task)) }
@@ -125,6 +209,19 @@ pub(super) fn row(task: &Task) -> Markup {
 
 /// Renders why a task is in the Inbox, and the controls that answer it.
 pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
+    if let Some(found) = &task.schedule {
+        return schedule::details(task, found, "/");
+    }
+    if task.has_proposal() || plan::is_over_budget(task) {
+        return html! {
+            div.stack {
+                @if let Some(why) = detail(task) { p.small { (why) } }
+                div.task-facts { (place(task)) (facts(task)) }
+                (plan::budget_form(task, "/"))
+                @if task.has_proposal() { div.actions { (plan_link(task, "button primary")) } }
+            }
+        };
+    }
     let mut task = task.clone();
     let number = task.id.parse::<TaskId>().ok();
     if let (Some(code), Some(number)) =
@@ -139,14 +236,16 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
         let is_alternative = matches!(it.control, Control::Dialog("assign" | "cancel"));
         task.stage() != Stage::Review && (it.column.is_some() || is_alternative)
     });
+    let work = task.board.as_ref().filter(|work| work.criteria != [task.display_title()]);
     html! {
         div.stack {
-            @if let Some(why) = why(&task, str::trim) { p.small { (why) } }
+            @if let Some(why) = why(&task, reasons::render) { p.small { (why) } }
             @else if task.stage() == Stage::PendingApproval {
                 p.small { (strings::waits_for_approval()) }
             }
-            @if let Some(work) = task.board.as_ref().filter(|work| !work.criteria.is_empty()) {
-                @let criteria = markdown::plain(&work.criteria.join("; "), CRITERIA_CHARS_MAX);
+            @if let Some(work) = work.filter(|work| !work.criteria.is_empty()) {
+                @let criteria = reasons::if_generated(&work.criteria.join("; "));
+                @let criteria = markdown::plain(&criteria, CRITERIA_CHARS_MAX);
                 p.small { (strings::criteria_line(ui::isolated(&criteria))) }
             }
             div.task-facts { (risk(&task)) (place(&task)) (facts(&task)) (owner(&task)) }
@@ -163,7 +262,7 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
 
 /// Renders the mark of a high-risk task that is not finished.
 pub(super) fn risk(task: &Task) -> Markup {
-    let is_risky = task.board.as_ref().is_some_and(|work| work.risk == Risk::High);
+    let is_risky = task.settings().is_some_and(|work| work.risk == Risk::High);
     html! { @if is_risky && is_open(task) { (ui::badge(Tone::Danger, strings::high_risk())) } }
 }
 
@@ -182,11 +281,10 @@ pub(super) fn progress(task: &Task) -> Markup {
 }
 
 /// Renders the reason why a task does not move, unless its stage says it all.
-fn why(task: &Task, shorten: fn(&str) -> &str) -> Option<Markup> {
+fn why(task: &Task, render: fn(&str) -> Markup) -> Option<Markup> {
     let work = task.board.as_ref()?;
     if let Some(trouble) = &work.trouble {
-        let trouble = code::capitalized(shorten(trouble));
-        return Some(html! { span.task-trouble { (code::sentence(&trouble)) } });
+        return Some(html! { span.task-trouble { (render(trouble)) } });
     }
     if work.stage == Stage::Waiting && !is_held(task) {
         let numbers: Vec<_> = work.depends_on.iter().map(|id| format!("#{id}")).collect();
@@ -195,14 +293,7 @@ fn why(task: &Task, shorten: fn(&str) -> &str) -> Option<Markup> {
     if work.stage == Stage::PendingApproval {
         return None;
     }
-    work.waiting.as_deref().map(shorten).map(code::sentence)
-}
-
-/// Cuts a reason before the clause that suggests a command. The task's page has the whole text.
-fn without_commands(reason: &str) -> &str {
-    let Some((before, _)) = reason.split_once('`') else { return reason };
-    let end = [". ", "? ", ": "].into_iter().filter_map(|mark| before.rfind(mark)).max();
-    end.and_then(|end| before.get(..=end)).map_or(reason, |cause| cause.trim_end_matches(':'))
+    work.waiting.as_deref().map(render)
 }
 
 /// Returns the path of the page of the agent that a worker started for a task.
@@ -233,8 +324,8 @@ pub(super) fn owner(task: &Task) -> Markup {
 }
 
 /// Renders the repository and the machine.
-fn place(task: &Task) -> Markup {
-    let Some(work) = &task.board else { return html! {} };
+pub(super) fn place(task: &Task) -> Markup {
+    let Some(work) = task.settings() else { return html! {} };
     let required = work.placement.as_ref().and_then(|placement| placement.machine.as_ref());
     html! {
         @if let Some(project) = &work.project { (ui::chip(lucide::LuFolderGit2, project)) }
@@ -244,11 +335,16 @@ fn place(task: &Task) -> Markup {
     }
 }
 
-/// Renders the check, the position in the merge queue, overlaps with other tasks and the due date.
-fn facts(task: &Task) -> Markup {
-    let Some(work) = &task.board else { return html! {} };
+/// Renders the priority, subtasks, check, position in the merge queue, overlaps and due date.
+pub(super) fn facts(task: &Task) -> Markup {
+    let Some(work) = task.settings() else { return html! {} };
     html! {
-        @if let Some(commits) = &work.code {
+        @if is_open(task) { (priority(task)) }
+        @if let Some(plan) = task.plan.as_ref().filter(|_| task.has_proposal()) {
+            (ui::chip(lucide::LuListTree, &plans::subtask_count(plan.total)))
+        } @else if let Some(plan) = task.plan.as_ref().filter(|_| has_subtasks(task)) {
+            (ui::chip(lucide::LuListTree, &plans::done_of(plan.done, plan.total)))
+        } @else if let Some(commits) = &work.code {
             (check(work.stage, commits))
             @if let Some(position) = commits.queue_position {
                 (ui::chip(lucide::LuGitMerge, &strings::queue_chip(position)))
@@ -269,7 +365,9 @@ fn check(stage: Stage, commits: &Code) -> Markup {
         |check: &&Check| !matches!(stage, Stage::InProgress | Stage::Escalated) || !check.passed;
     html! {
         @if let Some(outcome) = commits.outcome {
-            (ui::chip(lucide::LuCircleHelp, match outcome {
+            @let is_answer = outcome == Outcome::Answer;
+            @let icon = if is_answer { lucide::LuMessageSquare } else { lucide::LuCircleHelp };
+            (ui::chip(icon, match outcome {
                 Outcome::Answer => strings::has_answer(),
                 Outcome::Question => strings::has_question(),
                 Outcome::GaveUp => strings::gave_up(),
@@ -292,17 +390,5 @@ fn due_date(work: &Work) -> Markup {
                 " " (ui::time(&promise.at))
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn short_reason_keeps_the_cause_and_omits_the_command() {
-        assert_eq!(without_commands("No machine has a. Run `b`, or `c`."), "No machine has a.");
-        assert_eq!(without_commands("No machine starts a: run `b`."), "No machine starts a");
-        assert_eq!(without_commands("The check `a` failed."), "The check `a` failed.");
     }
 }

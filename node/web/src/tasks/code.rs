@@ -5,13 +5,12 @@ use nexus_contract::board::{Check, Code, Evidence, Stage, Step};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::Task;
 use nexus_node_format::tasks::{overlap_files, short_commit};
-use nexus_node_format::time::local_times;
-use nexus_rt::terminal::escaped;
+use nexus_vendors::install::quoted;
 
 use super::path;
-use crate::markdown;
 use crate::strings::tasks as strings;
 use crate::ui::{self, Tone, lucide};
+use crate::{markdown, reasons};
 
 /// Returns the latest check, unless it says nothing about the task's current commit.
 pub(super) fn current_check(stage: Stage, code: &Code) -> Option<&Check> {
@@ -72,14 +71,25 @@ pub(crate) fn check(check: &Check) -> Markup {
 }
 
 /// Renders the report of a submission, and says whose word it is.
-pub(crate) fn report(submitted: &Step, evidence: &Evidence, lists_files: bool) -> Markup {
+pub(crate) fn report(
+    task: &Task,
+    submitted: &Step,
+    evidence: &Evidence,
+    lists_files: bool,
+) -> Markup {
     let is_person = submitted.by.id.starts_with(PERSON);
-    let mut texts = vec![submitted.text.trim(), evidence.output.trim()];
+    let has_worker = task.board.as_ref().is_some_and(|work| work.started_on.is_some());
+    let is_of_worker = has_worker && !is_person && task.plan.is_none();
+    let text = submitted.text.trim();
+    let (own, of_worker) = if is_of_worker { ("", text) } else { (text, "") };
+    // The properties and the history already name the branch.
+    let is_routine = of_worker == format!("The changes are on the branch task/{}.", task.id);
+    let mut texts = vec![own, evidence.output.trim()];
     texts.retain(|text| !text.is_empty());
     texts.dedup();
     let files = if lists_files { evidence.files.as_slice() } else { &[] };
     html! {
-        @if !texts.is_empty() || !files.is_empty() {
+        @if !texts.is_empty() || !files.is_empty() || !of_worker.is_empty() {
             section.card.stack.task-report #report {
                 div.task-report-head {
                     (ui::avatar(&submitted.by.id, &submitted.by.name))
@@ -88,9 +98,12 @@ pub(crate) fn report(submitted: &Step, evidence: &Evidence, lists_files: bool) -
                     }
                     span.muted.small { (strings::not_verified()) }
                 }
-                @for text in &texts { (markdown::render(text)) }
+                @for text in &texts { (markdown::render(&reasons::if_generated(text))) }
                 @if !files.is_empty() {
                     p.task-facts { @for file in files { code { (ui::text(file)) } } }
+                }
+                @if !of_worker.is_empty() && (!is_routine || texts.is_empty()) {
+                    p.muted.small { b { "nexus" } " · " (reasons::render(of_worker)) }
                 }
             }
         }
@@ -103,7 +116,7 @@ pub(crate) fn criteria(criteria: &[String]) -> Markup {
         @if !criteria.is_empty() {
             section.card.stack.task-criteria #criteria {
                 h2 { (strings::criteria()) }
-                ul { @for criterion in criteria { li { (sentence(criterion)) } } }
+                ul { @for line in criteria { li { (ui::sentence(&reasons::if_generated(line))) } } }
             }
         }
     }
@@ -112,18 +125,21 @@ pub(crate) fn criteria(criteria: &[String]) -> Markup {
 /// Renders the place of an approved commit: in the queue, on the target, or on its own branch.
 pub(crate) fn landing(stage: Stage, code: &Code) -> Markup {
     let (Some(target), Some(branch)) = (&code.target, &code.branch) else { return html! {} };
+    let pull = format!("git pull nexus {}", quoted(target));
     let target = ui::isolated(target);
     let (tone, body) = if let Some(position) = code.queue_position {
         (Tone::Active, html! { (strings::queue_position(position, target)) })
     } else if stage != Stage::Done || !code.has_changes() || code.dropped.is_some() {
         return html! {};
     } else if let Some(commit) = &code.landed {
-        (Tone::Success, html! { (strings::merged(target, short_commit(commit))) })
+        let merged = strings::merged(target, short_commit(commit));
+        let body = html! { p { (merged) " " (strings::page::pull_hint()) } (ui::command(&pull)) };
+        (Tone::Success, body)
     } else if let Some(url) = &code.pull_request {
         let problem = code.pull_request_problem.as_deref();
         let body = html! {
             p { (strings::pull_request_opened()) } (markdown::render(url))
-            @if let Some(problem) = problem { p { (sentence(&capitalized(problem))) } }
+            @if let Some(problem) = problem { p { (reasons::render(problem)) } }
         };
         (if problem.is_some() { Tone::Attention } else { Tone::Active }, body)
     } else {
@@ -138,12 +154,12 @@ pub(crate) fn obstacles(task: &Task) -> Markup {
     let Some(work) = &task.board else { return html! {} };
     html! {
         @if let Some(trouble) = &work.trouble {
-            (ui::callout(Tone::Attention, &sentence(&capitalized(trouble))))
+            (ui::callout(Tone::Attention, &reasons::render(trouble)))
         }
         @if work.stage == Stage::PendingApproval {
             (ui::callout(Tone::Attention, &html! { (strings::waits_for_approval()) }))
         } @else if let Some(waiting) = &work.waiting {
-            (ui::callout(Tone::Neutral, &sentence(waiting)))
+            (ui::callout(Tone::Neutral, &reasons::render(waiting)))
         }
     }
 }
@@ -156,31 +172,6 @@ pub(crate) fn overlaps(code: &Code) -> Markup {
                 (strings::overlaps(&overlap.task, ui::isolated(&overlap_files(overlap)))) " "
                 a href=(path(&overlap.task)) { (strings::open_other(&overlap.task)) }
             }))
-        }
-    }
-}
-
-/// Capitalizes a reason that starts with a pronoun or an article. A name keeps its spelling.
-pub(super) fn capitalized(reason: &str) -> String {
-    let mut reason = reason.to_owned();
-    if ["it ", "its ", "the "].into_iter().any(|word| reason.starts_with(word))
-        && let Some(initial) = reason.get_mut(..1)
-    {
-        initial.make_ascii_uppercase();
-    }
-    reason
-}
-
-/// Renders a sentence whose commands are in backticks, with its times in the local zone.
-pub(crate) fn sentence(text: &str) -> Markup {
-    let text = local_times(text);
-    let text = escaped(&text);
-    let is_balanced = text.matches('`').count().is_multiple_of(2);
-    html! {
-        bdi {
-            @for (index, part) in text.split(|it: char| it == '`' && is_balanced).enumerate() {
-                @if index % 2 == 1 { code { (part) } } @else { (part) }
-            }
         }
     }
 }
@@ -199,12 +190,6 @@ mod tests {
         assert!(shown(Stage::Review, "bb", true) && shown(Stage::InProgress, "merge", false));
         assert!(!shown(Stage::Review, "aa", true) && !shown(Stage::Review, "aa", false));
         assert!(!shown(Stage::Done, "aa", true));
-    }
-
-    #[test]
-    fn reason_is_capitalized_unless_it_starts_with_a_name() {
-        assert_eq!(capitalized("it depends on task 8"), "It depends on task 8");
-        assert_eq!(capitalized("desk is offline"), "desk is offline");
     }
 
     #[test]

@@ -1,21 +1,23 @@
-//! `/tasks/{id}`: a task's description, its result, its history and its properties.
+//! `/tasks/{id}`: a task's description, plan, transcript, question, review and history.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::board::{Action, Board, BoardInput, Code, Evidence, Risk, Stage, Step, Work};
-use nexus_contract::tasks::{Task, TaskStatus};
+use nexus_contract::tasks::{GetTask, GetTaskInput, Task, TaskStatus};
 use nexus_domain::{Fault, Read, profiles, repos, rooms};
 use nexus_node_core::errors::read_failed;
 use nexus_node_format::tasks::short_commit;
-use nexus_node_tools::work::tasks::overview::{self, Choices};
+use nexus_node_tools::work::tasks::overview;
 
-use super::moves::{self, Control};
-use super::{cards, code, dialogs, history, path, review_path};
+use super::moves::{self, Control, Move};
+use super::{
+    cards, code, conversation, dialogs, history, images, path, plan, remarks, review_path,
+};
 use crate::address::{link, query_link};
 use crate::markdown;
 use crate::more::grouped;
 use crate::strings::tasks as strings;
-use crate::ui::{self, Composer, Tone, lucide};
+use crate::ui::{self, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
 
@@ -30,54 +32,125 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let task = found.task.ok_or_else(|| ApiError::internal("the board shows no task"))?;
     let choices = visit.node().cluster.read_local(|view| overview::choices(view));
     let choices = choices.map_err(read_failed)?;
-    let work = task.board.clone().unwrap_or_default();
+    let work = task.settings().cloned().unwrap_or_default();
     let container = visit.node().cluster.read_local(|view| container(view, &work));
     let container = container.map_err(read_failed)?;
+    let (related, transcript, review) = tokio::try_join!(
+        Box::pin(related(visit, &task)),
+        Box::pin(conversation::transcript(visit, &task)),
+        Box::pin(embedded_review(visit, &task, found.evidence.as_ref()))
+    )?;
     let (main, mut others) = moves::of(&task, visit.person);
-    // A verdict is given on the review page, which shows what it is about.
-    others.retain(|it| !matches!(it.control, Control::Review(_) | Control::Post("accept")));
+    // The review, the answer and the message box have these controls.
+    let is_on_page = |it: &Move| matches!(it.control, Control::Review(_) | Control::Reply);
+    let main = main.filter(|it| !is_on_page(it));
+    others.retain(|it| !is_on_page(it) && it.control != Control::Post("accept"));
     let actions = html! {
-        @if let Some(main) = main {
-            @let class = if task.stage() == Stage::Done { "button" } else { "button primary" };
-            (main.render(&task, Some(class), None))
-        }
-        @if let Some(url) = cards::agent_path(&task).filter(|_| task.stage() == Stage::InProgress) {
-            a.button href=(url) { (strings::view_agent()) }
-        }
-        @if !others.is_empty() {
-            (ui::menu(&html! { @for one in &others { (one.render(&task, None, None)) } }))
-        }
+        @if let Some(review) = &review { (review.verdict) }
+        (buttons(&task, main, &others))
     };
-    let is_short = task.display_title().len() <= HEADER_TITLE_BYTES;
+    let title = crate::reasons::title(&task);
+    let is_short = title.len() <= HEADER_TITLE_BYTES;
+    let has_review = review.is_some() && task.stage() == Stage::Review;
+    let description = task.text.as_deref().map(images::with_attachments);
+    let summary = plan_summary(&task, &found.steps, found.evidence.as_ref());
     let body = html! {
         div.task-page {
             div.task-main #task-main {
-                h2.task-title.task-title-short[is_short] { (ui::text(&task.display_title())) }
-                (cards::progress(&task))
-                div.stack #task-state { (state(visit, &task, &work)) }
-                @if let Some(text) = &task.text { div #description { (markdown::render(text)) } }
-                (code::criteria(&work.criteria))
-                (result(&task, &work, &found.steps, found.evidence.as_ref()))
+                (related)
+                h2.task-title.task-title-short[is_short] { (ui::text(&title)) }
+                @if task.plan.is_none() { (cards::progress(&task)) }
+                div.stack #task-state { (state(visit, &task, &work, has_review)) }
+                @if let Some(description) = description { div #description { (description) } }
+                @if work.criteria != [task.display_title()] { (code::criteria(&work.criteria)) }
+                (super::schedule::render(&task))
+                (plan::render(visit, &task, &summary, &choices)?)
+                @if task.stage() == Stage::InProgress { (transcript) }
+                (remarks::answer(visit, &task))
+                @if let Some(review) = &review { div.section #changes { (review.body) } }
+                @else if task.plan.is_none() {
+                    (result(&task, &work, &found.steps, found.evidence.as_ref()))
+                }
+                @if task.stage() != Stage::InProgress { (transcript) }
+                (history::render(visit, &task, &found.steps))
+                (conversation::composer(visit, &task, &choices))
             }
             (properties(&task, &work, container.as_deref()))
-            div.task-main #task-activity {
-                (history::render(visit, &task, &found.steps))
-                @if task.board.is_some() { (composer(&task, &choices)) }
-            }
         }
         @for one in main.iter().chain(&others) {
             @if let Control::Dialog(id) = one.control { (dialogs::of_task(id, &task, &choices)) }
         }
     };
-    Ok(View::new(format!("#{} {}", task.id, task.display_title()), body)
+    Ok(View::new(format!("#{} {title}", task.id), body)
         .parent(strings::tasks(), "/tasks")
         .symbol(cards::task_icon(&task))
         .actions(actions)
         .full_width())
 }
 
-/// Renders what the task waits for, or how it has ended.
-fn state(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
+/// Renders the main action and the menu. Start is never hidden in the menu.
+fn buttons(task: &Task, main: Option<Move>, others: &[Move]) -> Markup {
+    let (start, in_menu): (Vec<&Move>, Vec<&Move>) =
+        others.iter().partition(|it| it.control == Control::Dialog("start"));
+    let class = if task.stage() == Stage::Done { "button" } else { "button primary" };
+    html! {
+        @for one in start { (one.render(task, Some("button"), None)) }
+        @if let Some(main) = main { (main.render(task, Some(class), None)) }
+        @if !in_menu.is_empty() {
+            (ui::menu(&html! { @for one in &in_menu { (one.render(task, None, None)) } }))
+        }
+    }
+}
+
+/// Loads the review of a submitted or approved result. A task in progress only links to its diff,
+/// because its page is rendered again for every word of the agent.
+async fn embedded_review(
+    visit: &Visit<'_>,
+    task: &Task,
+    evidence: Option<&Evidence>,
+) -> Result<Option<crate::review::Section>, ApiError> {
+    let has_diff = task.code().map_or_else(
+        || evidence.is_some_and(|evidence| !evidence.diff.is_empty()),
+        |code| code.has_changes() && code.purged_at.is_none(),
+    );
+    let is_submitted = task.stage() == Stage::Review && task.outcome().is_none();
+    let is_approved = matches!(task.stage(), Stage::Merging | Stage::Done) && has_diff;
+    if task.plan.is_some() || !(is_submitted || is_approved) {
+        return Ok(None);
+    }
+    Box::pin(crate::review::section(visit, &task.id)).await.map(Some)
+}
+
+/// Renders links to the task's parent or schedule, and to the next subtask that needs the person.
+async fn related(visit: &Visit<'_>, task: &Task) -> Result<Markup, ApiError> {
+    let (label, id) = match (&task.parent, &task.scheduled_by) {
+        (Some(id), _) => (strings::page::part_of(), id),
+        (None, Some(id)) => (strings::page::scheduled_by(), id),
+        (None, None) => return Ok(html! {}),
+    };
+    // Retention may have deleted that task.
+    let origin = visit.query::<GetTask>(&GetTaskInput { task_id: id.clone() }).await.ok();
+    let next = plan::next_for_person(visit, task)?;
+    let name = |task: &Task| {
+        html! { span.truncate { "#" (task.id) " " (ui::text(&task.display_title())) } }
+    };
+    Ok(html! {
+        div.task-related #related {
+            @if let Some(origin) = &origin {
+                a #parent-task href=(path(id)) { span.muted { (label) } " " (name(origin)) }
+            }
+            @if let Some(next) = &next {
+                a.button #next-task href=(path(&next.id)) {
+                    span.muted { (strings::page::next_for_you()) } " " (name(next))
+                    (ui::icon(lucide::LuArrowRight))
+                }
+            }
+        }
+    })
+}
+
+/// Renders what the task waits for, or how it has ended. An open review shows the warnings itself.
+fn state(visit: &Visit<'_>, task: &Task, work: &Work, has_review: bool) -> Markup {
     let can = |action| moves::is_allowed(task, visit.person, action);
     let question = |text: &Markup, buttons: &[(&str, &str)]| {
         let body = html! {
@@ -93,16 +166,24 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work) -> Markup {
     let is_unconfirmed = can(Action::Confirm)
         && task.status == TaskStatus::Pending
         && task.stage() != Stage::PendingApproval;
+    // The list of subtasks shows what a parent waits for, and how many are done.
+    let is_in_list = cards::has_subtasks(task)
+        && matches!(task.stage(), Stage::Waiting | Stage::Done)
+        && !cards::is_held(task)
+        && work.trouble.is_none();
     html! {
         @if let Some(commits) = &work.code {
-            (code::landing(work.stage, commits)) (code::overlaps(commits))
+            (code::landing(work.stage, commits))
+            @if !has_review { (code::overlaps(commits)) }
         }
-        @if let Some(reason) = task.reason() {
+        @if let Some(reason) = task.reason().filter(|_| !is_in_list) {
             @let tone = if task.stage() == Stage::Failed { Tone::Danger } else { Tone::Neutral };
-            div #reason { (ui::callout(tone, &markdown::render(without_bookkeeping(reason)))) }
+            @let reason = crate::reasons::if_generated(without_bookkeeping(reason));
+            div #reason { (ui::callout(tone, &markdown::render(&reason))) }
         }
-        (code::obstacles(task))
-        (super::remarks::render(visit, task))
+        @if !is_in_list { (code::obstacles(task)) }
+        @if !has_review { (remarks::current_warnings(task)) }
+        (remarks::refused_hosts(visit, task))
         @if is_unconfirmed {
             @let text = html! { (strings::unconfirmed()) };
             (question(&text, &[("confirm", strings::approve_start())]))
@@ -124,12 +205,23 @@ fn without_bookkeeping(reason: &str) -> &str {
     }
 }
 
+/// Renders the agent's words about the plan that it proposes.
+fn plan_summary(task: &Task, steps: &[Step], evidence: Option<&Evidence>) -> Markup {
+    if !task.has_proposal() {
+        return html! {};
+    }
+    let output = evidence.map(|it| it.output.as_str()).filter(|it| !it.is_empty());
+    let submitted = steps.iter().rfind(|step| step.did == "handed in");
+    let text = output.or(submitted.map(|step| step.text.as_str())).unwrap_or_default();
+    html! { @if !text.trim().is_empty() { div #plan-summary { (markdown::render(text)) } } }
+}
+
 fn result(task: &Task, work: &Work, steps: &[Step], evidence: Option<&Evidence>) -> Markup {
     let commits = work.code.as_ref();
     let has_diff = commits.is_some_and(Code::has_changes)
         || evidence.is_some_and(|evidence| !evidence.diff.is_empty());
     let submitted = steps.iter().rfind(|step| step.did == "handed in");
-    // The reply box shows the same words.
+    // The card with the answer shows the same words.
     let submitted = submitted.filter(|_| task.outcome().is_none());
     let check = commits.and_then(|commits| code::current_check(work.stage, commits));
     html! {
@@ -151,28 +243,17 @@ fn result(task: &Task, work: &Work, steps: &[Step], evidence: Option<&Evidence>)
                     (ui::callout(Tone::Neutral, &html! { (strings::review::unchecked()) }))
                 }
                 @if let (Some(step), Some(evidence)) = (submitted, evidence) {
-                    (code::report(step, evidence, !has_diff))
+                    (code::report(task, step, evidence, !has_diff))
                 }
             }
         }
     }
 }
 
-fn composer(task: &Task, choices: &Choices) -> Markup {
-    let names: Vec<_> = choices.participants.iter().map(|it| it.name.as_str()).collect();
-    let to = path(&task.id);
-    let composer = Composer {
-        to: &to,
-        action: "comment",
-        label: strings::comment_prompt(),
-        names: &names,
-        extra: html! {},
-    };
-    html! { (composer) }
-}
-
 fn properties(task: &Task, work: &Work, container: Option<&str>) -> Markup {
     let owner = cards::owner(task);
+    // The agent of a plan only reads, so its branch has no commits.
+    let code = work.code.as_ref().filter(|_| task.plan.is_none());
     html! {
         aside.task-properties #properties aria-label=(strings::properties()) {
             dl.facts {
@@ -187,12 +268,18 @@ fn properties(task: &Task, work: &Work, container: Option<&str>) -> Markup {
                 @if work.risk == Risk::High {
                     dt { (strings::risk()) } dd { (ui::badge(Tone::Danger, strings::high_risk())) }
                 }
+                @if task.priority.is_some() {
+                    dt { (strings::page::priority()) } dd { (cards::priority(task)) }
+                }
+                @if let Some(key) = &task.key {
+                    dt { (strings::page::key()) } dd { code { (ui::text(key)) } }
+                }
                 (place(work))
                 @if let Some(image) = container {
                     dt { (strings::container()) } dd #container { (ui::text(image)) }
                 }
                 (schedule(work))
-                @if let Some(commits) = &work.code { (self::commits(commits)) }
+                @if let Some(commits) = code { (self::commits(commits)) }
                 @if let Some(id) = &task.source_meeting_id {
                     dt { (strings::source()) }
                     dd {
@@ -294,7 +381,8 @@ fn duration(seconds: u64) -> String {
 }
 
 fn commits(code: &Code) -> Markup {
-    let submitted = code.commit.clone().filter(|_| code.commit != code.landed);
+    let is_distinct = code.commit != code.landed && code.commit != code.base;
+    let submitted = code.commit.clone().filter(|_| is_distinct);
     let commits = [
         (strings::base(), &code.base),
         (strings::commit(), &submitted),

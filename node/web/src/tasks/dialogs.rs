@@ -1,56 +1,33 @@
-//! The dialogs that create a task, and those of the actions that need input.
+//! The dialogs of the actions that need input, and the fields that they share with `new_task`.
 
 use maud::{Markup, html};
 use nexus_contract::agents::AgentKind;
-use nexus_contract::board::{Action, Placement};
+use nexus_contract::board::{Action, Placement, Priority, Stage};
+use nexus_contract::schedules::Schedule;
 use nexus_contract::tasks::Task;
 use nexus_node_tools::work::tasks::overview::Choices;
 
-use super::{forms, moves, path};
+use super::{cards, forms, moves, path, preview};
+use crate::strings::tasks::plans;
 use crate::strings::{tasks as strings, ui as words};
 use crate::ui;
 
-/// Renders the dialog for a new task. `back` is the page that it is on.
-pub(super) fn new_task(choices: &Choices, project: &str, back: &str) -> Markup {
-    let names = names(choices);
-    let rooms: Vec<_> = choices.rooms.iter().map(String::as_str).collect();
-    let form = html! {
-        form.stack method="post" action="/tasks" {
-            (ui::hidden("back", back))
-            (ui::line_field("title", strings::title_field(), "", true))
-            (ui::text_field("text", strings::description(), "", false))
-            (ui::text_field("criteria", strings::criteria_field(), "", false))
-            p.muted.small { (strings::criteria_hint()) }
-            div.fields {
-                (project_field(choices, project))
-                (ui::name_field("assignees", "assignee", strings::assignee_field(), &names))
-            }
-            details.fold {
-                summary { (strings::more_options()) }
-                div.fields {
-                    (ui::name_field("approvers", "approver", strings::approver_field(), &names))
-                    (placement_fields(choices, &Placement::default()))
-                    (ui::name_field("task-rooms", "room", strings::room_field(), &rooms))
-                    (ui::line_field("depends_on", strings::depends_on_field(), "", false))
-                    (ui::line_field("tokens", strings::token_limit(), "", false))
-                    (ui::line_field("branch", strings::target_branch(), "", false))
-                    (ui::line_field("issue", strings::issue_field(), "", false))
-                }
-                label.check { input type="checkbox" name="stack"; (strings::stack_field()) }
-                label.check { input type="checkbox" name="risk"; (strings::risk_field()) }
-            }
-            div.actions.end { button.primary name="do" value="create" { (strings::create()) } }
-        }
-    };
-    ui::dialog("new-task", words::new_task(), &form)
-}
-
 /// Renders the dialog that a `Control::Dialog` names.
 pub(super) fn of_task(id: &str, task: &Task, choices: &Choices) -> Markup {
-    let work = task.board.clone().unwrap_or_default();
+    let work = task.settings().cloned().unwrap_or_default();
     let may_fail = task.board.is_none() && task.allows(Action::Release);
     let (action, title, button, fields) = match id {
         "edit" => ("edit", strings::edit_task(), words::save(), edit_fields(task, choices)),
+        "start" => {
+            let first = choices.repositories.first().or(choices.projects.first());
+            let project = work.project.as_ref().or(first).map_or("", String::as_str);
+            let fields = html! {
+                (ui::hidden("mode", "start"))
+                (placement(choices, &project_field(choices, project), work.placement.as_ref()))
+                (preview::initial(choices, "start", project))
+            };
+            ("start", plans::start_task(), plans::start(), fields)
+        }
         "submit" => {
             let label = if task.board.is_some() { strings::submit() } else { strings::finish() };
             ("hand_in", label, label, ui::text_field("output", strings::result_field(), "", false))
@@ -75,7 +52,7 @@ pub(super) fn of_task(id: &str, task: &Task, choices: &Choices) -> Markup {
         }
         "cancel" => {
             let fields = ui::line_field("text", strings::reason_field(), "", false);
-            ("cancel", strings::cancel_task(), strings::cancel_task(), fields)
+            ("cancel", moves::cancel_label(task), moves::cancel_label(task), fields)
         }
         _ => return html! {},
     };
@@ -96,42 +73,117 @@ pub(super) fn of_task(id: &str, task: &Task, choices: &Choices) -> Markup {
 
 fn edit_fields(task: &Task, choices: &Choices) -> Markup {
     let description = task.text.as_deref().unwrap_or_default();
+    let (work, is_started) = (task.settings().cloned().unwrap_or_default(), task.board.is_some());
+    let project = work.project.as_deref().unwrap_or_default();
+    // The project cannot change once work has begun.
+    let project = if work.epoch == 0 {
+        project_field(choices, project)
+    } else {
+        ui::hidden("project", project)
+    };
+    let limit = work.max_tokens.map(|limit| limit.to_string()).unwrap_or_default();
+    let has_criteria = !work.criteria.is_empty();
+    let label = if has_criteria { strings::criteria_field() } else { plans::criteria_field() };
+    // A confirmed plan fixes the goal, and its agent cannot change while it combines the answers.
+    let is_parent = cards::has_subtasks(task);
+    let is_combining = is_parent && task.stage() == Stage::InProgress;
     html! {
         (ui::hidden("revision", &forms::revision(task)))
-        (ui::line_field("title", strings::title_field(), &task.display_title(), true))
-        (ui::text_field("details", strings::description(), description, false))
-        @if let Some(work) = &task.board {
-            @let project = work.project.as_deref().unwrap_or_default();
-            @let limit = work.max_tokens.map(|limit| limit.to_string()).unwrap_or_default();
-            (ui::text_field("criteria", strings::criteria_field(), &work.criteria.join("\n"), true))
-            (ui::hidden("has_placement", "yes"))
+        @if is_parent {
+            p.muted { (plans::edit_subtasks_instead()) }
+        } @else {
+            (ui::line_field("title", strings::title_field(), &task.display_title(), true))
+            (ui::text_field("details", strings::description(), description, false))
+        }
+        @if is_started || choices.has_plans {
+            @if !is_parent {
+                (ui::text_field("criteria", label, &work.criteria.join("\n"), has_criteria))
+            }
+            @if !is_combining { (placement(choices, &project, work.placement.as_ref())) }
             div.fields {
-                // The project cannot change once work has begun.
-                @if work.epoch == 0 { (project_field(choices, project)) }
-                @else { (ui::hidden("project", project)) }
-                (placement_fields(choices, &work.placement.clone().unwrap_or_default()))
+                @if choices.has_plans { (priority_field(task.priority)) }
                 (ui::line_field("tokens", strings::token_limit(), &limit, false))
+            }
+        }
+        @if let Some(schedule) = &task.schedule {
+            (ui::hidden("before_every", &schedule.every))
+            (ui::hidden("before_time_zone", &schedule.time_zone))
+            (repeat_fields(Some(schedule)))
+            (preview::initial(choices, "", ""))
+        }
+    }
+}
+
+fn placement(choices: &Choices, project: &Markup, current: Option<&Placement>) -> Markup {
+    html! {
+        (ui::hidden("has_placement", "yes"))
+        div.fields { (project) (placement_fields(choices, &current.cloned().unwrap_or_default())) }
+    }
+}
+
+/// Renders the picker of a priority.
+pub(super) fn priority_field(current: Option<Priority>) -> Markup {
+    let options = Priority::ALL.map(|it| (it.label(), cards::priority_name(it)));
+    let current = current.unwrap_or(Priority::Normal).label();
+    ui::select_field("priority", plans::priority(), current, &options)
+}
+
+/// Renders the fields of a schedule. The time zone appears once there is an expression.
+pub(super) fn repeat_fields(current: Option<&Schedule>) -> Markup {
+    let is_edit = current.is_some();
+    html! {
+        div.fields.task-repeat {
+            label.field {
+                span { @if is_edit { (plans::repeat()) } @else { (plans::repeat_field()) } }
+                input name="every" value=[current.map(|it| &it.every)] required[is_edit]
+                    autocomplete="off" autocapitalize="off" placeholder=(plans::repeat_examples());
+            }
+            label.field {
+                span { (plans::time_zone()) }
+                input name="time_zone" value=[current.map(|it| &it.time_zone)] required[is_edit]
+                    autocomplete="off" placeholder=[(!is_edit).then(plans::browser_zone)];
             }
         }
     }
 }
 
-fn names(choices: &Choices) -> Vec<&str> {
+/// Returns the names of the agents and people that are online.
+pub(super) fn names(choices: &Choices) -> Vec<&str> {
     choices.participants.iter().map(|participant| participant.name.as_str()).collect()
 }
 
-/// Renders a field with suggestions, because the folder of any open agent is a project too.
-fn project_field(choices: &Choices, current: &str) -> Markup {
+/// Renders the picker of a repository or project.
+pub(super) fn project_field(choices: &Choices, current: &str) -> Markup {
+    let folders: Vec<_> =
+        choices.folders.difference(&choices.projects).filter(|name| *name != current).collect();
     html! {
         label.field {
             span { (strings::project_field()) }
-            input name="project" value=(current) list="task-projects" dir="auto" autocomplete="off";
+            select name="project" {
+                (project_options(choices, current))
+                @if !folders.is_empty() {
+                    optgroup label=(plans::open_folders()) {
+                        @for name in folders { option value=(name) { (ui::isolated(name)) } }
+                    }
+                }
+            }
         }
-        datalist #task-projects { @for name in &choices.projects { option value=(name) {} } }
     }
 }
 
-fn placement_fields(choices: &Choices, current: &Placement) -> Markup {
+/// Renders the known projects, the current one, and the choice of none.
+pub(super) fn project_options(choices: &Choices, current: &str) -> Markup {
+    let unknown = (!current.is_empty() && !choices.projects.contains(current)).then_some(current);
+    html! {
+        @for name in choices.projects.iter().map(String::as_str).chain(unknown) {
+            option value=(name) selected[name == current] { (ui::isolated(name)) }
+        }
+        option value="" selected[current.is_empty()] { (plans::no_repository()) }
+    }
+}
+
+/// Renders the fields that choose a worker and its agent.
+pub(super) fn placement_fields(choices: &Choices, current: &Placement) -> Markup {
     let kinds = AgentKind::ALL.into_iter().filter(|kind| nexus_vendors::can_start(*kind));
     let agents = kinds.map(|kind| (kind.id(), kind.name())).collect();
     let machines = choices.machines.iter().map(|name| (name.as_str(), name.as_str())).collect();

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use nexus_contract::board::Stage;
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_node_format::names::shown_name;
-use nexus_node_tools::work::tasks::overview::{Choices, Filter};
+use nexus_node_tools::work::tasks::overview::{Choices, Filter, Kind};
 
 use crate::address::query_link;
 use crate::strings::tasks as strings;
@@ -23,61 +23,85 @@ pub(super) struct Group {
     pub(super) name: &'static str,
     pub(super) title: fn() -> &'static str,
     pub(super) stages: &'static [Stage],
-    status: TaskStatus,
+    status: Option<TaskStatus>,
+    kind: Option<Kind>,
 }
 
-/// The columns of the board.
+/// The column of the tasks that cannot continue without a person. It appears only if it has any.
+pub(super) const NEEDS_YOU: Group = Group {
+    name: "attention",
+    title: strings::plans::needs_you,
+    stages: &[
+        Stage::Escalated,
+        Stage::PendingApproval,
+        Stage::Review,
+        Stage::InProgress,
+        Stage::Ready,
+        Stage::Waiting,
+    ],
+    status: None,
+    kind: Some(Kind::Blocked),
+};
+
+/// The other columns of the board.
 pub(super) const COLUMNS: [Group; 4] = [
     Group {
         name: "pending",
         title: strings::not_started,
         stages: &[Stage::Ready, Stage::Waiting, Stage::PendingApproval, Stage::Escalated],
-        status: TaskStatus::Pending,
+        status: Some(TaskStatus::Pending),
+        kind: None,
     },
     Group {
         name: "running",
         title: strings::in_progress,
         stages: &[Stage::InProgress],
-        status: TaskStatus::Running,
+        status: Some(TaskStatus::Running),
+        kind: None,
     },
     Group {
         name: "review",
         title: strings::in_review,
         stages: &[Stage::Review, Stage::Merging],
-        status: TaskStatus::Running,
+        status: Some(TaskStatus::Running),
+        kind: None,
     },
     Group {
         name: "completed",
         title: strings::done,
         stages: &[Stage::Done],
-        status: TaskStatus::Completed,
+        status: Some(TaskStatus::Completed),
+        kind: None,
     },
 ];
 
 /// The groups that only the list shows.
 const OTHER_GROUPS: [Group; 3] = [
     Group {
-        name: "attention",
-        title: strings::needs_person,
-        stages: &[Stage::Escalated, Stage::PendingApproval],
-        status: TaskStatus::Pending,
+        name: "scheduled",
+        title: strings::plans::scheduled,
+        stages: &[Stage::Ready],
+        status: None,
+        kind: Some(Kind::Schedule),
     },
     Group {
         name: "failed",
         title: strings::failed,
         stages: &[Stage::Failed],
-        status: TaskStatus::Failed,
+        status: Some(TaskStatus::Failed),
+        kind: None,
     },
     Group {
         name: "cancelled",
         title: strings::cancelled,
         stages: &[Stage::Cancelled],
-        status: TaskStatus::Cancelled,
+        status: Some(TaskStatus::Cancelled),
+        kind: None,
     },
 ];
 
 fn groups() -> impl Iterator<Item = Group> {
-    COLUMNS.into_iter().chain(OTHER_GROUPS)
+    [NEEDS_YOU].into_iter().chain(COLUMNS).chain(OTHER_GROUPS)
 }
 
 /// Returns the filter in the URL.
@@ -85,7 +109,8 @@ pub(super) fn of(visit: &Visit<'_>) -> Filter {
     let get = |name: &str| visit.address.get(name).map(str::to_owned);
     let group = groups().find(|group| visit.address.get("status") == Some(group.name));
     Filter {
-        status: group.map(|group| group.status),
+        status: group.and_then(|group| group.status),
+        kind: group.and_then(|group| group.kind),
         stages: group.map(|group| group.stages.to_vec()).unwrap_or_default(),
         project: get("project"),
         owner: get("assignee"),
@@ -95,7 +120,7 @@ pub(super) fn of(visit: &Visit<'_>) -> Filter {
 
 /// Returns whether the URL asks for the list instead of the board.
 pub(super) fn is_list(visit: &Visit<'_>) -> bool {
-    visit.address.get("view") == Some("list") || of(visit).status.is_some()
+    visit.address.get("view") == Some("list") || !of(visit).stages.is_empty()
 }
 
 /// Returns the page's URL, in which `changes` are set. An empty value is left out.
@@ -114,7 +139,7 @@ pub(super) fn toolbar(visit: &Visit<'_>, choices: &Choices, tasks: &[Task]) -> M
         ("list", url(visit, &[("view", "list")]), strings::list()),
     ];
     let view = if is_list(visit) { "list" } else { "" };
-    let works = || tasks.iter().filter_map(|task| task.board.as_ref());
+    let works = || tasks.iter().filter_map(Task::settings);
     let used = works().filter_map(|work| work.project.as_ref());
     let projects: BTreeSet<&String> = choices.projects.iter().chain(used).collect();
     let projects: Vec<_> = projects.into_iter().map(|it| (it.as_str(), it.as_str())).collect();

@@ -8,17 +8,17 @@ use nexus_node_core::caller::display_name;
 use nexus_node_format::tasks::{started_agent_name, step_author, step_text};
 use nexus_node_format::time::local_text;
 
-use super::{code, review_path};
+use super::{cards, images, review_path};
 use crate::strings::tasks as strings;
 use crate::visit::Visit;
-use crate::{markdown, ui};
+use crate::{reasons, ui};
 
 /// The way in which the text of a step is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Text {
     /// A person or an agent wrote it.
     Written,
-    /// The cluster wrote it, in English.
+    /// The cluster wrote it.
     Generated,
     /// The description of the step includes it.
     Included,
@@ -30,18 +30,41 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
         let name = display_name(&visit.node().context, by);
         html! { li { (heading(by, &name, &html! { (did) }, at)) } }
     };
+    let of_plan = plan_steps(task, steps);
     html! {
         section.section #history {
             h2 { (strings::history()) }
             ol.task-history {
                 (plain(&task.created_by, strings::step_created(), &task.created_at))
-                @for step in steps { (entry(task, step)) }
-                @if steps.is_empty() && task.updated_at != task.created_at {
+                @for (at, step) in steps.iter().enumerate() {
+                    (entry(task, step, of_plan.contains(&Some(at))))
+                }
+                @if steps.is_empty() && was_updated(task) {
                     (plain(&task.updated_by, strings::step_changed(), &task.updated_at))
                 }
             }
         }
     }
+}
+
+/// Returns whether `updated_by` changed a task after its creation. The creation can itself advance
+/// `updated_at` by milliseconds. Each occurrence of a schedule also updates it.
+fn was_updated(task: &Task) -> bool {
+    let millis = |at: &str| at.parse().map_or(0, jiff::Timestamp::as_millisecond);
+    task.schedule.is_none() && millis(&task.updated_at) - millis(&task.created_at) > 10
+}
+
+/// Returns the positions of the steps that proposed and confirmed a task's current plan.
+fn plan_steps(task: &Task, steps: &[Step]) -> [Option<usize>; 2] {
+    let mut proposed = None;
+    for (at, step) in steps.iter().enumerate() {
+        if step.did == "handed in" {
+            proposed = Some(at);
+        } else if step.did == "confirmed" && proposed.is_some() && cards::has_subtasks(task) {
+            return [proposed, Some(at)];
+        }
+    }
+    [proposed.filter(|_| task.has_proposal()), None]
 }
 
 fn heading(id: &str, name: &str, did: &Markup, at: &str) -> Markup {
@@ -51,10 +74,13 @@ fn heading(id: &str, name: &str, did: &Markup, at: &str) -> Markup {
     }
 }
 
-fn entry(task: &Task, step: &Step) -> Markup {
-    let (description, text) = describe(step);
+fn entry(task: &Task, step: &Step, is_of_plan: bool) -> Markup {
+    let (description, text) = describe(step, is_of_plan);
     let has_worker = task.board.as_ref().is_some_and(|work| work.started_on.is_some());
     let is_started = has_worker && !step.by.id.starts_with(PERSON);
+    // A worker writes the text of its agent's submission, and the paths in it are not Markdown.
+    let is_of_worker = is_started && step.did == "handed in" && task.plan.is_none();
+    let text = if is_of_worker { Text::Generated } else { text };
     let name = if is_started { started_agent_name(&step.by) } else { step.by.name.as_str() };
     let did = html! {
         (description)
@@ -67,26 +93,39 @@ fn entry(task: &Task, step: &Step) -> Markup {
         li {
             (heading(&step.by.id, &step_author(name, step), &did, &step.at))
             @if !step.text.is_empty() {
-                @if text == Text::Written { div.card { (markdown::render(&step.text)) } }
-                @if text == Text::Generated { p.muted.small { (code::sentence(&step.text)) } }
+                @let shown = translated(step, text);
+                @if text == Text::Written { div.card { (images::with_attachments(&shown)) } }
+                @if text == Text::Generated { p.muted.small { (ui::sentence(&shown)) } }
             }
         }
     }
 }
 
+/// Translates the text of a step, if nexus wrote it.
+fn translated(step: &Step, text: Text) -> String {
+    match step.did.as_str() {
+        "prepared" => step.text.lines().map(reasons::plain).collect::<Vec<_>>().join("\n"),
+        "commented" if step.by.id.starts_with(PERSON) => step.text.clone(),
+        _ if text == Text::Written => reasons::if_generated(&step.text),
+        _ => reasons::plain(&step.text),
+    }
+}
+
 /// Describes a step, without its actor.
-fn describe(step: &Step) -> (String, Text) {
+fn describe(step: &Step, is_of_plan: bool) -> (String, Text) {
     let included = |description: String| (description, Text::Included);
     let (description, text) = match step.did.as_str() {
-        "assigned" => match step.text.strip_prefix("to ") {
-            Some(name) => return included(strings::step_assigned_to(ui::isolated(name))),
-            None => (strings::step_assigned(), Text::Generated),
-        },
+        "assigned" if step.text.starts_with("to ") => {
+            return included(ui::isolated(&reasons::plain(&step_text(step))));
+        }
+        "assigned" => (strings::step_assigned(), Text::Generated),
         "promise" => match step.text.strip_prefix("for ") {
             Some(at) => return included(strings::step_promised(ui::isolated(&local_text(at)))),
             None if step.text == "declined" => (strings::step_declined(), Text::Included),
             None => (strings::step_missed(), Text::Included),
         },
+        "handed in" if is_of_plan => (strings::plans::step_proposed(), Text::Written),
+        "confirmed" if is_of_plan => (strings::plans::step_confirmed(), Text::Written),
         "confirmed" => (strings::step_confirmed(), Text::Written),
         "released" => (strings::step_released(), Text::Written),
         "handed in" => (strings::step_submitted(), Text::Written),

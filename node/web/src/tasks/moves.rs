@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use nexus_contract::board::{Action, Stage};
 use nexus_contract::tasks::{Task, TaskStatus};
 
-use super::{path, review_path};
+use super::path;
 use crate::strings::tasks as strings;
 use crate::ui;
 
@@ -29,9 +29,9 @@ pub(super) enum Control {
     Post(&'static str),
     /// Opens the dialog with this id on the task's page.
     Dialog(&'static str),
-    /// Opens the review, with this fragment.
+    /// Opens the review on the task's page, with this query and fragment.
     Review(&'static str),
-    /// Opens the reply box on the task's page.
+    /// Opens the agent's question on the task's page.
     Reply,
 }
 
@@ -69,7 +69,8 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
     let to = |column, label, control| Move { column: Some(column), ..plain(label, control) };
     let confirm =
         Move { key: Some("a"), ..to("running", strings::approve_start(), Post("confirm")) };
-    let review = Move { key: Some("r"), ..plain(strings::review(), Review("")) };
+    let changes = if task.has_resolution() { "?since=review#changes" } else { "#changes" };
+    let review = Move { key: Some("r"), ..plain(strings::review(), Review(changes)) };
     let (submit, reopen) = if has_criteria {
         (
             to("review", strings::submit(), Dialog("submit")),
@@ -83,14 +84,20 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
     };
     let needs_reply = task.outcome().is_some();
     let is_refused = stage == Stage::Escalated && can(Action::Accept);
-    let may_review = !is_refused && can(Action::Accept);
+    let may_review = !is_refused && !task.has_proposal() && can(Action::Accept);
+    let has_project = task.settings().is_some_and(|work| work.project.is_some());
+    let start = if has_project { Post("start") } else { Dialog("start") };
+    let start = to("running", strings::page::start(), start);
+    let may_start = can(Action::Start) && task.schedule.is_none();
     let main = [
         (stage == Stage::PendingApproval || (is_queued && can(Action::Confirm)), confirm),
         (is_refused, to("completed", strings::approve_again(), Post("accept"))),
         (stage == Stage::Escalated, to("running", strings::retry(), Post("assign"))),
         (needs_reply && can(Action::Return), to("running", strings::reply(), Control::Reply)),
         (!needs_reply && may_review, review),
+        (may_start && has_project, start),
         (can(Action::Claim), to("running", strings::claim(), Post("claim"))),
+        (may_start && !has_project, Move { column: None, ..start }),
         (can(Action::HandIn), submit),
         (can(Action::Reopen), reopen),
     ];
@@ -102,8 +109,8 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
     let request_changes = strings::review::request_changes();
     let others = [
         (
-            !needs_reply && can(Action::Return),
-            to("running", request_changes, Review("#request-changes")),
+            !needs_reply && !task.has_proposal() && can(Action::Return),
+            to("running", request_changes, Review("#message")),
         ),
         (may_review, to("completed", approve_label(task), Post("accept"))),
         (is_open, plain(strings::edit(), Dialog("edit"))),
@@ -111,12 +118,17 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
         (can(Action::Release), to("pending", strings::release(), Post("release"))),
         (can(Action::Assign), assign),
         (can(Action::Depend), plain(strings::set_dependencies(), Dialog("depend"))),
-        (can(Action::Cancel), plain(strings::cancel_task(), Dialog("cancel"))),
+        (can(Action::Cancel), plain(cancel_label(task), Dialog("cancel"))),
     ];
     let possible = |(is_possible, one): (bool, Move)| is_possible.then_some(one);
     let mut main = main.into_iter().filter_map(possible);
     let first = main.next();
     (first, main.chain(others.into_iter().filter_map(possible)).collect())
+}
+
+/// Returns the label for cancelling a task, or for removing a schedule.
+pub(super) fn cancel_label(task: &Task) -> &'static str {
+    if task.schedule.is_some() { strings::plans::remove_schedule() } else { strings::cancel_task() }
 }
 
 impl Move {
@@ -147,7 +159,7 @@ impl Move {
             },
             Control::Dialog(id) => link(format!("{page}#{id}")),
             Control::Reply => link(format!("{page}#reply-{}", task.id)),
-            Control::Review(fragment) => link(format!("{}{fragment}", review_path(&task.id))),
+            Control::Review(fragment) => link(format!("{page}{fragment}")),
         }
     }
 }

@@ -6,7 +6,7 @@ use nexus_contract::tasks::Task;
 use nexus_domain::tasks;
 use nexus_vendors::install::quoted;
 
-use super::{code, moves, path};
+use super::{moves, path};
 use crate::markdown;
 use crate::strings::tasks as strings;
 use crate::ui::{self, Tone};
@@ -15,23 +15,62 @@ use crate::visit::Visit;
 /// Renders the warnings about a result.
 pub(crate) fn warnings(commits: &Code) -> Markup {
     html! {
-        @for text in &commits.warnings { (ui::callout(Tone::Attention, &code::sentence(text))) }
+        @for text in &commits.warnings {
+            (ui::callout(Tone::Attention, &crate::reasons::render(text)))
+        }
     }
 }
 
-/// Renders all remarks on a task that waits for a person.
+/// Returns the commits of a task that waits for a person.
+fn waiting(task: &Task) -> Option<&Code> {
+    task.code().filter(|_| matches!(task.stage(), Stage::Review | Stage::Escalated))
+}
+
+fn hidden_fields(visit: &Visit<'_>, task: &Task) -> Markup {
+    html! { (moves::epoch(task)) (ui::hidden("back", &visit.address.path())) }
+}
+
+/// Renders the warnings of a task that waits for a person.
+pub(super) fn current_warnings(task: &Task) -> Markup {
+    html! { @if let Some(commits) = waiting(task) { (warnings(commits)) } }
+}
+
+/// Renders the agent's question or answer for the task's page, whose message box takes the reply.
+pub(super) fn answer(visit: &Visit<'_>, task: &Task) -> Markup {
+    let text = waiting(task).and_then(|commits| commits.answer.as_ref());
+    let Some(text) = text.filter(|_| !task.has_proposal()) else { return html! {} };
+    let heading = match task.outcome() {
+        Some(Outcome::Question) => strings::page::agent_asks(),
+        Some(Outcome::GaveUp) => strings::page::agent_gave_up(),
+        Some(Outcome::Answer) | None => strings::page::agent_answered(),
+    };
+    let may_accept = task.outcome() == Some(Outcome::Answer)
+        && moves::is_allowed(task, visit.person, Action::Accept);
+    html! {
+        section.card.stack.task-answer id={ "reply-" (task.id) } {
+            h2 { (heading) }
+            (markdown::render(text))
+            @if may_accept {
+                form.actions method="post" action=(path(&task.id)) {
+                    (moves::epoch(task))
+                    button.primary name="do" value="accept" { (strings::accept_answer()) }
+                }
+            }
+        }
+    }
+}
+
+/// Renders all remarks on a task for the Inbox, with a reply box.
 pub(super) fn render(visit: &Visit<'_>, task: &Task) -> Markup {
-    let waits = matches!(task.stage(), Stage::Review | Stage::Escalated);
-    let Some(commits) = task.code().filter(|_| waits) else { return html! {} };
-    let hidden = html! { (moves::epoch(task)) (ui::hidden("back", &visit.address.path())) };
+    let Some(commits) = waiting(task) else { return html! {} };
     html! {
         (warnings(commits))
-        @if !commits.refused_hosts.is_empty() { (refused_hosts(visit, task, commits, &hidden)) }
+        (refused_hosts(visit, task))
         @if let Some(answer) = &commits.answer {
             form.card.stack id={ "reply-" (task.id) } method="post" action=(path(&task.id)) {
                 (markdown::render(answer))
                 @if moves::is_allowed(task, visit.person, Action::Return) {
-                    (hidden)
+                    (hidden_fields(visit, task))
                     (ui::text_field("text", strings::reply_field(), "", true))
                     div.actions {
                         button.primary name="do" value="return" { (strings::reply()) }
@@ -47,7 +86,11 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task) -> Markup {
     }
 }
 
-fn refused_hosts(visit: &Visit<'_>, task: &Task, commits: &Code, hidden: &Markup) -> Markup {
+/// Renders the hosts that the sandbox refused, each with the way to allow it.
+pub(super) fn refused_hosts(visit: &Visit<'_>, task: &Task) -> Markup {
+    let commits = waiting(task).filter(|commits| !commits.refused_hosts.is_empty());
+    let Some(commits) = commits else { return html! {} };
+    let hidden = hidden_fields(visit, task);
     let allowed = hosts_allowed_here(visit, task);
     let machine = task.board.as_ref().and_then(|work| work.started_on.as_deref());
     let is_refused = |host: &&String| allowed.as_ref().is_none_or(|hosts| !hosts.contains(host));

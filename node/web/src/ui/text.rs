@@ -1,6 +1,7 @@
 //! Plain text from users, agents and programs. Markdown is rendered in `markdown.rs`.
 
 use maud::{Markup, html};
+use nexus_node_format::time::local_times;
 use nexus_rt::terminal::escaped;
 
 use super::{icon, lucide};
@@ -19,6 +20,20 @@ pub(crate) fn text(text: &str) -> Markup {
 pub(crate) fn isolated(text: &str) -> String {
     let text = escaped(text);
     if text.is_ascii() { text.into_owned() } else { format!("\u{2068}{text}\u{2069}") }
+}
+
+/// Renders a sentence whose commands are in backticks, with its times in the local zone.
+pub(crate) fn sentence(text: &str) -> Markup {
+    let text = local_times(text);
+    let text = escaped(&text);
+    let is_balanced = text.matches('`').count().is_multiple_of(2);
+    html! {
+        bdi {
+            @for (index, part) in text.split(|it: char| it == '`' && is_balanced).enumerate() {
+                @if index % 2 == 1 { code { (part) } } @else { (part) }
+            }
+        }
+    }
 }
 
 /// Renders the output of a program, without terminal colours. The rest of a long one is folded.

@@ -8,6 +8,8 @@ use minicbor::{Decode, Encode};
 
 use super::Origin;
 use super::landing::ChangePlan;
+use super::schedules::{Repeat, ScheduleAction};
+pub use super::subtask::Subtask;
 use super::tasks::Metadata;
 use crate::{CommitId, Epoch, RepoId, TaskId};
 
@@ -56,6 +58,41 @@ pub struct Plan {
     /// The choices about the task's change. State version 15.
     #[n(13)]
     pub change: Option<ChangePlan>,
+    /// The priority; normal by default. State version 17.
+    #[n(14)]
+    pub priority: Option<Priority>,
+    /// The key under which the task is created at most once. State version 17.
+    #[n(15)]
+    pub key: Option<String>,
+    /// True if the task is not started yet. With either value, it needs no criteria. State version
+    /// 17.
+    #[n(16)]
+    pub is_to_do: Option<bool>,
+    /// True if a read-only agent first proposes subtasks. State version 17.
+    #[n(17)]
+    pub is_planned: Option<bool>,
+    /// The times of a schedule. State version 17.
+    #[n(18)]
+    pub repeat: Option<Repeat>,
+}
+
+/// The priority of a task. The variants are ordered as the scheduler takes them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Priority {
+    /// Before all others.
+    #[n(1)]
+    Urgent,
+    /// Before normal tasks.
+    #[n(2)]
+    High,
+    /// The default.
+    #[n(0)]
+    #[default]
+    Normal,
+    /// After all others.
+    #[n(3)]
+    Low,
 }
 
 /// The requirements for the agent that is started for a task.
@@ -110,6 +147,12 @@ pub struct Edit {
     /// The parts of the placement to change; an empty value clears its part.
     #[n(7)]
     pub placement: Option<Placement>,
+    /// The priority. State version 17.
+    #[n(8)]
+    pub priority: Option<Priority>,
+    /// The times of a schedule. State version 17.
+    #[n(9)]
+    pub repeat: Option<Repeat>,
 }
 
 /// A comment on a task.
@@ -245,6 +288,16 @@ pub enum Observation {
     /// The task's worktree is based on this commit.
     #[n(5)]
     Prepared(#[n(0)] CommitId),
+    /// The agent of a parent task has ended its turn with a plan. State version 17.
+    #[n(6)]
+    Proposed {
+        /// The agent's message about the plan.
+        #[n(0)]
+        text: String,
+        /// The subtasks.
+        #[n(1)]
+        subtasks: Vec<Subtask>,
+    },
 }
 
 /// A folder in which a machine starts agents for tasks.
@@ -353,6 +406,45 @@ pub enum BoardCommand {
         #[n(2)]
         comment: Comment,
     },
+    /// Gives a to-do to an agent. State version 17.
+    #[n(8)]
+    Start {
+        /// The task's number.
+        #[n(0)]
+        task: TaskId,
+        /// The owner, by name or id, instead of the to-do's own.
+        #[n(1)]
+        owner: Option<String>,
+        /// A change to make first; may be empty.
+        #[n(2)]
+        edit: Box<Edit>,
+    },
+    /// Creates the subtasks of a proposed plan. Only a person may do so. State version 17.
+    #[n(9)]
+    ConfirmPlan {
+        /// The parent's number.
+        #[n(0)]
+        task: TaskId,
+        /// The revision of the plan that the person saw.
+        #[n(1)]
+        revision: u32,
+        /// The edited subtasks; `None` for those that were proposed.
+        #[n(2)]
+        subtasks: Option<Vec<Subtask>>,
+        /// The person's note for the agents of all subtasks.
+        #[n(3)]
+        note: Option<String>,
+    },
+    /// Applies an action to a schedule. State version 17.
+    #[n(10)]
+    Schedule {
+        /// The schedule's number.
+        #[n(0)]
+        task: TaskId,
+        /// The action.
+        #[n(1)]
+        what: ScheduleAction,
+    },
 }
 
 impl BoardCommand {
@@ -362,10 +454,13 @@ impl BoardCommand {
             Self::Create(_)
             | Self::Move { .. }
             | Self::Offer(_)
+            | Self::ConfirmPlan { .. }
             | Self::SetTokenLimit(_)
             | Self::Edit { .. }
+            | Self::Start { .. }
             | Self::Comment { .. } => Origin::Caller,
             Self::Observe { .. } | Self::SetOverBudget(_) => Origin::Member,
+            Self::Schedule { what, .. } => what.origin(),
         }
     }
 
@@ -376,6 +471,20 @@ impl BoardCommand {
             || matches!(self, Self::Edit { edit, .. } if edit.placement.iter().any(has_profile))
     }
 
+    /// Returns whether the command needs state version 17.
+    pub(super) fn needs_plans_version(&self) -> bool {
+        matches!(self, Self::Start { .. })
+            || matches!(self, Self::Create(it) if it.priority.is_some() || it.key.is_some())
+            || matches!(self, Self::ConfirmPlan { .. })
+            || matches!(self, Self::Observe { what: Observation::Proposed { .. }, .. })
+            || matches!(self, Self::Create(it) if it.is_planned.is_some())
+            || matches!(self, Self::Schedule { .. })
+            || matches!(self, Self::Create(it) if it.repeat.is_some())
+            || matches!(self, Self::Edit { edit, .. } if edit.repeat.is_some())
+            || matches!(self, Self::Create(it) if it.is_to_do.is_some())
+            || matches!(self, Self::Edit { edit, .. } if edit.priority.is_some())
+    }
+
     /// Returns whether the command needs state version 9.
     pub(super) fn needs_repositories_version(&self) -> bool {
         match self {
@@ -384,6 +493,9 @@ impl BoardCommand {
             Self::Edit { .. } | Self::Comment { .. } => true,
             Self::Move { .. }
             | Self::Observe { .. }
+            | Self::Schedule { .. }
+            | Self::ConfirmPlan { .. }
+            | Self::Start { .. }
             | Self::SetTokenLimit(_)
             | Self::SetOverBudget(_) => false,
         }
@@ -399,6 +511,9 @@ impl BoardCommand {
             Self::SetTokenLimit(_) => "board_limit",
             Self::SetOverBudget(_) => "board_rest",
             Self::Edit { .. } => "board_edit",
+            Self::Start { .. } => "board_start",
+            Self::Schedule { .. } => "board_schedule",
+            Self::ConfirmPlan { .. } => "board_confirm_plan",
             Self::Comment { .. } => "board_comment",
         }
     }

@@ -1,4 +1,4 @@
-//! Commands of direct messages; the actor is the sender or reader, always a conversation.
+//! Commands of direct messages. The actor is the sender or reader, or for `MarkRead` a node.
 
 use alloc::string::String;
 
@@ -62,6 +62,16 @@ pub enum MailCommand {
         #[n(2)]
         expects_reply: bool,
     },
+    /// Records that a message was read from the proposing node's outbox. State version 17.
+    #[n(51)]
+    MarkRead {
+        /// The message's id.
+        #[n(0)]
+        message: u64,
+        /// True if the reader was active again afterwards.
+        #[n(1)]
+        is_confirmed: bool,
+    },
 }
 
 impl MailCommand {
@@ -72,6 +82,7 @@ impl MailCommand {
             Self::Reply { .. } => "mail_reply",
             Self::Take { .. } => "mail_take",
             Self::Broadcast { .. } => "mail_broadcast",
+            Self::MarkRead { .. } => "mail_mark_read",
         }
     }
 }

@@ -57,6 +57,33 @@ pub enum NotificationCommand {
         #[n(3)]
         will_retry: bool,
     },
+    /// Records that a person has looked at their Inbox. State version 17.
+    #[n(5)]
+    Visit {
+        /// The person's id.
+        #[n(0)]
+        person: String,
+        /// The counters that the person's machine had, so that later work stays new.
+        #[n(1)]
+        seen: WorkTotals,
+    },
+}
+
+/// Counters of the work on tasks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct WorkTotals {
+    /// The number of tasks that were done.
+    #[n(0)]
+    pub done: u64,
+    /// The number of tasks that failed.
+    #[n(1)]
+    pub failed: u64,
+    /// The tokens that agents reported.
+    #[n(2)]
+    pub tokens: u64,
+    /// The duration of the finished assignments.
+    #[n(3)]
+    pub worked_ticks: u64,
 }
 
 /// The settings of a webhook.
@@ -107,7 +134,9 @@ impl NotificationCommand {
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Add(_) | Self::Remove { .. } => Origin::Caller,
-            Self::Seen { .. } | Self::Claim { .. } | Self::Record { .. } => Origin::Member,
+            Self::Seen { .. } | Self::Claim { .. } | Self::Record { .. } | Self::Visit { .. } => {
+                Origin::Member
+            }
         }
     }
 
@@ -119,6 +148,7 @@ impl NotificationCommand {
             Self::Seen { .. } => "notification_seen",
             Self::Claim { .. } => "notification_claim",
             Self::Record { .. } => "notification_record",
+            Self::Visit { .. } => "notification_visit",
         }
     }
 }

@@ -109,6 +109,18 @@ impl Ledger {
         self.sources.iter().filter(|(_, it)| it.has_instructed).map(|(node, _)| *node)
     }
 
+    /// Returns the ledger of a task that is made from this one. A consent to run still covers only
+    /// the changes before it, and no approval or consent to push carries over.
+    pub(crate) fn inherited(&self) -> Self {
+        Self {
+            sources: self.sources.clone(),
+            revision: self.revision,
+            runs: self.runs.clone(),
+            created_on: self.created_on,
+            ..Self::default()
+        }
+    }
+
     /// Returns the machine of the last approval.
     pub(super) fn approver(&self) -> Option<NodeId> {
         self.approval.map(|(node, _)| node)
@@ -325,6 +337,27 @@ pub(crate) fn record_instructions(context: &Context<'_>, work: &mut Work) -> Res
         ledger.add(context, sender(context)?, true);
     }
     Ok(())
+}
+
+/// Records the caller `by` as an author of a to-do from before state version 17.
+pub(crate) fn record_author(context: &Context<'_>, work: &mut Work, by: &str) -> Result<(), Fault> {
+    if let Some(ledger) = ledger_of(context, work) {
+        ledger.add(context, machine_of(context.state, by)?.unwrap_or(UNKNOWN), true);
+    }
+    Ok(())
+}
+
+/// Records the machines that have changed a subtask as authors of its parent, whose last prompt
+/// quotes the subtask.
+pub(crate) fn record_subtask_authors(context: &Context<'_>, parent: &mut Work, subtask: &Work) {
+    let (Some(ledger), Some(other)) = (ledger_of(context, parent), &subtask.consent) else {
+        return;
+    };
+    for (node, source) in other.sources.iter().filter(|(_, it)| it.has_instructed) {
+        if ledger.sources.get(node).is_none_or(|known| known.index < source.index) {
+            ledger.add(context, *node, true);
+        }
+    }
 }
 
 /// Records that a machine has produced a task's checkpoint, result or feedback.

@@ -253,7 +253,7 @@ fn describe_task(
         lines.push(format!("It builds on task {}, which has not landed.", below.id));
     }
     lines.extend(work.branch().map(|branch| format!("Its target branch is {branch}.")));
-    for needed in &work.needs {
+    for needed in work.needs.iter().chain(work.breakdown.iter().flat_map(|plan| &plan.subtasks)) {
         lines.push(format!("Its agent gets an earlier answer: see `nexus task show {needed}`."));
     }
     if let Some(name) = work.profile()
@@ -263,6 +263,12 @@ fn describe_task(
         lines.push(format!("Instructions of profile {name}: {}", profile.settings.instructions));
     }
     lines.push(tasks::brief(state, task, work)?.trim().into());
+    if let Some(parent) = work.parent.map(|id| tasks::task(state, id)).transpose()?.flatten() {
+        let title = parent.title.unwrap_or_default();
+        lines.push(format!("Its agent also gets the goal of task {}: {title}", parent.id));
+        lines.extend(tasks::text(state, parent.id)?);
+        lines.extend(parent.work.iter().flat_map(|it| &it.criteria).map(|it| format!("- {it}")));
+    }
     Ok(lines.join("\n"))
 }
 

@@ -17,12 +17,13 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     for row in rows!(tables::TASKS, state) {
         let (id, task) = row?;
         wanted.extend(tasks::index_keys(&task));
+        let steps = task.settings().map_or(0, |work| work.steps);
+        let gone = steps.saturating_sub(team::STEPS_MAX);
+        wanted.extend((gone..=steps).skip(1).map(|step| tables::STEPS.key((id, step))));
         let Some(work) = task.work else { continue };
-        if task.ttl.is_some() {
-            found.push(format!("task {id}: has criteria and a time to live"));
+        if task.ttl.is_some() || task.draft.is_some() {
+            found.push(format!("task {id}: was started, and has a time to live or a draft"));
         }
-        let gone = work.steps.saturating_sub(team::STEPS_MAX);
-        wanted.extend((gone..=work.steps).skip(1).map(|step| tables::STEPS.key((id, step))));
         all.insert(id, work);
     }
     for range in [
@@ -103,6 +104,9 @@ fn readiness(
     let pending: Vec<TaskId> = timers.iter().filter_map(|due| due.id.parse().ok()).collect();
     for (id, work) in all {
         if work.hold().is_some() || work.needs.iter().any(|needed| pending.contains(needed)) {
+            continue;
+        }
+        if work.phase() == Some(tasks::Phase::Running) {
             continue;
         }
         let waits = !tasks::unmet_needs(state, work)?.is_empty();

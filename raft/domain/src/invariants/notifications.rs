@@ -1,4 +1,4 @@
-//! The invariants of webhooks and seen items.
+//! The invariants of webhooks, seen items and visits.
 
 use alloc::format;
 use alloc::string::String;
@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 use super::{count, rows};
 use crate::limits::notifications::MARKS_MAX;
 use crate::store::{Direction, Fault, Read};
-use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
+use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS, VISITS};
+use crate::visits::work_done;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     if count(state, &NOTIFICATION_TARGETS)? != count(state, &SENT_ITEMS)? {
@@ -23,6 +24,12 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         let (person, marks) = row?;
         if marks.keys.len() > MARKS_MAX {
             found.push(format!("{person} has too many seen items"));
+        }
+    }
+    for row in rows!(VISITS, state) {
+        let (person, visits) = row?;
+        if visits.last.seen.exceeds(work_done(state)?.totals) {
+            found.push(format!("{person} has seen more work than was done"));
         }
     }
     Ok(())

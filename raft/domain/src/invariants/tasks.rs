@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::{count, rows};
 use crate::command::DueKind;
 use crate::store::{Direction, Fault, Read};
-use crate::tasks::{number, timer};
+use crate::tasks::timer;
 use crate::{TaskId, due, limits, tables};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
@@ -28,7 +28,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         if task.progress > limits::PROGRESS_MAX {
             found.push(format!("task {id}: its progress is {}", task.progress));
         }
-        if !tables::TASKS_BY_STATUS.has(state, (number(task.status), id))? {
+        if !tables::TASKS_BY_STATUS.has(state, (task.status_number(), id))? {
             found.push(format!("task {id}: is not in the index of {:?}", task.status));
         }
         if let Some(target) = task.open_target() {
@@ -60,6 +60,25 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         if number != expected {
             found.push(format!("tasks: {what} is {number} and should be {expected}"));
         }
+    }
+    keys(state, found)
+}
+
+fn keys(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let mut keyed: u64 = 0;
+    for row in rows!(tables::TASKS, state).chain(rows!(tables::DELETED_TASKS, state)) {
+        let (id, task) = row?;
+        let Some(key) = &task.key else { continue };
+        keyed = keyed.saturating_add(1);
+        if tables::TASK_KEYS.get(state, key)? != Some(id) {
+            found.push(format!("task {id}: its key {key} does not lead to it"));
+        }
+    }
+    let deleted = tables::TASK_TOTALS.get(state, ())?.and_then(|totals| totals.deleted_keys);
+    if count(state, &tables::TASK_KEYS)? != keyed
+        || count(state, &tables::DELETED_TASKS)? != deleted.unwrap_or_default()
+    {
+        found.push("tasks: the number of keys is wrong".into());
     }
     Ok(())
 }

@@ -27,3 +27,9 @@ pub const CLAIM_TICKS: u64 = 60 * 1000;
 
 /// The length of the error of an attempt.
 pub const ERROR_CHARS_MAX: usize = 200;
+
+/// The duration of a visit to the Inbox. Within it, a reload shows the same summary.
+pub const VISIT_MILLIS: u64 = 30 * 60 * 1000;
+
+/// The number of finished tasks that a summary names. It counts all of them.
+pub const FINISHED_LISTED_MAX: usize = 10;

@@ -30,6 +30,10 @@ pub const FILES_MAX: usize = 100;
 pub const OUTPUT_CHARS_MAX: usize = 8_000;
 /// Bytes of a diff: half of an entry.
 pub const DIFF_BYTES_MAX: usize = 64 * 1_024;
+/// Characters of a task's key.
+pub const KEY_CHARS_MAX: usize = 200;
+/// Keys of deleted tasks that are remembered. That of the oldest task is forgotten first.
+pub const DELETED_KEYS_MAX: u64 = 100_000;
 /// Dependencies of one task.
 pub const DEPENDENCIES_MAX: usize = 16;
 /// Dependents of one task. All of them change in the entry that accepts it.
@@ -95,3 +99,10 @@ pub const LESSON_CHARS_MAX: usize = 200;
 pub const SOURCES_MAX: usize = 8;
 /// Principles of one project.
 pub const PRINCIPLES_MAX: usize = 20;
+
+/// The maximum number of schedules. A list has all of them.
+pub(crate) const SCHEDULES_MAX: usize = 2_000;
+/// The number of failed tasks in a row that pauses a schedule.
+pub(crate) const SCHEDULE_FAILURES_MAX: usize = 3;
+/// The maximum length of a schedule's expression, and of its time zone.
+pub const EXPRESSION_CHARS_MAX: usize = 200;

@@ -21,7 +21,7 @@ use crate::wording::Refusal;
 use crate::{limits, tables, texts};
 
 pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
-    if context.caller()?.client == Client::Instance {
+    if context.caller.is_some_and(|caller| caller.client == Client::Instance) {
         return Err(Rejection::forbidden(context.render(&Refusal::NoInbox)).into());
     }
     match command {
@@ -34,6 +34,9 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
             reply(context, *message, &outgoing)
         }
         MailCommand::Take { limit } => take(context, *limit),
+        MailCommand::MarkRead { message, is_confirmed } => {
+            super::local_reads::mark_read(context, *message, *is_confirmed)
+        }
         MailCommand::Broadcast { text, folder, expects_reply } => {
             broadcast(context, folder, &Outgoing::new(text, *expects_reply, false))
         }
@@ -299,6 +302,7 @@ fn deliver(
         answered_by: None,
         subject: outgoing.subject.cloned(),
         broadcast: outgoing.broadcast,
+        local_read: None,
     };
     tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;
     let text = Text { text: outgoing.text.to_owned() };

@@ -62,6 +62,9 @@ pub(crate) struct Inbox {
     /// The tick of its timer, if one is set; never later than the first thing that is due.
     #[n(12)]
     pub(crate) due: Option<u64>,
+    /// The last message that the reader certainly has from an outbox.
+    #[n(13)]
+    pub(crate) last_seen_locally: Option<u64>,
 }
 
 /// An entry in the index of unread mail.
@@ -98,9 +101,9 @@ impl Inbox {
     pub(super) fn receipt_state(&self, number: u64, envelope: &Envelope) -> ReceiptState {
         if envelope.answered_by.is_some() {
             ReceiptState::Answered
-        } else if number <= self.cursor.seen {
+        } else if number <= self.cursor.seen || envelope.was_seen_locally() {
             ReceiptState::Seen
-        } else if number <= self.cursor.offered {
+        } else if number <= self.cursor.offered || envelope.local_read.is_some() {
             ReceiptState::Taken
         } else if number <= self.announced {
             ReceiptState::Announced
@@ -312,7 +315,7 @@ pub(super) type BySender = alloc::collections::BTreeMap<String, (u64, u64)>;
 /// Counts a message for its sender.
 pub(super) fn count(senders: &mut BySender, envelope: &Envelope) {
     // A broadcast would bring its sender one notice for each agent that did not read it.
-    if envelope.broadcast.is_some() {
+    if envelope.broadcast.is_some() || envelope.local_read.is_some() {
         return;
     }
     let (_, number) = senders.entry(envelope.from.clone()).or_insert((envelope.id, 0));

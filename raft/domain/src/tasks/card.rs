@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use super::change::Group;
 use super::workers::is_machine_over_budget;
 use super::{
-    Action, Stage, Step, StepKind, Work, code, dependents, holds, notifications, promises, queue,
-    routing, scheduler, stacks,
+    Action, Phase, Stage, Step, StepKind, Work, breakdown, code, dependents, holds, notifications,
+    promises, queue, routing, scheduler, stacks, subtasks,
 };
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
@@ -61,7 +61,8 @@ impl Card {
     /// Checks that the task's stage allows an action.
     pub(super) fn check_stage(&self, action: Action, why: &str) -> Result<(), Rejection> {
         let is_allowed = action.stages(true).contains(&self.work.stage);
-        if is_allowed { Ok(()) } else { Err(self.conflict(why)) }
+        let refusal = if is_allowed { self.work.plan_refusal(action) } else { Some(why) };
+        refusal.map_or(Ok(()), |why| Err(self.conflict(why)))
     }
 
     /// Checks that the caller is a person, the task's author or its approver.
@@ -177,6 +178,10 @@ impl Card {
         let work = &mut self.work;
         (work.earlier_tokens, work.latest_tokens) = (work.tokens(), None);
         work.epoch = work.epoch.next();
+        // The prompt has all comments so far, but a recheck may need no prompt.
+        if work.code.as_ref().is_none_or(|code| code.is_recheck != Some(true)) {
+            work.has_new_comment = None;
+        }
         (work.began_tick, work.began_at) = (context.now.tick, context.now.at);
         // People have no hooks that would show their progress.
         if !work.owner.as_deref().is_some_and(people::is_person) {
@@ -203,6 +208,10 @@ impl Card {
 
     /// Moves a task without a worker to the stage that its dependencies allow.
     pub(super) fn enqueue(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
+        if self.work.phase() == Some(Phase::Running) {
+            self.enter(Stage::Waiting, context.now.tick);
+            return Ok(());
+        }
         self.enter(Stage::Ready, context.now.tick);
         if context.version >= crate::VERSION_CONSENT {
             // A task from an earlier state version may build on tasks that have sources.
@@ -210,7 +219,12 @@ impl Card {
         }
         for (needed, stage) in stacks::unmet_needs(context.state, &self.work)? {
             if stage == Stage::Cancelled {
-                let why = format!("it depends on task {needed}, which is cancelled");
+                let other = tasks::task(context.state, needed)?;
+                let why = if other.is_some_and(|it| it.stage() == Stage::Failed) {
+                    format!("it depends on task {needed}, which has failed")
+                } else {
+                    format!("it depends on task {needed}, which is cancelled")
+                };
                 return self.escalate_silently(context, &why);
             }
             self.work.stage = Stage::Waiting;
@@ -243,8 +257,12 @@ impl Card {
         }
     }
 
-    /// Escalates the task to a person, and notifies its author.
+    /// Escalates the task to a person, and notifies its author. A parent whose subtasks are
+    /// finished needs no person, and is done instead.
     pub(super) fn escalate(&mut self, context: &mut Context<'_>, why: &str) -> Result<(), Fault> {
+        if self.work.phase() == Some(Phase::Combining) {
+            return breakdown::finish_with_list(context, self, why);
+        }
         self.escalate_silently(context, why)?;
         notifications::notify_escalated(context, self, why)
     }
@@ -273,7 +291,7 @@ impl Card {
     pub(super) fn save(mut self, context: &mut Context<'_>) -> Result<Reply, CommandError> {
         self.write_with_queue(context)?;
         if self.task.status.is_finished() != self.work.stage.status().is_finished() {
-            self.enqueue_dependents(context)?;
+            Self::enqueue_dependents(context, self.task.id)?;
         }
         holds::on_saved(context, &self)?;
         Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
@@ -291,6 +309,7 @@ impl Card {
     }
 
     fn write_with_queue(&mut self, context: &mut Context<'_>) -> Result<(), CommandError> {
+        subtasks::before_save(context, self)?;
         promises::settle(context, self)?;
         code::forget_old_session(self);
         if self.work.stage.status().is_finished() && !self.task.status.is_finished() {
@@ -301,11 +320,16 @@ impl Card {
         next_to_merge.map_or(Ok(()), |next| queue::advance(context, next, &self.task))
     }
 
-    fn enqueue_dependents(&self, context: &mut Context<'_>) -> Result<(), CommandError> {
+    /// Moves the started tasks that depend on a task to the stage that it now allows.
+    pub(super) fn enqueue_dependents(
+        context: &mut Context<'_>,
+        task: TaskId,
+    ) -> Result<(), CommandError> {
         let mut notifications_left = 0..team::ALERTED_MAX;
-        for id in dependents(context.state, self.task.id)? {
-            let mut other = Self { by: chat::CLUSTER.into(), ..Self::load(context, id)? };
-            if matches!(other.work.stage, Stage::Waiting | Stage::Ready)
+        for id in dependents(context.state, task)? {
+            let mut other = Self { by: chat::CLUSTER.into(), ..Self::load_any(context, id)? };
+            if !other.is_to_do()
+                && matches!(other.work.stage, Stage::Waiting | Stage::Ready)
                 && other.work.hold().is_none()
             {
                 other.enqueue(context)?;
@@ -323,6 +347,7 @@ impl Card {
 
     fn write(&self, context: &mut Context<'_>) -> Result<(), Fault> {
         let mut after = Task { work: Some(self.work.clone()), ..self.task.clone() };
+        (after.draft, after.ttl) = (None, None);
         after.set_stage(self.work.stage, context.now);
         if self.work.stage == Stage::Done {
             after.progress = PROGRESS_MAX;
@@ -333,18 +358,13 @@ impl Card {
         after.updated_by.clone_from(&self.by);
         let name = caller_row(context.state, &self.by)?.map(|row| row.name);
         after.updated_by_name = name.unwrap_or_default();
-        let (old, new) = (index_keys(&self.task), index_keys(&after));
-        for key in old.iter().filter(|key| !new.contains(key)) {
-            context.state.delete(key)?;
-        }
-        for key in new.iter().filter(|key| !old.contains(key)) {
-            context.state.put(key, crate::codec::encode_value(&()))?;
-        }
+        reindex(context.state, &self.task, &after)?;
         if let Some(owner) = self.task.work.as_ref().and_then(|work| work.owner.clone()) {
             // The owner may have no task in progress any more, which releases its deferred news.
             context.events.push(Event::Inbox { conversation: owner });
         }
         tasks::save(context, Some(&self.task), &after)?;
+        subtasks::on_written(context, self)?;
         match (self.task.work.as_ref().map(|work| work.stage), self.work.stage) {
             (before, now) if before == Some(now) => Ok(()),
             (Some(Stage::InProgress), _) => scheduler::schedule_assignment(context),
@@ -355,21 +375,30 @@ impl Card {
     }
 }
 
-/// Returns the stage of a task; `None` if it is gone, or has no criteria.
+/// Returns the stage of a task; `None` if it is gone. A failed to-do counts as cancelled.
 pub(super) fn stage_of(state: &dyn Read, id: TaskId) -> Result<Option<Stage>, Fault> {
-    Ok(tasks::task(state, id)?.and_then(|task| task.work).map(|work| work.stage))
+    Ok(tasks::task(state, id)?.as_ref().map(Task::stage_as_dependency))
+}
+
+/// Updates the rows that a task has in the indexes of the board.
+pub(super) fn reindex(state: &mut dyn Store, before: &Task, after: &Task) -> Result<(), Fault> {
+    let (old, new) = (index_keys(before), index_keys(after));
+    for key in old.iter().filter(|key| !new.contains(key)) {
+        state.delete(key)?;
+    }
+    for key in new.iter().filter(|key| !old.contains(key)) {
+        state.put(key, crate::codec::encode_value(&()))?;
+    }
+    Ok(())
 }
 
 /// Returns the rows that a task has in the indexes of the board.
 pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
-    let Some(work) = &task.work else { return Vec::new() };
-    let mut keys = Vec::from([tables::STAGES.key((work.stage.number(), task.id))]);
-    keys.extend(
-        scheduler::has_priority(work)
-            .then(|| tables::STAGES.key((scheduler::PRIORITY_STAGE, task.id))),
-    );
+    let needs = task.settings().into_iter().flat_map(|work| &work.needs);
+    let mut keys: Vec<_> = needs.map(|needed| tables::DEPENDENTS.key((*needed, task.id))).collect();
+    let Some(work) = &task.work else { return keys };
+    keys.extend(super::priorities::stage_keys(task.id, work));
     keys.extend(work.workers().iter().map(|worker| tables::IN_PROGRESS.key((worker, task.id))));
-    keys.extend(work.needs.iter().map(|needed| tables::DEPENDENTS.key((*needed, task.id))));
     keys.extend(consent::index_key(task.id, work));
     let profile = work.profile().filter(|_| !work.stage.status().is_finished());
     keys.extend(profile.map(|name| tables::PROFILE_TASKS.key((name, task.id))));
@@ -385,6 +414,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
 
 /// Deletes the board's rows of a deleted task.
 pub(super) fn forget(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
+    tables::PROPOSED_PLANS.delete_if_present(state, task.id)?;
     let mut keys = index_keys(task);
     for row in state.scan(tables::STEPS.prefix_range::<TaskId>(task.id), Direction::Forward) {
         keys.push(row?.0);

@@ -4,7 +4,7 @@ use alloc::borrow::ToOwned;
 use alloc::string::String;
 
 use super::expiry::save;
-use super::{Stage, Task, task, transitions, with_target};
+use super::{Stage, Task, task, todos, transitions, with_target};
 use crate::clock::Clock;
 use crate::command::Client;
 use crate::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
@@ -26,6 +26,7 @@ pub(crate) fn run(context: &mut Context<'_>, command: &TaskCommand) -> Result<Re
                 text: text.as_deref(),
             };
             let task = new(context, &wanted)?;
+            todos::add_draft(context, &task)?;
             Ok(answer(context.state, &task)?)
         }
         TaskCommand::Update { task, expected, change } => update(context, *task, expected, change),
@@ -89,6 +90,15 @@ fn check_meeting(state: &dyn Read, meeting: Option<&str>) -> Result<(), CommandE
 
 /// Creates a pending task.
 pub(crate) fn new(context: &mut Context<'_>, wanted: &NewTask<'_>) -> Result<Task, CommandError> {
+    new_by(context, wanted, None)
+}
+
+/// Creates a pending task whose author has this id, or else is the caller.
+pub(super) fn new_by(
+    context: &mut Context<'_>,
+    wanted: &NewTask<'_>,
+    author: Option<&str>,
+) -> Result<Task, CommandError> {
     check_title_and_text(wanted.title, wanted.text)?;
     wanted.metadata.map_or(Ok(()), check_metadata)?;
     if let Some(ttl) = wanted.ttl
@@ -106,7 +116,13 @@ pub(crate) fn new(context: &mut Context<'_>, wanted: &NewTask<'_>) -> Result<Tas
     let Some(id) = totals.last.checked_add(1) else {
         return Err(Rejection::Impossible { what: "the last number of a task".into() }.into());
     };
-    let caller = conversations::mark_active(context)?;
+    let (author, name) = match author {
+        Some(author) => (author.to_owned(), String::new()),
+        None => {
+            let caller = conversations::mark_active(context)?;
+            (caller.id.clone(), shown_name(&caller))
+        }
+    };
     totals.last = id;
     totals.count = totals.count.saturating_add(1);
     tables::TASK_TOTALS.put(context.state, (), &totals)?;
@@ -120,15 +136,19 @@ pub(crate) fn new(context: &mut Context<'_>, wanted: &NewTask<'_>) -> Result<Tas
         result_uri: None,
         error_message: None,
         created_at: context.now.at,
-        created_by: caller.id.clone(),
+        created_by: author.clone(),
         updated_at: context.now.at,
-        updated_by: caller.id.clone(),
-        updated_by_name: shown_name(&caller),
+        updated_by: author,
+        updated_by_name: name,
         ttl: wanted.ttl,
         opened_tick: context.now.tick,
         finished_tick: None,
         title: wanted.title.map(ToOwned::to_owned),
         work: None,
+        draft: None,
+        key: None,
+        schedule: None,
+        scheduled_by: None,
     };
     save(context, None, &task)?;
     save_text(context.state, TaskId(id), wanted.text)?;
@@ -166,9 +186,11 @@ fn update(
 ) -> Result<Reply, CommandError> {
     check_change(change)?;
     let before = as_expected(context.state, id, expected)?;
+    super::schedules::check_update(context, &before, change.status.status())?;
     let caller = conversations::mark_active(context)?;
     let before = transitions::follow_update(context, before, change)?;
     let mut after = before.clone();
+    todos::record_update(context, &mut after, change)?;
     // With criteria, `follow_update` has already set the stage.
     if let Some(status) = change.status.status().filter(|_| after.work.is_none()) {
         after.set_stage(Stage::from_status(status), context.now);
@@ -192,6 +214,7 @@ fn update(
     set_author(&mut after, &caller, context.now);
     save(context, Some(&before), &after)?;
     save_text(context.state, id, change.text.as_deref())?;
+    todos::update_dependents(context, &before, &after)?;
     Ok(answer(context.state, &after)?)
 }
 
@@ -204,6 +227,7 @@ fn cancel(
     if before.status.is_finished() {
         return Err(changed(&before).into());
     }
+    super::schedules::check_update(context, &before, None)?;
     if before.work.is_some() {
         let what = "taskId: has acceptance criteria, so cancelling needs a reason; call board with \
             action cancel";
@@ -214,6 +238,7 @@ fn cancel(
     after.set_stage(Stage::Cancelled, context.now);
     set_author(&mut after, &caller, context.now);
     save(context, Some(&before), &after)?;
+    todos::update_dependents(context, &before, &after)?;
     Ok(answer(context.state, &after)?)
 }
 
@@ -239,7 +264,7 @@ fn changed(task: &Task) -> Rejection {
 }
 
 /// Records the author and time of a change to a task.
-fn set_author(task: &mut Task, caller: &CallerRow, now: Clock) {
+pub(super) fn set_author(task: &mut Task, caller: &CallerRow, now: Clock) {
     task.updated_by.clone_from(&caller.id);
     task.updated_by_name = shown_name(caller);
     task.updated_at = next_updated_at(task, now);

@@ -6,7 +6,8 @@ use alloc::vec::Vec;
 
 use super::card::Card;
 use super::{
-    Stage, Step, StepKind, code, commands, leases, notifications, plans, scheduler, steps,
+    Stage, Step, StepKind, Work, breakdown, code, commands, leases, notifications, plans,
+    scheduler, steps,
 };
 use crate::command::board::{Comment, Edit, Placement};
 use crate::context::{CommandError, Context};
@@ -24,17 +25,21 @@ pub(super) fn edit(
     given: &Edit,
 ) -> Result<Reply, CommandError> {
     let edit = validated(given)?;
-    let mut card = Card::load(context, task)?;
+    let mut card = Card::load_any(context, task)?;
     epoch.map_or(Ok(()), |epoch| leases::check_epoch(&card, epoch))?;
     check_editor(context, &card, &edit)?;
     let mut changed = Vec::from_iter(set_project(&mut card, edit.project)?);
+    if !changed.is_empty() {
+        breakdown::check_settings(context.state, &mut card.work)?;
+    }
     changed.extend(set_placement(context.state, &mut card, edit.placement.unwrap_or_default())?);
-    let is_unstarted = matches!(card.work.stage, Stage::Waiting | Stage::Ready);
+    changed.extend(super::schedules::edit(context, &mut card, edit.repeat.as_ref())?);
+    let is_unstarted = !card.is_to_do() && matches!(card.work.stage, Stage::Waiting | Stage::Ready);
     if is_unstarted && card.work.is_stacked() && changed.contains(&"project") {
         // A task stacks only on dependencies in its own repository.
         card.enqueue(context)?;
     }
-    if !changed.is_empty() && card.work.stage == Stage::Ready {
+    if is_unstarted && !changed.is_empty() && card.work.stage == Stage::Ready {
         if let Some(project) = code::inherited_project(context.state, &card.work)? {
             card.work.project = project;
         }
@@ -47,25 +52,38 @@ pub(super) fn edit(
     if edit.criteria.as_ref().is_some_and(|criteria| *criteria != card.work.criteria) {
         card.work.withdraw_approval();
     }
+    let priority = edit.priority.map(super::priorities::stored);
     let changes = [
         ("title", replace(&mut card.task.title, edit.title.map(Some))),
         ("description", details.is_some()),
         ("acceptance criteria", replace(&mut card.work.criteria, edit.criteria)),
         ("idle timeout", replace(&mut card.work.lease_ticks, edit.lease_ticks)),
         ("token budget", replace(&mut card.work.tokens_max, edit.tokens_max.map(Some))),
+        ("priority", replace(&mut card.work.priority, priority)),
     ];
     changed.extend(changed_names(changes));
+    if ["title", "description", "acceptance criteria"].iter().any(|it| changed.contains(it)) {
+        breakdown::check_goal_is_editable(&card)?;
+    }
     if changed.is_empty() {
         return Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch });
     }
+    super::schedules::check_retry(context.state, &card)?;
     let mut summary = changed.join(", ");
     if !edit.reason.is_empty() {
         summary.push_str(&format!(" ({})", edit.reason));
     }
     card.add_step(context, StepKind::Edited, &summary, None)?;
-    consent::record_instructions(context, &mut card.work)?;
-    notifications::notify_edited(context, &card, &summary)?;
-    card.save(context)
+    if changed.contains(&"priority") {
+        // The task may have moved ahead of a scheduler run that is under way.
+        scheduler::schedule_assignment(context)?;
+    }
+    // The priority is no part of the agent's instructions.
+    if changed != ["priority"] {
+        consent::record_instructions(context, &mut card.work)?;
+        notifications::notify_edited(context, &card, &summary)?;
+    }
+    card.save_any(context)
 }
 
 /// Checks the fields as for a new task, and returns them trimmed.
@@ -176,7 +194,7 @@ fn replace<T: PartialEq>(field: &mut T, value: Option<T>) -> bool {
     true
 }
 
-/// Adds a comment to the history.
+/// Adds a comment to the history. A person's comment on a parent also goes to its open subtasks.
 pub(super) fn comment(
     context: &mut Context<'_>,
     task: TaskId,
@@ -184,7 +202,7 @@ pub(super) fn comment(
     comment: &Comment,
 ) -> Result<Reply, CommandError> {
     check_comment(comment)?;
-    let mut card = Card::load(context, task)?;
+    let mut card = Card::load_any(context, task)?;
     epoch.map_or(Ok(()), |epoch| leases::check_epoch(&card, epoch))?;
     if card.work.owner.as_ref() != Some(&card.by) && card.check_can_manage().is_err() {
         let what = "caller: only a person or the task's author, approver or owner may comment";
@@ -212,8 +230,55 @@ pub(super) fn comment(
     };
     card.push_step(context.state, &step)?;
     consent::record_instructions(context, &mut card.work)?;
+    if context.version >= crate::VERSION_PLANS
+        && card.is_by_person()
+        && card.work.epoch != Epoch(0)
+        && matches!(
+            card.work.stage,
+            Stage::Waiting | Stage::Ready | Stage::InProgress | Stage::Escalated
+        )
+    {
+        card.work.has_new_comment = Some(true);
+    }
     notifications::notify_commented(context, &card, &step)?;
-    card.save(context)
+    let mut open = tasks::subtasks(context.state, &card.work)?;
+    open.retain(|it| {
+        card.is_by_person() && !it.status.is_finished() && it.stage() != Stage::Merging
+    });
+    let reply = card.save_any(context)?;
+    for subtask in open {
+        self::comment(context, subtask.id, None, comment)?;
+    }
+    Ok(reply)
+}
+
+/// Returns people's comments and notes on a subtask's parent up to the plan's confirmation, oldest
+/// first. The subtask has inherited their sources. Later comments are copied to it instead.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn plan_notes(state: &dyn Read, subtask: &Work) -> Result<Vec<Step>, Fault> {
+    let Some(id) = subtask.parent else { return Ok(Vec::new()) };
+    let parent = super::stacks::work_of(state, id)?.unwrap_or_default();
+    let confirmed = parent.breakdown.as_ref().and_then(|plan| plan.confirmed_step).unwrap_or(0);
+    let later = usize::try_from(parent.steps.saturating_sub(confirmed)).unwrap_or(usize::MAX);
+    let mut notes = steps(state, id).skip(later).collect::<Result<Vec<_>, _>>()?;
+    notes.retain(|step| {
+        matches!(step.kind, StepKind::Commented | StepKind::Confirmed)
+            && people::is_person(&step.by)
+            && !step.text.is_empty()
+    });
+    notes.reverse();
+    Ok(notes)
+}
+
+/// Returns a paragraph with [`plan_notes`] and the comments of [`comments_for_prompt`].
+pub(super) fn comments_with_notes(
+    state: &dyn Read,
+    task: TaskId,
+    work: &Work,
+) -> Result<Option<String>, Fault> {
+    list_comments(state, task, plan_notes(state, work)?)
 }
 
 /// Returns how many more comments a task takes before its next submission.
@@ -265,9 +330,25 @@ fn recent_comments(state: &dyn Read, task: TaskId) -> Result<RecentComments, Fau
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn comments_for_owner(state: &dyn Read, task: TaskId) -> Result<Option<String>, Fault> {
+    Ok(comments_for_prompt(state, task)?.map(|it| texts::truncate(&it, team::COMMENTS_CHARS_MAX)))
+}
+
+/// Like [`comments_for_owner`], without the size limit of a message.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn comments_for_prompt(state: &dyn Read, task: TaskId) -> Result<Option<String>, Fault> {
+    list_comments(state, task, Vec::new())
+}
+
+fn list_comments(
+    state: &dyn Read,
+    task: TaskId,
+    first: Vec<Step>,
+) -> Result<Option<String>, Fault> {
     let comments = recent_comments(state, task)?;
     let mut named = Vec::new();
-    for step in comments.steps {
+    for step in first.into_iter().chain(comments.steps) {
         if comments.follow_submission || people::is_person(&step.by) {
             named.push((people::name_of(state, &step.by)?, step));
         }

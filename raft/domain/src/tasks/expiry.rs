@@ -32,11 +32,11 @@ pub(crate) fn save(
     before: Option<&Task>,
     after: &Task,
 ) -> Result<(), Fault> {
-    if before.map(|task| task.status) != Some(after.status) {
+    if before.map(Task::status_number) != Some(after.status_number()) {
         if let Some(before) = before {
-            tables::TASKS_BY_STATUS.delete(context.state, (number(before.status), after.id))?;
+            tables::TASKS_BY_STATUS.delete(context.state, (before.status_number(), after.id))?;
         }
-        tables::TASKS_BY_STATUS.put(context.state, (number(after.status), after.id), &())?;
+        tables::TASKS_BY_STATUS.put(context.state, (after.status_number(), after.id), &())?;
     }
     let (old, new) = (before.and_then(Task::open_target), after.open_target());
     if old != new {
@@ -57,7 +57,9 @@ pub(crate) fn save(
         }
     }
     tables::TASKS.put(context.state, after.id, after)?;
+    crate::visits::count(context, before, after)?;
     context.events.push(Event::Task { id: after.id });
+    super::schedules::on_saved(context, before, after)?;
     activity::record(context, before, after)
 }
 
@@ -86,6 +88,7 @@ pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
     after.updated_by = chat::CLUSTER.into();
     after.updated_by_name.clear();
     save(context, Some(&before), &after)?;
+    super::todos::update_dependents(context, &before, &after)?;
     Ok(Reply::fired(1))
 }
 
@@ -106,6 +109,7 @@ pub(crate) fn remove(context: &mut Context<'_>, task: &Task) -> Result<(), Fault
 /// Deletes a finished task, which has no timer.
 fn forget(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
     card::forget(context.state, task)?;
+    super::keys::keep(context.state, task)?;
     tables::TASKS.delete(context.state, task.id)?;
     tables::TASK_TEXTS.delete(context.state, task.id)?;
     tables::TASKS_BY_STATUS.delete(context.state, (number(task.status), task.id))?;

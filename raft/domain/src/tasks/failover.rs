@@ -22,7 +22,7 @@ use crate::tables::{IN_PROGRESS, TASKS, WORKER_CONFIGS};
 use crate::wording::{Absence, RepoText};
 use crate::{NodeId, TaskId, VERSION_CONSENT, agents, cluster, consent, repos, tally};
 
-/// The id of the timer. Those of `holds` and of pending settings have the same kind.
+/// The id of the timer. Those of `holds`, `subtasks` and pending settings have the same kind.
 const TIMER: &str = "repos";
 
 /// Schedules a search for stranded tasks, if any repository is added.
@@ -37,6 +37,9 @@ pub(crate) fn schedule_failover(context: &mut Context<'_>) -> Result<(), Fault> 
 pub(crate) fn fail_over(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     if due.id == consent::TIMER {
         return consent::settle_some(context);
+    }
+    if due.id == super::subtasks::TIMER {
+        return super::subtasks::fire(context, due);
     }
     if due.id != TIMER {
         return holds::fire(context, due);

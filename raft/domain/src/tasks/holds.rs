@@ -55,7 +55,8 @@ pub(crate) fn schedule_release(context: &mut Context<'_>) -> Result<(), Fault> {
 
 /// Sets the timers for the tasks that may wait for a task which has just been written.
 pub(super) fn on_saved(context: &mut Context<'_>, card: &Card) -> Result<(), Fault> {
-    if context.version < VERSION_CHANGES || card.work.code.is_none() {
+    if context.version < VERSION_CHANGES || (card.work.code.is_none() && card.work.parent.is_none())
+    {
         return Ok(());
     }
     let progress = |work: &Work| {

@@ -4,7 +4,10 @@ use alloc::format;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Action, Stage, StepKind, Work, first_review, notifications, queue, review};
+use super::{
+    Action, Phase, Stage, StepKind, Work, breakdown, first_review, notifications, queue, review,
+    subtasks,
+};
 use crate::command::board::Observation;
 use crate::context::{CommandError, Context};
 use crate::due::Due;
@@ -38,6 +41,9 @@ pub(super) fn renew(card: &mut Card, tick: u64) {
 
 /// Takes the task from its owner and requeues it. A second release escalates it.
 pub(super) fn release(context: &mut Context<'_>, card: &mut Card, why: &str) -> Result<(), Fault> {
+    if card.work.phase() == Some(Phase::Combining) {
+        return breakdown::finish_with_list(context, card, why);
+    }
     let is_second = !card.work.former.is_empty();
     card.add_step(context, StepKind::Released, why, None)?;
     if is_second {
@@ -54,7 +60,10 @@ pub(super) fn release(context: &mut Context<'_>, card: &mut Card, why: &str) -> 
 
 /// Returns a message if the task has exceeded its token budget.
 pub(super) fn over_limit(work: &Work) -> Option<String> {
-    let (used, most) = (work.tokens()?, work.tokens_max?);
+    let (used, most) = (work.total_tokens()?, work.tokens_max?);
+    if !work.subtask_ids().is_empty() {
+        return (used >= most).then(|| crate::wording::plans::over_budget(used, most));
+    }
     (used >= most).then(|| format!("it has used {used} tokens, and its limit is {most}"))
 }
 
@@ -82,6 +91,9 @@ pub(super) fn expire(
     } else if card.work.stage == Stage::Review {
         let why = context.render(&Reason::ReviewTimedOut);
         review::open_review_to_people(context, &mut card, &why)?;
+    } else if subtasks::stopped_by(context.state, &card.work)?.is_some() {
+        // The parent is in the Inbox already.
+        card.set_deadline(tick);
     } else {
         let why = context.render(&Reason::NotTakenOver);
         card.escalate(context, &why)?;
@@ -100,6 +112,14 @@ pub(super) fn observe(
 ) -> Result<Reply, CommandError> {
     let mut card = Card::load(context, task)?;
     check_epoch(&card, epoch)?;
+    if context.version >= crate::VERSION_PLANS
+        && matches!(what, Observation::Cost)
+        && card.work.stage != Stage::InProgress
+        && card.work.started.is_some()
+    {
+        check_observer(context, &card, what)?;
+        return Ok(record_final_cost(context, &mut card, tokens)?);
+    }
     card.check_stage(Action::Renew, "nobody is working on it")?;
     check_observer(context, &card, what)?;
     card.work.latest_tokens = card.work.latest_tokens.max(tokens);
@@ -133,6 +153,11 @@ pub(super) fn observe(
             }
             review::submit(context, &mut card, &text, evidence, None)?;
         }
+        Observation::Proposed { text, subtasks } => {
+            if !super::result_checks::deliver_comments(context, &mut card)? {
+                breakdown::propose(context, &mut card, text, subtasks)?;
+            }
+        }
         Observation::Failed { why, was_stopped } => {
             let why = texts::truncate(why, team::NOTE_CHARS_MAX);
             if *was_stopped {
@@ -143,6 +168,20 @@ pub(super) fn observe(
         }
     }
     card.save(context)
+}
+
+/// Counts the tokens that a stopped agent has used since its last report. State version 17.
+fn record_final_cost(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    tokens: Option<u64>,
+) -> Result<Reply, Fault> {
+    card.work.latest_tokens = card.work.latest_tokens.max(tokens);
+    let updated_at = super::next_updated_at(&card.task, context.now);
+    let after = super::Task { work: Some(card.work.clone()), updated_at, ..card.task.clone() };
+    super::save(context, Some(&card.task), &after)?;
+    subtasks::on_written(context, card)?;
+    Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch })
 }
 
 /// Checks that a node is in a position to make the observation.

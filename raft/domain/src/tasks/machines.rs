@@ -159,7 +159,7 @@ impl Machines {
 
     /// Returns whether only a started agent fits a task, unless it is claimed or has an owner.
     pub(super) fn needs_worker(&self, work: &Work) -> bool {
-        work.placement.is_some() || self.repo_of(work).is_some()
+        work.placement.is_some() || work.breakdown.is_some() || self.repo_of(work).is_some()
     }
 
     /// Chooses a machine that consents to a task. In this order, it prefers one that has not failed
@@ -171,8 +171,14 @@ impl Machines {
         work: &Work,
         previous: Option<NodeId>,
     ) -> Result<Option<(NodeId, &Offer)>, Fault> {
-        let gate = Gate::new(state, &self.trust, work)?;
         let repo = self.repo_of(work);
+        // An offer with the name of a removed repository would not keep a planning agent read-only.
+        if (work.breakdown.is_some() && repo.is_none())
+            || super::subtasks::stopped_by(state, work)?.is_some()
+        {
+            return Ok(None);
+        }
+        let gate = Gate::new(state, &self.trust, work)?;
         let code = work.code.as_ref();
         let is_handed_over = code.is_some_and(|code| code.is_handed_over);
         let checkpoint = code.and_then(|code| code.checkpoint.as_ref());

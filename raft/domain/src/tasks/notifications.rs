@@ -5,7 +5,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 
 use super::card::Card;
-use super::{Stage, Step, StepKind, Work, comments_for_owner, routing, steps};
+use super::{Stage, Step, StepKind, Work, comments_for_owner, edits, routing, steps};
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
 use crate::context::Context;
@@ -22,7 +22,12 @@ use crate::{chat, people, system, texts};
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn brief(state: &dyn Read, task: &Task, work: &Work) -> Result<String, Fault> {
-    brief_with(state, task, work, tasks::text(state, task.id)?)
+    let comments = if system::state_version(state)? >= crate::VERSION_PLANS {
+        edits::comments_with_notes(state, task.id, work)?
+    } else {
+        comments_for_owner(state, task.id)?
+    };
+    brief_with(state, task, work, tasks::text(state, task.id)?, comments.as_deref())
 }
 
 /// Like [`brief`], with as much of the description as fits into a message.
@@ -35,7 +40,9 @@ fn short_brief(context: &Context<'_>, card: &Card) -> Result<String, Fault> {
         start
     };
     let description = tasks::text(context.state, card.task.id)?.map(shorten);
-    brief_with(context.state, &card.task, &card.work, description)
+    let comments = edits::comments_with_notes(context.state, card.task.id, &card.work)?;
+    let comments = comments.map(|it| texts::truncate(&it, team::COMMENTS_CHARS_MAX));
+    brief_with(context.state, &card.task, &card.work, description, comments.as_deref())
 }
 
 fn brief_with(
@@ -43,14 +50,16 @@ fn brief_with(
     task: &Task,
     work: &Work,
     description: Option<String>,
+    comments: Option<&str>,
 ) -> Result<String, Fault> {
     let rejection = steps(state, task.id)
         .find(|step| !step.as_ref().is_ok_and(|step| !step.kind.is_rejection()))
-        .transpose()?;
-    let comments = comments_for_owner(state, task.id)?;
+        .transpose()?
+        // The changes that were requested of a plan are settled once it is confirmed.
+        .filter(|_| work.subtask_ids().is_empty());
     let brief = Brief {
         rejection: rejection.as_ref(),
-        comments: comments.as_deref(),
+        comments,
         description: description.as_deref(),
         criteria: &work.criteria,
     };

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::{Card, stage_of};
-use super::{Action, Stage, Work, dependents, profile_choice, scheduler, stacks};
+use super::{Action, Stage, Work, dependents, keys, priorities, profile_choice, scheduler, stacks};
 use crate::command::board::{Placement, Plan};
 use crate::command::landing::ChangePlan;
 use crate::context::{CommandError, Context};
@@ -15,16 +15,22 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tasks::{self, NewTask};
-use crate::{TaskId, VERSION_CHANGES, consent, people, repos, tables, texts, tokens};
+use crate::{
+    TaskId, VERSION_CHANGES, VERSION_PLANS, consent, people, repos, tables, texts, tokens,
+};
 
 pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();
+    if let Some(id) = keys::find(context.state, plan.key.as_deref())? {
+        return Ok(Reply::Numbered { id: id.0 });
+    }
+    let omits_criteria = plan.is_to_do.is_some() && plan.criteria.is_empty();
     let title = texts::trimmed_line("title", &plan.title, TASK_TITLE_CHARS_MAX)?;
     let named = |part, name: &Option<String>| {
         name.as_ref().map(|name| people::resolve(context.state, part, name)).transpose()
     };
     let work = Work {
-        criteria: criteria(&plan.criteria)?,
+        criteria: if omits_criteria { Vec::new() } else { criteria(&plan.criteria)? },
         project: project("project", &plan.project)?,
         placement: placement(context.state, plan.placement.as_ref())?,
         owner: named(EntityKind::Owner, &plan.owner)?,
@@ -33,7 +39,9 @@ pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
         is_confirmed: people::is_person(&by),
         lease_ticks: plan.lease_ticks.unwrap_or(team::LEASE_TICKS),
         tokens_max: plan.tokens_max,
+        priority: plan.priority.and_then(priorities::stored),
         change: change(plan.change.as_ref())?,
+        breakdown: (plan.is_planned == Some(true)).then(super::Breakdown::default),
         ..Work::default()
     };
     check_owner(&work, work.owner.as_deref())?;
@@ -52,13 +60,33 @@ pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
     };
     let mut card = Card { task: tasks::new(context, &wanted)?, work, by };
     let id = card.task.id;
-    card.work.needs = needs(context.state, id, &plan.needs)?;
+    card.work.needs = needs(context, id, &plan.needs)?;
+    super::breakdown::check_settings(context.state, &mut card.work)?;
+    keys::assign(context.state, &mut card.task, plan.key.as_deref())?;
     consent::record_creation(context, &mut card.work)?;
-    if !plan.is_risky {
-        card.enqueue_and_begin(context)?;
+    if let Some(repeat) = &plan.repeat {
+        super::schedules::create(context, &mut card, repeat)?;
     }
-    card.save(context)?;
+    if plan.is_to_do == Some(true) || plan.repeat.is_some() {
+        card.save_any(context)?;
+    } else {
+        card.launch(context)?;
+    }
     Ok(tasks::answer(context.state, &tables::TASKS.require(context.state, id)?)?)
+}
+
+/// Creates a task on behalf of an author, with settings from [`Work::inherited`]. The entry needs
+/// no caller. [`Card::launch`] then starts the task.
+pub(super) fn derive(
+    context: &mut Context<'_>,
+    author: &str,
+    wanted: &NewTask<'_>,
+    mut work: Work,
+) -> Result<Card, CommandError> {
+    let task = super::commands::new_by(context, wanted, Some(author))?;
+    work.needs = needs(context, task.id, &work.needs)?;
+    let by = context.caller.map_or(crate::chat::CLUSTER, |caller| &caller.id).into();
+    Ok(Card { task, work, by })
 }
 
 /// Replaces a task's dependencies.
@@ -69,11 +97,15 @@ pub(super) fn depend(
 ) -> Result<(), CommandError> {
     card.check_can_manage()?;
     card.check_stage(Action::Depend, "dependencies can only be changed before a task starts")?;
-    card.work.needs = needs(context.state, card.task.id, given)?;
+    super::schedules::check_needs(&card.task, given)?;
+    card.work.needs = needs(context, card.task.id, given)?;
     if context.version >= VERSION_CHANGES && stacks::builds_on(context.state, given, card.task.id)?
     {
         let rule = "has a task that builds on this one's result, so this would create a cycle";
         return Err(Rejection::invalid("depends_on", rule).into());
+    }
+    if card.is_to_do() {
+        return Ok(());
     }
     if matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
         card.enqueue_and_begin(context)?;
@@ -174,7 +206,12 @@ pub(super) fn criteria(given: &[String]) -> Result<Vec<String>, Rejection> {
     given.iter().enumerate().map(checked).collect()
 }
 
-fn needs(state: &dyn Read, task: TaskId, given: &[TaskId]) -> Result<Vec<TaskId>, CommandError> {
+fn needs(
+    context: &Context<'_>,
+    task: TaskId,
+    given: &[TaskId],
+) -> Result<Vec<TaskId>, CommandError> {
+    let state: &dyn Read = &*context.state;
     let refuse = |rule: String| Err(Rejection::invalid("depends_on", rule).into());
     let needs: BTreeSet<TaskId> = given.iter().copied().collect();
     if needs.len() > team::DEPENDENCIES_MAX {
@@ -185,8 +222,16 @@ fn needs(state: &dyn Read, task: TaskId, given: &[TaskId]) -> Result<Vec<TaskId>
             return refuse(format!("task {task} cannot depend on itself; leave it out"));
         }
         let missing = || Rejection::not_found(EntityKind::Dependency, needed);
-        if stage_of(state, *needed)?.ok_or_else(missing)? == Stage::Cancelled {
-            return refuse(format!("task {needed} is cancelled; leave it out"));
+        let other = tasks::task(state, *needed)?;
+        let other = other.filter(|it| it.work.is_some() || context.version >= VERSION_PLANS);
+        let other = other.ok_or_else(missing)?;
+        if other.live_schedule().is_some() {
+            return refuse(format!(
+                "task {needed} is a schedule, which is never done; leave it out"
+            ));
+        }
+        if other.stage_as_dependency() == Stage::Cancelled {
+            return refuse(format!("task {needed} {}; leave it out", other.stage().words()));
         }
         let others = dependents(state, *needed)?;
         if others.len() >= team::DEPENDENTS_MAX && !others.contains(&task) {

@@ -118,6 +118,9 @@ fn follow_up(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(
     {
         return Err(card.conflict("it takes no follow-up now").into());
     }
+    if card.work.breakdown.is_some() {
+        return Err(card.conflict("its agent only plans, so reply to the task instead").into());
+    }
     let is_here = card.work.started.as_ref().is_some_and(|it| it.node == context.node);
     if !is_here || card.work.repo().is_none() {
         return Err(card.conflict("its workspace is not on this machine").into());

@@ -171,6 +171,21 @@ pub(super) fn try_again(context: &mut Context<'_>, card: &mut Card) -> Result<()
     next_turn(context, card)
 }
 
+/// Gives a started agent another turn instead of a review, if a person has commented during its
+/// assignment. Only a prompt is sure to reach the agent. Returns whether the review has to wait.
+pub(super) fn deliver_comments(
+    context: &mut Context<'_>,
+    card: &mut Card,
+) -> Result<bool, CommandError> {
+    if card.work.has_new_comment.take().is_none() || card.work.started.is_none() {
+        return Ok(false);
+    }
+    if let Some(code) = &mut card.work.code {
+        (code.remarks, code.interruption) = (None, None);
+    }
+    next_turn(context, card).map(|()| true)
+}
+
 fn next_turn(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
     if let Some(code) = &mut card.work.code {
         code.is_recheck = None;

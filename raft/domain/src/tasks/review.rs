@@ -29,6 +29,11 @@ pub(super) fn submit(
     check: Option<&Check>,
 ) -> Result<(), CommandError> {
     evidence::check(evidence)?;
+    if super::breakdown::take_answer(context, card, text, evidence)?
+        || result_checks::deliver_comments(context, card)?
+    {
+        return Ok(());
+    }
     let is_shown = evidence::shows_something(evidence, context.version)
         || card.work.code.as_ref().is_some_and(Code::has_changes)
         || matches!(card.work.outcome(), Outcome::Question | Outcome::GaveUp);
@@ -59,6 +64,7 @@ pub(super) fn submit(
         return Ok(open_review_to_people(context, card, &why)?);
     }
     if card.work.outcome() == Outcome::Result
+        && card.work.breakdown.is_none()
         && (requeue_unchanged(context, card)? || first_review::request(context, card)?)
     {
         return Ok(());

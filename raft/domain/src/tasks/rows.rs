@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{Action, Code, Stage};
-use crate::command::board::{Evidence, Offer, Placement};
+use super::{Action, Breakdown, Code, Stage};
+use crate::command::board::{Evidence, Offer, Placement, Priority};
 use crate::command::landing::ChangePlan;
 use crate::command::repos::Check;
 use crate::consent::Ledger;
@@ -126,9 +126,38 @@ pub struct Work {
     /// The machines that have changed the task, and the consents to it. State version 16.
     #[n(35)]
     pub consent: Option<Box<Ledger>>,
+    /// The priority, unless it is normal. State version 17.
+    #[n(36)]
+    pub priority: Option<Priority>,
+    /// The state of the plan, if the task is a parent. State version 17.
+    #[n(37)]
+    pub breakdown: Option<Breakdown>,
+    /// The task whose plan has created this one. State version 17.
+    #[n(38)]
+    pub parent: Option<TaskId>,
+    /// True if a person has commented since the agent's latest turn was assigned. State version 17.
+    #[n(39)]
+    pub has_new_comment: Option<bool>,
 }
 
 impl Work {
+    /// Returns the settings and sources that a subtask or an occurrence takes from this task.
+    pub(super) fn inherited(&self) -> Self {
+        Self {
+            criteria: self.criteria.clone(),
+            approver: self.approver.clone(),
+            is_confirmed: self.is_confirmed,
+            project: self.project.clone(),
+            lease_ticks: self.lease_ticks,
+            placement: self.placement.clone(),
+            change: self.change.clone(),
+            consent: self.consent.as_ref().map(|ledger| Box::new(ledger.inherited())),
+            priority: self.priority,
+            breakdown: self.breakdown.as_ref().map(|_| Breakdown::default()),
+            ..Self::default()
+        }
+    }
+
     /// Returns the tokens used, if any were reported.
     #[must_use]
     pub fn tokens(&self) -> Option<u64> {
@@ -165,9 +194,12 @@ impl Work {
 
     /// Returns whether the conditions of an action hold, other than the stage and the caller.
     pub(super) fn can_take(&self, action: Action) -> bool {
+        if self.plan_refusal(action).is_some() {
+            return false;
+        }
         let status = self.promise.as_ref().map(|promise| promise.status);
         match action {
-            Action::Confirm => self.needs_confirmation(),
+            Action::Confirm => self.needs_confirmation() || self.has_proposal(),
             // The worker submits for an agent that it started.
             Action::Submit => self.started.is_none(),
             Action::Promise => status != Some(PromiseStatus::Confirmed),

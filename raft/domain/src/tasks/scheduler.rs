@@ -12,6 +12,7 @@ use core::cmp::Reverse;
 
 use super::card::Card;
 use super::machines::Machines;
+use super::priorities::{List, Position};
 use super::routing::{self, Gate};
 use super::workers::is_machine_over_budget;
 use super::{History, Stage, Started, StepKind, Task, Work, failover, load, moved_to};
@@ -22,17 +23,13 @@ use crate::conversations::{self, CallerRow, node_state};
 use crate::due::{self, Due};
 use crate::limits::team;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, KeyRange, Read};
+use crate::store::{Direction, Fault, Read};
 use crate::wording::Reason;
 use crate::{TaskId, VERSION_TEAMS, cluster, people, tables, tally};
 
 /// The folder in which machines keep the worktrees of tasks. An agent that works there was started
 /// for one task, and gets no other.
 pub const WORKTREES: &str = "task-worktrees";
-
-/// The pseudo-stage under which the stage index lists the tasks for which [`has_priority`] holds.
-/// While all candidates are busy, only these tasks are scanned, however many are ready.
-pub(super) const PRIORITY_STAGE: u8 = u8::MAX;
 
 /// Returns whether a path leads through a folder with the name of a project; any does if that is
 /// empty.
@@ -43,7 +40,7 @@ pub fn is_in_project(path: &str, project: &str) -> bool {
 
 /// Schedules a scheduler run, if any task is ready.
 pub(crate) fn schedule_assignment(context: &mut Context<'_>) -> Result<(), Fault> {
-    schedule_assignment_from(context, TaskId(0))
+    schedule_at(context, Position::START)
 }
 
 /// Schedules a scheduler run that starts at the task `first`.
@@ -51,25 +48,22 @@ pub(super) fn schedule_assignment_from(
     context: &mut Context<'_>,
     first: TaskId,
 ) -> Result<(), Fault> {
-    if context.version < VERSION_TEAMS
-        || next(context.state, Stage::Ready.number(), first)?.is_none()
-    {
+    let first = Position::of(context.state, first)?;
+    schedule_at(context, first)
+}
+
+fn schedule_at(context: &mut Context<'_>, first: Position) -> Result<(), Fault> {
+    if context.version < VERSION_TEAMS || List::Ready.first(context.state, first)?.is_none() {
         return Ok(());
     }
     let range = tables::DUE.prefix_range::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
     let set = tables::DUE.keys(context.state, range, Direction::Forward).next().transpose()?;
     match set {
-        Some((.., from)) if from <= first.0 => return Ok(()),
+        Some((.., from)) if Position::from_generation(from) <= first => return Ok(()),
         Some((.., from)) => due::disarm(context.state, &timer(from))?,
         None => {}
     }
-    context.arm(&timer(first.0))
-}
-
-/// Returns whether a task is ready, and already has an owner or a started agent, or was given up.
-pub(super) fn has_priority(work: &Work) -> bool {
-    let is_placed = work.owner.is_some() || work.started.is_some();
-    work.stage == Stage::Ready && (is_placed || !work.former.is_empty())
+    context.arm(&timer(first.generation()))
 }
 
 /// Gives a task back to its previous owner. Returns `false` if that needs an agent for which no
@@ -145,32 +139,25 @@ fn timer(first: u64) -> Due {
     Due { due: 0, kind: DueKind::AssignTasks, id: "board".into(), generation: first }
 }
 
-/// Returns the oldest task under a number in the index of stages, from this one on.
-fn next(state: &dyn Read, stage: u8, first: TaskId) -> Result<Option<TaskId>, Fault> {
-    let start = tables::STAGES.key((stage, first));
-    let range = KeyRange { start, ..tables::STAGES.prefix_range::<u8>(stage) };
-    tables::STAGES.keys(state, range, Direction::Forward).next().map(|key| Ok(key?.1)).transpose()
-}
-
 pub(super) fn is_idle(row: &CallerRow) -> bool {
     row.status == Status::Listening
         && !people::is_person(&row.id)
         && !is_in_project(&row.cwd, WORKTREES)
 }
 
-/// Assigns a batch of tasks, oldest first, and sets the timer again if more are ready.
+/// Assigns a batch of tasks, by priority and age, and sets the timer again if more are ready.
 pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let mut candidates = Candidates::load(context.state)?;
-    let (mut first, mut assigned) = (due.generation, 0_usize);
+    let (mut first, mut assigned) = (Position::from_generation(due.generation), 0_usize);
     for scanned in 0..=team::SCAN_MAX {
-        let among = if candidates.is_any_free() { Stage::Ready.number() } else { PRIORITY_STAGE };
-        let Some(id) = next(context.state, among, TaskId(first))? else { break };
+        let among = if candidates.is_any_free() { List::Ready } else { List::Placed };
+        let Some(position) = among.first(context.state, first)? else { break };
         if scanned >= team::SCAN_MAX || assigned >= team::ASSIGNED_MAX {
-            schedule_assignment_from(context, id)?;
+            schedule_at(context, position)?;
             break;
         }
-        first = id.0.saturating_add(1);
-        let mut card = Card::load(context, id)?;
+        first = position.after();
+        let mut card = Card::load(context, position.id)?;
         if card.work.started.is_some() {
             if !resume(context, &mut card, &candidates.machines)? {
                 continue;

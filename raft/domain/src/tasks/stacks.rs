@@ -53,26 +53,46 @@ pub(super) fn has_same_target(state: &dyn Read, work: &Work, other: &Work) -> Re
 pub(crate) fn unmet_needs(state: &dyn Read, work: &Work) -> Result<Vec<(TaskId, Stage)>, Fault> {
     let mut unmet = Vec::new();
     for id in &work.needs {
-        let Some(other) = work_of(state, *id)? else { continue };
+        let Some(needed) = task(state, *id)? else { continue };
+        let stage = needed.stage_as_dependency();
+        let other = needed.work.unwrap_or_default();
         let can_stack = work.is_stacked()
             && other.has_checked_result()
             && has_same_target(state, work, &other)?;
-        if other.stage != Stage::Done && !can_stack {
-            unmet.push((*id, other.stage));
+        if stage != Stage::Done && !can_stack {
+            unmet.push((*id, stage));
         }
     }
     Ok(unmet)
 }
 
+/// Returns a task's dependencies. A done parent has no changes of its own, so its subtasks follow
+/// it, except for the cancelled ones.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn needs_with_subtasks(state: &dyn Read, work: &Work) -> Result<Vec<TaskId>, Fault> {
+    let mut found = Vec::new();
+    for id in &work.needs {
+        found.push(*id);
+        if let Some(needed) = work_of(state, *id)?.filter(|it| it.stage == Stage::Done) {
+            let mut subtasks = super::subtasks(state, &needed)?;
+            subtasks.retain(|it| it.stage() != Stage::Cancelled && !work.needs.contains(&it.id));
+            found.extend(subtasks.iter().map(|it| it.id));
+        }
+    }
+    Ok(found)
+}
+
 /// Returns the unlanded tasks of the same target on which a task builds directly.
 fn directly_below(state: &dyn Read, work: &Work) -> Result<Vec<Task>, Fault> {
-    let mut found = Vec::new();
-    for id in work.needs.iter().copied().chain(work.stacked_on()) {
+    let (needs, mut found) = (needs_with_subtasks(state, work)?, Vec::new());
+    for id in needs.iter().copied().chain(work.stacked_on()) {
         let Some(below) = task(state, id)? else { continue };
         let Some(other) = &below.work else { continue };
         let has_landed = other.code.as_ref().is_some_and(|code| code.landed.is_some());
         let is_dropped =
-            !work.needs.contains(&id) && matches!(other.stage, Stage::Cancelled | Stage::Escalated);
+            !needs.contains(&id) && matches!(other.stage, Stage::Cancelled | Stage::Escalated);
         if !has_landed && !is_dropped && has_same_target(state, work, other)? {
             found.push(below);
         }
@@ -146,8 +166,9 @@ pub(super) fn builds_on(state: &dyn Read, given: &[TaskId], wanted: TaskId) -> R
             return Ok(true);
         }
         if seen.insert(id)
-            && let Some(work) = work_of(state, id)?
+            && let Some(work) = task(state, id)?.as_ref().and_then(Task::settings)
         {
+            next.extend_from_slice(work.subtask_ids());
             next.extend(work.needs.iter().copied().chain(work.stacked_on()));
             if let Some(Hold::Conflict(first)) = work.hold() {
                 next.push(*first);

@@ -181,7 +181,7 @@ impl Action {
             Self::Assign => {
                 (&[Waiting, Ready, InProgress, Review, Merging, Escalated], &[Ready, InProgress])
             }
-            Self::Depend => (&[Unconfirmed, Waiting, Ready, Escalated], &[]),
+            Self::Depend => (&[Unconfirmed, Waiting, Ready, Escalated], &[Ready]),
             Self::Confirm | Self::Promise | Self::Decline => (OPEN, &[]),
             Self::Cancel => (OPEN, &[Ready, InProgress]),
         };

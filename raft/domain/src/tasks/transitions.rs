@@ -5,8 +5,8 @@ use alloc::format;
 use super::card::Card;
 use super::workers::is_machine_over_budget;
 use super::{
-    Action, Hold, Stage, StepKind, holds, leases, load, notifications, plans, promises, review,
-    scheduler,
+    Action, Hold, Stage, StepKind, breakdown, holds, leases, load, notifications, plans, promises,
+    review, scheduler,
 };
 use crate::command::board::Move;
 use crate::command::tasks::{TaskChange, TaskStatus};
@@ -30,7 +30,8 @@ pub(super) fn run(
 ) -> Result<Reply, CommandError> {
     texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
     let text = text.trim_matches(texts::is_blank);
-    let mut card = Card::load(context, task)?;
+    let load = if matches!(what, Move::Depend(_)) { Card::load_any } else { Card::load };
+    let mut card = load(context, task)?;
     epoch.map_or(Ok(()), |epoch| leases::check_epoch(&card, epoch))?;
     conversations::mark_active(context)?;
     if matches!(what, Move::Renew | Move::Release | Move::Submit(_)) {
@@ -43,6 +44,9 @@ pub(super) fn run(
         consent::record_instructions(context, &mut card.work)?;
     }
     match what {
+        Move::Confirm | Move::Accept if card.work.has_proposal() => {
+            breakdown::confirm(context, &mut card, text, None)?;
+        }
         Move::Confirm => confirm(context, &mut card, text)?,
         Move::Claim => claim(context, &mut card)?,
         Move::Renew => leases::renew(&mut card, context.now.tick),
@@ -67,7 +71,8 @@ pub(super) fn run(
         Move::Promise { by, at } => promises::make(context, &mut card, by.as_deref(), *at)?,
         Move::Decline => promises::decline(context, &mut card)?,
     }
-    card.save(context)
+    super::schedules::check_retry(context.state, &card)?;
+    card.save_any(context)
 }
 
 /// Applies `update_task` to a task with criteria, and returns the updated task: `running` claims
@@ -88,6 +93,7 @@ pub(super) fn follow_update(
         return Err(Rejection::forbidden(what).into());
     }
     if change.title.is_some() || change.text.is_some() {
+        breakdown::check_goal_is_editable(&card)?;
         consent::record_instructions(context, &mut card.work)?;
     }
     let is_own = card.work.workers().contains(&card.by);
@@ -186,6 +192,7 @@ fn assign(
     let owner =
         owner.map(|name| people::resolve(context.state, EntityKind::Owner, name)).transpose()?;
     plans::check_owner(&card.work, owner.as_deref())?;
+    breakdown::check_owner(&card.work, owner.as_deref())?;
     card.work.tokens_max = tokens_max.or(card.work.tokens_max);
     if let Some(why) = leases::over_limit(&card.work) {
         return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher limit")).into());

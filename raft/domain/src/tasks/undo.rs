@@ -8,8 +8,10 @@ use alloc::vec::Vec;
 use super::card::{Card, stage_of};
 use super::change::{Group, check_change};
 use super::{
-    Code, NewTask, Stage, Step, StepKind, Work, code, dependents, notifications, review, stacks,
+    Code, NewTask, Phase, Stage, Step, StepKind, Work, breakdown, code, dependents, notifications,
+    review, stacks,
 };
+use crate::command::board::Evidence;
 use crate::command::landing::{Change, ChangePlan};
 use crate::command::repos::Stored;
 use crate::context::{CommandError, Context};
@@ -18,8 +20,8 @@ use crate::limits::{TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::wording::ChangeText;
-use crate::{CommitId, RepoId, TaskId, consent, events, people, repos, tables, tasks, texts};
+use crate::wording::{self, ChangeText};
+use crate::{CommitId, RepoId, TaskId, chat, consent, events, people, repos, tables, tasks, texts};
 
 /// Creates a task that undoes a landed one, and queues it with the caller's approval.
 pub(crate) fn revert(
@@ -136,6 +138,7 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     let why = context.render(&ChangeText::Purged);
     notifications::notify_unassigned(context, &card, &why)?;
     erase_steps(context.state, task)?;
+    tables::PROPOSED_PLANS.delete_if_present(context.state, task)?;
     card.enter(Stage::Cancelled, context.now.tick);
     card.add_step(context, StepKind::Cancelled, &why, None)?;
     (card.work.reason, card.work.base) = (Some(why), None);
@@ -153,7 +156,45 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     // A machine that is away learns of the purge from this row, so its retention starts again.
     let saved = tables::TASKS.require(context.state, task)?;
     super::expiry::keep_longer(context, &saved)?;
+    if let Some(parent) = saved.work.and_then(|work| work.parent) {
+        replace_combined_answer(context, parent, task)?;
+    }
     Ok(reply)
+}
+
+/// Replaces a combined answer, which may quote a purged subtask, with a list of the other answers.
+fn replace_combined_answer(
+    context: &mut Context<'_>,
+    parent: TaskId,
+    purged: TaskId,
+) -> Result<(), CommandError> {
+    let work = stacks::work_of(context.state, parent)?.unwrap_or_default();
+    if work.phase() != Some(Phase::Combining) || work.stage == Stage::Cancelled {
+        return Ok(());
+    }
+    let mut card = Card { by: chat::CLUSTER.into(), ..Card::load(context, parent)? };
+    let why = wording::plans::subtask_purged(purged);
+    if work.stage == Stage::Done {
+        let output = breakdown::list_answers(context.state, &work)?;
+        replace_submission(context.state, parent, output)?;
+        card.add_step(context, StepKind::Interrupted, &wording::plans::not_combined(&why), None)?;
+    } else {
+        // The agent may already have the purged answer in its prompt.
+        breakdown::finish_with_list(context, &mut card, &why)?;
+    }
+    card.save_in_batch(context).map(drop)
+}
+
+/// Overwrites a task's latest submission.
+fn replace_submission(state: &mut dyn Store, task: TaskId, output: String) -> Result<(), Fault> {
+    let range = tables::STEPS.prefix_range::<TaskId>(task);
+    let rows = tables::STEPS.rows(&*state, range, Direction::Reverse);
+    let rows = rows.collect::<Result<Vec<_>, _>>()?;
+    let latest = rows.into_iter().find(|(_, step)| step.kind == StepKind::Submitted);
+    let Some(((_, number), mut step)) = latest else { return Ok(()) };
+    step.text = texts::truncate(&output, team::NOTE_CHARS_MAX);
+    step.evidence = Some(Evidence { output, ..Evidence::default() });
+    tables::STEPS.put(state, (task, number), &step)
 }
 
 fn check_purgeable(state: &dyn Read, card: &Card, code: &Code) -> Result<(), CommandError> {
@@ -180,7 +221,11 @@ fn check_purgeable(state: &dyn Read, card: &Card, code: &Code) -> Result<(), Com
 fn tasks_above(state: &dyn Read, card: &Card, code: &Code) -> Result<BTreeSet<TaskId>, Fault> {
     let mut found = BTreeSet::new();
     let was_done = card.work.stage == Stage::Done || code.pull_request.is_some();
-    for id in dependents(state, card.task.id)? {
+    let mut above = dependents(state, card.task.id)?;
+    if let Some(parent) = card.work.parent.filter(|_| code.has_changes() || code.pull.is_some()) {
+        above.extend(dependents(state, parent)?);
+    }
+    for id in above {
         if let Some(work) = stacks::work_of(state, id)?
             && (was_done || work.is_stacked())
             && work.code.as_ref().is_some_and(|it| it.landed.is_none() && it.purged_at.is_none())

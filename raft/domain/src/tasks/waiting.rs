@@ -24,6 +24,10 @@ pub enum Waiting {
     Confirmation,
     /// These dependencies are not done.
     Dependencies(Vec<TaskId>),
+    /// The task is a parent, and these subtasks are not finished.
+    Subtasks(Vec<TaskId>),
+    /// This parent has used up its token budget.
+    ParentBudget(TaskId),
     /// No repository, worker or open agent has the task's project.
     UnknownProject {
         /// The projects of all repositories and workers.
@@ -81,6 +85,11 @@ pub enum Waiting {
 /// A fault if the state cannot be read.
 pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fault> {
     let Some(work) = &task.work else { return Ok(None) };
+    if work.stage == Stage::Ready
+        && let Some(parent) = super::subtasks::stopped_by(state, work)?
+    {
+        return Ok(Some(Waiting::ParentBudget(parent)));
+    }
     if let Some(waiting) = routing::waiting(state, task, work)? {
         return Ok(Some(waiting));
     }
@@ -97,6 +106,11 @@ pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fau
     let blocked = work.code.as_ref().and_then(|code| code.blocked.clone()).map(Waiting::Blocked);
     Ok(match work.stage {
         Stage::Unconfirmed => Some(Waiting::Confirmation),
+        Stage::Waiting if !work.subtask_ids().is_empty() => {
+            let all = super::subtasks(state, work)?.into_iter();
+            let open: Vec<_> = all.filter(|it| !it.status.is_finished()).map(|it| it.id).collect();
+            (!open.is_empty()).then_some(Waiting::Subtasks(open))
+        }
         Stage::Waiting => Some(dependencies(state, work)?),
         Stage::Ready => assignment(state, work)?,
         Stage::InProgress => blocked,

@@ -6,9 +6,11 @@ mod consent;
 mod meetings;
 mod moderation;
 mod notifications;
+mod plans;
 mod profiles;
 mod projects;
 mod repos;
+mod schedules;
 mod team;
 mod tokens;
 mod work;
@@ -189,10 +191,13 @@ impl Sequence {
             let command = self.fire();
             return self.wrap(member, Actor::Node, command);
         }
-        if let Some(proposal) = self.consent_proposal() {
+        if let Some(proposal) = self.consent_proposal().or_else(|| self.schedule_proposal()) {
             return proposal;
         }
         if let Some(proposal) = self.token_proposal().or_else(|| self.moderation_proposal()) {
+            return proposal;
+        }
+        if let Some(proposal) = self.local_read_proposal() {
             return proposal;
         }
         if let Some(proposal) = self.notification_proposal().or_else(|| self.profile_proposal()) {

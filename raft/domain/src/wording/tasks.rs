@@ -197,7 +197,7 @@ fn submission(comment: &str, evidence: &Evidence) -> String {
 /// Returns a paragraph that lists comments, each with the name of its author.
 pub(crate) fn comment_list(comments: &[(String, Step)]) -> String {
     let lines: Vec<_> = comments.iter().map(|(by, step)| comment_line(by, step)).collect();
-    texts::truncate(&format!("Comments:\n- {}", lines.join("\n- ")), team::COMMENTS_CHARS_MAX)
+    format!("Comments:\n- {}", lines.join("\n- "))
 }
 
 fn comment_line(by: &str, comment: &Step) -> String {

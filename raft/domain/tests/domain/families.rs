@@ -8,6 +8,7 @@ mod callers;
 mod cluster;
 mod mail;
 mod meetings;
+mod plans;
 mod projects;
 mod repos;
 mod rooms;

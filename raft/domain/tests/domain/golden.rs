@@ -77,6 +77,7 @@ fn number(command: &Command) -> usize {
         Command::Cluster(ClusterCommand::Expire { .. }) => usize::MAX,
         Command::Meeting(command) => logs::meetings::number(command),
         Command::Mail(MailCommand::Broadcast { .. }) => 2_102,
+        Command::Mail(MailCommand::MarkRead { .. }) => 4_800,
         Command::Retention(RetentionCommand::Set(_)) => 2_103,
         Command::Retention(RetentionCommand::CleanUp) => 2_104,
         Command::Revise(_) => COMMANDS - 1,
@@ -161,7 +162,8 @@ fn every_command_keeps_its_bytes() {
             + logs::profiles::COMMANDS
             + logs::tokens::COMMANDS
             + logs::v14::COMMANDS
-            + logs::v16::COMMANDS,
+            + logs::v16::COMMANDS
+            + logs::v17::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -197,14 +199,13 @@ fn every_row_keeps_its_bytes() {
         .into_iter()
         .chain(0x30..0x40)
         .chain(0x40..0x4c)
-        .chain(0x4f..0x55)
-        .chain(0x56..0x5d)
+        .chain(0x4f..0x5d)
         .chain(0x60..0x65)
         .chain(0x68..0x6f)
         .chain(0x70..0x80)
         .chain(0x80..0x85)
         .chain(0x90..0x93)
-        .chain([0x09, 0x98, 0x99, 0xa0, 0xa1])
+        .chain([0x09, 0x5e, 0x98, 0x99, 0x9e, 0x9f, 0xa0, 0xa1, 0xb8, 0xb9])
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }

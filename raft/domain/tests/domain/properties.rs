@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..28;
 
 /// The commands that must be done in them.
-const DONE: [&str; 128] = [
+const DONE: [&str; 131] = [
     "consent_trust",
     "consent_answer",
     "consent_set_confined",
@@ -106,6 +106,8 @@ const DONE: [&str; 128] = [
     "board_limit",
     "board_rest",
     "board_edit",
+    "board_start",
+    "board_schedule",
     "board_comment",
     "repo_add",
     "repo_remove",
@@ -123,6 +125,7 @@ const DONE: [&str; 128] = [
     "notification_seen",
     "notification_claim",
     "notification_record",
+    "notification_visit",
     "repo_follow",
     "repo_set_stuck",
     "repo_purge",

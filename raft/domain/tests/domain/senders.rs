@@ -28,7 +28,8 @@ const REVIEWER: Sender = (ALPHA.0, "claude:reviewer");
 /// Sends every command of the golden logs, which have all commands, to a fresh cluster. Returns the
 /// names of those that reached their family, and of those that were refused and audited.
 fn walk(caller: Sender, node: Option<Sender>) -> [BTreeSet<String>; 2] {
-    let (start, mut found) = (Owners::start(), [BTreeSet::new(), BTreeSet::new()]);
+    let (mut start, mut found) = (Owners::start(), [BTreeSet::new(), BTreeSet::new()]);
+    (17..=nexus_domain::SUPPORTED).for_each(|to| start.upgrade(to));
     for entry in logs::all().into_iter().flat_map(|log| log.entries) {
         let (command, mut owners) = (entry.proposal.command, start.clone());
         let sender = match (command.origin(), node) {
@@ -83,11 +84,11 @@ fn permanent_machine_may_send_every_command() {
 #[test]
 fn temporary_machine_is_refused_exactly_these_commands() {
     let [_, refused] = walk(GUEST, Some(TEMPORARY));
-    // The logs add a repository that is new here, and remove other machines.
-    let expected = "Accept Confirm repo_add remove
+    // The logs add a schedule and a repository that is new here, and remove other machines.
+    let expected = "Accept Confirm repo_add remove board_create board_schedule board_confirm_plan
         invite invite_reusable withdraw set_timing hold_key replace_authority
         chat_prune chat_clear set_quota retention_set retention_clean_up token_create token_revoke
-        notification_add notification_remove notification_seen
+        notification_add notification_remove notification_seen notification_visit
         room_gates decision_settle principle_pin principle_retire
         profile_add profile_set profile_remove profile_set_reviewer
         repo_move_head repo_follow repo_set_origin repo_drop_rescued repo_pull_request

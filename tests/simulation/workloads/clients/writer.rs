@@ -127,7 +127,11 @@ impl Client {
             Err(ProposeError::Rejected(Rejection::TextChanged { .. })) => {
                 Outcome::Done(Value::Swapped(false))
             }
-            Err(ProposeError::Unknown { request, .. } | ProposeError::DiskFull { request }) => {
+            Err(
+                ProposeError::Unknown { request, .. }
+                | ProposeError::Abandoned { request }
+                | ProposeError::DiskFull { request },
+            ) => {
                 trace.event(format_args!("write {value}: unknown"));
                 trace.count("unknown outcomes");
                 (write.request.id, write.is_retry) = (Some(request), true);

@@ -41,6 +41,16 @@ async fn without_the_token_nobody_is_a_person_or_starts_an_agent() {
         let args = json!({"action": action, "taskId": "1", "text": "do something else"});
         assert_eq!(call(&agent, "board", args).await, 401, "{action}");
     }
+    assert_eq!(call(&agent, "create_task", json!({"title": "Buy a domain"})).await, 200);
+    let waiting = json!({"title": "Use it", "start": true, "depends_on": ["2"]});
+    assert_eq!(call(&agent, "create_task", waiting).await, 200);
+    for (tool, args) in [
+        ("board", json!({"action": "start", "taskId": "2"})),
+        ("board", json!({"action": "hand_in", "taskId": "2"})),
+        ("update_task", json!({"taskId": "2", "status": "completed"})),
+    ] {
+        assert_eq!(call(&agent, tool, args).await, 401, "{tool}");
+    }
     // A hook registers an agent, whatever its session id looks like.
     let input = json!({"hook_event_name": "SessionStart", "session_id": "person:anna", "cwd": "/"});
     post(node, "/api/hook", &json!({"client": "claude", "input": input})).await;

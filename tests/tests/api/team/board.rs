@@ -67,6 +67,9 @@ async fn add_says_when_nobody_gets_the_task() {
     assert_has(&no_diff.stderr, "task 1 has no diff");
     let to_do = node.nexus(&["task", "add", "Domain", "--owner", "ben"]).await.success();
     assert_has(&to_do.stderr, "ben is not notified");
+    let refused = node.nexus(&["task", "add", "Logo", "--project", "a/b"]).await;
+    assert!(refused.code() != 0 && refused.stderr.contains("project"), "{refused}");
+    assert!(!anna(&node, &["task"]).await.contains("Logo"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

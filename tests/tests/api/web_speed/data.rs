@@ -104,6 +104,24 @@ pub(super) async fn fill(node: &Node) -> (usize, usize) {
     (counts.iter().map(|count| count.0).sum(), counts.iter().map(|count| count.1).sum())
 }
 
+/// Adds tasks that no worker takes. A tenth of them are schedules, and a tenth to-dos.
+pub(super) async fn fill_board(node: &Node) {
+    let add = async |caller: usize| {
+        let by = Caller::Other(format!("person:p{caller}"));
+        for number in 0..TASKS / CALLERS {
+            let mut task = match number % 10 {
+                0 => json!({"every": "12h", "time_zone": "UTC"}),
+                1 => json!({"priority": "high"}),
+                _ => json!({"start": true}),
+            };
+            task["title"] = json!(format!("Glaze pot {caller}-{number}"));
+            task["project"] = json!("elsewhere");
+            call(node, &by, "create_task", task).await;
+        }
+    };
+    join_all((0..CALLERS).map(add)).await;
+}
+
 /// Returns the paths and contents of source files with 100 lines each.
 pub(super) fn source_files(count: usize) -> Vec<(String, String)> {
     let file = |number: usize| {

@@ -88,11 +88,12 @@ async fn work(new: Program, there: Program) {
     let _ended = desk.nexus(&offer).await.success();
 
     phone.open("/tasks");
-    let fields = ["title", "criteria", "project", "assignee", "approver", "depends_on"];
+    // The form preselects the only project.
+    let fields = ["title", "criteria", "assignee", "approver", "depends_on"];
     for task in [
-        ["A cart", "it has a cart", "shop", "", "judge", ""],
-        ["A till", "it has a till", "shop", "judge", "", "1"],
-        ["A shop", "it has both", "shop", "", "", "2"],
+        ["A cart", "it has a cart", "", "judge", ""],
+        ["A till", "it has a till", "judge", "", "1"],
+        ["A shop", "it has both", "", "", "2"],
     ] {
         for (name, words) in fields.into_iter().zip(task) {
             phone.fill(&format!("#new-task [name={name}]"), words);

@@ -12,6 +12,7 @@ mod landing;
 mod logins;
 mod meetings;
 mod night;
+mod plans;
 mod restricted;
 mod sandbox;
 mod speed;

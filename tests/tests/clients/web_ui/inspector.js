@@ -5,6 +5,9 @@ window.inspector = (() => {
   /** The number of elements that one finding quotes. */
   const QUOTED_MAX = 3;
   const DIALOG = ".dialog:popover-open, dialog[open]";
+  /** Three words in a row. Product names do not match, because their words are capitalized. */
+  const ENGLISH = /[A-Za-z]+([,:;]? (#?\d+ )?[a-z]+\b){2}/;
+  const TEXT_ATTRIBUTES = ["aria-label", "placeholder", "title", "alt", "data-confirm"];
 
   const all = (selector) => [...document.querySelectorAll(selector)];
   const pause = (millis) => new Promise((done) => setTimeout(done, millis));
@@ -97,5 +100,23 @@ window.inspector = (() => {
     return [...overflow(), ...injections(), ...(await accessibility(axeOptions))];
   }
 
-  return { inspect, prepare, settle };
+  /** Finds English in this page's Chinese version, except in code, output and `written` texts. */
+  async function untranslated(written) {
+    const headers = { "Accept-Language": "zh-CN" };
+    const response = await fetch(session.url(location.pathname), { headers });
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    if (!response.ok || !page.documentElement.lang.startsWith("zh")) {
+      return [`the page has no Chinese version (status ${response.status})`];
+    }
+    for (const quoted of page.querySelectorAll("pre, code, script")) quoted.remove();
+    const texts = [...page.querySelectorAll("body *")].flatMap((element) => [
+      ...[...element.childNodes].map((node) => node.nodeValue ?? ""),
+      ...TEXT_ATTRIBUTES.map((name) => element.getAttribute(name) ?? ""),
+    ]);
+    const own = texts.map((text) => written.reduce((rest, it) => rest.replaceAll(it, "…"), text));
+    const english = [...new Set(own)].filter((text) => ENGLISH.test(text.replace(/`.*?`/g, "…")));
+    return english.map((text) => `English on a Chinese page: ${text.slice(0, 160)}`);
+  }
+
+  return { inspect, prepare, settle, untranslated };
 })();

@@ -12,7 +12,10 @@ use nexus_tests::process::text;
 use serde_json::{Value, json};
 
 const SCRIPT: &str = include_str!("inspector.js");
-const SIZES: [(&str, (u32, u32)); 2] = [("desktop", (1280, 800)), ("phone", (390, 844))];
+pub(super) const SIZES: [Screen; 2] = [("desktop", (1280, 800)), ("phone", (390, 844))];
+
+/// The name of a device, and its size in pixels.
+pub(super) type Screen = (&'static str, (u32, u32));
 
 /// A page in one state.
 pub(super) struct Stop {
@@ -146,6 +149,29 @@ impl Inspector {
                 self.inspect(stop, &format!("{}-{device}-{theme}", stop.name), &rules);
             }
         }
+    }
+
+    /// Returns the browser, for a scenario that navigates by itself.
+    #[cfg(target_os = "linux")]
+    pub(super) fn browser(&mut self) -> &mut Browser {
+        &mut self.browser
+    }
+
+    /// Inspects the open page in its current size and theme, with an element scrolled into view.
+    #[cfg(target_os = "linux")]
+    pub(super) fn inspect_open_page(&mut self, place: &str, shows: &str) {
+        if self.browser.run("Boolean(window.axe)") != true {
+            self.browser.run(&format!("{SCRIPT};\n{}\n; 0", self.axe));
+        }
+        self.run(place, "prepare", &json!({"opens": [], "shows": shows}));
+        self.inspect(&Stop::page(place, ""), place, &json!({}));
+    }
+
+    /// Reports English sentences in the Chinese version of the page that was inspected last.
+    /// `written` has the texts of people and agents.
+    #[cfg(target_os = "linux")]
+    pub(super) fn inspect_translation(&mut self, place: &str, written: &[&str]) {
+        self.run(place, "untranslated", &json!(written));
     }
 
     fn inspect(&mut self, stop: &Stop, place: &str, rules: &Value) {

@@ -104,3 +104,22 @@ async fn request_changes_asks_before_it_discards_an_unsent_comment() {
     assert!(mail.contains("Sum the prices") && !mail.contains(COMMENT), "{mail}");
     assert_eq!(browser.errors(), Vec::<String>::new());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn viewed_file_stays_folded_until_it_changes() {
+    let Some((mut browser, node)) = review_with_unsent_comment().await else { return };
+    let is_folded = "document.querySelector('.review-file > details').open === false";
+    browser.click(".diff-added [data-cancel]");
+    browser.click("input[data-viewed]");
+    browser.wait_for(is_folded);
+    open_review(&mut browser, &node);
+    browser.wait_for(is_folded);
+
+    person_call(&node, "board", json!({"action": "return", "taskId": "1", "text": "more"})).await;
+    let diff = DIFF.replace("+new", "+newer");
+    let result = json!({"action": "hand_in", "taskId": "1", "output": "12 pass", "diff": diff});
+    call(&node, &codex("owner"), "board", result).await;
+    browser.open(&format!("{}/tasks/1/review?submission=2", node.http().url()));
+    browser.wait_for_text(".diff-added", "newer");
+    assert_eq!(browser.run("document.querySelector('input[data-viewed]').checked"), false);
+}

@@ -106,7 +106,7 @@ impl Scenario {
         self.team.wait_for_stage("1", "review").await;
         self.shows("#inbox", "Ready for review");
         self.browser.click("#inbox a[data-key=r]");
-        self.browser.wait_for_page("/tasks/1/review");
+        self.browser.wait_for_page("/tasks/1");
         self.shows("#review-summary", "Check passed");
     }
 
@@ -165,10 +165,12 @@ impl Scenario {
     }
 
     fn request_changes_as_leader_dies(&mut self) {
-        self.browser.click("#review-verdict [popovertarget=request-changes]");
+        self.browser.click("#review-verdict [href='#message']");
+        self.browser.wait_for("document.activeElement.id === 'message'");
         self.team.machines[LEADER].node.kill();
-        self.browser.click("#request-changes button[value=return]");
-        self.shows("#review-outcome", "Changes requested by anna");
+        self.browser.click("#send");
+        self.shows("#history", "requested changes");
+        self.shows("#task-transcript", "Exit code 1");
     }
 
     async fn merge(&mut self) {

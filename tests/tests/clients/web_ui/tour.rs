@@ -24,7 +24,7 @@ fn inbox() -> Vec<Stop> {
         row("inbox-command", command),
         row("inbox-edit", ".approval .diff-line"),
         row("inbox-deny", command).opens(deny).shows(".dialog:popover-open"),
-        row("inbox-review", "a[href*='/review']"),
+        row("inbox-review", "a[href$='#changes']"),
         row("inbox-vote", "[data-key='1']"),
         row("inbox-draft", "[value=endorse]"),
         row("inbox-access", "[value=always]"),

@@ -2,8 +2,9 @@
 
 use nexus_tests::api::hooks::hook;
 use nexus_tests::command::Running;
-use nexus_tests::process::TIMEOUT;
+use nexus_tests::process::{self, TIMEOUT};
 use nexus_tests::repos::{Link, PROJECT, Task, Team, TeamSetup, write_file, write_script};
+use nexus_tests::web::Session;
 use nexus_tests::{skip, wait};
 use serde_json::json;
 
@@ -163,6 +164,41 @@ async fn stash_and_branch_survive_a_failover_and_are_named() {
     team.wait_for_stage(&id, "done").await;
     team.available().pull().await;
     assert_eq!(team.available().read("saved.txt").unwrap(), "stashed\nidea\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn images_from_the_page_reach_an_agent_on_another_machine() {
+    let team = Team::with_project(&[], &[]).await;
+    let script = r"if [ $turn = 1 ]; then await sent
+        elif [ $turn = 2 ]; then cp .git/attachments/*.gif first.gif
+            answer='Which colour?\nOutcome: question'
+        else cat .git/attachments/*.gif > both.txt; fi";
+    let id = team.add_task("Match the design", script, &["--on", "desk"]).await;
+    team.agent.wait_for_turn(&id, 1).await;
+    let viewer = &team.machines[1];
+    let opened = viewer.try_nexus(&["open", "--json"]).await.success().json();
+    let session = Session::sign_in(&process::text(&opened["url"])).await;
+    let line = session.upload_image(&id, b"GIF89a layout").await.1;
+    assert_eq!(session.message_agent(&id, &format!("Like this.%0A{line}")).await.0, 303);
+    // This read also waits until the worker has applied the comment.
+    assert_has(&team.machines[0].nexus(&["task", "show", &id, "--json"]).await, "Like this.");
+    team.agent.signal("sent");
+    assert_has(&team.agent.wait_for_turn(&id, 2).await.prompt, "Like this.");
+
+    team.wait_for_stage(&id, "review").await;
+    let page = session.get(&format!("/tasks/{id}")).await.1;
+    for part in ["The agent has a question", "Which colour?", "continues with your reply"] {
+        assert_has(&page, part);
+    }
+    let transcript = session.get(&format!("/tasks/{id}/transcript")).await.1;
+    assert_has(&transcript, "You need permission to read the sessions on");
+    let line = session.upload_image(&id, b"GIF89a colour").await.1;
+    assert_eq!(session.message_agent(&id, &line).await.0, 303);
+    assert_no_failure(&team.land(&id).await);
+    viewer.pull().await;
+    assert_eq!(viewer.read("first.gif").unwrap(), "GIF89a layout");
+    assert_has(&viewer.read("both.txt").unwrap(), "GIF89a colour");
+    assert_has(&session.get(&format!("/tasks/{id}")).await.1, "git pull nexus main");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -15,6 +15,8 @@ pub struct Visits {
     shell: PathBuf,
     /// The name of that file once its shells have ended.
     closed: PathBuf,
+    /// The file that makes every run in the workspace read-only.
+    read_only: PathBuf,
 }
 
 impl Visits {
@@ -25,7 +27,21 @@ impl Visits {
             prompt: state.join("follow-up"),
             shell: state.join("shell.lock"),
             closed: state.join("opened"),
+            read_only: state.join("read-only"),
         }
+    }
+
+    /// Makes all later runs in the workspace read-only, whoever prompts them.
+    ///
+    /// # Errors
+    /// If the folder is no workspace.
+    pub fn make_read_only(&self) -> io::Result<()> {
+        fs::write(&self.read_only, "")
+    }
+
+    /// Returns whether runs in the workspace are read-only.
+    pub fn is_read_only(&self) -> bool {
+        self.read_only.exists()
     }
 
     /// Records a prompt. Does nothing if the folder is no workspace.

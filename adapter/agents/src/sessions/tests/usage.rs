@@ -109,3 +109,23 @@ fn work_without_a_count_is_unknown() {
         ["rollout-a unknown unknown unknown 0:00:02", "c unknown unknown unknown unknown"];
     assert_eq!(spent(&home, 0, &RemotePeriods::new()), unknown);
 }
+
+#[test]
+fn each_answer_has_the_model_that_gave_it() {
+    let home = Home::new();
+    let mut answers = [answer(1, "m1", 1), answer(2, "m2", 1), answer(3, "m3", 1)];
+    answers[1]["message"]["model"] = json!("opus");
+    answers[2]["message"]["model"] = json!("haiku");
+    home.write(".claude/projects/-srv/a.jsonl", lines(&answers), 0);
+    let turn = [
+        codex("session_meta", &json!({"id": "b"})),
+        at(4, codex("turn_context", &json!({"model": "gpt"}))),
+        at(5, codex("token_usage_record", &json!({"turn_id": "t1"}))),
+    ];
+    home.write(".codex/sessions/rollout-b.jsonl", lines(&turn), 0);
+    let spent = home.sessions.answers_since(BEGIN, &RemotePeriods::new());
+    let mut all: Vec<_> = spent.values().flatten().collect();
+    all.sort_by_key(|answer| answer.at);
+    let models: Vec<_> = all.iter().map(|answer| answer.model.as_deref()).collect();
+    assert_eq!(models, [None, Some("opus"), Some("haiku"), Some("gpt")]);
+}

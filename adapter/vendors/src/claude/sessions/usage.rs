@@ -69,6 +69,7 @@ pub(super) fn count(
         "user" => ledger.begin_turn(at),
         "assistant" if message.model.text() != NO_MODEL => {
             let id = Some(message.id.text()).filter(|id| !id.is_empty());
+            ledger.set_model(message.model.text());
             ledger.record(id.unwrap_or(line.timestamp.text()), at, usage(&message.usage));
         }
         _ => {}

@@ -28,6 +28,7 @@ struct Payload<'a> {
     forked_from_id: Field<'a>,
     parent_thread_id: Field<'a>,
     turn_id: Field<'a>,
+    model: Field<'a>,
     response_id: Field<'a>,
     last_agent_message: Field<'a>,
     source: Value,
@@ -71,6 +72,7 @@ pub(super) fn count(
                 turn.clone_into(&mut ledger.scope);
             }
         }
+        ("turn_context", _) => ledger.set_model(payload.model.text()),
         ("token_usage_record", _) => {
             if !std::mem::replace(&mut ledger.is_itemized, true) {
                 // Totals before the first record of a turn only repeat earlier ones.

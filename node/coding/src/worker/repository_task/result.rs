@@ -54,12 +54,23 @@ impl RepositoryTasks {
             let pause = || self.repos.checks.pause_if_setup_is_broken(repo).err_into().boxed();
             steps.run(attempt, pause).await?;
             // The unfinished work stays in the checkpoint.
-            let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
-            let commit = Commit { id: base.clone(), base, notes: Vec::new() };
-            let ending = Ending { outcome: *outcome, answer, commit, check: None };
-            return steps.run(attempt, || self.submit(attempt, repo, &ending)).await;
+            return Box::pin(self.submit_words(attempt, repo, *outcome, answer)).await;
         }
         Box::pin(self.submit_files(attempt, repo, answer)).await
+    }
+
+    /// Submits an answer without any files.
+    pub(super) async fn submit_words(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+        outcome: Outcome,
+        answer: &str,
+    ) -> Result<(), TaskError> {
+        let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
+        let commit = Commit { id: base.clone(), base, notes: Vec::new() };
+        let ending = Ending { outcome, answer, commit, check: None };
+        self.steps.run(attempt, || self.submit(attempt, repo, &ending)).await
     }
 
     /// Commits the workspace, checks the commit, and submits it.
@@ -241,7 +252,7 @@ impl RepositoryTasks {
         Ok(Remarks { outcome: ending.outcome, warnings, refused_hosts })
     }
 
-    async fn tokens_used(&self, attempt: &Attempt) -> Option<u64> {
+    pub(super) async fn tokens_used(&self, attempt: &Attempt) -> Option<u64> {
         let owner = self.assignments.reload(&attempt.assignment)?.work.owner?;
         self.assignments.tokens_used(&attempt.assignment, &owner).await
     }

@@ -75,6 +75,7 @@ impl Steps {
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
                 ProposeError::Unknown { .. }
+                | ProposeError::Abandoned { .. }
                 | ProposeError::NoQuorum { .. }
                 | ProposeError::Busy { .. }
                 | ProposeError::Rejected(_)

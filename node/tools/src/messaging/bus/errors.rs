@@ -33,6 +33,7 @@ pub(super) fn write_failed(error: ProposeError) -> ApiError {
         }
         error @ (ProposeError::NoQuorum { .. }
         | ProposeError::Busy { .. }
+        | ProposeError::Abandoned { .. }
         | ProposeError::Stopping
         | ProposeError::DiskFull { .. }
         | ProposeError::Fatal(_)) => unavailable(error),

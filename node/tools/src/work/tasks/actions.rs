@@ -37,7 +37,10 @@ pub(super) async fn command(
 ) -> Result<Option<Command>, ApiError> {
     let (caller, id) = (call.require_caller()?, request.task);
     let with_criteria = || Ok(Some(board_command(request, people::is_person(&caller.id))));
-    // A task never gains or loses its criteria, so any copy of it answers that.
+    if matches!(request.what, Move::Depend(_)) && super::todos::have_settings(context)? {
+        return with_criteria();
+    }
+    // A started task never becomes a to-do again, so any copy of it answers that.
     let local = context.cluster.read_local(|view| tasks::task(view, id));
     if local.map_err(errors::read_failed)?.is_some_and(|task| task.work.is_some()) {
         return with_criteria();
@@ -148,7 +151,7 @@ fn change(call: &Call<'_>, request: &Request, task: &Task) -> Result<Option<Task
     let to =
         |stage: Stage| TaskChange { status: Some(stage.status()).into(), ..TaskChange::default() };
     let unsupported = |why: &str| {
-        let text = format!("task {} has no acceptance criteria, so {why}", task.id);
+        let text = format!("task {} is a to-do, so {why}", task.id);
         Err(ApiError::new(ErrorCode::Conflict, text))
     };
     let text = request.text.trim();
@@ -182,7 +185,7 @@ fn change(call: &Call<'_>, request: &Request, task: &Task) -> Result<Option<Task
         Move::Accept => return unsupported("it needs no review; it is done once it is submitted"),
         Move::Return => return unsupported("it has no review; reopen it instead"),
         Move::Renew => return unsupported("it has no idle timeout"),
-        Move::Confirm => return unsupported("it needs no confirmation"),
+        Move::Confirm => return unsupported("it needs no confirmation; start it instead"),
         Move::Depend(_) => return unsupported("it cannot depend on other tasks"),
         Move::Promise { .. } | Move::Decline => return unsupported("it has no due date"),
     }))

@@ -1,6 +1,6 @@
 //! The `board` tool, which works on every task, and the creation of tasks with acceptance criteria.
 
-use nexus_contract::board::{Action, BoardInput, BoardOutput, Risk};
+use nexus_contract::board::{Action, BoardInput, BoardOutput, Priority, Risk};
 use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput, Task};
 use nexus_contract::{ApiError, ErrorCode, Violation};
 use nexus_domain::command::BoardCommand;
@@ -16,10 +16,11 @@ use nexus_node_repos::PullRequests;
 use super::actions::{self, Request};
 use super::{
     LISTING, checked_metadata, diffs, duplicate_note, edits, issues, parse_task_id, task_with_text,
-    to_task, view, waiting,
+    to_task, todos, view, waiting,
 };
 use crate::deadlines::{parse_at, parse_duration};
 use crate::messaging::rooms;
+use crate::work::schedules;
 
 /// The maximum number of listed tasks for each stage, with criteria and again without.
 pub(super) const STAGE_MAX: usize = 50;
@@ -48,13 +49,20 @@ fn repository_of_caller(context: &Context, call: &Call<'_>) -> Option<String> {
     all.into_iter().find(has_caller).map(|repo| repo.name)
 }
 
-/// `create_task` with criteria.
+/// `create_task` with criteria or other settings.
 pub(crate) async fn create(
     context: &Context,
     pull_requests: &PullRequests,
     call: &Call<'_>,
     input: CreateTaskInput,
 ) -> ToolResult {
+    let has_criteria = input.criteria.iter().flatten().next().is_some() || input.issue.is_some();
+    // Earlier state versions lack the field, so it is set only if it changes something.
+    let is_to_do = if input.starts() && input.every.is_none() {
+        (!has_criteria && (input.start.is_some() || input.criteria.is_none())).then_some(false)
+    } else {
+        Some(true)
+    };
     let room = input.source_meeting_id.as_deref().map(rooms::normalize_name);
     let placement = Placement {
         agent: input.agent,
@@ -66,6 +74,7 @@ pub(crate) async fn create(
     let project = if takes_default { repository_of_caller(context, call) } else { input.project };
     let is_stacked = input.stack == Some(true);
     let change = ChangePlan { branch: input.branch, is_stacked, ..ChangePlan::default() };
+    let zone = input.time_zone.as_deref();
     let mut plan = Plan {
         title: input.title.unwrap_or_default(),
         text: input.text,
@@ -79,6 +88,11 @@ pub(crate) async fn create(
         room: room.filter(|room| room != nexus_contract::chat::GLOBAL),
         lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
         tokens_max: input.max_tokens,
+        is_planned: input.plan.filter(|is_planned| *is_planned),
+        priority: input.priority.filter(|it| *it != Priority::Normal).map(todos::into_priority),
+        key: input.key,
+        is_to_do,
+        repeat: input.every.map(|every| schedules::parse(context, &every, zone)).transpose()?,
         metadata: checked_metadata(call, input.metadata)?,
         placement: Some(placement).filter(|placement| !placement.is_empty()),
         change: Some(change).filter(|change| *change != ChangePlan::default()),
@@ -87,27 +101,49 @@ pub(crate) async fn create(
         Box::pin(issues::import(context, pull_requests, url, &mut plan)).await?;
     }
     let command = Command::Board(BoardCommand::Create(Box::new(plan)));
-    context
-        .write_and_read(call, Some(command), |view, reply| {
-            let Reply::Task { id, same_target, .. } = reply else {
-                return Ok(Err(errors::unexpected_reply(call.tool)));
-            };
-            let Some(row) = tasks::task(view, *id)? else {
-                return Ok(Err(errors::missing(EntityKind::Task, id)));
-            };
-            let task = to_task(view, &row)?;
-            let mut message = view::describe(&task);
-            if let Some(work) = &row.work {
-                let is_waiting = task.board.as_ref().is_some_and(|it| it.waiting.is_some());
-                if work.stage == Stage::Ready && !is_waiting {
-                    message += &waiting::next_step(view, work)?;
-                }
-                message += &waiting::finished_dependencies(view, work)?;
-            }
-            message.extend(same_target.map(duplicate_note));
-            Ok(Ok(CreateTaskOutput { task_id: id.to_string(), status: task.status, message, task }))
-        })
-        .await
+    context.write_and_read(call, Some(command), |view, reply| created(view, call, reply)).await
+}
+
+/// Returns the result of a creation.
+fn created(
+    state: &dyn Read,
+    call: &Call<'_>,
+    reply: &Reply,
+) -> Result<Result<CreateTaskOutput, ApiError>, Fault> {
+    if let Reply::Numbered { id } = reply {
+        let missing = || errors::missing(EntityKind::Task, id);
+        return Ok(todos::existing(state, TaskId(*id))?.ok_or_else(missing));
+    }
+    let Reply::Task { id, same_target, .. } = reply else {
+        return Ok(Err(errors::unexpected_reply(call.tool)));
+    };
+    let Some(row) = tasks::task(state, *id)? else {
+        return Ok(Err(errors::missing(EntityKind::Task, id)));
+    };
+    let task = to_task(state, &row)?;
+    let mut message = describe_new(state, &row, &task)?;
+    message.extend(same_target.map(duplicate_note));
+    let (task_id, status) = (id.to_string(), task.status);
+    Ok(Ok(CreateTaskOutput { task_id, status, message, task, existing: false }))
+}
+
+/// Describes a task that was just created or started, and what happens next.
+pub(super) fn describe_new(
+    state: &dyn Read,
+    row: &tasks::Task,
+    task: &Task,
+) -> Result<String, Fault> {
+    if task.schedule.is_some() {
+        return Ok(view::describe(task));
+    }
+    let Some(work) = &row.work else { return Ok(format!("Created task {}.", row.id)) };
+    let mut message = view::describe(task);
+    let is_waiting = task.board.as_ref().is_some_and(|it| it.waiting.is_some());
+    if work.stage == Stage::Ready && !is_waiting {
+        message += &waiting::next_step(state, work)?;
+    }
+    message += &waiting::finished_dependencies(state, work)?;
+    Ok(message)
 }
 
 /// `board`.
@@ -117,12 +153,22 @@ pub(crate) async fn board(
     call: &Call<'_>,
     input: BoardInput,
 ) -> ToolResult {
+    if input.action == Action::List && input.scheduled == Some(true) {
+        return context.write_and_read(call, None, |it, _| schedules::list(it, call).map(Ok)).await;
+    }
     if input.action == Action::List {
         return context.write_and_read(call, None, |view, _| list(view).map(Ok)).await;
     }
     let task = parse_task_id("taskId", input.task_id.as_deref().unwrap_or_default())?;
-    if matches!(input.action, Action::Edit | Action::Comment) {
+    if matches!(input.action, Action::Pause | Action::Resume) {
+        return Box::pin(schedules::pause_or_resume(context, call, task, input.action)).await;
+    }
+    if matches!(input.action, Action::Edit | Action::Comment | Action::Start) {
         return edits::run(context, call, task, input).await;
+    }
+    if let (Action::Confirm | Action::Accept, Some(revision)) = (input.action, input.revision) {
+        let (edited, note) = (input.subtasks, input.text);
+        return Box::pin(super::plans::confirm(context, call, task, revision, edited, note)).await;
     }
     let (epoch, mut text) = (input.epoch, input.text.clone().unwrap_or_default());
     let Some(what) = to_move(context, call, input)? else {
@@ -204,10 +250,7 @@ fn outcome(
     }
     if output.task.as_ref().is_some_and(|task| task.board.is_none()) {
         if actions::drops_text(request) {
-            output.message.push_str(
-                " The text was not stored: a task without acceptance criteria \
-                                     has no history.",
-            );
+            output.message.push_str(" The text was not stored: on a to-do, add it as a comment.");
         }
     } else if let Some(caller) = call.known_caller()
         && matches!(request.what, Move::Submit(_) | Move::Release)
@@ -217,8 +260,12 @@ fn outcome(
     Ok(Some(output))
 }
 
-/// Returns the tasks with criteria that wait for a person.
-pub(crate) fn waiting_for(state: &dyn Read, person: &str) -> Result<Vec<tasks::Task>, Fault> {
+/// Returns the started tasks and the schedules that wait for a person.
+pub(crate) fn waiting_for(
+    state: &dyn Read,
+    person: &str,
+    now: u64,
+) -> Result<Vec<tasks::Task>, Fault> {
     let is_with_first_reviewer =
         |work: &tasks::Work| matches!(tasks::first_review_machine(state, work), Ok(Some(_)));
     let waits = |work: &tasks::Work| {
@@ -235,7 +282,9 @@ pub(crate) fn waiting_for(state: &dyn Read, person: &str) -> Result<Vec<tasks::T
             is_own || work.stage != Stage::InProgress
         }
     };
-    let mut found = Vec::new();
+    let mut found =
+        tasks::failed_schedules(state).take(STAGE_MAX).collect::<Result<Vec<_>, _>>()?;
+    found.extend(tasks::stalled_schedules(state, now)?.into_iter().take(STAGE_MAX));
     for stage in [
         Stage::Escalated,
         Stage::Unconfirmed,
@@ -296,13 +345,15 @@ fn list(state: &dyn Read) -> Result<BoardOutput, Fault> {
     Ok(BoardOutput { message, tasks, more, more_in, ..BoardOutput::default() })
 }
 
-/// Parses dependencies. The state machine would report one without criteria as missing.
+/// Parses dependencies. Before state version 17, the log would report a to-do as missing.
 fn parse_dependencies(context: &Context, given: &[String]) -> Result<Vec<TaskId>, ApiError> {
     let parse = |given: &String| {
         let id = parse_task_id("depends_on", given)?;
         let known = context.cluster.read_local(|view| tasks::task(view, id));
-        if known.map_err(errors::read_failed)?.is_some_and(|task| task.work.is_none()) {
-            let text = format!("task {id} has no acceptance criteria, so no task can depend on it");
+        if known.map_err(errors::read_failed)?.is_some_and(|task| task.work.is_none())
+            && !todos::have_settings(context)?
+        {
+            let text = format!("task {id} is a to-do: upgrade all machines to depend on one");
             return Err(ApiError::new(ErrorCode::NotFound, text).with_field("depends_on"));
         }
         Ok(id)
@@ -318,6 +369,7 @@ fn to_move(
 ) -> Result<Option<Move>, ApiError> {
     Ok(Some(match input.action {
         Action::List | Action::Show | Action::Edit | Action::Comment => return Ok(None),
+        Action::Start | Action::Pause | Action::Resume => return Ok(None),
         Action::Claim => Move::Claim,
         Action::Renew => Move::Renew,
         Action::Release => Move::Release,

@@ -1,36 +1,56 @@
-//! The actions `edit` and `comment` of the `board` tool.
+//! The actions `edit`, `comment` and `start` of the `board` tool.
 
 use nexus_contract::board::{Action, BoardInput, BoardOutput};
+use nexus_contract::tasks::ASSIGNEE;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Comment, Edit, Placement};
+use nexus_domain::command::schedules::Repeat;
 use nexus_domain::command::tasks::{Expected, TaskChange, TaskCommand};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::{self, Task};
-use nexus_domain::{Command, Epoch, Fault, Read, TaskId, limits};
+use nexus_domain::{Command, Epoch, Fault, Read, Reply, TaskId, limits, people};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_raft::View;
 
-use super::to_task;
+use super::{board, from_metadata, to_task, todos};
 use crate::deadlines::parse_duration;
+use crate::work::schedules;
 
-/// Edits a task or comments on it, and returns the task.
+/// Edits a task, comments on it or starts it, and returns the task.
 pub(super) async fn run(
     context: &Context,
     call: &Call<'_>,
     task: TaskId,
-    input: BoardInput,
+    mut input: BoardInput,
 ) -> ToolResult {
     let did = if input.action == Action::Edit { "Edited" } else { "Commented on" };
     let file = input.file.clone().filter(|_| input.action == Action::Comment);
     let known = context.read(|view| tasks::task(view, task)).await?.value;
+    let is_start = input.action == Action::Start;
+    if is_start && input.owner.is_none() && placement(&input).is_none() {
+        input.owner = known.as_ref().and_then(assignee);
+    }
+    let repeat = schedules::edited(context, known.as_ref(), &input)?;
+    let has_times = repeat.is_some();
     let command = match known.filter(|known| known.work.is_none()) {
-        Some(to_do) => to_do_command(&to_do, input)?,
-        None => Command::Board(board_command(call, task, input)?),
+        Some(to_do) if !is_start && is_plain_update(context, call, &input)? => {
+            to_do_command(&to_do, input)?
+        }
+        Some(_) | None => Command::Board(board_command(call, task, input, repeat)?),
     };
     let committed = context.propose(call, command).await.map_err(errors::explain_missing)?;
+    // Starting a schedule creates another task.
+    let task = if let Reply::Numbered { id } = committed.reply { TaskId(id) } else { task };
     let query = |view: &View<'_>| -> Result<_, Fault> {
-        tasks::task(view, task)?.map(|row| to_task(view, &row)).transpose()
+        let Some(row) = tasks::task(view, task)? else { return Ok(None) };
+        let changed = to_task(view, &row)?;
+        let message = if is_start || has_times {
+            board::describe_new(view, &row, &changed)?
+        } else {
+            format!("{did} task {task}.")
+        };
+        Ok(Some((changed, message)))
     };
     let after = context.read_after_write(call, &committed, query).await?;
     if !after.includes_write {
@@ -38,8 +58,8 @@ pub(super) async fn run(
             format!("task {task} was changed, but this machine is too far behind to show it");
         return Err(errors::visible_later(&text, call.request_id, "get_task"));
     }
-    let changed = after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?;
-    let mut message = format!("{did} task {task}.");
+    let (changed, mut message) =
+        after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?;
     // The comment is stored, so a failed read must not fail the call.
     if let Some(file) = file
         && context.cluster.read_local(|view| is_unsubmitted(view, task, &file)).unwrap_or(false)
@@ -61,18 +81,14 @@ fn board_command(
     call: &Call<'_>,
     task: TaskId,
     input: BoardInput,
+    repeat: Option<Repeat>,
 ) -> Result<BoardCommand, ApiError> {
+    let placement = placement(&input);
     let (epoch, text) = (input.epoch, input.text.unwrap_or_default());
     if input.action == Action::Comment {
         let comment = Comment { text, file: input.file, line: input.line };
         return Ok(BoardCommand::Comment { task, epoch: epoch.map(Epoch), comment });
     }
-    let placement = Placement {
-        agent: input.agent,
-        model: input.model,
-        machine: input.machine,
-        profile: input.profile,
-    };
     let edit = Edit {
         title: input.title,
         details: input.details,
@@ -80,29 +96,61 @@ fn board_command(
         lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
         tokens_max: input.max_tokens,
         reason: text,
+        repeat,
         project: input.project,
-        placement: Some(placement).filter(|placement| !placement.is_empty()),
+        placement,
+        priority: input.priority.map(todos::into_priority),
     };
+    if input.action == Action::Start {
+        return Ok(BoardCommand::Start { task, owner: input.owner, edit: Box::new(edit) });
+    }
     Ok(BoardCommand::Edit { task, epoch: epoch.map(Epoch), edit: Box::new(edit) })
 }
 
-/// Returns the update for a task without criteria, which has only a title and a description.
+fn placement(input: &BoardInput) -> Option<Placement> {
+    let placement = Placement {
+        agent: input.agent.clone(),
+        model: input.model.clone(),
+        machine: input.machine.clone(),
+        profile: input.profile.clone(),
+    };
+    (!placement.is_empty()).then_some(placement)
+}
+
+/// Returns the name to which a to-do was assigned.
+fn assignee(task: &Task) -> Option<String> {
+    let metadata = from_metadata(task.metadata.as_deref()?).ok()?;
+    metadata.get(ASSIGNEE)?.as_str().map(str::to_owned)
+}
+
+/// Returns whether a to-do changes as by `update_task`, with which any agent may rewrite it.
+fn is_plain_update(
+    context: &Context,
+    call: &Call<'_>,
+    input: &BoardInput,
+) -> Result<bool, ApiError> {
+    let is_person = people::is_person(&call.require_caller()?.id);
+    Ok((!is_person && edits_only_texts(input)) || !todos::have_settings(context)?)
+}
+
+fn edits_only_texts(input: &BoardInput) -> bool {
+    let mut rest = BoardInput { task_id: None, epoch: None, text: None, ..input.clone() };
+    let has_text = rest.title.take().or(rest.details.take()).is_some();
+    has_text && rest == BoardInput { action: Action::Edit, ..BoardInput::default() }
+}
+
+/// Returns the update of a to-do's title and description.
 fn to_do_command(task: &Task, input: BoardInput) -> Result<Command, ApiError> {
     let refuse =
         |why: &str| Err(ApiError::new(ErrorCode::Conflict, format!("task {} {why}", task.id)));
     if input.action == Action::Comment {
-        return refuse("has no acceptance criteria, so it has no history for comments");
+        return refuse("is a to-do: upgrade all machines to comment on one");
     }
     if task.status.is_finished() {
         return refuse("is finished; a finished task cannot be edited");
     }
-    let texts =
-        [&input.lease, &input.project, &input.agent, &input.model, &input.machine, &input.profile];
-    let has_other_fields = texts.iter().any(|text| text.is_some())
-        || input.criteria.is_some()
-        || input.max_tokens.is_some();
-    if has_other_fields || (input.title.is_none() && input.details.is_none()) {
-        return refuse("has no acceptance criteria, so only its title and description can change");
+    if !edits_only_texts(&input) {
+        return refuse("is a to-do: upgrade all machines to change more than its title and text");
     }
     let change = TaskChange { title: input.title, text: input.details, ..TaskChange::default() };
     Ok(Command::Task(TaskCommand::Update { task: task.id, expected: Expected::default(), change }))

@@ -1,12 +1,15 @@
 //! The board and the lists of tasks for the web UI, with filters. Every query reads a bounded
 //! number of rows, and says where more may be.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_contract::board::{Check, Participant, Stage};
+use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::{ASSIGNEE, Task, TaskStatus};
+use nexus_domain::command::presence::NodeState;
 use nexus_domain::{
-    Fault, Read, TaskId, cluster, conversations, people, profiles, repos, rooms, tasks,
+    Fault, Read, TaskId, VERSION_PLANS, agents, cluster, conversations, people, profiles, repos,
+    rooms, system, tasks,
 };
 use nexus_node_core::caller::participant;
 
@@ -21,6 +24,17 @@ const LIST_SCAN_MAX: usize = 2_000;
 const BATCH: usize = 200;
 /// The maximum number of agents and people that a form suggests.
 const NAMES_MAX: usize = 100;
+/// The number of schedules below the board.
+const SCHEDULES_MAX: usize = 10;
+
+/// A set of tasks that no stage describes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// Tasks that cannot continue without a person. Results in review are not among them.
+    Blocked,
+    /// Schedules.
+    Schedule,
+}
 
 /// The conditions that a task has to meet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,6 +43,8 @@ pub struct Filter {
     pub status: Option<TaskStatus>,
     /// The stages; empty for any.
     pub stages: Vec<Stage>,
+    /// The set that it belongs to.
+    pub kind: Option<Kind>,
     /// The repository or project.
     pub project: Option<String>,
     /// The id or name of the owner or assignee.
@@ -39,11 +55,16 @@ pub struct Filter {
 
 impl Filter {
     fn matches(&self, state: &dyn Read, row: &tasks::Task) -> Result<bool, Fault> {
-        let project = row.work.as_ref().map_or("", |work| &work.project);
+        let project = row.settings().map_or("", |work| &work.project);
         let is_in_project = |wanted: &String| wanted.to_lowercase() == project.to_lowercase();
         let is_match = (self.stages.is_empty() || self.stages.contains(&view::stage(row.stage())))
             && self.project.as_ref().is_none_or(is_in_project)
-            && self.text.as_deref().is_none_or(|text| has_text(row, text));
+            && self.text.as_deref().is_none_or(|text| has_text(row, text))
+            && match self.kind {
+                None => true,
+                Some(Kind::Blocked) => is_blocked(state, row)?,
+                Some(Kind::Schedule) => row.live_schedule().is_some(),
+            };
         let Some(wanted) = self.owner.as_ref().filter(|_| is_match) else { return Ok(is_match) };
         let Some(owner) = owner(row) else { return Ok(false) };
         if owner == *wanted || row.work.is_some() {
@@ -53,6 +74,33 @@ impl Filter {
         Ok(owner == people::name_of(state, wanted)?
             || conversations::by_address(state, &owner)?.is_some_and(|it| it.id == *wanted))
     }
+}
+
+fn is_blocked(state: &dyn Read, row: &tasks::Task) -> Result<bool, Fault> {
+    use tasks::{PauseCause, Stage};
+    let Some(work) = &row.work else {
+        let pause = row.live_schedule().and_then(|schedule| schedule.pause.as_ref());
+        return Ok(pause.is_some_and(|(_, cause)| *cause != PauseCause::Person));
+    };
+    Ok(match work.stage {
+        Stage::Escalated | Stage::Unconfirmed => true,
+        Stage::Ready | Stage::Waiting => {
+            !work.is_confirmed
+                && work.owner.is_none()
+                && repos::by_name(state, &work.project)?.is_some()
+        }
+        Stage::Review => {
+            let is_for_person = work.reviewer.as_ref().is_none_or(|it| it.starts_with(PERSON));
+            work.phase() == Some(tasks::Phase::Proposed)
+                || (is_for_person && work.outcome() != tasks::Outcome::Result)
+        }
+        Stage::InProgress => {
+            let owner = work.owner.as_deref().and_then(|id| id.split_once(':'));
+            let approvals = agents::waiting(state)?;
+            approvals.iter().any(|it| owner == Some((it.agent.as_str(), it.session.as_str())))
+        }
+        Stage::Merging | Stage::Done | Stage::Cancelled | Stage::Failed => false,
+    })
 }
 
 fn has_text(row: &tasks::Task, text: &str) -> bool {
@@ -77,8 +125,14 @@ fn owner(row: &tasks::Task) -> Option<String> {
 /// The tasks on the board.
 #[derive(Debug, Default)]
 pub struct Board {
-    /// The tasks. Those that need action come first.
+    /// The tasks. In each unfinished stage, higher priorities come first.
     pub tasks: Vec<Task>,
+    /// The ids of the tasks that are [`Kind::Blocked`].
+    pub blocked: BTreeSet<String>,
+    /// The first schedules, except those that are blocked.
+    pub schedules: Vec<Task>,
+    /// True if there are more schedules.
+    pub has_more_schedules: bool,
     /// The stages that may have more.
     pub more_in: Vec<Stage>,
 }
@@ -102,13 +156,54 @@ pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
             let room = if row.work.is_some() { &mut with_criteria } else { &mut without };
             if awaits_pull_request(row) || room.next().is_some() {
                 board.tasks.push(with_check(state, row)?);
+                board.blocked.extend(is_blocked(state, row)?.then(|| row.id.to_string()));
             } else {
                 has_more = true;
             }
         }
         board.more_in.extend(has_more.then(|| view::stage(stage)));
     }
+    for row in tasks::failed_schedules(state).take(STAGE_MAX) {
+        let row = row?;
+        if filter.matches(state, &row)? {
+            board.blocked.insert(row.id.to_string());
+            board.tasks.push(to_task(state, &row)?);
+        }
+    }
+    for row in tasks::schedules(state) {
+        let row = row?;
+        if filter.matches(state, &row)? && !board.blocked.contains(&row.id.to_string()) {
+            if board.schedules.len() == SCHEDULES_MAX {
+                board.has_more_schedules = true;
+                break;
+            }
+            board.schedules.push(to_task(state, &row)?);
+        }
+    }
     Ok(board)
+}
+
+/// A subtask on its parent's page.
+#[derive(Debug)]
+pub struct Entry {
+    /// The task, with its check.
+    pub task: Task,
+    /// True if it is [`Kind::Blocked`].
+    pub is_blocked: bool,
+}
+
+/// Returns the subtasks of a task, in the order of its plan.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn subtasks(state: &dyn Read, parent: TaskId) -> Result<Vec<Entry>, Fault> {
+    let Some(work) = tasks::task(state, parent)?.and_then(|task| task.work) else {
+        return Ok(Vec::new());
+    };
+    let entry = |row: &tasks::Task| {
+        Ok(Entry { task: with_check(state, row)?, is_blocked: is_blocked(state, row)? })
+    };
+    tasks::subtasks(state, &work)?.iter().map(entry).collect()
 }
 
 /// One page of a list.
@@ -131,6 +226,9 @@ pub fn list(
     mut before: Option<TaskId>,
     limit: usize,
 ) -> Result<Page, Fault> {
+    if filter.kind == Some(Kind::Schedule) {
+        return list_schedules(state, filter, before, limit);
+    }
     let mut found = Vec::new();
     for _ in 0..LIST_SCAN_MAX / BATCH {
         let batch = tasks::list(state, filter.status.map(into_status), before, BATCH)?;
@@ -148,6 +246,27 @@ pub fn list(
         }
     }
     Ok(Page { tasks: found, next: before })
+}
+
+/// Lists schedules, which have their own index and a bounded number.
+fn list_schedules(
+    state: &dyn Read,
+    filter: &Filter,
+    before: Option<TaskId>,
+    limit: usize,
+) -> Result<Page, Fault> {
+    let mut rows = Vec::new();
+    for row in tasks::schedules(state) {
+        let row = row?;
+        if before.is_none_or(|before| row.id < before) && filter.matches(state, &row)? {
+            rows.push(row);
+        }
+    }
+    rows.sort_by_key(|row| std::cmp::Reverse(row.id));
+    let has_more = rows.len() > limit;
+    rows.truncate(limit);
+    let tasks = rows.iter().map(|row| to_task(state, row)).collect::<Result<_, _>>()?;
+    Ok(Page { tasks, next: rows.last().filter(|_| has_more).map(|row| row.id) })
 }
 
 fn with_check(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
@@ -174,6 +293,16 @@ pub struct Choices {
     pub participants: Vec<Participant>,
     /// The added repositories, and the projects that workers offer.
     pub projects: BTreeSet<String>,
+    /// The added repositories alone.
+    pub repositories: BTreeSet<String>,
+    /// The names of the folders of open agents, which are projects too.
+    pub folders: BTreeSet<String>,
+    /// The workers, by the names of their machines.
+    pub workers: BTreeMap<String, tasks::WorkerConfig>,
+    /// The names of the machines that are offline.
+    pub offline: BTreeSet<String>,
+    /// True if the cluster's state version has plans, priorities and schedules.
+    pub has_plans: bool,
     /// The names of the machines.
     pub machines: BTreeSet<String>,
     /// The names of the profiles.
@@ -182,19 +311,49 @@ pub struct Choices {
     pub rooms: Vec<String>,
 }
 
+/// Returns the project to preselect: that of the person's latest task, or else the first one.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn usual_project(state: &dyn Read, choices: &Choices, person: &str) -> Result<String, Fault> {
+    let latest = tasks::list(state, None, None, BATCH)?.tasks;
+    let own = latest.iter().filter(|task| task.created_by == person);
+    let mut used = own.filter_map(tasks::Task::settings).map(|work| &work.project);
+    let usual = used.find(|project| choices.projects.contains(*project));
+    let first = choices.repositories.first().or(choices.projects.first());
+    Ok(usual.or(first).cloned().unwrap_or_default())
+}
+
 /// Returns the values that the forms of tasks offer.
 ///
 /// # Errors
 /// If the local state cannot be read.
 pub fn choices(state: &dyn Read) -> Result<Choices, Fault> {
-    let peers = conversations::peers(state, None, NAMES_MAX)?.into_iter();
-    let peers = peers.filter(|peer| peer.id.contains(':') && !peer.name.is_empty());
+    let mut peers = conversations::peers(state, None, NAMES_MAX)?;
+    peers.retain(|peer| peer.id.contains(':') && !peer.name.is_empty());
+    let participants = peers.iter().map(|peer| participant(state, &peer.id));
+    let folders = peers.iter().filter_map(|peer| peer.cwd.rsplit(['/', '\\']).next());
     let added = repos::all(state)?.into_iter().filter(|repo| repo.target.is_some());
-    let offers = tasks::worker_configs(state)?.into_values().flat_map(|config| config.offers);
+    let repositories: BTreeSet<_> = added.map(|repo| repo.name).collect();
+    let (members, mut configs) = (cluster::members(state)?, tasks::worker_configs(state)?);
+    let offered = configs.values().flat_map(|config| &config.offers).map(|offer| &offer.project);
+    let projects = repositories.iter().chain(offered).cloned().collect();
+    let workers = members.iter().filter_map(|it| Some((it.name.clone(), configs.remove(&it.id)?)));
+    let mut offline = BTreeSet::new();
+    for member in &members {
+        if conversations::node_state(state, member.id)? != NodeState::Up {
+            offline.insert(member.name.clone());
+        }
+    }
     Ok(Choices {
-        participants: peers.map(|peer| participant(state, &peer.id)).collect::<Result<_, _>>()?,
-        projects: added.map(|repo| repo.name).chain(offers.map(|offer| offer.project)).collect(),
-        machines: cluster::members(state)?.into_iter().map(|member| member.name).collect(),
+        participants: participants.collect::<Result<_, _>>()?,
+        projects,
+        repositories,
+        folders: folders.filter(|name| !name.is_empty()).map(str::to_owned).collect(),
+        workers: workers.collect(),
+        offline,
+        has_plans: system::state_version(state)? >= VERSION_PLANS,
+        machines: members.into_iter().map(|member| member.name).collect(),
         profiles: profiles::all(state)?.into_iter().map(|profile| profile.name).collect(),
         rooms: rooms::list(state)?.into_iter().map(|room| room.id).collect(),
     })

@@ -97,6 +97,10 @@ pub struct Review {
     pub latest: u32,
     /// The changes of the latest earlier submission that had a verdict.
     pub reviewed: Option<Changes>,
+    /// The comments on that earlier submission, oldest first.
+    pub earlier_comments: Vec<Step>,
+    /// The verdict on that earlier submission.
+    pub earlier_verdict: Option<Verdict>,
     /// The difference from the approved change, if that is why the submission is in review.
     pub resolution: Option<Changes>,
 }
@@ -128,7 +132,9 @@ fn review(state: &dyn Read, id: TaskId, number: Option<u32>) -> Result<Option<Re
     let latest = if result.is_some() && !is_result_submitted { 0 } else { work.submissions };
     let number = number.unwrap_or(latest);
     let reviewed = submissions.iter().find(|it| it.number < number && it.verdict.is_some());
-    let reviewed = reviewed.and_then(|submission| submission.changes.clone());
+    let Submission {
+        changes: reviewed, comments: earlier_comments, verdict: earlier_verdict, ..
+    } = reviewed.cloned().unwrap_or_default();
     let found = submissions.into_iter().find(|submission| submission.number == number);
     let mut shown = found.unwrap_or_else(|| Submission { number, ..Submission::default() });
     // Before state version 10, only the task has the commits.
@@ -140,7 +146,15 @@ fn review(state: &dyn Read, id: TaskId, number: Option<u32>) -> Result<Option<Re
         shown.check = last.filter(|check| Some(check.commit.as_str()) == shown.commit());
     }
     let resolution = resolution(&work).filter(|_| number == latest && task.has_resolution());
-    Ok(Some(Review { task, shown, latest, reviewed, resolution }))
+    Ok(Some(Review {
+        task,
+        shown,
+        latest,
+        reviewed,
+        earlier_comments,
+        earlier_verdict,
+        resolution,
+    }))
 }
 
 fn resolution(work: &Work) -> Option<Changes> {

@@ -12,6 +12,10 @@ fn known() -> tasks::Task {
     tasks::Task {
         id: TaskId(7),
         work: None,
+        draft: None,
+        key: None,
+        schedule: None,
+        scheduled_by: None,
         status: command::TaskStatus::Pending,
         progress: 250_000,
         source_meeting: Some("m".into()),

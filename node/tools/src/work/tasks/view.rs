@@ -115,6 +115,9 @@ pub(super) fn land_mode(state: &dyn Read, id: TaskId) -> Result<Option<LandMode>
 /// Returns a task's actions. Another approval is not offered after an unresolved conflict, because
 /// the same change would conflict again.
 pub(super) fn actions(state: &dyn Read, task: &tasks::Task) -> Result<Vec<Action>, Fault> {
+    if task.schedule.is_some() {
+        return Ok(crate::work::schedules::actions(task));
+    }
     use StepKind::{Accepted, Conflicted, Landed, Submitted};
     let mut actions: Vec<_> =
         task.actions().filter(|it| code::permits(task, *it)).map(action).collect();
@@ -126,11 +129,19 @@ pub(super) fn actions(state: &dyn Read, task: &tasks::Task) -> Result<Vec<Action
             actions.retain(|it| *it != Action::Accept);
         }
     }
+    if super::todos::can_start(state, task)? {
+        actions.push(Action::Start);
+    } else if task.work.is_none() {
+        actions.retain(|it| *it != Action::Depend);
+    }
     Ok(actions)
 }
 
 /// Like [`describe`], for a repository that lands changes in this mode.
 pub(super) fn describe_in_mode(task: &Task, mode: Option<LandMode>) -> String {
+    if let Some(text) = nexus_node_format::schedules::describe(task) {
+        return text;
+    }
     let (id, stage) = (&task.id, task.stage());
     if let Some(code) = task.code().filter(|_| task.awaits_pull_request()) {
         let url = code.pull_request.as_deref().unwrap_or_default();
@@ -144,6 +155,10 @@ pub(super) fn describe_in_mode(task: &Task, mode: Option<LandMode>) -> String {
     let approver = work.approver.as_ref().map_or("a person", |approver| &approver.name);
     let is_held = task.code().is_some_and(|code| code.hold.is_some());
     let predicate = match stage {
+        Stage::Waiting if task.plan.as_ref().is_some_and(|plan| !plan.subtasks.is_empty()) => {
+            "has a confirmed plan".to_owned()
+        }
+        Stage::Review if task.has_proposal() => format!("waits for {approver} to confirm its plan"),
         Stage::Waiting if is_held => "is on hold".to_owned(),
         Stage::Merging if is_held => "is approved, and is on hold in the merge queue".to_owned(),
         Stage::PendingApproval | Stage::Waiting => "has not started".to_owned(),
@@ -169,12 +184,16 @@ pub(super) fn describe_in_mode(task: &Task, mode: Option<LandMode>) -> String {
             format!("is approved, and is number {} in the merge queue", position.unwrap_or(1))
         }
         Stage::Escalated => "needs a person".to_owned(),
+        Stage::Cancelled if task.plan.as_ref().is_some_and(|plan| plan.cancelled > 0) => {
+            "is cancelled, and so are its unfinished subtasks".to_owned()
+        }
         Stage::Done | Stage::Cancelled => format!("is {}", stage.label()),
         Stage::Failed => "has failed".to_owned(),
     };
     let trouble = work.trouble.as_deref().map(|why| why.trim_end_matches('.'));
     let trouble = trouble.map(|why| format!(": {why}")).unwrap_or_default();
-    let landing = task.code().map(|it| describe_landing(stage, it, mode)).unwrap_or_default();
+    let code = task.code().filter(|_| task.plan.is_none());
+    let landing = code.map(|it| describe_landing(stage, it, mode)).unwrap_or_default();
     let due_date = work.promise.as_ref().map(describe_due_date).unwrap_or_default();
     let waiting = work.waiting.as_ref().map(|why| format!(" {why}")).unwrap_or_default();
     format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}{}", next_step(task))
@@ -190,6 +209,8 @@ fn next_step(task: &Task) -> String {
         )
     } else if task.stage() != Stage::Escalated {
         String::new()
+    } else if task.plan.as_ref().is_some_and(|plan| plan.over_budget) {
+        format!(" To resume its subtasks, run `nexus task edit {id} --max-tokens NUMBER`.")
     } else if task.allows(Action::Accept) {
         format!(
             " To queue the same change again, run `nexus task approve {id}`. To have it changed, \
@@ -416,6 +437,17 @@ mod tests {
         assert_eq!(described("done", &[], with("merged")), "Task 7 is done.");
         let fix = json!({"target": "main", "branch": "task/7", "pull_request_state": "merged"});
         assert!(described("review", &[], fix).contains("was merged without this change"));
+    }
+
+    #[test]
+    fn cancelled_parent_mentions_its_subtasks() {
+        let task = json!({
+            "id": "7", "status": "cancelled", "progress": 0, "created_at": "", "created_by": "",
+            "updated_at": "", "updated_by": "", "actions": [],
+            "plan": {"phase": "running", "revision": 1, "done": 1, "cancelled": 2, "total": 3},
+        });
+        let text = describe(&serde_json::from_value(task).unwrap());
+        assert_eq!(text, "Task 7 is cancelled, and so are its unfinished subtasks.");
     }
 
     #[test]

@@ -28,6 +28,8 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
             format!("It waits for a person to run `nexus task approve-start {id}`.")
         }
         Waiting::Dependencies(open) => dependencies(work, &open),
+        Waiting::Subtasks(open) => subtasks(&open),
+        Waiting::ParentBudget(parent) => parent_budget(parent),
         Waiting::UnknownProject { known } => unknown_project(state, id, work, known)?,
         Waiting::NoWorker => no_worker(&work.project, placement.machine.as_deref()),
         Waiting::UnknownMachine { known } => {
@@ -99,6 +101,15 @@ fn declined(id: TaskId, machines: &str) -> String {
          reassign {id}` asks again about the task, and `nexus repo add` there about the settings \
          and the target branch."
     )
+}
+
+fn subtasks(open: &[TaskId]) -> String {
+    let names = open.iter().map(TaskId::to_string).collect::<Vec<_>>().join(", ");
+    format!("It waits for its subtasks: {names}.")
+}
+
+fn parent_budget(parent: TaskId) -> String {
+    format!("It resumes when the token limit of its parent task {parent} is raised.")
 }
 
 fn dependencies(work: &Work, open: &[TaskId]) -> String {

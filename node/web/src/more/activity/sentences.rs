@@ -8,6 +8,7 @@ use nexus_node_core::caller::display_name;
 use nexus_node_format::time;
 
 use crate::address::link;
+use crate::reasons;
 use crate::strings::{activity as strings, layout};
 use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
@@ -299,6 +300,7 @@ fn about_content(action: &str, name: &str) -> Option<String> {
 /// Returns the details that the sentence lacks: without internals, and with a name for a session.
 fn detail(visit: &Visit<'_>, event: &EventRow) -> Option<String> {
     let detail = event.detail.as_deref()?;
+    let translated = ["approval.", "board.", "consent.", "repo.", "settings."];
     match (event.action.as_str(), detail.split_once(" in ")) {
         ("doc.sync" | "doc.delete" | "meeting.start" | "meeting.remove" | "meeting.join", _) => {
             None
@@ -309,20 +311,10 @@ fn detail(visit: &Visit<'_>, event: &EventRow) -> Option<String> {
             let name = display_name(&visit.node().context, &id);
             Some(if name == id { agent.to_owned() } else { name })
         }
-        ("approval.answer", _) => Some(verdict(detail).unwrap_or_else(|| detail.to_owned())),
+        (action, _) if translated.iter().any(|it| action.starts_with(it)) => {
+            Some(reasons::plain(detail))
+        }
         _ => Some(detail.to_owned()),
-    }
-}
-
-/// Translates the stored detail of an answer, such as `allowed, claude on desk`.
-fn verdict(detail: &str) -> Option<String> {
-    let (verdict, place) = detail.split_once(", ")?;
-    let (agent, machine) = place.split_once(" on ")?;
-    match verdict {
-        "allowed" => Some(strings::verdict_allowed(agent, machine)),
-        "denied" => Some(strings::verdict_denied(agent, machine)),
-        "answered" => Some(strings::verdict_answered(agent, machine)),
-        _ => None,
     }
 }
 
@@ -362,9 +354,9 @@ mod tests {
 
     #[test]
     fn verdict_of_an_approval_is_translated() {
-        let translated = Language::Chinese.sync_scope(|| verdict("allowed, claude on desk"));
-        assert_eq!(translated.as_deref(), Some("已允许，desk 上的 claude"));
-        assert_eq!(verdict("allowed"), None);
+        let translated = Language::Chinese.sync_scope(|| reasons::plain("allowed, claude on desk"));
+        assert_eq!(translated, "已允许，desk 上的 claude");
+        assert_eq!(Language::Chinese.sync_scope(|| reasons::plain("allowed")), "allowed");
     }
 
     #[test]

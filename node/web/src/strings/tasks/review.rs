@@ -3,12 +3,23 @@
 catalogue! {
     title(task) = "Review: {task}", "评审：{task}";
     scope = "Changes to show", "显示范围";
+    summary = "Summary", "摘要";
     all_changes = "All changes", "全部更改";
     since_approval = "Since approval", "批准以来的更改";
     resolution = "This task was approved, and has changed since, for example to resolve a \
                   conflict. Only that difference is shown.",
         "此任务获批后又有更改（例如为了解决冲突）。这里只显示这部分差异。";
     since_last_review = "Since last review", "上次评审以来的更改";
+    last_review = "Last review", "上次评审";
+    line_was = "The line was:", "该行原为：";
+    removed_line_of(file, number) = "{file}, removed line {number}", "{file}，已删除的第 {number} 行";
+    viewed = "Viewed", "已查看";
+    expand(count) = "Expand {count} unchanged line", "Expand {count} unchanged lines",
+        "展开 {count} 行未更改的内容";
+    expand_part(shown, total) = "Expand {shown} of {total} unchanged lines",
+        "展开 {shown} 行未更改的内容（共 {total} 行）";
+    expand_below = "Expand the lines below", "展开下方内容";
+    end_of_file = "End of file", "文件结尾";
     layout = "Layout", "布局";
     unified = "Unified", "单栏";
     split = "Split", "双栏";

@@ -6,7 +6,7 @@ use super::Sequence;
 use crate::command::notifications::{Format, SecretUrl, Webhook};
 use crate::command::{Command, NotificationCommand};
 use crate::entry::{Actor, Proposal};
-use crate::{NodeId, VERSION_NOTIFICATIONS, notifications, system};
+use crate::{NodeId, VERSION_NOTIFICATIONS, VERSION_PLANS, notifications, system, visits};
 
 impl Sequence {
     /// Makes a few proposals in a hundred, once the state version allows it.
@@ -14,6 +14,13 @@ impl Sequence {
         let version = system::state_version(&self.state).ok()?;
         if version < VERSION_NOTIFICATIONS || !self.random.chance(3) {
             return None;
+        }
+        if version >= VERSION_PLANS && self.random.chance(15) {
+            let person = format!("person:{}", self.random.below(3));
+            let seen = visits::work_done(&self.state).ok()?.totals;
+            let visit = Command::Notification(NotificationCommand::Visit { person, seen });
+            let member = self.some_member();
+            return Some(self.wrap(member, Actor::Node, visit));
         }
         let targets = notifications::targets(&self.state).ok()?;
         let keys = vec![format!("item-{}", self.random.below(8))];

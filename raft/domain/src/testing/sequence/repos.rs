@@ -130,6 +130,7 @@ impl Sequence {
             needs,
             placement: self.random.chance(20).then_some(placement),
             change: self.uses_changes(50).then(|| self.change_plan()),
+            is_planned: self.wants_plan(20).then_some(true),
             ..Plan::default()
         })))
     }
@@ -142,6 +143,9 @@ impl Sequence {
         holder: NodeId,
     ) -> Option<(NodeId, Proposal)> {
         let work = tasks::task(&self.state, task).ok()??.work?;
+        if work.breakdown.is_some() && self.wants_plan(75) {
+            return self.advance_plan(task, &work);
+        }
         let merger = work.code.as_ref()?.merger;
         let worker = work.started.as_ref().filter(|_| work.stage == Stage::InProgress);
         let Some(node) = merger.or(worker.map(|started| started.node)) else {

@@ -7,7 +7,9 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::Sequence;
-use crate::command::board::{Comment, Edit, Evidence, Move, Observation, Offer, Plan, TimeSpec};
+use crate::command::board::{
+    Comment, Edit, Evidence, Move, Observation, Offer, Plan, Priority, TimeSpec,
+};
 use crate::command::bus::{BusAction, ReadPositions};
 use crate::command::decisions::Motion;
 use crate::command::meetings::Mode;
@@ -31,6 +33,12 @@ impl Sequence {
             return None;
         }
         let mut by = self.teammate();
+        if system::state_version(&self.state).ok()? >= crate::VERSION_PLANS
+            && self.random.chance(10)
+        {
+            let command = self.backlog_command()?;
+            return self.as_teammate(by, Command::Board(command));
+        }
         let command = match self.random.below(26) {
             0..=2 => self.room_command(),
             3..=5 => Command::Decision(self.decision_command(&mut by)),
@@ -218,6 +226,32 @@ impl Sequence {
             tokens_max: self.random.chance(20).then_some(100),
             ..Plan::default()
         }))
+    }
+
+    /// Creates a task with a priority, or changes or starts a recent one.
+    fn backlog_command(&mut self) -> Option<BoardCommand> {
+        let priorities = [Priority::Urgent, Priority::High, Priority::Normal, Priority::Low];
+        let priority = self.random.one(&priorities).copied();
+        let edit = Box::new(Edit { priority, ..Edit::default() });
+        let newest = tasks::list(&self.state, None, None, 4).ok()?.tasks;
+        let task = self.random.one(&newest).map_or(TaskId(1), |task| task.id);
+        Some(match self.random.below(9) {
+            0..=2 => BoardCommand::Start { task, owner: self.maybe_teammate(), edit },
+            3 => BoardCommand::Edit { task, epoch: None, edit },
+            4 => self.edit_or_comment(task),
+            5 => {
+                let what = Move::Depend(self.needs());
+                BoardCommand::Move { task, epoch: None, text: String::new(), what }
+            }
+            _ => BoardCommand::Create(Box::new(Plan {
+                title: "Buy it".into(),
+                needs: self.needs(),
+                priority,
+                key: self.random.chance(40).then(|| format!("key {}", self.random.below(9))),
+                is_to_do: Some(self.random.chance(70)),
+                ..Plan::default()
+            })),
+        })
     }
 
     fn evidence(&mut self) -> Evidence {

@@ -9,6 +9,7 @@ use crate::command::mail::MailCommand;
 use crate::command::presence::{NodeChange, NodeState, Report};
 use crate::command::tasks::{Expected, GivenStatus, Metadata, TaskChange, TaskCommand};
 use crate::command::{ChatCommand, Command, ConversationCommand, Status};
+use crate::entry::{Actor, Proposal};
 use crate::store::Direction;
 use crate::{NodeId, TaskId, cluster, conversations, due, tables, tasks};
 
@@ -53,6 +54,18 @@ impl Sequence {
             96..=98 => Command::Chat(ChatCommand::Prune { count: self.random.below(30) }),
             _ => Command::Chat(ChatCommand::Clear),
         }
+    }
+
+    /// Sometimes marks a recent message as read from an outbox.
+    pub(super) fn local_read_proposal(&mut self) -> Option<(NodeId, Proposal)> {
+        let version = crate::system::state_version(&self.state).ok()?;
+        if version < crate::VERSION_PLANS || !self.random.chance(1) {
+            return None;
+        }
+        let message = crate::mail::last_id(&self.state).ok()?.saturating_sub(self.random.below(4));
+        let mark = MailCommand::MarkRead { message, is_confirmed: self.random.chance(70) };
+        let member = self.some_member();
+        Some(self.wrap(member, Actor::Node, Command::Mail(mark)))
     }
 
     fn mail(&mut self, own: &str) -> MailCommand {

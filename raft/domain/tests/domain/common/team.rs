@@ -110,7 +110,7 @@ fn plan() -> BoxedStrategy<Plan> {
                 tokens_max,
                 metadata: None,
                 placement,
-                change: None,
+                ..Plan::default()
             }
         })
         .boxed()
@@ -153,6 +153,7 @@ fn edit() -> BoxedStrategy<BoardCommand> {
                 reason,
                 project,
                 placement,
+                ..Edit::default()
             };
             BoardCommand::Edit { task: TaskId(task), epoch: None, edit: Box::new(edit) }
         })

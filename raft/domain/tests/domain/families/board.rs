@@ -2,10 +2,10 @@
 
 use nexus_domain::command::board::{Evidence, Move, Plan, TimeSpec};
 use nexus_domain::command::{
-    BoardCommand, Change, Client, Command, ConversationCommand, DueKind, Status,
+    BoardCommand, Change, Client, Command, ConversationCommand, DueKind, Status, SystemCommand,
 };
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{TaskId, due, limits};
+use nexus_domain::{Reply, TaskId, VERSION_PLANS, due, limits};
 
 use super::cluster::{Cluster, Cost};
 
@@ -101,6 +101,31 @@ fn unassignable_tasks_are_scanned_in_steps_and_not_per_new_task() {
     let costs = with_assignments(&mut cluster, PIA, plan("", &[]));
     assert!(costs.iter().all(|cost| cost.read < 80), "{costs:?}");
     assert!(tasks::has_task_in_progress(&cluster.store, ADA).unwrap());
+}
+
+#[test]
+fn key_outlives_its_task() {
+    let mut cluster = Cluster::new();
+    let (supports, software) = (VERSION_PLANS, String::new());
+    let started = SystemCommand::Started { boot: 0, nonce: 0, supports, software };
+    cluster.run("", Command::System(started));
+    for to in 2..=VERSION_PLANS {
+        cluster.run("", Command::System(SystemCommand::Upgrade { to }));
+    }
+    cluster.register(PIA, Client::Other, 1);
+    let (title, key) = ("Build it".into(), Some("nightly".into()));
+    let plan = Plan { title, key, is_to_do: Some(false), ..Plan::default() };
+    let create = Command::Board(BoardCommand::Create(Box::new(plan)));
+    cluster.run(PIA, create.clone());
+    cluster.run(PIA, step(TaskId(1), Move::Cancel));
+    let deletion = cluster.first_due_of(DueKind::Task);
+    cluster.run("", deletion);
+    assert_eq!(tasks::task(&cluster.store, TaskId(1)).unwrap(), None);
+
+    cluster.register("person:max", Client::Other, 1);
+    assert_eq!(cluster.run("person:max", create), Reply::Numbered { id: 1 });
+    let remains = tasks::deleted_with_key(&cluster.store, TaskId(1)).unwrap().unwrap();
+    assert_eq!((remains.stage(), remains.title), (Stage::Cancelled, None));
 }
 
 #[test]

@@ -22,6 +22,7 @@ pub(crate) mod v13;
 pub(crate) mod v14;
 pub(crate) mod v15;
 pub(crate) mod v16;
+pub(crate) mod v17;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -49,7 +50,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 28] {
+pub(crate) fn all() -> [Log; 29] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -80,5 +81,6 @@ pub(crate) fn all() -> [Log; 28] {
         Log { prefix: "v14/", entries: v14::log(), shared: 0 },
         Log { prefix: "v15/", entries: v15::log(), shared: 0 },
         Log { prefix: "v16/", entries: v16::log(), shared: 0 },
+        Log { prefix: "v17/", entries: v17::log(), shared: 0 },
     ]
 }

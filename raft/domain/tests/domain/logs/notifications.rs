@@ -19,6 +19,8 @@ pub(crate) fn number(command: &NotificationCommand) -> usize {
         NotificationCommand::Seen { .. } => 2,
         NotificationCommand::Claim { .. } => 3,
         NotificationCommand::Record { .. } => 4,
+        // State version 17, far above the numbers of other families.
+        NotificationCommand::Visit { .. } => 4_700,
     }
 }
 

@@ -32,6 +32,7 @@ pub(crate) const TOKEN: Sender = (ALPHA.0, "claude:z~token.box");
 pub(crate) struct Owners {
     pub(crate) store: MemoryStore,
     pub(crate) entries: Vec<Entry>,
+    skipped_millis: u64,
 }
 
 impl Owners {
@@ -56,6 +57,21 @@ impl Owners {
             owners.register(caller);
         }
         owners
+    }
+
+    /// Upgrades the three machines, and then the cluster, by one state version.
+    pub(crate) fn upgrade(&mut self, to: u32) {
+        for node in [ALPHA, BETA, TEMPORARY] {
+            let software = format!("0.{to}.0");
+            let started = SystemCommand::Started { boot: 1, nonce: 7, supports: to, software };
+            self.run(node, Command::System(started));
+        }
+        self.run(ALPHA, Command::System(SystemCommand::Upgrade { to }));
+    }
+
+    /// Lets time pass before the next entry, without firing timers.
+    pub(crate) fn skip(&mut self, millis: u64) {
+        self.skipped_millis += millis;
     }
 
     /// Admits a machine, and starts its node.
@@ -87,7 +103,8 @@ impl Owners {
             not_after: u64::MAX,
             command,
         };
-        let stamp = Stamp { tick: index * 10, at: 1_700_000_000_000 + index * 10, node };
+        let tick = index * 10 + self.skipped_millis;
+        let stamp = Stamp { tick, at: 1_700_000_000_000 + tick, node };
         let entry = Entry { index, stamp, proposal };
         let answers = testing::apply_batch(&mut self.store, std::slice::from_ref(&entry));
         self.entries.push(entry);

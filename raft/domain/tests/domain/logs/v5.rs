@@ -19,7 +19,7 @@ use super::{Call, base, v4};
 
 /// The number of team commands, counting each `Move` and `Observation`, and those of later state
 /// versions.
-pub(crate) const COMMANDS: usize = 36;
+pub(crate) const COMMANDS: usize = 40;
 
 const ANNA: &str = "person:anna";
 const ADA: &str = "claude:ada";
@@ -64,6 +64,9 @@ pub(crate) fn board(command: &BoardCommand) -> usize {
         BoardCommand::SetOverBudget(_) => 14,
         BoardCommand::Edit { .. } => 34,
         BoardCommand::Comment { .. } => 35,
+        BoardCommand::Start { .. } => 36,
+        BoardCommand::ConfirmPlan { .. } => 37,
+        BoardCommand::Schedule { .. } => 39,
         BoardCommand::Observe { what, .. } => match what {
             Observation::Progress => 15,
             Observation::Cost => 16,
@@ -71,6 +74,7 @@ pub(crate) fn board(command: &BoardCommand) -> usize {
             Observation::Ended { .. } => 18,
             Observation::Failed { .. } => 19,
             Observation::Prepared(_) => 33,
+            Observation::Proposed { .. } => 38,
         },
         BoardCommand::Move { what, .. } => match what {
             Move::Confirm => 20,

@@ -128,9 +128,9 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             room: args.take_key("in").map(text),
             lease_ticks: key(args, "lease")?,
             tokens_max: key(args, "tokens")?,
-            metadata: None,
             change: super::changes::plan(args),
             placement: placement(args),
+            ..Plan::default()
         })),
         "saw" => BoardCommand::Observe {
             task: position(args, "task")?,
@@ -182,6 +182,7 @@ fn edit_or_comment(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<BoardC
         project: args.take_key("project").map(text),
         placement: placement(args),
         reason: words(args),
+        ..Edit::default()
     };
     Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit) })
 }

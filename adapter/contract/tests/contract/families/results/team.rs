@@ -1,6 +1,6 @@
 //! Results of the tools of a team.
 
-use nexus_contract::board::{Board, Work};
+use nexus_contract::board::{Board, Plan, Work};
 use nexus_contract::decisions::Decide;
 use nexus_contract::principles::Principles;
 use nexus_contract::reminders::Remind;
@@ -46,6 +46,18 @@ pub(super) fn work() -> Work {
         "placement": {"agent": "codex", "model": "o4", "machine": "desk", "profile": "critic"},
     });
     serde_json::from_value(work).unwrap()
+}
+
+pub(super) fn plan() -> Plan {
+    let subtask = json!({
+        "title": "Lid", "text": "Oil", "criteria": ["quiet"], "project": "box", "after": [2],
+    });
+    let plan = json!({
+        "phase": "combining", "revision": 1, "proposed": [subtask], "subtasks": ["8", "9"],
+        "done": 1, "cancelled": 1, "total": 2, "tokens": 9, "over_budget": true,
+        "answer": "It shuts.",
+    });
+    serde_json::from_value(plan).unwrap()
 }
 
 pub(super) fn board(coverage: &mut Coverage, task: &Task) {

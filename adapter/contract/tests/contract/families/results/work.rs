@@ -13,6 +13,7 @@ use nexus_contract::projects::{
     SearchProjectsOutput, SyncProjectAssets, TopologyMode, TopologySummary, UpdateProject,
     UploadProjectAsset, UploadProjectAssetOutput,
 };
+use nexus_contract::schedules::{PauseReason, Schedule};
 use nexus_contract::tasks::{
     CancelTask, CreateTask, CreateTaskOutput, GetTask, ListTasks, ListTasksOutput, Progress, Task,
     TaskStatus, UpdateTask,
@@ -41,6 +42,13 @@ pub(super) fn tasks(coverage: &mut Coverage) {
         updated_by_name: None,
         ttl: None,
         board: None,
+        parent: None,
+        plan: None,
+        draft: None,
+        priority: None,
+        key: None,
+        schedule: None,
+        scheduled_by: None,
     };
     let metadata = serde_json::json!({"target": "issue 7", "deep": [null, {"a": 1}]});
     let done = Task {
@@ -57,6 +65,13 @@ pub(super) fn tasks(coverage: &mut Coverage) {
         updated_by_name: Some("codex@app".into()),
         ttl: Some(60_000),
         board: Some(super::team::work()),
+        parent: Some("6".into()),
+        plan: Some(super::team::plan()),
+        draft: Some(Box::default()),
+        priority: Some(nexus_contract::board::Priority::High),
+        key: Some("nightly".into()),
+        schedule: Some(schedule()),
+        scheduled_by: Some("3".into()),
         ..task.clone()
     };
     coverage.fit::<CreateTask>(vec![CreateTaskOutput {
@@ -64,6 +79,7 @@ pub(super) fn tasks(coverage: &mut Coverage) {
         status: TaskStatus::Pending,
         message: "Task 7 is made; task 5 has the same target.".into(),
         task: done.clone(),
+        existing: true,
     }]);
     super::team::board(coverage, &done);
     coverage.fit::<GetTask>(vec![task.clone(), done.clone()]);
@@ -224,4 +240,19 @@ pub(super) fn documents(coverage: &mut Coverage) {
             updated_by: Some("codex:1".into()),
         },
     ]);
+}
+
+fn schedule() -> Schedule {
+    Schedule {
+        every: "mon-fri 9:00".into(),
+        time_zone: "Europe/Berlin".into(),
+        next: vec!["2027-01-04T08:00:00.000Z".into()],
+        paused: true,
+        reason: Some(PauseReason::Error),
+        error: Some("unknown time zone".into()),
+        paused_at: Some("2027-01-01T08:00:00.000Z".into()),
+        last_task: Some("8".into()),
+        blocked_by: Some("8".into()),
+        skips_from: Some("2027-01-04T08:00:00.000Z".into()),
+    }
 }

@@ -1,0 +1,165 @@
+//! `nexus task add`: creates a task.
+
+use std::path::PathBuf;
+
+use nexus_contract::board::{Priority, Risk};
+use nexus_contract::tasks::{CreateTask, CreateTaskInput};
+use nexus_node_format::schedules::local_zone;
+
+use super::{attachments, project, show, text_or_stdin};
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Exit, Failure};
+
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("work").args(["criterion", "issue"]).multiple(true))]
+pub(super) struct AddArgs {
+    /// The title, on one line; optional with --issue
+    #[arg(required_unless_present = "issue")]
+    title: Option<String>,
+    /// Add an acceptance criterion (repeatable). An agent then gets the task, and it is reviewed
+    #[arg(long, short, alias = "accept", short_alias = 'a', value_name = "TEXT")]
+    criterion: Vec<String>,
+    /// Give it to an agent now, with its title as the criterion if it has none
+    #[arg(long, group = "work")]
+    start: bool,
+    /// Keep it as a to-do until `nexus task start`, even with criteria
+    #[arg(long, group = "work", conflicts_with = "start")]
+    todo: bool,
+    /// Have a read-only agent propose subtasks, which start when you confirm them
+    #[arg(long, group = "work", conflicts_with_all = ["owner", "stack"])]
+    plan: bool,
+    /// Create this task repeatedly: 1h, "mon-fri 9:00" or a cron expression
+    #[arg(long, value_name = "WHEN", group = "work")]
+    #[arg(conflicts_with_all = ["start", "todo", "after"])]
+    every: Option<String>,
+    /// Read --every in this time zone, such as Europe/Berlin [default: yours]
+    #[arg(long, value_name = "ZONE", requires = "every")]
+    time_zone: Option<String>,
+    /// Set the priority: urgent, high, normal or low [default: normal]
+    #[arg(long, value_name = "LEVEL")]
+    priority: Option<Priority>,
+    /// Create it only if no task was created with this key before, on any machine
+    #[arg(long)]
+    key: Option<String>,
+    /// Add a description; `-` reads standard input
+    #[arg(long)]
+    text: Option<String>,
+    /// Have an agent resolve this issue of the repository; its pull request closes the issue
+    #[arg(long, value_name = "URL")]
+    issue: Option<String>,
+    /// Give the agent this file or image, of up to 3 MiB (repeatable)
+    #[arg(long, value_name = "FILE", requires = "work")]
+    attach: Vec<PathBuf>,
+    /// Assign it to this agent or person, who is notified when it starts
+    #[arg(long = "assignee", alias = "owner", value_name = "NAME")]
+    owner: Option<String>,
+    /// Have this agent or person review it [default: you]
+    #[arg(long, value_name = "NAME", requires = "work")]
+    approver: Option<String>,
+    /// Wait until these tasks are done
+    #[arg(long, value_name = "ID", value_delimiter = ',', requires = "work")]
+    after: Vec<String>,
+    /// Start once those tasks have passed their check, and land after them
+    #[arg(long, requires = "after")]
+    stack: bool,
+    /// Start from this branch and land on it [default: the repository's target branch]
+    #[arg(long, requires = "work", value_parser = target_branch)]
+    branch: Option<String>,
+    /// Work in this repository, or in a folder of this name [default: the repository of this clone]
+    #[arg(long, value_name = "NAME")]
+    project: Option<String>,
+    /// Start the agent of this profile for it, with its model, instructions and image
+    #[arg(long, value_name = "NAME", requires = "work", conflicts_with = "agent")]
+    profile: Option<String>,
+    /// Start this agent for it, such as codex [default: the worker's agent]
+    #[arg(long, requires = "work")]
+    agent: Option<String>,
+    /// Have the agent use this model
+    #[arg(long, requires = "work")]
+    model: Option<String>,
+    /// Run it only on this machine
+    #[arg(long, value_name = "MACHINE", requires = "work")]
+    on: Option<String>,
+    /// Assign it to a free member of this room, or else to a new agent on a worker
+    #[arg(long, requires = "work")]
+    room: Option<String>,
+    /// Wait for `nexus task approve-start` before work begins
+    #[arg(long, requires = "work")]
+    high_risk: bool,
+    /// Reassign it after this time without progress [default: 30m]
+    #[arg(long, alias = "lease", value_name = "TIME", requires = "work")]
+    idle_timeout: Option<String>,
+    /// Stop and ask a person after this many tokens
+    #[arg(long, value_name = "N", requires = "work")]
+    max_tokens: Option<u64>,
+}
+
+fn target_branch(name: &str) -> Result<String, String> {
+    match name.strip_prefix("origin/").filter(|rest| !rest.is_empty()) {
+        Some(branch) => Err(format!("leave out the remote: use `--branch {branch}`")),
+        None => Ok(name.to_owned()),
+    }
+}
+
+pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
+    // A task of a repository would not go to the members of a room.
+    let reads_clone = new.project.is_some() || new.room.is_none();
+    let clone = if reads_clone { project::current_clone(&caller.local).await } else { None };
+    let clone = clone.filter(|(repo, _)| {
+        new.project.as_ref().is_none_or(|name| name.eq_ignore_ascii_case(&repo.name))
+    });
+    let hint = clone.as_ref().filter(|_| new.branch.is_none());
+    let hint = hint.and_then(|(repo, current)| project::branch_hint(repo, current.as_deref()?));
+    let names_project = new.project.is_some();
+    let mut input = CreateTaskInput {
+        title: new.title.map(|title| title.trim().to_owned()),
+        text: attachments::add_to(text_or_stdin(new.text)?, &new.attach, caller).await?,
+        criteria: Some(new.criterion).filter(|criteria| !criteria.is_empty()),
+        approver: new.approver,
+        depends_on: new.after,
+        project: new.project.or(clone.map(|(repo, _)| repo.name)),
+        branch: new.branch,
+        stack: new.stack.then_some(true),
+        issue: new.issue,
+        start: (new.start || new.todo).then_some(new.start),
+        priority: new.priority,
+        key: new.key,
+        time_zone: new.every.as_ref().and(new.time_zone.or_else(local_zone)),
+        every: new.every,
+        plan: new.plan.then_some(true),
+        profile: new.profile,
+        agent: new.agent,
+        model: new.model,
+        machine: new.on,
+        source_meeting_id: new.room,
+        risk: new.high_risk.then_some(Risk::High),
+        lease: new.idle_timeout,
+        max_tokens: new.max_tokens,
+        ..CreateTaskInput::default()
+    };
+    if names_project && !input.starts() {
+        // Without `start`, the node would ignore a project that it refuses.
+        input.start = Some(false);
+    }
+    if let Some(owner) = &new.owner {
+        input.assign_to(owner);
+    }
+    let created = caller.call::<CreateTask>(&input, out, show::created).await;
+    if let (Err(Failure::Refused(error)), Some(branch)) = (&created, &input.branch)
+        && error.field() == Some("branch")
+        && !out.is_json()
+    {
+        return Err(error.wrap(error.describe(|_| Some(format!("--branch {branch:?}")))).into());
+    }
+    let exit = created?;
+    if let Some(name) = input.project.as_ref().filter(|_| input.every.is_some() && !out.is_json())
+        && let Some(warning) = Box::pin(project::schedule_warning(&caller.local, name)).await
+    {
+        out.warning(&warning);
+    }
+    if let Some(hint) = hint.filter(|_| input.starts() && !out.is_json()) {
+        out.hint(&hint);
+    }
+    Ok(exit)
+}

@@ -1,0 +1,59 @@
+//! The plan of a parent task, in `nexus task show` and `nexus task list`.
+
+use nexus_contract::ErrorCode;
+use nexus_contract::board::{PlanPhase, Stage};
+use nexus_contract::tasks::Task;
+use nexus_node_format::plans::file;
+
+use super::{approve, show};
+use crate::Failure;
+use crate::person::CallerArgs;
+
+/// Returns the phase of a plan, if that says more than the task's stage.
+pub(super) fn stage_label(task: &Task) -> Option<&'static str> {
+    match (task.plan.as_ref()?.phase, task.stage()) {
+        (PlanPhase::Planning, Stage::InProgress) => Some("planning"),
+        (PlanPhase::Proposed, Stage::Review) => Some("plan proposed"),
+        (PlanPhase::Running, Stage::Waiting) => Some("in progress"),
+        (PlanPhase::Combining, Stage::InProgress) => Some("combining"),
+        _ => None,
+    }
+}
+
+/// Returns a parent's progress, or a subtask's parent.
+pub(super) fn note(task: &Task) -> Option<String> {
+    if let Some(parent) = &task.parent {
+        return Some(format!("subtask of {parent}"));
+    }
+    let plan = task.plan.as_ref().filter(|plan| !plan.subtasks.is_empty())?;
+    let mut text = format!("{} of {} done", plan.done, plan.total);
+    text.extend((plan.cancelled > 0).then(|| format!(", {} cancelled", plan.cancelled)));
+    Some(text)
+}
+
+/// Returns the tokens of a task together with its subtasks.
+pub(super) fn tokens(task: &Task) -> Option<u64> {
+    task.plan.as_ref().and_then(|plan| plan.tokens).or_else(|| task.board.as_ref()?.tokens)
+}
+
+/// Returns the proposed plan, or a line for each subtask. Empty for a task outside any plan.
+pub(super) async fn section(caller: &CallerArgs, task: &Task) -> Result<String, Failure> {
+    if let Some(plan) = task.plan.as_ref().filter(|_| task.has_proposal()) {
+        return Ok(format!(
+            "{}\nTo start these, run `nexus task approve-start {}`. Add --edit to change them.",
+            file::render(&plan.proposed),
+            task.id
+        ));
+    }
+    let mut lines = Vec::from_iter(note(task));
+    for id in task.plan.as_ref().map(|plan| plan.subtasks.as_slice()).unwrap_or_default() {
+        lines.push(match approve::get(caller, id).await {
+            Ok(it) => format!("{id:<4}  {:<14}  {}", show::stage_label(&it), it.display_title()),
+            Err(Failure::Refused(error)) if error.code == ErrorCode::NotFound => {
+                format!("{id:<4}  deleted")
+            }
+            Err(failure) => return Err(failure),
+        });
+    }
+    Ok(lines.join("\n"))
+}

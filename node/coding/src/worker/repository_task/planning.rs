@@ -1,0 +1,200 @@
+//! The read-only turns of a parent task: proposing a plan, and combining the subtasks' answers.
+//!
+//! They have a workspace and checkpoints like any turn, but no setup, commit or check.
+
+use nexus_agents::repos::{Visits, Workspace};
+use nexus_domain::RepoId;
+use nexus_domain::command::board::Observation;
+use nexus_domain::limits::team;
+use nexus_domain::repos::{self, Repository};
+use nexus_domain::tasks::{self, Outcome, Phase};
+use nexus_node_format::plans::proposal::{self, Proposal};
+use nexus_node_repos::{RepoError, blocking, target_of};
+use nexus_rt::boxed;
+
+use super::{Prepared, RepositoryTasks};
+use crate::worker::attempt::{Attempt, TaskError};
+use crate::worker::{plan_prompts, prompt};
+
+/// The number of times that an invalid plan goes back to its agent in one attempt.
+const CORRECTIONS_MAX: usize = 2;
+/// Maximum size of each part of another repository's overview.
+const README_BYTES_MAX: u64 = 64 * 1024;
+const FILE_LIST_CHARS_MAX: usize = 1_000_000;
+
+/// The end of a planning turn.
+enum Ending {
+    Plan(Proposal),
+    /// A question, or a reason for giving up.
+    Unfinished(Outcome, String),
+    /// An answer without a valid plan, with the cause.
+    Invalid(String),
+}
+
+impl RepositoryTasks {
+    /// Sets a parent's workspace up for a turn, and returns the turn's instructions.
+    #[boxed]
+    pub(super) async fn prepare_parent(
+        &self,
+        attempt: &Attempt,
+        prepared: &Prepared,
+    ) -> Result<Vec<String>, TaskError> {
+        let repo = attempt.repo()?;
+        Visits::of(&attempt.folder).make_read_only().map_err(|error| {
+            TaskError::Transient(format!("cannot make the workspace read-only: {error}"))
+        })?;
+        let mut paragraphs = if attempt.assignment.work.phase() == Some(Phase::Combining) {
+            vec![plan_prompts::COMBINING.to_owned()]
+        } else {
+            let others = self.describe_other_repositories(repo, &prepared.workspace).await?;
+            std::iter::once(plan_prompts::planning()).chain(others).collect()
+        };
+        if prepared.is_resumed {
+            paragraphs.extend(Box::pin(self.update_base(attempt, repo)).await?.paragraphs);
+        }
+        paragraphs.extend(self.write_attachments(attempt, repo).await?);
+        paragraphs.extend(prepared.summary.clone());
+        paragraphs.extend(prepared.notes.iter().cloned());
+        Ok(paragraphs)
+    }
+
+    /// Returns the paragraph that names the other repositories, if there are any.
+    async fn describe_other_repositories(
+        &self,
+        own: &RepoId,
+        workspace: &Workspace,
+    ) -> Result<Option<String>, TaskError> {
+        let mut others = self.context.cluster.read_local(|view| repos::all(view))?;
+        others.retain(|other| other.id != *own && other.target.is_some());
+        let mut lines = String::new();
+        for other in &others {
+            lines += &format!("\n- {}", other.name);
+            if other.holder(self.context.cluster.node()).is_some() {
+                match Box::pin(self.write_overview(other, workspace.clone())).await {
+                    Ok(path) => lines += &format!(": its README and file names are in {path}"),
+                    Err(error) => tracing::debug!(%error, "cannot describe {}", other.name),
+                }
+            }
+        }
+        Ok((!others.is_empty()).then(|| {
+            format!(
+                "A subtask works in this repository, unless you add \"repository\": \"NAME\" with \
+                 one of these:{lines}"
+            )
+        }))
+    }
+
+    /// Attaches an overview of another repository to a workspace, and returns its path.
+    async fn write_overview(
+        &self,
+        other: &Repository,
+        workspace: Workspace,
+    ) -> Result<String, RepoError> {
+        let head = target_of(&self.context.cluster, &other.id, None)?.head.commit;
+        let replica = self.repos.replicas.open(&other.id).await?;
+        let name = format!("repository-{head:.7}.txt");
+        let write = move || {
+            // The file names are useful even if the README is too large.
+            let readme = replica.read_file(&head, "README.md", README_BYTES_MAX).ok().flatten();
+            let files = replica.files_in(&head, &[])?.join("\n");
+            let files = format!("\n\nFiles:\n{}\n", prompt::shortened(&files, FILE_LIST_CHARS_MAX));
+            workspace.attach(&name, &[readme.unwrap_or_default(), files.into_bytes()].concat())
+        };
+        Ok(blocking(&self.context.jobs, write).await?.display().to_string())
+    }
+
+    /// Reports the end of a planning turn. An invalid plan first goes back to the agent.
+    #[boxed]
+    pub(super) async fn submit_plan(
+        &self,
+        attempt: &Attempt,
+        workspace: &Workspace,
+        first_answer: String,
+    ) -> Result<(), TaskError> {
+        let (repo, mut answer, mut corrections) = (attempt.repo()?, first_answer, 0);
+        loop {
+            // The next turn may resume the session on another machine.
+            self.steps.run(attempt, || self.save(attempt, repo)).await?;
+            match self.read_ending(attempt, &answer)? {
+                Ending::Plan(Proposal { comment, subtasks }) => {
+                    let text = prompt::shortened(&comment, team::OUTPUT_CHARS_MAX);
+                    let tokens = self.tokens_used(attempt).await;
+                    let proposed = Observation::Proposed { text, subtasks };
+                    Box::pin(self.assignments.finish(&attempt.assignment, tokens, proposed)).await;
+                    return Ok(());
+                }
+                Ending::Unfinished(outcome, words) => {
+                    return Box::pin(self.submit_words(attempt, repo, outcome, &words)).await;
+                }
+                Ending::Invalid(why) => {
+                    // This ends the assignment at its budget. The next report repeats a lost one.
+                    let (tokens, what) = (self.tokens_used(attempt).await, Observation::Progress);
+                    self.assignments.report(&attempt.assignment, tokens, what).await.ok();
+                    if corrections == CORRECTIONS_MAX {
+                        let why = format!("the agent proposed no valid plan: {why}");
+                        return Err(TaskError::Permanent(why));
+                    }
+                    corrections += 1;
+                    answer = Box::pin(self.correct(attempt, workspace, &why)).await?;
+                }
+            }
+        }
+    }
+
+    fn read_ending(&self, attempt: &Attempt, answer: &str) -> Result<Ending, TaskError> {
+        if let Some((outcome, words)) = unfinished(answer) {
+            return Ok(Ending::Unfinished(outcome, words));
+        }
+        let plan = match proposal::parse(answer) {
+            Ok(Some(plan)) => plan,
+            Ok(None) if answer.trim_end().ends_with(['?', '？']) => {
+                return Ok(Ending::Unfinished(Outcome::Question, answer.to_owned()));
+            }
+            Ok(None) => return Ok(Ending::Invalid("the final message has no plan in JSON".into())),
+            Err(why) => return Ok(Ending::Invalid(why)),
+        };
+        let (cluster, project) = (&self.context.cluster, &attempt.assignment.work.project);
+        Ok(match cluster.read_local(|view| tasks::check_plan(view, project, &plan.subtasks))? {
+            Ok(_) => Ending::Plan(plan),
+            Err(rejection) => Ending::Invalid(rejection.to_string()),
+        })
+    }
+
+    /// Gives the agent another turn in its session, and returns its answer.
+    async fn correct(
+        &self,
+        attempt: &Attempt,
+        workspace: &Workspace,
+        why: &str,
+    ) -> Result<String, TaskError> {
+        // The log has learnt the session since the attempt began.
+        let assignment =
+            self.assignments.reload(&attempt.assignment).ok_or(TaskError::Abandoned)?;
+        let attempt = &Attempt { assignment, ..attempt.clone() };
+        let request =
+            format!("nexus rejected your plan: {why}\nFix that, and send all of it again.");
+        let paragraphs = [plan_prompts::planning(), request];
+        let start = self.agents.start(attempt, &attempt.folder, attempt.session(), &paragraphs);
+        let run = Box::pin(start).await?;
+        Ok(Box::pin(self.follow_run(attempt, attempt.repo()?, workspace, &run)).await?.output)
+    }
+
+    /// Submits the combined answer. After an error, the log lists the subtasks' answers instead.
+    #[boxed]
+    pub(super) async fn submit_combined(
+        &self,
+        attempt: &Attempt,
+        answer: &str,
+    ) -> Result<(), TaskError> {
+        if answer.trim().is_empty() || unfinished(answer).is_some() {
+            return Err(TaskError::Permanent("the agent gave no combined answer".to_owned()));
+        }
+        let answer = prompt::shortened(answer, team::OUTPUT_CHARS_MAX);
+        Box::pin(self.submit_words(attempt, attempt.repo()?, Outcome::Answer, &answer)).await
+    }
+}
+
+/// Returns the outcome and the words of an agent that asks a question or gives up.
+fn unfinished(answer: &str) -> Option<(Outcome, String)> {
+    prompt::stated_outcome(answer).filter(|(outcome, _)| *outcome != Outcome::Result)
+}

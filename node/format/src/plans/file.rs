@@ -1,0 +1,150 @@
+//! The plain text in which a person reads and edits a plan.
+//!
+//! The numbers of subtasks are labels, so that removing or moving one changes no dependency.
+
+use nexus_contract::board::Subtask;
+
+/// The explanation at the top of a file that a person edits.
+pub const HELP: &str = "\
+# Change, add or remove subtasks. Saving and closing this file starts them.
+# To start nothing, delete all subtasks.
+#
+# Subtask 7: TITLE    starts a subtask; any unused number will do
+# Repository: NAME    optional
+# After: 1, 2         optional: the subtasks that it builds on
+# Criterion: TEXT     optional, repeatable
+#
+# Other lines below a title are its description, even if they start with #.
+";
+
+/// The meaning of a line. A backslash at its start makes it text.
+enum Line<'a> {
+    Title { label: &'a str, title: &'a str },
+    Repository(&'a str),
+    After(&'a str),
+    Criterion(&'a str),
+    Text(&'a str),
+}
+
+impl<'a> Line<'a> {
+    fn read(line: &'a str) -> Self {
+        if let Some(text) = line.strip_prefix('\\') {
+            return Self::Text(text);
+        }
+        let Some((key, value)) = line.split_once([':', '：']) else { return Self::Text(line) };
+        let (key, value) = (key.trim(), value.trim());
+        let (name, label) = key.split_at(key.trim_end_matches(char::is_numeric).len());
+        match name.trim_end().to_lowercase().as_str() {
+            "subtask" => Self::Title { label, title: value },
+            "repository" if label.is_empty() => Self::Repository(value),
+            "after" if label.is_empty() => Self::After(value),
+            "criterion" | "criteria" if !value.is_empty() => Self::Criterion(value),
+            _ => Self::Text(line),
+        }
+    }
+}
+
+/// Writes subtasks in the form that [`parse`] reads.
+pub fn render(subtasks: &[Subtask]) -> String {
+    let mut lines = Vec::new();
+    for (Subtask { title, text, criteria, project, after }, at) in subtasks.iter().zip(1_u32..) {
+        let after: Vec<_> = after.iter().map(u32::to_string).collect();
+        lines.push(format!("Subtask {at}: {title}"));
+        lines.extend((!project.is_empty()).then(|| format!("Repository: {project}")));
+        lines.extend((!after.is_empty()).then(|| format!("After: {}", after.join(", "))));
+        lines.extend(criteria.iter().map(|it| format!("Criterion: {}", it.replace('\n', " "))));
+        lines.extend(text.lines().map(|line| {
+            let is_plain = matches!(Line::read(line), Line::Text(read) if read == line);
+            if is_plain { line.to_owned() } else { format!("\\{line}") }
+        }));
+        lines.push(String::new());
+    }
+    lines.join("\n")
+}
+
+/// Reads the subtasks of a file, which may have none.
+///
+/// # Errors
+/// If a line is invalid. The message starts with its number.
+pub fn parse(file: &str) -> Result<Vec<Subtask>, String> {
+    let lines = || file.trim_start_matches('\u{feff}').lines().map(Line::read).zip(1_usize..);
+    let mut labels = Vec::new();
+    for (line, number) in lines() {
+        let Line::Title { label, .. } = line else { continue };
+        if !label.is_empty() && labels.contains(&label) {
+            return Err(format!("line {number}: subtask {label} exists twice: use another number"));
+        }
+        labels.push(label);
+    }
+    let mut subtasks: Vec<Subtask> = Vec::new();
+    for (line, number) in lines() {
+        if let Line::Title { .. } = line {
+            subtasks.push(Subtask::default());
+        }
+        match (line, subtasks.last_mut()) {
+            (Line::Text(text), None) if text.trim().is_empty() || text.starts_with('#') => {}
+            (_, None) => return Err(format!("line {number}: expected \"Subtask 1: TITLE\"")),
+            (Line::Title { title, .. }, Some(last)) => last.title = title.to_owned(),
+            (Line::Repository(name), Some(last)) => last.project = name.to_owned(),
+            (Line::Criterion(text), Some(last)) => last.criteria.push(text.to_owned()),
+            (Line::Text(text), Some(last)) => last.text.extend([text, "\n"]),
+            (Line::After(list), Some(last)) => {
+                for wanted in list.split([',', '，', ' ']).filter(|it| !it.is_empty()) {
+                    let found = labels.iter().zip(1..).find(|(label, _)| **label == wanted);
+                    let (_, position) = found.ok_or_else(|| {
+                        format!("line {number}: there is no subtask {wanted}: remove it from After")
+                    })?;
+                    last.after.push(position);
+                }
+            }
+        }
+    }
+    for subtask in &mut subtasks {
+        subtask.text = subtask.text.trim().to_owned();
+    }
+    Ok(subtasks)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::test_runner::{Config, RngSeed};
+
+    use super::*;
+
+    #[test]
+    fn dependencies_follow_their_subtasks_when_others_are_removed() {
+        let file = "\u{feff}Subtask 5: B\r\nafter：3\r\n\r\nSubtask 3: A\r\nSubtask: C";
+        let expected = "Subtask 1: B\nAfter: 2\n\nSubtask 2: A\n\nSubtask 3: C\n";
+        assert_eq!(render(&parse(file).unwrap()), expected);
+        assert!(parse(HELP).unwrap().is_empty());
+    }
+
+    #[test]
+    fn errors_name_their_line() {
+        for (file, error) in [
+            ("\nAdd a cart", "line 2: expected"),
+            ("Subtask 1: A\nSubtask 1: B", "line 2: subtask 1 exists twice"),
+            ("Subtask 2: B\nAfter: 1", "line 2: there is no subtask 1"),
+        ] {
+            assert!(parse(file).unwrap_err().starts_with(error), "{file}");
+        }
+    }
+
+    proptest::proptest! {
+        #![proptest_config(Config { rng_seed: RngSeed::Fixed(46), ..Config::default() })]
+
+        #[test]
+        fn any_description_round_trips(text in r"([^\r]|\n|\n\\|\n#|\nSubtask 1:|\nAfter:){0,20}") {
+            parse(&text).ok();
+            let subtask = Subtask {
+                title: "api: add coupons".to_owned(),
+                text: text.trim().to_owned(),
+                criteria: vec!["it works".to_owned()],
+                project: "shop".to_owned(),
+                after: vec![2],
+            };
+            let subtasks = vec![subtask; 2];
+            assert_eq!(parse(&format!("{HELP}\n{}", render(&subtasks))), Ok(subtasks));
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! The summary at the top of the Inbox.
+
+use nexus_contract::ApiError;
+use nexus_contract::inbox::{FinishedTask, Summary};
+use nexus_domain::{VERSION_PLANS, system, visits};
+use nexus_node_core::{Context, errors};
+use nexus_node_format::time;
+
+use super::Inbox;
+
+impl Inbox {
+    /// Returns the work since the person last looked; `None` before state version 17.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn summary(&self, context: &Context) -> Result<Option<Summary>, ApiError> {
+        let now = context.clock.wall_millis();
+        let read = context.cluster.read_local(|view| {
+            Ok((system::state_version(view)?, visits::summary(view, &self.person, now)?))
+        });
+        let (version, visits::Summary { since, work, tasks }) =
+            read.map_err(errors::read_failed)?;
+        let tasks = tasks.into_iter().map(|task| FinishedTask {
+            id: task.id.to_string(),
+            title: task.title.unwrap_or_default(),
+        });
+        Ok((version >= VERSION_PLANS).then(|| Summary {
+            since: since.map(time::text),
+            finished: work.done,
+            tasks: tasks.collect(),
+            failed: work.failed,
+            waiting: self.count(),
+            tokens: work.tokens,
+            duration_ms: work.worked_ticks,
+        }))
+    }
+}

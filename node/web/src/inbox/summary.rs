@@ -1,0 +1,53 @@
+//! The top of the Inbox: the tasks that finished since the person last looked, and their usage.
+
+use maud::{Markup, html};
+use nexus_contract::inbox::Summary;
+
+use crate::address::link;
+use crate::more::{duration, grouped};
+use crate::strings::inbox as strings;
+use crate::ui::{self, lucide};
+
+/// Renders the summary, unless nothing has happened.
+pub(super) fn render(summary: &Summary) -> Markup {
+    if !summary.has_news() {
+        return html! {};
+    }
+    let figure = |label: &str, value: String| html! { div { dt { (label) } dd { (value) } } };
+    let seconds = summary.duration_ms / 1_000;
+    html! {
+        section.inbox-summary #inbox-summary aria-labelledby="inbox-summary-title" {
+            h2 #inbox-summary-title {
+                @if let Some(at) = &summary.since { (strings::since_visit()) " " (ui::time(at)) }
+                @else { (strings::so_far()) }
+            }
+            dl {
+                (figure(strings::finished(), grouped(summary.finished)))
+                @if summary.failed > 0 { (figure(strings::failed(), grouped(summary.failed))) }
+                (figure(strings::waiting(), summary.waiting.to_string()))
+                @if summary.tokens > 0 { (figure(strings::tokens(), grouped(summary.tokens))) }
+                @if seconds > 0 { (figure(strings::work_time(), duration(seconds))) }
+            }
+            @if !summary.tasks.is_empty() {
+                ul {
+                    @for task in &summary.tasks {
+                        li id={ "finished-" (task.id) } {
+                            a href=(link(&["tasks", &task.id])) {
+                                (ui::icon(lucide::LuCircleCheck))
+                                span.muted { "#" (task.id) }
+                                span.truncate { (ui::text(&task.title)) }
+                            }
+                        }
+                    }
+                    @if summary.unlisted() > 0 {
+                        li {
+                            a href="/tasks?status=done&view=list" {
+                                (strings::more_finished(summary.unlisted()))
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! The reasons why a task waits or has failed, and problems of workers and repositories, in the
+//! language of the request.
+//!
+//! The log and the API have a reason as English text. `catalogue.rs` parses that text into a
+//! template and its values. So old rows are translated too, a new reason needs no state version,
+//! and an unknown reason is shown as it is. Use the result only for display.
+
+mod catalogue;
+#[cfg(test)]
+mod tests;
+
+use catalogue::{Group, OWN};
+use maud::Markup;
+use nexus_contract::tasks::Task;
+use nexus_domain::chat::CLUSTER;
+use nexus_node_tools::people::DirectMessageView;
+
+use crate::strings::Language;
+use crate::ui;
+
+/// The length of the catalogue's wording from which a text that anyone may have written counts as
+/// a reason.
+const DISTINCTIVE_BYTES: usize = 11;
+
+/// Renders a reason.
+pub(crate) fn render(reason: &str) -> Markup {
+    ui::sentence(&capitalized(plain(reason)))
+}
+
+/// Renders a reason without its advice, for a card. The task's page has the whole text.
+pub(crate) fn brief(reason: &str) -> Markup {
+    ui::sentence(without_commands(&capitalized(plain(reason))))
+}
+
+/// Translates a reason.
+pub(crate) fn plain(reason: &str) -> String {
+    known(reason).unwrap_or_else(|| reason.to_owned())
+}
+
+/// Translates the texts that nexus puts where people and agents write too, such as a summary.
+pub(crate) fn if_generated(text: &str) -> String {
+    translate(text, &[Group::Reason], DISTINCTIVE_BYTES).unwrap_or_else(|| text.to_owned())
+}
+
+/// Returns the text of a message, which is translated if it is a notification from nexus.
+pub(crate) fn message(message: &DirectMessageView) -> Option<String> {
+    let text = message.text.as_deref()?;
+    Some(if message.with == CLUSTER { plain(text) } else { text.to_owned() })
+}
+
+/// Translates the lines that nexus has added to a text of people or agents.
+pub(crate) fn lines(text: &str) -> String {
+    match Language::current() {
+        Language::English => text.to_owned(),
+        Language::Chinese => catalogue::chinese_lines(text),
+    }
+}
+
+/// Returns a task's title, which is translated if nexus wrote it for a revert.
+pub(crate) fn title(task: &Task) -> String {
+    let title = task.display_title();
+    let is_revert = task.board.as_ref().is_some_and(|work| work.reverts.is_some());
+    if is_revert { plain(&title) } else { title }
+}
+
+/// Translates a reason or an error. Returns `None` if it is unknown, or the page is in English.
+pub(crate) fn known(text: &str) -> Option<String> {
+    translate(text, OWN, 0)
+}
+
+fn translate(text: &str, groups: &[Group], known_bytes_min: usize) -> Option<String> {
+    match Language::current() {
+        Language::English => None,
+        Language::Chinese => catalogue::parse(text, groups)
+            .filter(|reason| reason.known_bytes() >= known_bytes_min)
+            .map(|reason| reason.chinese()),
+    }
+}
+
+/// Capitalizes a reason that starts with a pronoun or an article. A name keeps its spelling.
+fn capitalized(mut reason: String) -> String {
+    if ["it ", "its ", "the "].into_iter().any(|word| reason.starts_with(word))
+        && let Some(initial) = reason.get_mut(..1)
+    {
+        initial.make_ascii_uppercase();
+    }
+    reason
+}
+
+/// Cuts a reason before the clause that suggests a command.
+fn without_commands(reason: &str) -> &str {
+    let Some((before, _)) = reason.split_once('`') else { return reason };
+    let marks = [". ", "? ", ": ", "。", "？", "："].into_iter();
+    let end = marks.filter_map(|mark| Some(before.rfind(mark)? + mark.len())).max();
+    let cause = end.and_then(|end| before.get(..end));
+    cause.map_or(reason, |cause| cause.trim_end_matches([' ', ':', '：']))
+}

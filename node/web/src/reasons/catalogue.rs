@@ -1,0 +1,251 @@
+//! The templates of reasons, and the parser that finds a text's template and values.
+//!
+//! In the files of `strings/reasons/`, an entry is an English line and then a Chinese one. Blank
+//! lines and lines that start with `#` are ignored, and `\n` is a line break. When you reword a
+//! stored reason, keep its old entry for the old rows.
+//!
+//! A value ends at the first occurrence of the wording after it. The placeholder's name, which may
+//! end in a digit, gives the value's kind: see [`Kind`]. Put spaces around a time in both
+//! languages, so that it is shown in the local zone.
+
+use std::sync::LazyLock;
+
+const FILES: [(Group, &str); 11] = [
+    (Group::Reason, include_str!("../strings/reasons/plans.txt")),
+    (Group::Reason, include_str!("../strings/reasons/repositories.txt")),
+    (Group::Reason, include_str!("../strings/reasons/tasks.txt")),
+    (Group::Reason, include_str!("../strings/reasons/waiting.txt")),
+    (Group::Reason, include_str!("../strings/reasons/workers.txt")),
+    (Group::Error, include_str!("../strings/reasons/containers.txt")),
+    (Group::Error, include_str!("../strings/reasons/errors.txt")),
+    (Group::Error, include_str!("../strings/reasons/forges.txt")),
+    (Group::Error, include_str!("../strings/reasons/runs.txt")),
+    (Group::Error, include_str!("../strings/reasons/task_errors.txt")),
+    (Group::Line, include_str!("../strings/reasons/lines.txt")),
+];
+/// The groups for a text that nexus has written.
+pub(super) const OWN: &[Group] = &[Group::Reason, Group::Error];
+/// The maximum number of a text's parts that are looked up. Further parts are quoted.
+const LOOKUPS_MAX: usize = 320;
+/// The maximum length of the wording of a template that only joins two reasons.
+const SEPARATOR_BYTES_MAX: usize = 4;
+
+pub(super) static TEMPLATES: LazyLock<Vec<Template>> = LazyLock::new(|| {
+    let mut templates = Vec::new();
+    for (group, file) in FILES {
+        let mut lines = file.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+        while let Some(english) = lines.next() {
+            let chinese = Pattern::new(lines.next().unwrap_or_default());
+            templates.push(Template { group, english: Pattern::new(english), chinese });
+        }
+    }
+    templates
+});
+
+/// The texts to which a template applies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Group {
+    /// Reasons, which also appear in fields that people and agents write.
+    Reason,
+    /// Errors, whose wording is too common to look for in those fields.
+    Error,
+    /// Single lines of a longer text.
+    Line,
+}
+
+/// The kind of a placeholder's value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// `why` or `fix`: another reason. An unknown one is quoted, and cannot start a template.
+    Reason,
+    /// `output`: the words of git, a check or an agent, which are quoted.
+    Output,
+    /// `rest`: any text, which is kept as it is.
+    Verbatim,
+    /// `lines`: any text, in which the lines that `lines.txt` has are translated.
+    Lines,
+    /// `names`: a list that may end with "and" or "or".
+    Names,
+    /// `text`, `files`, `command` or `path`: any text on one line.
+    Line,
+    /// Any other name: one word.
+    Word,
+}
+
+impl Kind {
+    fn of(name: &str) -> Self {
+        match name.trim_end_matches(|it: char| it.is_ascii_digit()) {
+            "why" | "fix" => Self::Reason,
+            "output" => Self::Output,
+            "rest" => Self::Verbatim,
+            "lines" => Self::Lines,
+            "names" => Self::Names,
+            "text" | "files" | "command" | "path" => Self::Line,
+            _ => Self::Word,
+        }
+    }
+
+    fn accepts(self, value: &str) -> bool {
+        match self {
+            Self::Reason | Self::Output | Self::Verbatim | Self::Lines => true,
+            Self::Names | Self::Line => !value.contains('\n'),
+            Self::Word => !value.is_empty() && !value.contains(char::is_whitespace),
+        }
+    }
+}
+
+/// A text with placeholders.
+pub(super) struct Pattern {
+    start: String,
+    /// The name of each placeholder, and the wording after it.
+    pub(super) parts: Vec<(String, String)>,
+}
+
+impl Pattern {
+    pub(super) fn new(line: &str) -> Self {
+        let line = line.replace("\\n", "\n");
+        let mut pieces = line.split('{');
+        let start = pieces.next().unwrap_or_default().to_owned();
+        let parts = pieces.filter_map(|piece| piece.split_once('}'));
+        let parts = parts.map(|(name, after)| (name.to_owned(), after.to_owned())).collect();
+        Self { start, parts }
+    }
+
+    /// Returns the texts around the placeholders.
+    pub(super) fn wording(&self) -> impl Iterator<Item = &str> {
+        let later = self.parts.iter().map(|(_, after)| after.as_str());
+        std::iter::once(self.start.as_str()).chain(later)
+    }
+
+    /// Replaces each placeholder with the value for its name.
+    pub(super) fn fill(&self, value: impl Fn(&str) -> String) -> String {
+        let mut text = self.start.clone();
+        for (name, after) in &self.parts {
+            text.push_str(&value(name));
+            text.push_str(after);
+        }
+        text
+    }
+
+    /// Returns the values, if the whole text has this pattern.
+    fn values<'a>(&'a self, text: &'a str) -> Option<Vec<Value<'a>>> {
+        let mut rest = text.strip_prefix(self.start.as_str())?;
+        let mut values = Vec::new();
+        for (name, after) in &self.parts {
+            let (text, next) = if values.len() + 1 == self.parts.len() {
+                (rest.strip_suffix(after.as_str())?, "")
+            } else {
+                rest.split_once(after.as_str())?
+            };
+            if !Kind::of(name).accepts(text) {
+                return None;
+            }
+            values.push(Value { name, text, reason: None });
+            rest = next;
+        }
+        rest.is_empty().then_some(values)
+    }
+}
+
+/// An entry of the catalogue.
+pub(super) struct Template {
+    pub(super) group: Group,
+    pub(super) english: Pattern,
+    pub(super) chinese: Pattern,
+}
+
+/// The part of a text that a placeholder stands for.
+struct Value<'a> {
+    name: &'a str,
+    text: &'a str,
+    reason: Option<Reason<'a>>,
+}
+
+impl Value<'_> {
+    fn chinese(&self) -> String {
+        if let Some(reason) = &self.reason {
+            return reason.chinese();
+        }
+        match Kind::of(self.name) {
+            Kind::Reason | Kind::Output => format!("“{}”", self.text),
+            Kind::Lines => chinese_lines(self.text),
+            Kind::Names => {
+                self.text.replace(", ", "、").replace(" and ", " 和 ").replace(" or ", " 或 ")
+            }
+            Kind::Verbatim | Kind::Line | Kind::Word => self.text.to_owned(),
+        }
+    }
+}
+
+/// A template with its values.
+pub(super) struct Reason<'a> {
+    template: &'a Template,
+    values: Vec<Value<'a>>,
+}
+
+impl Reason<'_> {
+    /// Returns the length of the catalogue's wording in the text.
+    pub(super) fn known_bytes(&self) -> usize {
+        let nested = self.values.iter().filter_map(|value| value.reason.as_ref());
+        self.template.english.wording().map(str::len).chain(nested.map(Self::known_bytes)).sum()
+    }
+
+    fn ends_with_free_text(&self) -> bool {
+        let Some(last) = self.values.last() else { return false };
+        self.template.english.parts.last().is_some_and(|(_, after)| after.is_empty())
+            && Kind::of(last.name) != Kind::Word
+            && last.reason.as_ref().is_none_or(Self::ends_with_free_text)
+    }
+
+    pub(super) fn chinese(&self) -> String {
+        self.template.chinese.fill(|name| {
+            let value = self.values.iter().find(|value| value.name == name);
+            value.map(Value::chinese).unwrap_or_default()
+        })
+    }
+}
+
+/// Translates the lines that nexus has added to a text, and keeps the others.
+pub(super) fn chinese_lines(text: &str) -> String {
+    let translate =
+        |line: &str| parse(line, &[Group::Line]).map_or_else(|| line.to_owned(), |it| it.chinese());
+    text.split('\n').map(translate).collect::<Vec<_>>().join("\n")
+}
+
+/// Parses a text with the templates that explain most of it.
+pub(super) fn parse<'a>(text: &'a str, groups: &[Group]) -> Option<Reason<'a>> {
+    let mut lookups_left = LOOKUPS_MAX;
+    look_up(text, groups, &mut lookups_left)
+}
+
+fn look_up<'a>(text: &'a str, groups: &[Group], lookups_left: &mut usize) -> Option<Reason<'a>> {
+    *lookups_left = lookups_left.checked_sub(1)?;
+    let templates = TEMPLATES.iter().filter(|template| groups.contains(&template.group));
+    let matches = templates.filter_map(|template| parse_as(template, text, lookups_left));
+    matches.max_by_key(Reason::known_bytes)
+}
+
+fn parse_as<'a>(
+    template: &'a Template,
+    text: &'a str,
+    lookups_left: &mut usize,
+) -> Option<Reason<'a>> {
+    let mut values = template.english.values(text)?;
+    for (index, value) in values.iter_mut().enumerate() {
+        if Kind::of(value.name) == Kind::Reason {
+            value.reason = look_up(value.text, OWN, lookups_left);
+            if value.reason.is_none() && index == 0 && template.english.start.is_empty() {
+                return None;
+            }
+        }
+    }
+    // A comma or an "or" in a comment or an output does not join two reasons.
+    if let [first, second] = values.as_slice()
+        && template.english.wording().map(str::len).sum::<usize>() <= SEPARATOR_BYTES_MAX
+        && first.reason.as_ref().is_some_and(Reason::ends_with_free_text)
+        && second.reason.is_none()
+    {
+        return None;
+    }
+    Some(Reason { template, values })
+}

@@ -1,0 +1,183 @@
+//! The conversation with a task's agent: its transcript, and the box for messages to it.
+//!
+//! Every message goes through the log, as a comment or a request for changes. It therefore needs no
+//! permission on the worker, and survives a failover.
+
+use maud::{Markup, html};
+use nexus_contract::ApiError;
+use nexus_contract::board::{Action, Board, BoardInput, Stage};
+use nexus_contract::browsers::PERSON;
+use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
+use nexus_domain::tasks::comments_for_owner;
+use nexus_node_tools::work::tasks::overview::Choices;
+
+use super::{cards, images, moves, path};
+use crate::address::{Form, query_link};
+use crate::strings::tasks::{self as words, page as strings};
+use crate::ui::{self, Load};
+use crate::view::View;
+use crate::visit::Visit;
+use crate::{agents, pages};
+
+/// The value of `do` for a message.
+pub(super) const SAY: &str = "say";
+
+/// The effect of a message in a task's current stage, and the texts that announce it.
+struct Delivery {
+    effect: &'static str,
+    prompt: &'static str,
+    button: &'static str,
+    explanation: &'static str,
+}
+
+/// Returns the id of a task's agent, and the worker that started it.
+fn agent(task: &Task) -> Option<(&str, Option<&str>)> {
+    let work = task.board.as_ref()?;
+    let owner = work.owner.as_ref().filter(|owner| !owner.id.starts_with(PERSON))?;
+    Some((owner.id.as_str(), work.started_on.as_deref()))
+}
+
+/// Renders the transcript: live while the agent works, and otherwise folded and loaded on demand.
+pub(super) async fn transcript(visit: &Visit<'_>, task: &Task) -> Result<Markup, ApiError> {
+    let Some((id, worker)) = agent(task) else { return Ok(html! {}) };
+    if task.stage() != Stage::InProgress {
+        let url = query_link(&["tasks", &task.id, "transcript"], &[("v", &task.updated_at)]);
+        // By now, an open agent's transcript is about other work.
+        return Ok(html! {
+            @if worker.is_some() {
+                details.fold #past-transcript {
+                    summary { (strings::transcript()) }
+                    (ui::part("transcript-part", &url, strings::transcript(), Load::Visible))
+                }
+            }
+        });
+    }
+    let activity = Box::pin(agents::activity(visit, id, worker)).await?;
+    let url = cards::agent_path(task).unwrap_or_else(|| ui::profile_link(id));
+    Ok(html! {
+        section.section #conversation {
+            div.section-head {
+                h2 { (strings::transcript()) }
+                div.actions { a.button.quiet.small href=(url) { (words::view_agent()) } }
+            }
+            (activity)
+        }
+    })
+}
+
+/// `/tasks/{id}/transcript`: the contents of the folded transcript.
+pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
+    let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+    let body = match agent(&task) {
+        Some((agent, worker)) => Box::pin(agents::activity(visit, agent, worker)).await?,
+        None => html! { p.muted { (strings::no_transcript()) } },
+    };
+    Ok(View::new(strings::transcript(), body).parent(format!("#{}", task.id), path(&task.id)))
+}
+
+fn delivery(task: &Task, person: &str) -> Delivery {
+    let can = |action| moves::is_allowed(task, person, action);
+    let of = |effect, prompt, button, explanation| Delivery { effect, prompt, button, explanation };
+    let comment = |effect| of("comment", words::comment_prompt(), words::comment(), effect);
+    let (message, changes) = (strings::message_prompt(), strings::changes_prompt());
+    let owner = task.board.as_ref().and_then(|work| work.owner.as_ref());
+    let has_subtasks = task.plan.as_ref().is_some_and(|plan| !plan.subtasks.is_empty());
+    let is_for_agent = !has_subtasks && owner.is_none_or(|owner| !owner.id.starts_with(PERSON));
+    let stage = task.stage();
+    if can(Action::Return) {
+        if task.has_proposal() {
+            of("return", changes, strings::plan_again(), strings::plan_effect())
+        } else if task.outcome().is_some() {
+            of("return", words::reply_field(), words::reply(), strings::reply_effect())
+        } else {
+            of("return", changes, words::review::request_changes(), strings::changes_effect())
+        }
+    } else if has_subtasks && matches!(stage, Stage::Waiting | Stage::Escalated) {
+        comment(strings::subtasks_effect())
+    } else if !is_for_agent || task.schedule.is_some() {
+        comment(strings::comment_effect())
+    } else if stage == Stage::Escalated && can(Action::Assign) && !can(Action::Accept) {
+        of("retry", message, strings::send_and_retry(), strings::retry_effect())
+    } else if stage == Stage::InProgress && task.board.is_some() {
+        of("send", message, crate::strings::ui::send(), strings::working_effect())
+    } else if matches!(stage, Stage::PendingApproval | Stage::Waiting | Stage::Ready) {
+        Delivery { effect: "send", ..comment(strings::before_start_effect()) }
+    } else {
+        comment(strings::comment_effect())
+    }
+}
+
+/// Returns whether a task has comments that a request for changes would deliver.
+fn has_comments(visit: &Visit<'_>, task: &Task) -> bool {
+    let Ok(id) = task.id.parse() else { return false };
+    matches!(visit.node().cluster.read_local(|view| comments_for_owner(view, id)), Ok(Some(_)))
+}
+
+/// Renders the box. Its foot follows the task's stage even while the person types. The epoch is in
+/// the button's value, because a restored draft would bring an old hidden field back.
+pub(super) fn composer(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Markup {
+    let names: Vec<_> = choices.participants.iter().map(|it| it.name.as_str()).collect();
+    let Delivery { effect, prompt, button, explanation } = delivery(task, visit.person);
+    let epoch = task.board.as_ref().map_or(0, |work| work.epoch);
+    let may_be_empty = effect == "return" && has_comments(visit, task);
+    let is_in_turn = task.stage() == Stage::InProgress && cards::agent_path(task).is_some();
+    html! {
+        form.composer.task-composer #composer method="post" action=(path(&task.id)) {
+            (ui::hidden("do", SAY))
+            div.composer-box {
+                textarea #message name="text" rows="1" required dir="auto" aria-label=(prompt)
+                    aria-describedby="composer-effect" placeholder=(prompt) data-key="c"
+                    data-enter-sends data-names=(names.join("\n")) {}
+                (images::previews(&task.id))
+                div.composer-foot data-always-updated {
+                    (images::picker())
+                    span.composer-extra #composer-effect {
+                        (explanation)
+                        @if is_in_turn { span.late-images { (strings::late_images_effect()) } }
+                    }
+                    @if matches!(effect, "return" | "retry") {
+                        button.quiet #comment-only name="effect" value="comment" {
+                            (strings::comment_only())
+                        }
+                    }
+                    button.primary #send name="effect" value={ (effect) ":" (epoch) }
+                        formnovalidate[may_be_empty] { (button) }
+                }
+            }
+        }
+    }
+}
+
+/// Sends a message, with the effect that its button announced.
+pub(super) async fn say(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
+    let pressed = form.get("effect");
+    let (effect, epoch) = pressed.split_once(':').unwrap_or((pressed, ""));
+    let (text, epoch) = (form.get("text"), epoch.parse::<u64>().ok());
+    let input = |action, epoch, text: Option<&str>| BoardInput {
+        action,
+        task_id: Some(id.to_owned()),
+        epoch,
+        text: text.filter(|text| !text.is_empty()).map(str::to_owned),
+        ..BoardInput::default()
+    };
+    let message = match effect {
+        "comment" | "send" => input(Action::Comment, None, Some(text)),
+        "retry" if epoch.is_some() => input(Action::Comment, epoch, Some(text)),
+        "return" if epoch.is_some() => input(Action::Return, epoch, Some(text)),
+        _ => return Err(pages::unknown_action(pressed)),
+    };
+    Box::pin(images::check_count(visit, id, text)).await?;
+    visit.call::<Board>(form.request_id("say"), &message).await?;
+    if effect == "send" {
+        // The agent may have submitted its work just before the message arrived.
+        let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+        if moves::is_allowed(&task, visit.person, Action::Return) && has_comments(visit, &task) {
+            let request = input(Action::Return, task.board.map(|work| work.epoch), None);
+            visit.call::<Board>(form.request_id("return"), &request).await?;
+        }
+    }
+    if effect == "retry" {
+        visit.call::<Board>(form.request_id("retry"), &input(Action::Assign, epoch, None)).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,78 @@
+//! The summary of the work since a person's last visit to their Inbox.
+
+use nexus_domain::command::board::{Evidence, Move, Plan};
+use nexus_domain::command::notifications::WorkTotals;
+use nexus_domain::command::{BoardCommand, Command, NotificationCommand, SystemCommand};
+use nexus_domain::limits::notifications::{FINISHED_LISTED_MAX, PEOPLE_MAX, VISIT_MILLIS};
+use nexus_domain::{Reply, TaskId, VERSION_PLANS, clock, visits};
+
+use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, TEMPORARY, WORKER, step};
+
+fn upgrade(owners: &mut Owners) {
+    for node in [ALPHA, BETA, TEMPORARY] {
+        let (supports, software) = (VERSION_PLANS, "0.17.0".into());
+        let started = SystemCommand::Started { boot: 1, nonce: 7, supports, software };
+        owners.run(node, Command::System(started));
+    }
+    owners.run(ALPHA, Command::System(SystemCommand::Upgrade { to: VERSION_PLANS }));
+}
+
+fn finish_task(owners: &mut Owners) -> TaskId {
+    let (title, criteria) = ("Add a cart".into(), vec!["it sums".into()]);
+    let plan = Plan { title, criteria, ..Plan::default() };
+    let created = owners.run(ANNA, Command::Board(BoardCommand::Create(Box::new(plan))));
+    let Reply::Task { id, .. } = created else { panic!("{created:?}") };
+    let evidence = Evidence { output: "12 pass".into(), diff: "+a".into(), ..Evidence::default() };
+    owners.run(WORKER, step(id, Move::Claim));
+    owners.run(WORKER, step(id, Move::Submit(evidence)));
+    owners.run(ANNA, step(id, Move::Accept));
+    id
+}
+
+fn visit(person: &str, seen: WorkTotals) -> Command {
+    Command::Notification(NotificationCommand::Visit { person: person.into(), seen })
+}
+
+fn finished(owners: &Owners, person: &str, now: u64) -> (u64, Vec<TaskId>) {
+    let summary = visits::summary(&owners.store, person, now).unwrap();
+    (summary.work.done, summary.tasks.iter().map(|task| task.id).collect())
+}
+
+#[test]
+fn summary_stays_during_a_visit_and_the_next_one_has_all_unseen_work() {
+    let mut owners = Owners::start();
+    finish_task(&mut owners);
+    assert_eq!(visits::to_record(&owners.store, ANNA.1, 0).unwrap(), None);
+    upgrade(&mut owners);
+    let first = finish_task(&mut owners);
+    let seen = visits::to_record(&owners.store, ANNA.1, 0).unwrap().unwrap();
+    // This task finishes between the look and its entry.
+    let second = finish_task(&mut owners);
+    owners.run(ALPHA, visit(ANNA.1, seen));
+    let now = clock::clock(&owners.store).unwrap().at;
+    owners.run(BETA, visit(ANNA.1, WorkTotals { done: 2, ..seen }));
+
+    assert_eq!(visits::to_record(&owners.store, ANNA.1, now).unwrap(), None);
+    assert_eq!(finished(&owners, ANNA.1, now), (2, vec![second, first]));
+    assert_eq!(finished(&owners, ANNA.1, now + VISIT_MILLIS), (1, vec![second]));
+    assert_eq!(finished(&owners, BEN.1, now + VISIT_MILLIS).0, 2);
+}
+
+#[test]
+fn visits_are_validated_and_bounded() {
+    let (mut owners, none) = (Owners::start(), WorkTotals::default());
+    upgrade(&mut owners);
+    owners.refuse(ALPHA, visit(WORKER.1, none), "must begin with person:");
+    owners.refuse(ALPHA, visit(ANNA.1, WorkTotals { done: 1, ..none }), "must not exceed");
+    assert!(owners.send(TEMPORARY, visit(ANNA.1, none)).is_err());
+    for _ in 0..12 {
+        finish_task(&mut owners);
+    }
+    let (count, listed) = finished(&owners, ANNA.1, 0);
+    assert_eq!((count, listed.len()), (12, FINISHED_LISTED_MAX));
+    for number in 0..=PEOPLE_MAX {
+        owners.run(ALPHA, visit(&format!("person:{number}"), none));
+    }
+    let since = |person| visits::summary(&owners.store, person, u64::MAX).unwrap().since;
+    assert!(since("person:0").is_none() && since("person:1").is_some());
+}

@@ -1,0 +1,117 @@
+//! The form for a new task, and to-dos, schedules and "Needs you" on the board, without a browser.
+
+use nexus_tests::api::bus::person_call;
+use nexus_tests::api::{call, codex};
+use nexus_tests::web::Session;
+use serde_json::{Value, json};
+
+use crate::node::Node;
+use crate::task_code::{Shop, add};
+use crate::task_pages::sign_in;
+
+async fn submit(session: &Session, path: &str, form: &str) {
+    let (status, page) = session.post(path, form).await;
+    assert_eq!(status, 303, "{form}: {page}");
+}
+
+async fn assert_shows(session: &Session, path: &str, text: &str) {
+    let page = session.get(path).await.1;
+    assert!(page.contains(text), "{text} in {path}: {page}");
+}
+
+async fn task(node: &Node, id: &str) -> Value {
+    person_call(node, "get_task", json!({"taskId": id})).await
+}
+
+/// Returns the ids of the tasks in a section of the board, in their order.
+async fn tasks_in(session: &Session, section: &str) -> Vec<String> {
+    let page = session.get("/tasks").await.1;
+    let rest = page.split(&format!("id=\"{section}\"")).nth(1).unwrap_or_default();
+    let cards = rest.split("</section>").next().unwrap().split("id=\"task-").skip(1);
+    cards.map(|card| card.split('"').next().unwrap().to_owned()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_sentence_is_started_planned_or_saved() {
+    let Shop { node, .. } = &Shop::new().await;
+    let anna = sign_in(node, "anna").await;
+    assert_shows(&anna, "/tasks", "<option value=\"shop\" selected>").await;
+    for mode in ["start", "plan", "todo&every=1h"] {
+        submit(&anna, "/tasks", &format!("do=create&title=Coupons&project=shop&mode={mode}")).await;
+    }
+    assert_eq!(task(node, "1").await["board"]["criteria"], json!(["Coupons"]));
+    assert_shows(&anna, "/tasks/2", "proposes subtasks").await;
+    let to_do = task(node, "3").await;
+    assert!(to_do["board"].is_null() && to_do["schedule"].is_null(), "{to_do}");
+    assert_shows(&anna, "/tasks?project=shop", ">To-do<").await;
+
+    submit(&anna, "/tasks/3", "do=edit&title=Coupons&criteria=valid&priority=urgent").await;
+    assert_eq!(tasks_in(&anna, "column-pending").await, ["3", "1", "2"]);
+    submit(&anna, "/tasks/3", "do=start").await;
+    assert_eq!(task(node, "3").await["board"]["criteria"], json!(["valid"]));
+    for invalid in ["mode=later", "priority=soon", "mode=start&every=sometimes"] {
+        let form = format!("do=create&title=Coupons&{invalid}");
+        assert_eq!(anna.post("/tasks", &form).await.0, 400, "{invalid}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn form_says_who_gets_a_task_and_when() {
+    let Shop { node, .. } = &Shop::new().await;
+    let anna = sign_in(node, "anna").await;
+    for (query, expected) in [
+        ("mode=start", "works in its own checkout"),
+        ("mode=start&project=blog", "An open agent in blog"),
+        ("mode=start&project=shop", "No worker can take this task"),
+        ("mode=start&assignee=%3Cb%3E", "&lt;b&gt; gets this task"),
+        ("mode=todo&project=shop", "until you start it"),
+        ("mode=plan", "needs an added repository"),
+        ("every=daily+9:00&browser_zone=Asia/Shanghai", ", 09:00</li>"),
+        ("every=sometimes", "not valid"),
+        ("every=daily+9:00&time_zone=Mars", "not valid"),
+    ] {
+        assert_shows(&anna, &format!("/tasks?preview=yes&{query}"), expected).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schedule_is_created_edited_paused_and_run() {
+    let Shop { node, .. } = &Shop::new().await;
+    let anna = sign_in(node, "anna").await;
+    let form = "do=create&title=Audit&project=shop&mode=start&every=1h&browser_zone=Asia/Shanghai";
+    submit(&anna, "/tasks", form).await;
+    assert_eq!(tasks_in(&anna, "schedules").await, ["1"]);
+    assert!(tasks_in(&anna, "column-pending").await.is_empty());
+    assert_shows(&anna, "/tasks?status=scheduled", "id=\"task-1\"").await;
+
+    let before = task(node, "1").await["schedule"].take();
+    submit(&anna, "/tasks/1", "do=edit&title=Check&every=1h&before_every=1h").await;
+    assert_eq!(task(node, "1").await["schedule"], before);
+    submit(&anna, "/tasks/1", "do=edit&title=Check&every=2h&before_every=1h").await;
+    let after = task(node, "1").await["schedule"].take();
+    assert!(after["every"] == "2h" && after["timeZone"] == "Asia/Shanghai", "{after}");
+    for (action, next) in [("pause", "Resume"), ("resume", "Run now"), ("start", "until #2")] {
+        submit(&anna, "/tasks/1", &format!("do={action}")).await;
+        assert_shows(&anna, "/tasks/1", next).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_of_an_agent_need_a_person_who_starts_those_shown() {
+    let Shop { node, .. } = &Shop::new().await;
+    let anna = sign_in(node, "anna").await;
+    let args = json!({"title": "A part", "criteria": ["it works"], "project": "shop"});
+    add(node, json!({"project": "shop"})).await;
+    for _ in 0..2 {
+        call(node, &codex("author"), "create_task", args.clone()).await;
+    }
+    assert_eq!(tasks_in(&anna, "column-attention").await, ["2", "3"]);
+    for text in ["2 tasks need approval", "approve-2-0", "approve-3-0", "Start all 2"] {
+        assert_shows(&anna, "/", text).await;
+    }
+    call(node, &codex("author"), "create_task", args).await;
+    submit(&anna, "/", "do=start_tasks&approve-2-0=on&approve-3-0=on").await;
+    assert_eq!(tasks_in(&anna, "column-attention").await, ["4"]);
+    assert_eq!(tasks_in(&anna, "column-pending").await, ["1", "2", "3"]);
+    assert_shows(&anna, "/tasks?status=attention", "id=\"task-4\"").await;
+}

@@ -1,0 +1,49 @@
+//! The message box on a task's page, in a browser.
+
+use nexus_tests::api::bus::person_call;
+use nexus_tests::api::{call, codex};
+use nexus_tests::browser::Browser;
+use nexus_tests::process::{Node, wait_upgraded};
+use nexus_tests::skip;
+use serde_json::json;
+
+use super::link;
+
+/// Pastes a PNG of a canvas, which is 300 pixels wide.
+const PASTE: &str = "document.createElement('canvas').toBlob((blob) => {
+    const clipboardData = new DataTransfer();
+    clipboardData.items.add(new File([blob], 'shot.png'));
+    const event = new ClipboardEvent('paste', {clipboardData, bubbles: true, cancelable: true});
+    document.querySelector('#composer textarea').dispatchEvent(event);
+}); 0";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unsent_message_keeps_its_pasted_image_and_follows_the_stage() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("the message box", why),
+    };
+    let node = Node::bootstrap("desk").await;
+    wait_upgraded(&node).await;
+    person_call(&node, "create_task", json!({"title": "Add a cart", "criteria": ["sums"]})).await;
+    call(&node, &codex("owner"), "board", json!({"action": "claim", "taskId": "1"})).await;
+    browser.set_viewport((390, 800), false);
+    browser.open(&link(&node, "anna").await);
+    browser.open(&format!("{}/tasks/1", node.http().url()));
+    browser.click("#composer textarea");
+    browser.type_text("Like this");
+    browser.run(PASTE);
+    browser.wait_for("document.querySelector('#image-previews img')?.naturalWidth === 300");
+
+    let result = json!({"action": "hand_in", "taskId": "1", "output": "12 pass"});
+    call(&node, &codex("owner"), "board", result).await;
+    browser.wait_for_text("#send", "Request changes");
+    browser.click("#send");
+    browser.wait_for_text("#history", "requested changes");
+    browser.wait_for_text("#history", "Like this");
+    browser.wait_for(
+        "document.querySelector('#history .attachment img')?.naturalWidth === 300 \
+         && !document.querySelector('#image-previews img')",
+    );
+    assert_eq!(browser.errors(), Vec::<String>::new());
+}

@@ -1,0 +1,77 @@
+//! Schedules on machines that crash, and that are turned off for a night.
+
+use jiff::Timestamp;
+use nexus_tests::api::bus::person_call;
+use nexus_tests::process::{Node, Setup, TIMEOUT, start_voters, text, wait_upgraded};
+use nexus_tests::{command, skip, wait};
+use serde_json::{Value, json};
+
+const MINUTE_MILLIS: i64 = 60_000;
+
+fn set_clocks_ahead(nodes: &[Node], minutes: i64) {
+    let millis = (minutes * MINUTE_MILLIS).to_string();
+    for node in nodes {
+        std::fs::write(node.data().join("clock-ahead"), &millis).unwrap();
+    }
+}
+
+fn millis(time: &Value) -> i64 {
+    text(time).parse::<Timestamp>().unwrap().as_millisecond()
+}
+
+async fn task(node: &Node, id: &str) -> Value {
+    person_call(node, "get_task", json!({"taskId": id})).await
+}
+
+/// Waits for a task of the schedule and cancels it. Returns the schedule's next time.
+async fn cancel_occurrence(node: &Node, id: &str) -> i64 {
+    wait::until("the schedule's task", TIMEOUT, async || {
+        let found = task(node, "1").await;
+        let is_there = found["schedule"]["lastTask"] == id && found["stale"] != true;
+        is_there.then_some(()).ok_or(found)
+    })
+    .await;
+    let cancelled = node.nexus(&["task", "cancel", id]).await.success().stdout;
+    assert_eq!(cancelled, format!("Task {id} is cancelled.\n"));
+    millis(&task(node, "1").await["schedule"]["next"][0])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schedule_fires_once_across_a_leader_change_and_a_night_off() {
+    let binary = match command::conformance_binary() {
+        Ok(binary) => Some(binary),
+        Err(why) => return skip("a clock that can be set forward", why),
+    };
+    let node = |name: &str| Node::with(name, Setup { binary: binary.clone(), ..Setup::default() });
+    let mut nodes = start_voters(["one", "two", "three"].map(node)).await;
+    wait_upgraded(&nodes[1]).await;
+    let add = ["task", "add", "Tidy", "--every", "1h", "--time-zone", "UTC"];
+    let added = nodes[1].nexus(&add).await.success().stdout;
+    assert!(added.starts_with("Task 1 is a schedule: 1h (UTC). Next: "), "{added}");
+    assert_eq!(added.matches("UTC").count(), 4, "{added}");
+    let first = millis(&task(&nodes[1], "1").await["schedule"]["next"][0]);
+    let hours_later = |hours: i64| first + hours * 60 * MINUTE_MILLIS;
+
+    set_clocks_ahead(&nodes, 61);
+    nodes[0].kill();
+    assert_eq!(cancel_occurrence(&nodes[1], "2").await, hours_later(1));
+
+    nodes[1].kill();
+    nodes[2].kill();
+    set_clocks_ahead(&nodes, 12 * 60 + 30);
+    for node in &mut nodes {
+        node.launch(&[]);
+    }
+    for node in &mut nodes {
+        node.ready().await;
+    }
+    assert_eq!(cancel_occurrence(&nodes[1], "3").await, hours_later(12));
+    assert!(millis(&task(&nodes[1], "3").await["created_at"]) > hours_later(11));
+
+    let paused = nodes[1].nexus(&["task", "pause", "1"]).await.success().stdout;
+    assert_eq!(paused, "Task 1 is a schedule: 1h (UTC). It is paused.\n");
+    let listed = nodes[1].nexus(&["task", "list", "--scheduled"]).await.success().stdout;
+    assert!(listed.contains("Tidy") && listed.contains("paused"), "{listed}");
+    let all = person_call(&nodes[1], "list_tasks", json!({})).await;
+    assert_eq!(all["tasks"].as_array().unwrap().len(), 3, "{all}");
+}
