@@ -155,7 +155,10 @@ pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> 
         main.into_iter().chain(others).partition(|it| match it.control {
             Control::Post("start") | Control::Dialog("start") => true,
             Control::Post("accept") if task.outcome() == Some(Outcome::Answer) => true,
-            control => needs_person && main.is_some_and(|main| main.control == control),
+            control @ (Control::Post(_)
+            | Control::Dialog(_)
+            | Control::Review(_)
+            | Control::Reply) => needs_person && main.is_some_and(|main| main.control == control),
         });
     let in_menu: Vec<_> = in_menu
         .into_iter()
