@@ -24,6 +24,7 @@ pub(super) const OWN_EXECUTABLE_LINK: Option<&str> = Some("/proc/self/exe");
 
 /// Positions among the fields of `/proc/PID/stat` that follow the command name.
 const GROUP_FIELD: usize = 2;
+const PARENT_FIELD: usize = 1;
 const START_FIELD: usize = 19;
 
 pub(super) fn machine_id() -> Option<String> {
@@ -75,6 +76,22 @@ pub(super) fn process_group(id: u32) -> Option<i32> {
     stat_field(&read_stat(id)?, GROUP_FIELD)?.parse().ok()
 }
 
+pub(super) fn parent_of_waiting_shell(id: u32) -> Option<u32> {
+    let program = std::env::args_os().next()?;
+    let arguments = fs::read_to_string(format!("/proc/{id}/cmdline")).ok()?;
+    if !runs_only(&arguments, program.to_str()?) {
+        return None;
+    }
+    stat_field(&read_stat(id)?, PARENT_FIELD)?.parse().ok().filter(|parent| *parent != 0)
+}
+
+/// Returns whether the arguments are those of a shell that runs nothing but this program.
+fn runs_only(arguments: &str, program: &str) -> bool {
+    let arguments: Vec<_> = arguments.split_terminator('\0').collect();
+    matches!(arguments[..], [_, "-c" | "-lc", command]
+        if command.contains(program) && !command.contains([';', '&', '|', '\n']))
+}
+
 pub(super) fn process_executable(id: u32) -> Option<PathBuf> {
     fs::read_link(format!("/proc/{id}/exe")).ok()
 }
@@ -107,6 +124,19 @@ fn stat_field(stat: &str, position: usize) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_shell_with_one_command_is_skipped() {
+        for (arguments, expected) in [
+            ("/bin/sh\0-lc\0/bin/nexus-hook codex\0", true),
+            ("sh\0-c\0NEXUS_ROOT=/a '/bin/nexus-hook' codex\0", true),
+            ("sh\0-c\0/bin/nexus-hook codex; sleep 9\0", false),
+            ("codex\0-c\0model=small\0", false),
+            ("sh\0agent.sh\0/bin/nexus-hook\0", false),
+        ] {
+            assert_eq!(runs_only(arguments, "/bin/nexus-hook"), expected, "{arguments:?}");
+        }
+    }
 
     #[test]
     fn stat_fields_are_counted_from_the_end_of_the_name() {

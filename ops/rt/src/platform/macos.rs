@@ -88,6 +88,11 @@ pub(super) fn process_terminal(id: u32) -> Option<PathBuf> {
     listed_terminal(&String::from_utf8_lossy(&output.stdout))
 }
 
+/// The shells of macOS replace themselves with a single command.
+pub(super) fn parent_of_waiting_shell(_id: u32) -> Option<u32> {
+    None
+}
+
 fn listed_terminal(lsof_output: &str) -> Option<PathBuf> {
     let device = lsof_output.lines().find(|line| line.contains(" CHR "))?;
     device.split_whitespace().next_back().filter(|it| it.starts_with("/dev/ttys")).map(Into::into)

@@ -25,10 +25,12 @@ pub(crate) fn boot_time() -> Duration {
     rustix::time::clock_gettime(super::BOOT_CLOCK).try_into().unwrap_or_default()
 }
 
-/// Returns the PID of the program that started this one.
+/// Returns the PID of the program that started this one. Unlike bash, Debian's `sh -c` stays
+/// between an agent and its hook, so it is skipped.
 #[must_use]
 pub fn parent_process() -> Option<u32> {
-    getppid()?.as_raw_nonzero().get().try_into().ok()
+    let parent = getppid()?.as_raw_nonzero().get().try_into().ok()?;
+    Some(super::system::parent_of_waiting_shell(parent).unwrap_or(parent))
 }
 
 /// Returns whether a process exists, and this user has access to it.
