@@ -90,7 +90,15 @@ fn paths_except(path: PathBuf, kept: &[&PathBuf]) -> Vec<PathBuf> {
         return vec![path];
     }
     let entries = std::fs::read_dir(real).into_iter().flatten().flatten();
-    entries.flat_map(|entry| paths_except(entry.path(), kept)).collect()
+    let paths = entries.map(|entry| entry.path()).filter(|path| !is_temporary_git_file(path));
+    paths.flat_map(|path| paths_except(path, kept)).collect()
+}
+
+/// Returns whether git keeps a file in a replica only while it works. Codex's sandbox does not
+/// start if a hidden path has disappeared.
+fn is_temporary_git_file(path: &Path) -> bool {
+    path.parent().and_then(Path::extension).is_some_and(|it| it == "git")
+        && path.extension().is_some_and(|it| it == "lock" || it == "new" || it == "pid")
 }
 
 /// An agent's way of sandboxing commands. The default is no sandbox.
@@ -114,4 +122,23 @@ pub(crate) fn resolve(cwd: &Path, named: &str) -> Option<PathBuf> {
     }
     let existing = path.ancestors().find(|part| part.symlink_metadata().is_ok())?;
     Some(existing.canonicalize().ok()?.join(path.strip_prefix(existing).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn temporary_git_files_get_no_rule() {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path().canonicalize().unwrap();
+        let shared = data.join("a.git/shared");
+        std::fs::create_dir_all(&shared).unwrap();
+        for name in ["a.git/config", "a.git/gc.pid", "a.git/packed-refs.lock", "token.new"] {
+            std::fs::write(data.join(name), "").unwrap();
+        }
+        let mut hidden = paths_except(data.clone(), &[&shared]);
+        hidden.sort();
+        assert_eq!(hidden, ["a.git/config", "token.new"].map(|name| data.join(name)));
+    }
 }
