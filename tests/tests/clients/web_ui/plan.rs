@@ -1,4 +1,4 @@
-//! From one sentence to five merged subtasks, on the pages of the parent and its subtasks alone.
+//! Tests a plan of five subtasks from creation to merge, using only their task pages.
 //!
 //! The browser is on the desk. The scripted agent works on the other two machines, of which one is
 //! killed in mid-task. `inspector` checks each step, and saves its screenshot as `plan-*`.

@@ -31,7 +31,7 @@ impl Visits {
         }
     }
 
-    /// Makes all later runs in the workspace read-only, whoever prompts them.
+    /// Makes all later runs in the workspace read-only, for every caller.
     ///
     /// # Errors
     /// If the folder is no workspace.
