@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use nexus_discovery::{
-    Announcement, ClusterHint, Config, Discovery, Hint, Lan, Record, Role, Search, mdns,
+    Announcement, ClusterHint, Config, Discovery, Found, Hint, Lan, Record, Role, Search, mdns,
 };
 use nexus_rt::{Jobs, SystemClock};
 use nexus_tests::network::Network;
@@ -94,14 +94,14 @@ fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
     let (first, second) = (switch.docker_host(1).unwrap(), switch.docker_host(2).unwrap());
     let (mut inviter, mut joiner) = (Host::start(&first), Host::start(&second));
 
-    joiner.command("search aaaa11");
+    joiner.command("search aaaa11 ipv4");
     inviter.command("announce 1 aaaa11");
     let found = joiner.wait("found");
     assert!(found.starts_with("1 10.78.0.1:7000"), "the LAN's address is first: {found}");
     assert!(!found.contains("172.18."), "a container's address was announced: {found}");
 
     // The same start with another invite.
-    joiner.command("search bbbb22");
+    joiner.command("search bbbb22 ipv4");
     inviter.command("announce 1 bbbb22");
     assert!(joiner.wait("found").starts_with("1 10.78.0.1:7000"));
 
@@ -112,7 +112,7 @@ fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
     }
     inviter.command("rebuild");
     joiner.command("rebuild");
-    joiner.command("search cccc33");
+    joiner.command("search cccc33 ipv4");
     inviter.command("announce 1 cccc33");
     assert!(joiner.wait("found").starts_with("1 10.78.0.1:7000"));
 
@@ -132,7 +132,7 @@ fn link_local_addresses_of_ipv6_come_with_their_interface() {
     }
     let (first, second) = (switch.bare_host(1).unwrap(), switch.bare_host(2).unwrap());
     let (mut inviter, mut joiner) = (Host::start(&first), Host::start(&second));
-    joiner.command("search aaaa11");
+    joiner.command("search aaaa11 ipv6");
     inviter.command("announce 1 aaaa11");
     let found = joiner.wait("found");
     assert!(found.starts_with("1 [fe80::") && found.contains('%'), "{found}");
@@ -184,9 +184,9 @@ async fn run_commands() {
         match words.as_slice() {
             [] => break,
             ["announce", node, invite] => discovery.announce(announcement(node, invite)),
-            ["search", invite] => {
+            ["search", invite, family] => {
                 let mut search = discovery.search(Hint::Invite(invite.parse().unwrap()));
-                match search.next(TIMEOUT).await {
+                match find(&mut search, *family == "ipv4").await {
                     Some(found) => {
                         let node = found.node.map_or(0, |(_, node)| node);
                         let addresses: Vec<String> =
@@ -214,6 +214,16 @@ async fn run_commands() {
     }
     drop(searches);
     assert_eq!(jobs.shutdown(TIMEOUT).await, Vec::<&str>::new());
+}
+
+/// Searches until the target has an address of one family. Each family comes in its own packet.
+async fn find(search: &mut Search, is_ipv4: bool) -> Option<Found> {
+    loop {
+        let found = search.next(TIMEOUT).await?;
+        if found.addresses.iter().any(|address| address.is_ipv4() == is_ipv4) {
+            return Some(found);
+        }
+    }
 }
 
 fn announcement(node: &str, invite: &str) -> Announcement {
