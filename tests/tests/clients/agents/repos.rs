@@ -1,5 +1,4 @@
-//! The real Claude Code and Codex work on the tasks of a repository: three machines,
-//! each with a clone of this project's own history.
+//! The real Claude Code and Codex work on the tasks of a repository, on three machines.
 //!
 //! A failing test prints what each model answered, besides the tasks and the nodes' logs.
 #![cfg(target_os = "linux")]
@@ -50,9 +49,20 @@ struct RealTeam {
 }
 
 impl RealTeam {
-    /// Starts the machines, and clones the project on each. `scripts` gets the team's folder, and
-    /// returns the steps of each model. Returns `None` if the test is skipped.
+    /// Starts the machines, and clones a small project on each. `scripts` gets the team's folder,
+    /// and returns the steps of each model. Returns `None` if the test is skipped.
     async fn start(
+        programs: [Program; 3],
+        scripts: impl FnOnce(&Path) -> [Value; 3],
+    ) -> Option<Self> {
+        let real = Box::pin(Self::without_project(programs, scripts)).await?;
+        real.team.create_project(&[("ops/test", "true\n")]).await;
+        Some(real)
+    }
+
+    /// As [`Self::start`], with nexus's own history as the project. Copying it to every clone and
+    /// replica takes about half a minute of processor time.
+    async fn with_history(
         programs: [Program; 3],
         scripts: impl FnOnce(&Path) -> [Value; 3],
     ) -> Option<Self> {

@@ -218,8 +218,13 @@ async fn check_failover(on_desk: Program, on_lap: Program, faults: &[Fault]) {
         let lap = rounds.iter().flat_map(|round| round.lap_steps(on_lap));
         [Value::from_iter(desk), Value::from_iter(lap), json!([])]
     };
-    let start = RealTeam::start([on_desk, on_lap, CLAUDE], scripts);
-    let Some(mut real) = Box::pin(start).await else { return };
+    let programs = [on_desk, on_lap, CLAUDE];
+    let started = if faults.len() == ALL_FAULTS.len() {
+        Box::pin(RealTeam::with_history(programs, scripts)).await
+    } else {
+        Box::pin(RealTeam::start(programs, scripts)).await
+    };
+    let Some(mut real) = started else { return };
     real.add_worker(DESK, &["--full"]).await;
     real.team.machines[MINI].add_repository(&["--max-agents", "0"]).await;
     let rounds = Round::all(faults, real.team.folder());

@@ -117,7 +117,9 @@ async fn assert_all_landed(real: &RealTeam, start: &str, reviewed: &[Task]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn six_tasks_reach_main_by_approval_alone() {
-    let Some(real) = Box::pin(RealTeam::start(PROGRAMS, |_| scripts())).await else { return };
+    let Some(real) = Box::pin(RealTeam::with_history(PROGRAMS, |_| scripts())).await else {
+        return;
+    };
     let desk = &real.team.machines[DESK];
     let start = desk.git(&["rev-parse", "HEAD"]).await;
     for at in [DESK, LAP, MINI] {
