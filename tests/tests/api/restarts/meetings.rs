@@ -102,6 +102,12 @@ impl Meeting {
     }
 }
 
+/// Removes the machine from every address, including those in explanations.
+fn without_machines(answer: &Value, nodes: &[Node; 3]) -> Value {
+    let remove = |json: String, node: &Node| json.replace(&format!("@{}", node.name()), "");
+    serde_json::from_str(&nodes.iter().fold(answer.to_string(), remove)).unwrap()
+}
+
 /// Holds one meeting; with `killed`, the leader of that moment is killed while that step is made.
 async fn run_meeting(nodes: &mut [Node; 3], killed: Option<usize>) -> String {
     let topic = format!("killed at {killed:?}");
@@ -122,11 +128,12 @@ async fn run_meeting(nodes: &mut [Node; 3], killed: Option<usize>) -> String {
             // The same call, asked for once more elsewhere: one effect, and the same answer.
             let by = &talk.callers[who];
             let mut again = call_with_retry(&https, victim + 1, by, (tool, &args), &request).await;
-            // The caller has moved to that machine, which is part of its address.
+            // The caller has moved to that machine, which changes its status and address.
             if let Some(members) = again.pointer_mut("/meeting/members") {
                 members.clone_from(&result["meeting"]["members"]);
             }
-            assert_eq!(again, result, "{step} when the leader died");
+            let [again, first] = [&again, &result].map(|answer| without_machines(answer, nodes));
+            assert_eq!(again, first, "{step} when the leader died");
             nodes[victim].start(&[]).await;
             result
         } else {
