@@ -153,6 +153,8 @@ pub struct Container {
     /// The parent of the folder that each container has while it exists.
     instances: PathBuf,
     pub(crate) mounts: Vec<Mount>,
+    /// True if it may change only its home, even where a mount is writable.
+    pub(crate) is_read_only: bool,
     /// The home, if it outlives the container.
     pub(crate) home: Option<PathBuf>,
     /// The file that has a shared lock until the container is gone.
@@ -180,6 +182,7 @@ impl Container {
             image,
             instances,
             mounts: Vec::new(),
+            is_read_only: false,
             home: None,
             lock: None,
             user_folder: None,

@@ -88,6 +88,10 @@ impl Instance {
         let ids = container.account.ids_with(&container.engine, node_user());
         let moved = arguments::alias_mounts(&container);
         container.mounts.extend(moved);
+        // This must follow the alias, which finds the workspace by its writable mount.
+        for mount in &mut container.mounts {
+            mount.is_writable &= !container.is_read_only;
+        }
         add_files(&mut container, &run, ids)?;
         let mut variables = environment(&container);
         if let Some(image_home) = container.image_home.take() {
@@ -309,6 +313,21 @@ mod tests {
         let output = Command::new("/bin/sh").args(["-c", &script]).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), "it's $(id) /nexus/home\n");
         assert!(!script.contains("other"));
+    }
+
+    #[test]
+    fn read_only_container_has_both_workspace_paths_and_can_write_only_its_home() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut container = container(folder.path());
+        container.share(Path::new("/shop"));
+        (container.workspace_alias, container.is_read_only) = (Some("/src".into()), true);
+        let instance = Instance::create(container).unwrap();
+        let targets = |is_chosen: fn(&Mount) -> bool| -> Vec<&Path> {
+            let chosen = instance.container.mounts.iter().filter(|mount| is_chosen(mount));
+            chosen.map(|mount| mount.target.as_path()).collect()
+        };
+        assert_eq!(targets(|it| it.source == Path::new("/shop")), ["/shop", "/src"].map(Path::new));
+        assert_eq!(targets(|it| it.is_writable), [Path::new(HOME)]);
     }
 
     #[test]

@@ -196,8 +196,10 @@ impl Place<'_> {
         if let Some(scratch) = self.scratch {
             container.show(scratch, scratch);
         }
-        for mount in &mut container.mounts {
-            mount.is_writable &= request.freedom != PermissionMode::ReadOnly;
+        container.is_read_only = request.freedom == PermissionMode::ReadOnly;
+        if container.is_read_only {
+            // A pager would let a permitted `git log` start other programs.
+            container.variables.0.insert("GIT_PAGER".to_owned(), "cat".to_owned());
         }
         container
     }
