@@ -11,7 +11,8 @@
 //!    `background` types into a background session through `terminal`.
 //! 5. `listening`: reads the output, with timeouts; `process_tree`: kills what a run leaves.
 //! 6. `fence`, `gate` and `watchdog`: hold a run back once its deadline has passed.
-//! 7. `container`: starts the agent in a container, with its login and its session.
+//! 7. `container`: starts the agent in a container, with its login and its session. `read_only`
+//!    answers its approval requests if it may only read a workspace.
 //!
 //! `command` runs a repository's setup and check with the same environment and cleanup.
 
@@ -31,6 +32,7 @@ mod listening;
 mod preparation;
 mod process;
 mod process_tree;
+mod read_only;
 mod record;
 mod request;
 mod sandboxed;

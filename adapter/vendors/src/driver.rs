@@ -30,8 +30,13 @@ pub use events::{ApprovalRequest, Decision, Event};
 pub use task_sandbox::{SandboxNeeds, TaskSandbox};
 
 /// The answer to a question that an agent asks with a tool while nobody is watching.
-pub(crate) const UNATTENDED: &str = "Nobody is watching. Decide yourself, or end your turn with \
-                                     the question and the line \"Outcome: question\".";
+pub const UNATTENDED: &str = "Nobody is watching. Decide yourself, or end your turn with the \
+                              question and the line \"Outcome: question\".";
+/// The start of the answer to a request that does more than read. A list of programs follows it.
+pub const ONLY_READING: &str = "This run can only read and search, and nobody approves anything \
+    else. Stay in the working directory, put patterns in single quotes, and use no variables, \
+    unquoted wildcards, redirections or unusual options. You can join these programs with |, && \
+    and ;, and use sed only as in `sed -n '1,80p' FILE`:";
 
 /// A prompt, and the settings to run it with.
 #[derive(Debug, Clone, Copy)]

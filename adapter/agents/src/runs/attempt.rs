@@ -22,7 +22,7 @@ use super::process::{Ended, Launch};
 use super::record::Outcome;
 use super::sandboxed::Sandboxed;
 use super::table::Task;
-use super::{preparation, shared};
+use super::{preparation, read_only, shared};
 use crate::confinement;
 use crate::endpoints::Endpoint;
 use crate::endpoints::relay::{ENV_TOKEN, Relay};
@@ -345,7 +345,8 @@ impl<'a> RunListener<'a> {
         protocol: Box<dyn Protocol>,
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
         let (agent, inputs) = (task.request.agent, task.inputs.0.clone());
-        let (exchange, input) = Exchange::begin(agent, task.folder.clone(), protocol, inputs);
+        let (mut exchange, input) = Exchange::begin(agent, task.folder.clone(), protocol, inputs);
+        exchange.read_only_workspace = read_only::workspace_of(&task.request);
         let progress = Progress { is_starting: exchange.is_starting(), ..Progress::default() };
         (Self { shared, task, exchange, progress, reported: watch::Sender::new(None) }, input)
     }

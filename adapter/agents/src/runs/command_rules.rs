@@ -22,16 +22,20 @@ pub fn simple_commands(line: &str) -> Option<Vec<Vec<String>>> {
     plain.split("\0;").map(words).collect()
 }
 
-/// Returns the script of a line with which an agent only starts a shell, or else the line.
-pub fn without_shell(line: &str) -> String {
+/// Returns whether a command only starts a shell, with its last word as the script.
+pub(super) fn is_shell_call(words: &[String]) -> bool {
     let is_shell = |program: &str| {
         let name = program.strip_prefix("/usr").unwrap_or(program).strip_prefix("/bin/");
         ["sh", "bash", "zsh"].contains(&name.unwrap_or(program))
     };
+    matches!(words, [shell, option, _] if is_shell(shell) && (option == "-c" || option == "-lc"))
+}
+
+/// Returns the script of a line with which an agent only starts a shell, or else the line.
+pub fn without_shell(line: &str) -> String {
     if let Some([words]) = simple_commands(line).as_deref()
-        && let [shell, option, script] = words.as_slice()
-        && is_shell(shell)
-        && ["-c", "-lc"].contains(&option.as_str())
+        && is_shell_call(words)
+        && let Some(script) = words.last()
     {
         return script.clone();
     }

@@ -11,7 +11,7 @@ use nexus_vendors::driver::{ApprovalRequest, Decision, Event, Protocol};
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-use super::Shared;
+use super::{Shared, read_only};
 
 /// A tool call that needs approval, or a question for the user.
 #[derive(Debug, Clone, PartialEq)]
@@ -56,6 +56,8 @@ pub(super) struct Exchange {
     lines: Option<mpsc::UnboundedSender<String>>,
     inputs: mpsc::Sender<Input>,
     open: BTreeMap<String, CancellationToken>,
+    /// The run's folder, if [`read_only::decide`] answers its requests instead of a person.
+    pub(super) read_only_workspace: Option<PathBuf>,
 }
 
 impl Drop for Exchange {
@@ -82,8 +84,10 @@ impl Exchange {
             }
             None => (None, None),
         };
-        let (session_id, open) = (String::new(), BTreeMap::new());
-        (Self { agent, folder, session_id, protocol, lines, inputs, open }, reader)
+        let (session_id, open, read_only_workspace) = (String::new(), BTreeMap::new(), None);
+        let exchange =
+            Self { agent, folder, session_id, protocol, lines, inputs, open, read_only_workspace };
+        (exchange, reader)
     }
 
     /// Handles a line of the agent's output, and returns its events.
@@ -93,7 +97,8 @@ impl Exchange {
         shared: &Shared,
         stop: &CancellationToken,
     ) -> Vec<Event> {
-        let events = self.protocol.on_line(line);
+        let mut events = self.protocol.on_line(line);
+        events.retain(|event| !self.answer_without_person(event));
         for events in &events {
             match events {
                 Event::Session { id, .. } => id.clone_into(&mut self.session_id),
@@ -114,6 +119,18 @@ impl Exchange {
             }
         }
         events
+    }
+
+    /// Answers an approval request that needs no person. Returns false for any other event.
+    fn answer_without_person(&mut self, event: &Event) -> bool {
+        let (Event::ApprovalRequested(request), Some(workspace)) =
+            (event, &self.read_only_workspace)
+        else {
+            return false;
+        };
+        let decision = read_only::decide(request, workspace);
+        self.on_input(Input::Decided { id: request.id.clone(), decision });
+        true
     }
 
     /// Returns true if a line reports the end of a tool call that its events do not.

@@ -5,6 +5,7 @@
 mod devcontainer;
 mod faults;
 mod images;
+mod plans;
 
 use std::path::{Path, PathBuf};
 
