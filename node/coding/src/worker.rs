@@ -40,7 +40,7 @@ mod steps;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use assignments::{Assignments, POLL_INTERVAL, wait_for_event};
+use assignments::{Assignment, Assignments, POLL_INTERVAL, wait_for_event};
 use checkpoints::Checkpoints;
 use cleanup::Cleanup;
 use first_reviews::FirstReviews;
@@ -132,14 +132,24 @@ impl Worker {
         stopping.run_until_cancelled(all).await;
     }
 
-    /// Writes a task's cost to the log before its owner releases it.
-    #[boxed]
-    pub async fn report_cost(&self, task: TaskId) {
+    /// Returns whether a task's agent has finished on this machine, and the log lacks its result.
+    pub fn has_unsubmitted_result(&self, task: TaskId) -> bool {
+        self.assignment(task).is_some_and(|assignment| self.runner.has_finished(&assignment))
+    }
+
+    /// Returns a task's assignment, if it is in progress on this machine.
+    fn assignment(&self, task: TaskId) -> Option<Assignment> {
         let found = self.context.cluster.read_local(|view| {
             tasks::task(view, task)?
                 .map_or(Ok(None), |task| self.assignments.assignment_of(view, task))
         });
-        let Ok(Some(assignment)) = found else { return };
+        found.ok().flatten()
+    }
+
+    /// Writes a task's cost to the log before its owner releases it.
+    #[boxed]
+    pub async fn report_cost(&self, task: TaskId) {
+        let Some(assignment) = self.assignment(task) else { return };
         let tokens = self
             .assignments
             .tokens_used(&assignment, assignment.work.owner.as_deref().unwrap_or_default())

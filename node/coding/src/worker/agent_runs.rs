@@ -83,6 +83,16 @@ impl AgentRuns {
         })
     }
 
+    /// Returns whether the newest run in an assignment's folder is its own, and has succeeded.
+    pub(crate) fn has_finished(&self, assignment: &Assignment, folder: &Path) -> bool {
+        let Assignment { task, work } = assignment;
+        let is_follow_up = work.code.as_ref().is_some_and(|it| it.is_follow_up == Some(true));
+        self.latest_in(folder).is_some_and(|run| {
+            run.status == RunStatus::Done
+                && (is_follow_up || prompt::is_for(&run.text, task.id, work.epoch))
+        })
+    }
+
     /// Returns the comments that belong in an attempt's prompt.
     pub(crate) fn comments(&self, attempt: &Attempt) -> Result<Option<String>, TaskError> {
         let task = attempt.assignment.task.id;

@@ -120,6 +120,14 @@ impl TaskRunner {
         }
     }
 
+    /// Returns whether the agent that this machine started for an assignment has finished.
+    pub(crate) fn has_finished(&self, assignment: &Assignment) -> bool {
+        assignment.work.started.as_ref().is_some_and(|started| {
+            let folder = self.folders.of(&assignment.task, &started.project);
+            self.agents.has_finished(assignment, &folder)
+        })
+    }
+
     #[boxed]
     async fn run_flow(&self, attempt: &Attempt) -> Result<(), TaskError> {
         match attempt.assignment.work.repo() {

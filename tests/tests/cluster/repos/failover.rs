@@ -157,8 +157,15 @@ async fn sandboxed_task_works_without_the_voter_and_is_submitted_afterwards() {
     team.machines[DESK].freeze();
     // The last lease that the voter has confirmed ends, and the lap looks silent to the voter.
     tokio::time::sleep(Timings::get().down_after).await;
+    let shows = async |words: &str| {
+        let shown = team.machines[LAP].nexus(&["task", "show", &id]).await;
+        if shown.contains(words) { Ok(()) } else { Err(shown) }
+    };
+    wait::until("the lack of a quorum", TIMEOUT, async || shows("Any result waits").await).await;
     write_file(&workspace.join("signals/alone"), "");
     wait::file(&workspace.join("during.txt"), TIMEOUT).await;
+    let finished = "Its agent has finished, and the result waits until a majority";
+    wait::until("the waiting result", TIMEOUT, async || shows(finished).await).await;
 
     team.machines[DESK].thaw();
     let task = team.wait_for_stage(&id, "review").await;

@@ -172,7 +172,7 @@ pub(crate) async fn board(
     }
     let (epoch, mut text) = (input.epoch, input.text.clone().unwrap_or_default());
     let Some(what) = to_move(context, call, input)? else {
-        return show(context, call, task).await;
+        return show(context, worker, call, task).await;
     };
     if matches!(what, Move::Submit(_) | Move::Release) {
         worker.report_cost(task).await;
@@ -186,7 +186,7 @@ pub(crate) async fn board(
     }
     let request = Request { task, epoch: epoch.map(Epoch), text, what };
     let Some(command) = actions::command(context, call, &request).await? else {
-        return show(context, call, task).await;
+        return show(context, worker, call, task).await;
     };
     let committed = context.propose(call, command).await;
     let committed = committed.map_err(|failed| {
@@ -210,11 +210,18 @@ pub(crate) async fn board(
     after.marks.stamp(&after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?)
 }
 
-async fn show(context: &Context, call: &Call<'_>, id: TaskId) -> ToolResult {
+async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -> ToolResult {
     let fresh = context.read(|view| details(view, id)).await?;
     let marks = context.marks(call, &fresh);
     let missing = || errors::not_found_as_of(&marks, "taskId", &format!("task {id}"), LISTING);
     let mut output = fresh.value.ok_or_else(missing)?;
+    if let Some(task) = output.task.as_mut().filter(|_| marks.stale == Some(true))
+        && let Some(work) = &mut task.board
+        && let Some(reason) = waiting::without_quorum(work, worker.has_unsubmitted_result(id))
+    {
+        work.waiting = Some(reason.to_owned());
+        output.message = view::describe(task);
+    }
     diffs::mark_incomplete(&mut output, call.bytes_max);
     marks.stamp(&output)
 }

@@ -1,6 +1,6 @@
 //! Sentences that say why a task waits and what to do about it, or what happens next.
 
-use nexus_contract::spelling;
+use nexus_contract::{board, spelling};
 use nexus_domain::command::board::Placement;
 use nexus_domain::command::repos::Pause;
 use nexus_domain::tasks::{self, Hold, Stage, Task, Waiting, Work};
@@ -75,6 +75,21 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
             format!("It continues by itself once this is resolved: {}.", why.trim_end_matches('.'))
         }
     }))
+}
+
+/// Returns why a worker's task stays in progress while writes are blocked, which the log cannot
+/// record. Only the worker's machine knows whether the agent has finished.
+pub(super) fn without_quorum(work: &board::Work, has_result: bool) -> Option<&'static str> {
+    if has_result {
+        return Some(
+            "Its agent has finished, and the result waits until a majority of the machines is \
+             reachable: see `nexus status`.",
+        );
+    }
+    let is_running = work.stage == board::Stage::InProgress && work.started_on.is_some();
+    (is_running && work.waiting.is_none()).then_some(
+        "Any result waits until its worker reaches a majority of the machines: see `nexus status`.",
+    )
 }
 
 fn no_merger(state: &dyn Read, work: &Work) -> Result<String, Fault> {
