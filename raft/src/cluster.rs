@@ -184,6 +184,13 @@ impl Cluster {
         self.core.stamp().1
     }
 
+    /// Returns the time on the machine whose wall clock is furthest ahead, as far as this node
+    /// knows.
+    #[must_use]
+    pub fn latest_wall_millis(&self) -> u64 {
+        self.core.peers.clocks().latest_wall_millis()
+    }
+
     /// Returns whether this node considers itself the leader.
     #[must_use]
     pub fn is_leader(&self) -> bool {
@@ -224,6 +231,12 @@ impl Cluster {
     #[must_use]
     pub fn background_hints(&self) -> broadcast::Receiver<Hint> {
         self.core.progress.background_hints()
+    }
+
+    /// Makes this node's listeners read the state again, because time alone has changed what it
+    /// means.
+    pub fn wake_listeners(&self) {
+        self.core.progress.publish(Hint::Reset);
     }
 
     /// Returns a channel that signals whenever members, names, addresses or invites may have

@@ -23,7 +23,7 @@ pub enum Hint {
         /// The changes that they report.
         events: Arc<[Event]>,
     },
-    /// Anything may have changed: a start, an installed snapshot.
+    /// Anything may have changed: a start, an installed snapshot, a time that has passed.
     Reset,
 }
 

@@ -100,6 +100,11 @@ async fn failing_schedule_is_in_the_inbox_until_it_is_resumed() {
     assert_eq!(act(&node, "show", "1").await["schedule"]["reason"], "failures");
     act(&node, "resume", "1").await;
     assert!(!has_item().await);
+    let shown = person_call(&node, "board", json!({"action": "show", "taskId": "1"})).await;
+    let steps = shown["steps"].as_array().unwrap().iter();
+    let history: Vec<_> = steps.map(|it| [&it["by"]["id"], &it["did"], &it["text"]]).collect();
+    let pause = [nexus_domain::chat::CLUSTER, "paused", "three of its tasks failed in a row"];
+    assert_eq!(history, [pause, ["person:pat", "resumed", ""]]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -183,6 +183,9 @@ pub struct Step {
     pub machine: Option<String>,
     /// The action, such as `handed in`.
     pub did: String,
+    /// The meaning of the action, if it has several. State version 18.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<StepDetail>,
     /// The comment.
     pub text: String,
     /// The file that a comment is about.
@@ -191,6 +194,27 @@ pub struct Step {
     /// The line in that file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<u64>,
+}
+
+/// The meaning of a step whose action has several.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum StepDetail {
+    /// The agent has answered without changing a file.
+    Answer,
+    /// The agent has asked a question.
+    Question,
+    /// The agent cannot do the task.
+    GaveUp,
+    /// The agent's question got its reply.
+    Reply,
+    /// Work has resumed in the task's workspace.
+    FollowUp,
+    /// A commit hook has rejected the files.
+    HookRefusal,
+    /// A meaning from a newer version.
+    #[serde(other)]
+    Other,
 }
 
 /// The submission for a task.

@@ -273,7 +273,7 @@ fn write_tasks(
                 }
                 text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
                 let (steps, evidence) =
-                    nexus_node_tools::work::tasks::view::history(state, row.id)?;
+                    nexus_node_tools::work::tasks::history::history(state, row.id)?;
                 histories.push(json!({"task": task.id, "steps": steps, "evidence": evidence}));
             }
             before = Some(row.id);

@@ -1,6 +1,8 @@
 //! The owner, check and history of a task as text, shared by the web UI and the command line.
 
-use nexus_contract::board::{Check, Overlap, Participant, Placement, Stage, Step, Work};
+use nexus_contract::board::{
+    Check, Overlap, Participant, Placement, Stage, Step, StepDetail, Work,
+};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::Task;
 use nexus_domain::chat::CLUSTER;
@@ -139,6 +141,13 @@ pub fn step_text(step: &Step) -> String {
         "conflicted" => "could not merge it",
         "interrupted" => "interrupted it",
         "escalated" => "asked a person",
+        _ if step.detail == Some(StepDetail::Answer) => "answered",
+        _ if step.detail == Some(StepDetail::Question) => "asked",
+        _ if step.detail == Some(StepDetail::GaveUp) => "gave up",
+        _ if step.detail == Some(StepDetail::Reply) => "replied",
+        _ if step.detail == Some(StepDetail::FollowUp) => "resumed the work",
+        "paused" => "paused it",
+        "resumed" => "resumed it",
         "handed in" => "submitted",
         "returned" => "requested changes",
         "accepted" => "approved",

@@ -4,7 +4,7 @@ use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::repos::{self, Repository, Target};
 use nexus_domain::{
     Actor, Command, Event, Fault, NodeId, Read, RepoId, TaskId, VERSION_CHANGES, VERSION_CONSENT,
-    system,
+    VERSION_HISTORY, system,
 };
 use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, Hint, Request, View};
@@ -13,7 +13,6 @@ use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::error::RepoError;
-use crate::text::LOGIN_ADVICE;
 
 /// Proposes a repository command as this node, and waits until it is applied here.
 ///
@@ -23,6 +22,9 @@ use crate::text::LOGIN_ADVICE;
 #[boxed]
 pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), RepoError> {
     let mut command = command;
+    if !has_version(cluster, VERSION_HISTORY) {
+        command.forget_cause();
+    }
     let step = if let RepoCommand::Report { task, report, .. } = &mut command {
         if !lands_changes(cluster) {
             strip_new_fields(report);
@@ -55,14 +57,16 @@ fn subjects(recipient: TaskId, report: &Report) -> Vec<TaskId> {
 
 /// Returns whether all machines can land tasks as changes, which needs state version 15.
 pub fn lands_changes(cluster: &Cluster) -> bool {
-    let version = cluster.read_local(|view| system::state_version(view));
-    version.is_ok_and(|version| version >= VERSION_CHANGES)
+    has_version(cluster, VERSION_CHANGES)
 }
 
 /// Returns whether the cluster has state version 16.
 pub(crate) fn has_consent_version(cluster: &Cluster) -> bool {
-    let version = cluster.read_local(|view| system::state_version(view));
-    version.is_ok_and(|version| version >= VERSION_CONSENT)
+    has_version(cluster, VERSION_CONSENT)
+}
+
+fn has_version(cluster: &Cluster, wanted: u32) -> bool {
+    cluster.read_local(|view| system::state_version(view)).is_ok_and(|version| version >= wanted)
 }
 
 /// Removes the fields of state version 15 from a report that older machines know.
@@ -131,30 +135,6 @@ pub fn on_this_machine(cluster: &Cluster, error: &str) -> String {
         |_| error.to_owned(),
         |machines| format!("on {}, {error}", machines.name(cluster.node())),
     )
-}
-
-/// Returns the alerts that people see: one for an expired login, and with pull requests' URLs.
-///
-/// # Errors
-/// If the local state cannot be read.
-pub fn shown_alerts(state: &dyn Read) -> Result<Vec<repos::Alert>, Fault> {
-    let mut shown = Vec::new();
-    for mut alert in repos::alerts(state)? {
-        if alert.text.ends_with(LOGIN_ADVICE) {
-            let forge = repos::repository(state, &alert.repo)?.and_then(|it| it.forge_problem);
-            if forge.is_some_and(|problem| problem.contains("login")) {
-                continue;
-            }
-        }
-        if let Some(id) = alert.task.filter(|_| alert.key.contains(":pull:"))
-            && let Some(task) = nexus_domain::tasks::task(state, id)?
-            && let Some(url) = task.work.and_then(|work| work.code?.pull_request)
-        {
-            alert.text.extend([". See ", url.as_str()]);
-        }
-        shown.push(alert);
-    }
-    Ok(shown)
 }
 
 /// Waits for a matching event, and drops the events behind it: the caller reads the state next.

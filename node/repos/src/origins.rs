@@ -33,7 +33,7 @@ use nexus_domain::command::landing::Follow;
 use nexus_domain::command::repos::{LandMode, RepoCommand, Stored};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::Target;
-use nexus_domain::{CommitId, RepoId};
+use nexus_domain::{CommitId, Problem, RepoId};
 use nexus_node_core::Context;
 use nexus_rt::{boxed, lock};
 use replay::FailedReplay;
@@ -74,7 +74,7 @@ struct Branch {
     /// The start of the first failed attempt since the last success.
     failing_since: Mutex<Option<Instant>>,
     /// The last problem that this machine recorded.
-    recorded: Mutex<Option<String>>,
+    recorded: Mutex<Option<Problem>>,
 }
 
 impl Branch {

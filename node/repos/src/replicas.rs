@@ -41,7 +41,7 @@ use protocol::Request;
 use serde::Serialize;
 use server::Server;
 use tokio::sync::{Mutex as AsyncMutex, Notify, OwnedMutexGuard, RwLock, Semaphore};
-pub use withheld::with_withheld_note;
+pub use withheld::hook_refusal;
 
 use crate::error::{RepoError, blocking};
 use crate::log::repository;

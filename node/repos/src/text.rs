@@ -1,17 +1,14 @@
 //! Formats texts and git commands for messages and for the log.
 
-/// The start of each problem that the merge queue records. Reaching origin does not end those.
-pub(crate) const QUEUE_PROBLEM: &str = "the merge queue ";
-/// The end of a problem that git's login causes.
-pub(crate) const LOGIN_ADVICE: &str = "store a valid access token in git's credential helper, so \
-                                       that `git push origin` works without a prompt";
-
 /// Returns how to log in, if an error of git is about a missing or refused login.
 pub(crate) fn login_problem(error: &str) -> Option<String> {
     let signs = ["read Username for '", "read Password for '", "Authentication failed for '"];
     let (_, url) = signs.into_iter().find_map(|sign| error.split_once(sign))?;
     let host = url.split(['/', '\'']).nth(2)?.rsplit('@').next()?;
-    Some(format!("git's login for {host} is missing or expired: {LOGIN_ADVICE}"))
+    Some(format!(
+        "git's login for {host} is missing or expired: store a valid access token in git's \
+         credential helper, so that `git push origin` works without a prompt"
+    ))
 }
 
 /// Disables the issue references, mentions and GitLab quick actions in an untrusted text. Their

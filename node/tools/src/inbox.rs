@@ -15,7 +15,6 @@ use nexus_node_core::{Context, errors};
 use nexus_node_format::inbox::{self, Subject, link};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
-use nexus_node_repos::shown_alerts;
 use nexus_rt::boxed;
 use nexus_rt::terminal::plain;
 
@@ -102,7 +101,7 @@ impl Inbox {
 }
 
 fn repository_alerts(state: &dyn Read) -> Result<Vec<RepositoryAlert>, Fault> {
-    let alerts = shown_alerts(state)?.into_iter().map(|alert| RepositoryAlert {
+    let alerts = repos::alerts(state)?.into_iter().map(|alert| RepositoryAlert {
         repository: alert.name,
         key: alert.key,
         task: alert.task.map(|task| task.to_string()),

@@ -250,6 +250,11 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Board(BoardCommand::Schedule {
+                what: schedules::ScheduleAction::Fire { latest_clock: Some(_), .. },
+                ..
+            }) => crate::VERSION_HISTORY,
+            Self::Repo(command) if command.names_cause() => crate::VERSION_HISTORY,
             Self::Board(command) if command.needs_plans_version() => crate::VERSION_PLANS,
             Self::Repo(RepoCommand::Follow(it)) if it.pushed.is_some() => crate::VERSION_CONSENT,
             Self::Token(TokenCommand::Create(it)) if it.repos.is_some() => crate::VERSION_CONSENT,

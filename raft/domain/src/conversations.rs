@@ -22,7 +22,8 @@ use minicbor::{Decode, Encode};
 use crate::command::{Client, Status};
 use crate::context::CommandError;
 pub use crate::conversations::addresses::{
-    by_address, candidates, full_address, holders, shown_address, task_number, workspace_task,
+    by_address, candidates, folder_task, full_address, holders, shown_address, task_number,
+    workspace_task,
 };
 pub(crate) use crate::conversations::closed::{check_tomorrow, remove_inactive};
 pub(crate) use crate::conversations::commands::run;

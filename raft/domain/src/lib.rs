@@ -33,7 +33,8 @@
 //!    [`visits`] counts the work since each person last looked at their Inbox.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share;
-//!    `wording`: the texts of notifications and history entries.
+//!    `wording`: the texts of notifications and history entries; [`problem`]: texts whose cause
+//!    code has to recognize.
 //!
 //! # How to add a command
 //!
@@ -106,6 +107,7 @@ pub mod notices;
 pub mod notifications;
 pub mod people;
 pub mod principles;
+pub mod problem;
 pub mod profiles;
 pub mod projects;
 pub mod rejection;
@@ -140,6 +142,7 @@ pub use command::{
 pub use entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 pub use event::Event;
 pub use nexus_ids::{CommitId, Epoch, NodeId, RepoId, TaskId};
+pub use problem::{Cause, Problem};
 pub use rejection::Rejection;
 pub use reply::Reply;
 
@@ -210,9 +213,13 @@ pub const VERSION_CHANGES: u32 = 15;
 /// machines and tokens have fewer permissions, and approvals and settings are audited.
 pub const VERSION_CONSENT: u32 = 16;
 
-/// The state version in which to-dos can be started, and tasks have priorities, keys, plans,
-/// schedules and structured reasons.
+/// The state version in which to-dos can be started, and tasks have priorities, keys, plans and
+/// schedules.
 pub const VERSION_PLANS: u32 = 17;
 
+/// The state version in which the history records questions, replies and pauses, problems have
+/// causes, a schedule's tasks take turns, and subtasks build on the dependencies of their plan.
+pub const VERSION_HISTORY: u32 = 18;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_PLANS;
+pub const SUPPORTED: u32 = VERSION_HISTORY;

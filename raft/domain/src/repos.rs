@@ -43,7 +43,7 @@ pub(crate) use crate::repos::targets::check_target_branch;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{REPO_TASKS, REPOS, TASKS};
 use crate::tasks::{self, Task};
-use crate::{CommitId, NodeId, RepoId, TaskId};
+use crate::{CommitId, NodeId, Problem, RepoId, TaskId};
 
 /// The group in the index of a repository's tasks for the unfinished ones that need its target.
 pub(crate) const ACTIVE_TASKS: u8 = 0;
@@ -74,7 +74,7 @@ pub struct Repository {
     pub branches: Option<Vec<Target>>,
     /// The reason why pull requests cannot be followed. State version 15.
     #[n(6)]
-    pub forge_problem: Option<String>,
+    pub forge_problem: Option<Problem>,
     /// The log index of the last change of its settings or container. State version 15.
     #[n(7)]
     pub settings_revision: Option<u64>,
@@ -122,7 +122,7 @@ pub struct Target {
     pub origin_tip: Option<CommitId>,
     /// The reason why origin cannot be followed or pushed to.
     #[n(4)]
-    pub problem: Option<String>,
+    pub problem: Option<Problem>,
     /// The merge queue: accepted tasks, in the order in which they land.
     #[n(5)]
     pub queue: Vec<TaskId>,
@@ -154,7 +154,7 @@ pub struct RescuedHead {
     pub head: Stored,
     /// The reason why the target branch has left it.
     #[n(2)]
-    pub why: String,
+    pub why: Problem,
 }
 
 /// A machine that keeps a replica of a repository.

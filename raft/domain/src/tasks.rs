@@ -60,6 +60,7 @@ mod leases;
 mod machines;
 mod migration;
 mod notifications;
+mod occurrences;
 mod plan_checks;
 mod plans;
 mod priorities;
@@ -123,6 +124,7 @@ pub(crate) use crate::tasks::landing::finish_batch;
 pub(crate) use crate::tasks::migration::follow_session;
 pub use crate::tasks::migration::{moved_to, started_for};
 pub use crate::tasks::notifications::brief;
+pub use crate::tasks::occurrences::overlapping_task;
 pub use crate::tasks::plan_checks::check_plan;
 pub(crate) use crate::tasks::plans::project_name;
 pub(crate) use crate::tasks::profile_choice::follow_profile;
@@ -137,11 +139,14 @@ pub(crate) use crate::tasks::reports::report;
 pub use crate::tasks::result_checks::checker;
 pub(crate) use crate::tasks::routing::{Routing, save_answer};
 pub(crate) use crate::tasks::rows::History;
-pub use crate::tasks::rows::{Commits, Promise, PromiseStatus, Started, Step, StepKind, Work};
+pub use crate::tasks::rows::{
+    Commits, Promise, PromiseStatus, Started, Step, StepDetail, StepKind, Work,
+};
 pub use crate::tasks::scheduler::{WORKTREES, is_in_project};
 pub(crate) use crate::tasks::scheduler::{assign_ready, on_status_change, schedule_assignment};
 pub use crate::tasks::schedules::{
-    PauseCause, Schedule, failed_schedules, next_schedule, schedules, stalled_schedules,
+    PauseCause, PauseChange, Schedule, blocked_schedules, failed_schedules, next_schedule,
+    schedules, stalled_schedules,
 };
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::stacks::unmet_needs;

@@ -44,6 +44,13 @@ impl Clocks {
         Some(i64::try_from(ahead).unwrap_or(if ahead < 0 { i64::MIN } else { i64::MAX }))
     }
 
+    /// Returns the time on the wall clock that is furthest ahead, which may be this machine's.
+    pub(crate) fn latest_wall_millis(&self) -> u64 {
+        let offset = lock(&self.offsets).values().max().copied();
+        let theirs = offset.map(|offset| offset + i128::from(self.own.boot_millis()));
+        theirs.and_then(|it| u64::try_from(it).ok()).unwrap_or(0).max(self.own.wall_millis())
+    }
+
     /// Returns whether a member's wall clock differs from this machine's by at most `millis`; never
     /// for one whose clock is not known.
     pub(crate) fn agrees(&self, node: NodeId, millis: u64) -> bool {
@@ -83,12 +90,15 @@ mod tests {
             [2, 3, 4].map(|node| clocks.ahead(NodeId(node))),
             [Some(100), Some(3_600_000), None]
         );
+        assert_eq!(clocks.latest_wall_millis(), WALL + HOUR_MILLIS);
         // A connection may last for weeks without another hello.
         own.advance(24 * 30 * HOUR);
         assert_eq!(agree(), [true, false]);
         let right = own.wall_millis();
         own.set_wall_millis(right + HOUR_MILLIS);
         assert_eq!(agree(), [false, true]);
+        own.set_wall_millis(right + 2 * HOUR_MILLIS);
+        assert_eq!(clocks.latest_wall_millis(), right + 2 * HOUR_MILLIS);
         own.set_wall_millis(right - HOUR_MILLIS);
         assert_eq!(agree(), [false, false]);
         own.set_wall_millis(right);

@@ -204,7 +204,8 @@ impl Plans {
                 due = lock(&self.0).proposed.range(earlier).next_back().map_or(due, |it| it.1);
             }
             lock(&self.0).proposed.insert((task, due));
-            let what = ScheduleAction::Fire { due, next: now + INTERVAL_MILLIS };
+            let what =
+                ScheduleAction::Fire { due, next: now + INTERVAL_MILLIS, latest_clock: None };
             if as_node(&host, Command::Board(BoardCommand::Schedule { task, what })).await {
                 host.node.trace.count("schedule fired");
                 let is_first = lock(&self.0).fired.insert((task, due));

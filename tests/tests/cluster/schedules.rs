@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use nexus_tests::api::bus::person_call;
 use nexus_tests::process::{Node, Setup, TIMEOUT, start_voters, text, wait_upgraded};
+use nexus_tests::webhook::Webhook;
 use nexus_tests::{command, skip, wait};
 use serde_json::{Value, json};
 
@@ -36,20 +37,25 @@ async fn cancel_occurrence(node: &Node, id: &str) -> i64 {
     millis(&task(node, "1").await["schedule"]["next"][0])
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn schedule_fires_once_across_a_leader_change_and_a_night_off() {
-    let binary = match command::conformance_binary() {
-        Ok(binary) => Some(binary),
-        Err(why) => return skip("a clock that can be set forward", why),
-    };
+/// Starts three voters whose clocks can be set, and adds an hourly schedule. Also returns its first
+/// time. `None` if the test is skipped.
+async fn start_with_schedule() -> Option<([Node; 3], i64)> {
+    let binary = command::conformance_binary();
+    let binary = Some(binary.map_err(|why| skip("a clock that can be set forward", why)).ok()?);
     let node = |name: &str| Node::with(name, Setup { binary: binary.clone(), ..Setup::default() });
-    let mut nodes = start_voters(["one", "two", "three"].map(node)).await;
+    let nodes = start_voters(["one", "two", "three"].map(node)).await;
     wait_upgraded(&nodes[1]).await;
     let add = ["task", "add", "Tidy", "--every", "1h", "--time-zone", "UTC"];
     let added = nodes[1].nexus(&add).await.success().stdout;
     assert!(added.starts_with("Task 1 is a schedule: 1h (UTC). Next: "), "{added}");
     assert_eq!(added.matches("UTC").count(), 4, "{added}");
     let first = millis(&task(&nodes[1], "1").await["schedule"]["next"][0]);
+    Some((nodes, first))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schedule_fires_once_across_a_leader_change_and_a_night_off() {
+    let Some((mut nodes, first)) = start_with_schedule().await else { return };
     let hours_later = |hours: i64| first + hours * 60 * MINUTE_MILLIS;
 
     set_clocks_ahead(&nodes, 61);
@@ -74,4 +80,40 @@ async fn schedule_fires_once_across_a_leader_change_and_a_night_off() {
     assert!(listed.contains("Tidy") && listed.contains("paused"), "{listed}");
     let all = person_call(&nodes[1], "list_tasks", json!({})).await;
     assert_eq!(all["tasks"].as_array().unwrap().len(), 3, "{all}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn corrected_clocks_cause_no_second_catch_up_and_a_missed_time_is_notified() {
+    let Some((nodes, first)) = start_with_schedule().await else { return };
+    let hours_later = |hours: i64| first + hours * 60 * MINUTE_MILLIS;
+    set_clocks_ahead(&nodes[2..], 12 * 60 + 30);
+    wait::until("the leader knows the third clock", TIMEOUT, async || {
+        let status = nodes[0].status().await;
+        let mut members = status["members"].as_array().unwrap().iter();
+        let is_known = members.any(|it| it["clockAheadMillis"].as_i64() > Some(MINUTE_MILLIS));
+        is_known.then_some(()).ok_or(status.clone())
+    })
+    .await;
+    set_clocks_ahead(&nodes[..2], 61);
+    assert_eq!(cancel_occurrence(&nodes[1], "2").await, hours_later(1));
+
+    set_clocks_ahead(&nodes, 12 * 60 + 30);
+    let schedule = wait::until("the skipped times", TIMEOUT, async || {
+        let schedule = task(&nodes[1], "1").await["schedule"].take();
+        let has_moved =
+            schedule["next"][0].is_null() || millis(&schedule["next"][0]) > hours_later(1);
+        has_moved.then(|| schedule.clone()).ok_or(schedule)
+    })
+    .await;
+    assert_eq!(schedule["lastTask"], "2");
+    assert_eq!(millis(&schedule["next"][0]), hours_later(12));
+
+    // No worker takes this task, and no entry reports the time that the schedule then misses.
+    let webhook = Webhook::start(&[]).await;
+    let target = json!({"by": "person:pat", "url": webhook.url.as_str()});
+    nodes[1].http().post("/api/notifications", &target).await.unwrap();
+    person_call(&nodes[1], "board", json!({"action": "start", "taskId": "1"})).await;
+    set_clocks_ahead(&nodes, 13 * 60 + 30);
+    let sent = webhook.wait_for(1).await[0].json();
+    assert!(text(&sent["link"]).ends_with("/tasks/1"), "{sent}");
 }

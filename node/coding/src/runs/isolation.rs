@@ -15,10 +15,10 @@ use nexus_agents::repos::{Isolation, Visits, Workspace, workspace_isolation};
 use nexus_agents::runs::{RunContainer, RunRequest, RunSandbox, Runs, SOCKET_FOLDER};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run};
 use nexus_contract::client_url::{ClientUrl, ENV_URL};
-use nexus_contract::{ApiError, Reason};
-use nexus_domain::RepoId;
-use nexus_domain::tasks::WORKTREES;
-use nexus_node_core::{Context, agent_tokens};
+use nexus_contract::{ApiError, ErrorCode, Reason};
+use nexus_domain::tasks::{self, Stage, WORKTREES};
+use nexus_domain::{RepoId, conversations};
+use nexus_node_core::{Context, agent_tokens, errors};
 use nexus_node_repos::{ContainerPlan, RepoError, Repos, blocking};
 use nexus_vendors::driver::task_sandbox::ENV_MCP_TOKEN;
 
@@ -73,6 +73,9 @@ impl RunIsolation {
         if request.freedom != PermissionMode::ReadOnly && self.is_read_only(folder) {
             request.freedom = PermissionMode::ReadOnly;
             request.remark = Some(PLANS_ONLY);
+        }
+        if !request.is_built_prompt && request.freedom != PermissionMode::ReadOnly {
+            self.refuse_overlap(folder)?;
         }
         // Erasing the type keeps the callers' futures within the compiler's depth limit.
         let found = self.for_run(request.agent, image, folder).boxed();
@@ -150,6 +153,23 @@ impl RunIsolation {
         let socket = agent_tokens::socket_folder(&self.context).join(agent_tokens::SOCKET_NAME);
         let (project, variables) = (Arc::new(project), Variables::default());
         Ok(RunSandbox { sandbox: *sandbox, folder, project, socket, variables })
+    }
+
+    /// Refuses a prompt that would resume a task beside another one of its schedule. The log cannot
+    /// do that, because it learns of a prompt only once the agent runs.
+    fn refuse_overlap(&self, folder: &Path) -> Result<(), ApiError> {
+        let root = self.workspace_of(&canonical(folder));
+        let id = root.and_then(|root| conversations::folder_task(&root.to_string_lossy()));
+        let Some(id) = id else { return Ok(()) };
+        let other = self.context.cluster.read_local(|view| {
+            let Some(task) = tasks::task(view, id)? else { return Ok(None) };
+            let is_idle = task.stage() != Stage::InProgress && !task.status.is_finished();
+            let work = task.work.as_ref().filter(|_| is_idle);
+            work.map_or(Ok(None), |work| tasks::overlapping_task(view, &task, work))
+        });
+        let Some(other) = other.map_err(errors::read_failed)? else { return Ok(()) };
+        let text = format!("task {other} of the same schedule is in progress, so wait for it");
+        Err(ApiError::new(ErrorCode::Conflict, text))
     }
 
     fn is_read_only(&self, folder: &Path) -> bool {

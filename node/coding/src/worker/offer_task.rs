@@ -350,7 +350,8 @@ impl OfferTasks {
             // Without a repository, the log cannot count the tries.
             return Err(TaskError::Permanent(why));
         }
-        self.assignments.report_code(assignment, tokens, Report::NotCommitted { why }).await?;
+        let report = Report::NotCommitted { why: why.into() };
+        self.assignments.report_code(assignment, tokens, report).await?;
         Err(TaskError::Abandoned)
     }
 

@@ -4,7 +4,7 @@ use nexus_agents::GitError;
 use nexus_agents::repos::{OwnerClone, PushOutcome, Replica};
 use nexus_domain::command::repos::LandMode;
 use nexus_domain::repos::{self, Target};
-use nexus_domain::{CommitId, RepoId, TaskId};
+use nexus_domain::{Cause, CommitId, Problem, RepoId, TaskId};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::lock;
 
@@ -17,9 +17,6 @@ use crate::consent::is_head_declined;
 use crate::error::{RepoError, blocking};
 use crate::log::{lands_changes, on_this_machine, read_confirmed};
 use crate::text::git_command;
-
-/// The start of the reason for rescuing a head that origin once had in full.
-const REWRITTEN: &str = "origin was rewritten";
 
 /// The outcome of following origin.
 #[derive(Debug)]
@@ -79,12 +76,13 @@ impl Advance<'_> {
     ) -> Result<Followed, RepoError> {
         let (tip, branch) = (replay.tip, &self.target.branch);
         let tasks = Box::pin(self.lost_work(replay)).await?;
-        let lost = (!tasks.is_empty()).then(|| Rescue { why: REWRITTEN.to_owned(), tasks });
+        let why = Problem::new(Cause::Rewritten, "origin was rewritten".to_owned());
+        let lost = (!tasks.is_empty()).then_some(Rescue { why, tasks });
         if replay.relation.own.is_empty() {
             return self.move_to([tip, tip], lost).await;
         }
-        let why = format!("{branch} had commits that origin lacked, and {REWRITTEN}");
-        let lost = lost.map(|lost| Rescue { why, ..lost });
+        let why = format!("{branch} had commits that origin lacked, and origin was rewritten");
+        let lost = lost.map(|lost| Rescue { why: why.into(), ..lost });
         let is_pushed = self.target.settings.land == LandMode::Push;
         let cluster = &self.origins.context.cluster;
         let cause = if is_pushed && is_head_declined(cluster, self.repo, branch)? {
@@ -102,7 +100,7 @@ impl Advance<'_> {
         };
         let why = format!("{branch} had commits that origin lacks, and {cause}");
         let tasks = self.origins.lost_tasks(self.repo, self.target, tip, Vec::new()).await?;
-        self.move_to([tip, tip], Some(Rescue { why, tasks })).await
+        self.move_to([tip, tip], Some(Rescue { why: why.into(), tasks })).await
     }
 
     /// Returns the done tasks whose changes origin has dropped. nexus does not push them again by
@@ -134,7 +132,7 @@ impl Advance<'_> {
                 let why = format!(
                     "origin/{branch} was rewritten, and {branch} has dropped the same commits"
                 );
-                let rescue = relation.has_dropped.then_some(Rescue { why, tasks });
+                let rescue = relation.has_dropped.then(|| Rescue { why: why.into(), tasks });
                 self.move_to([&commit, tip], rescue).await
             }
             Err(cause) => Ok(Followed::Stuck(format!(
@@ -297,8 +295,11 @@ impl Advance<'_> {
 
 /// Returns the rescued heads that origin has dropped, which this machine's clone may not have seen.
 pub(crate) fn dropped_heads(target: &Target) -> Vec<CommitId> {
-    let dropped = target.rescued.iter().flatten().filter(|it| it.why.starts_with(REWRITTEN));
-    dropped.map(|it| it.head.commit.clone()).collect()
+    let rescued = target.rescued.iter().flatten();
+    rescued
+        .filter(|it| it.why.cause() == Some(Cause::Rewritten))
+        .map(|it| it.head.commit.clone())
+        .collect()
 }
 
 fn is_same_state(one: &Target, other: &Target) -> bool {

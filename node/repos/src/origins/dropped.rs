@@ -6,7 +6,7 @@ use nexus_domain::command::landing::Follow;
 use nexus_domain::limits::repos::BATCH_MAX;
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::{self, Target};
-use nexus_domain::{CommitId, Fault, Read, RepoId, TaskId};
+use nexus_domain::{CommitId, Fault, Problem, Read, RepoId, TaskId};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::boxed;
 
@@ -21,11 +21,17 @@ const NAMES_MAX: usize = 16;
 /// The reason for keeping an old head, and the landed tasks that only this head has.
 #[derive(Debug)]
 pub(crate) struct Rescue {
-    pub(crate) why: String,
+    pub(crate) why: Problem,
     pub(crate) tasks: Vec<(TaskId, CommitId)>,
 }
 
 impl Rescue {
+    fn problem(&self) -> Problem {
+        let mut problem = self.why.clone();
+        problem.text = self.text();
+        problem
+    }
+
     /// Returns the text of the alert. A long cause is cut before the tasks and the advice are.
     fn text(&self) -> String {
         if self.tasks.is_empty() {
@@ -77,7 +83,7 @@ impl Origins {
         mut follow: Follow,
         rescue: Option<Rescue>,
     ) -> Result<(), RepoError> {
-        follow.rescue = rescue.as_ref().map(Rescue::text);
+        follow.rescue = rescue.as_ref().map(Rescue::problem);
         let ids: Vec<_> = rescue.iter().flat_map(|it| &it.tasks).map(|(id, _)| *id).collect();
         let mut parts = ids.chunks(BATCH_MAX);
         if follow.accepted.is_empty() {

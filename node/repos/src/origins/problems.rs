@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use nexus_domain::RepoId;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::{Target, origin_followers};
+use nexus_domain::{Cause, Problem, RepoId};
 use nexus_rt::lock;
 use tokio::time::Instant;
 
@@ -16,12 +16,10 @@ use super::advance::Followed;
 use super::{Origins, is_push_due, origin_decides};
 use crate::error::RepoError;
 use crate::log::{lands_changes, on_this_machine, propose, target};
-use crate::text::{QUEUE_PROBLEM, clipped, login_problem};
+use crate::text::{clipped, login_problem};
 
 /// The time for which attempts have to fail before people are told.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
-/// The start of a problem that may be only one machine's.
-const FAILURE: &str = "cannot synchronize with origin";
 
 impl Origins {
     /// Updates a target's problem after origin was read.
@@ -32,11 +30,11 @@ impl Origins {
         followed: &Followed,
     ) -> Result<(), RepoError> {
         let (cluster, now) = (&self.context.cluster, self.target(repo, name)?);
-        let known = now.problem.as_deref().unwrap_or_default();
+        let cause = now.problem.as_ref().and_then(Problem::cause);
         let is_own = *lock(&self.branch(repo, name).recorded) == now.problem
             || cluster.read_local(|view| origin_followers(view, repo))? == [cluster.node()];
         let is_about_merger =
-            known.starts_with(QUEUE_PROBLEM) || (known.starts_with(FAILURE) && !is_own);
+            matches!(cause, Some(Cause::Queue { .. })) || (is_failure(&now) && !is_own);
         let is_over = match followed {
             // A release branch may be deleted once no task waits for it.
             Followed::NoBranch(_)
@@ -45,7 +43,7 @@ impl Origins {
                 true
             }
             Followed::NoBranch(problem) | Followed::Stuck(problem) => {
-                return self.record(repo, &now, Some(problem)).await;
+                return self.record(repo, &now, Some(problem.as_str().into())).await;
             }
             Followed::Done | Followed::NoOrigin if is_about_merger => now.queue.is_empty(),
             Followed::Done => true,
@@ -66,8 +64,7 @@ impl Origins {
         let now = self.target(repo, name)?;
         if !origin_decides(now.settings.land) {
             // After a change of the mode, origin is no longer needed.
-            let is_over = now.problem.as_ref().is_some_and(|known| known.starts_with(FAILURE));
-            return if is_over { self.record(repo, &now, None).await } else { Ok(()) };
+            return if is_failure(&now) { self.record(repo, &now, None).await } else { Ok(()) };
         }
         if matches!(error, RepoError::Conflict(_) | RepoError::NeedsConsent { .. })
             || (now.queue.is_empty() && !is_push_due(&now))
@@ -79,15 +76,19 @@ impl Origins {
             return Ok(());
         }
         let (cluster, error) = (&self.context.cluster, error.to_string());
-        let problem = match login_problem(&error) {
-            Some(why) => format!("{FAILURE}/{name}: {}", on_this_machine(cluster, &why)),
+        let login = login_problem(&error);
+        let text = match &login {
+            Some(why) => {
+                format!("cannot synchronize with origin/{name}: {}", on_this_machine(cluster, why))
+            }
             None => format!(
-                "{FAILURE}/{name} ({}): make sure that `git fetch origin` and `git push origin` \
-                 work in that machine's clone, and nexus resumes",
+                "cannot synchronize with origin/{name} ({}): make sure that `git fetch origin` and \
+                 `git push origin` work in that machine's clone, and nexus resumes",
                 on_this_machine(cluster, &error)
             ),
         };
-        self.record(repo, &now, Some(&problem)).await
+        let cause = Cause::Origin { is_login: login.is_some() };
+        self.record(repo, &now, Some(Problem::new(cause, text))).await
     }
 
     /// Writes a problem to the log, unless the log already has it.
@@ -95,9 +96,11 @@ impl Origins {
         &self,
         repo: &RepoId,
         now: &Target,
-        problem: Option<&str>,
+        mut problem: Option<Problem>,
     ) -> Result<(), RepoError> {
-        let problem = problem.map(|problem| clipped(problem, NOTE_CHARS_MAX));
+        if let Some(problem) = &mut problem {
+            problem.text = clipped(problem, NOTE_CHARS_MAX);
+        }
         if now.problem == problem {
             return Ok(());
         }
@@ -110,4 +113,9 @@ impl Origins {
         };
         propose(cluster, command).await
     }
+}
+
+/// Returns whether a target's problem is a failure to reach origin, which may be one machine's.
+fn is_failure(target: &Target) -> bool {
+    matches!(target.problem.as_ref().and_then(Problem::cause), Some(Cause::Origin { .. }))
 }

@@ -10,7 +10,7 @@ use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::{LandMode, RepoCommand};
 use nexus_domain::limits::repos::{FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX};
 use nexus_domain::tasks::{self, PullRequest, PullRequestState, Stage, Task, Work};
-use nexus_domain::{CommitId, Event, Fault, NodeId, Read, RepoId, TaskId, repos};
+use nexus_domain::{Cause, CommitId, Event, Fault, NodeId, Problem, Read, RepoId, TaskId, repos};
 use nexus_rt::Timings;
 
 use super::problems::{Activity, online_mergers, reporter};
@@ -126,17 +126,16 @@ impl PullRequests {
             return self.report(task, texts::feedback(&feedback)).await;
         }
         let is_idle = task.stage() == Stage::Done;
-        let conflict = texts::conflict(&known.branch);
+        let cause = known.problem.as_ref().and_then(Problem::cause);
         // A known conflict stays until the forge says that the pull request is mergeable.
-        let had_conflict = known.problem.as_ref() == Some(&conflict);
+        let had_conflict = cause == Some(Cause::PullRequestConflict);
         let has_conflict = is_idle && pull.and_then(|it| it.has_conflict).unwrap_or(had_conflict);
         let cluster = &self.context.cluster;
         let ignored = texts::unconfirmed(&unconfirmed).filter(|_| has_consent_version(cluster));
-        let problem = has_conflict.then_some(conflict).or(ignored);
+        let problem = has_conflict.then(|| texts::conflict(&known.branch)).or(ignored);
         // Other problems come from the log, which also ends them.
-        let is_polled = |text: &str| had_conflict || text.starts_with(texts::UNCONFIRMED);
-        let has_changed =
-            known.problem.as_deref().is_none_or(is_polled) && known.problem != problem;
+        let is_polled = had_conflict || cause == Some(Cause::UnconfirmedComments);
+        let has_changed = (known.problem.is_none() || is_polled) && known.problem != problem;
         // The merge queue reports a pull request that it has reopened itself.
         if (has_changed || state != known.state) && task.stage() != Stage::Merging {
             self.report(task, PullRequestNews::Open(problem)).await?;

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::repos::Repository;
-use nexus_domain::{Fault, NodeId, Read, RepoId, conversations};
+use nexus_domain::{Cause, Fault, NodeId, Problem, Read, RepoId, conversations};
 use nexus_node_core::machines::Machines;
 use nexus_raft::Cluster;
 use nexus_rt::{Timings, lock};
@@ -34,7 +34,7 @@ pub(super) enum Activity {
 struct Failure {
     since: Instant,
     /// The error, once people are to see it.
-    text: Option<String>,
+    problem: Option<Problem>,
 }
 
 /// This machine's failing calls of forges.
@@ -76,20 +76,22 @@ impl Problems {
             failures.remove(&Activity::Publishing);
         }
         if let Some(error) = error {
-            let new = Failure { since: Instant::now(), text: None };
+            let new = Failure { since: Instant::now(), problem: None };
             let failure = failures.entry(activity).or_insert(new);
             let has_lasted = failure.since.elapsed() >= Timings::get().forge_poll * QUIET_POLLS;
             // The words of a network error change from call to call, so the first ones stay.
             if matches!(error, ForgeError::Unknown(_) | ForgeError::Login(_))
-                || (has_lasted && failure.text.is_none())
+                || (has_lasted && failure.problem.is_none())
             {
-                failure.text = Some(error.to_string());
+                let is_login = matches!(error, ForgeError::Login(_));
+                let text = format!("{}{error}", prefix(&machines, node));
+                let cause = Cause::Forge { node: Some(node), is_login };
+                failure.problem = Some(Problem::new(cause, text));
             }
         } else {
             failures.remove(&activity);
         }
-        let text = failures.values().find_map(|failure| failure.text.as_deref());
-        let problem = text.map(|text| format!("{}{text}", prefix(&machines, node)));
+        let problem = failures.values().find_map(|failure| failure.problem.clone());
         let is_due = (problem.is_some() || failures.is_empty())
             && problem != found.forge_problem
             && reporter.is_none_or(|reporter| reporter == node)
@@ -107,7 +109,11 @@ fn prefix(machines: &Machines, node: NodeId) -> String {
 pub(super) fn reporter(state: &dyn Read, repo: &Repository) -> Result<Option<NodeId>, Fault> {
     let Some(problem) = &repo.forge_problem else { return Ok(None) };
     let (machines, online) = (Machines::load(state)?, online_mergers(state, &repo.id)?);
-    Ok(online.into_iter().find(|node| problem.starts_with(&prefix(&machines, *node))))
+    Ok(online.into_iter().find(|node| match problem.cause() {
+        Some(Cause::Forge { node: Some(reporter), .. }) => reporter == *node,
+        // Before state version 18, only the text names the machine.
+        Some(_) | None => problem.starts_with(&prefix(&machines, *node)),
+    }))
 }
 
 /// Returns the online machines that may merge a repository's tasks.

@@ -5,7 +5,7 @@ use nexus_domain::command::repos::Check;
 use nexus_domain::limits::TASK_TITLE_CHARS_MAX;
 use nexus_domain::limits::team::{LINE_CHARS_MAX, OUTPUT_CHARS_MAX};
 use nexus_domain::tasks::{self, StepKind, Task, Work};
-use nexus_domain::{Fault, Read};
+use nexus_domain::{Cause, Fault, Problem, Read};
 
 use crate::forges::{Feedback, Issue};
 use crate::text::{clipped, without_references};
@@ -111,30 +111,29 @@ pub(super) fn feedback(items: &[Feedback]) -> PullRequestNews {
 }
 
 /// Returns the problem of a pull request that cannot be merged.
-pub(super) fn conflict(branch: &str) -> String {
-    format!(
+pub(super) fn conflict(branch: &str) -> Problem {
+    let text = format!(
         "the forge reports that it conflicts with its target branch: merge that branch into \
          {branch}, and push the result to origin. If git finds no conflict, push an empty commit, \
          so that the forge checks again"
-    )
+    );
+    Problem::new(Cause::PullRequestConflict, text)
 }
 
-/// The start of the problem that [`unconfirmed`] returns.
-pub(super) const UNCONFIRMED: &str = "the agent did not get the comments of ";
-
 /// Returns the problem of a pull request with commenters whose access is unknown, if it has any.
-pub(super) fn unconfirmed(authors: &[String]) -> Option<String> {
+pub(super) fn unconfirmed(authors: &[String]) -> Option<Problem> {
     let names = match authors {
         [] => return None,
         [only] => format!("{only:.40}"),
         [first, second] => format!("{first:.40} and {second:.40}"),
         [first, others @ ..] => format!("{first:.40} and {} others", others.len()),
     };
-    Some(format!(
-        "{UNCONFIRMED}{names}, because the forge login cannot confirm their write access. Use a \
-         token of an organization owner with the scope read:organization, or pass the comments on \
-         with `nexus task reopen`"
-    ))
+    let text = format!(
+        "the agent did not get the comments of {names}, because the forge login cannot confirm \
+         their write access. Use a token of an organization owner with the scope \
+         read:organization, or pass the comments on with `nexus task reopen`"
+    );
+    Some(Problem::new(Cause::UnconfirmedComments, text))
 }
 
 /// Prepares an issue for a task. Every line is quoted, so the issue cannot end the quotation.

@@ -9,7 +9,7 @@ use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::{self, Target};
 use nexus_domain::tasks::{self, Task};
-use nexus_domain::{Epoch, Event, Fault, NodeId, Read, RepoId, TaskId};
+use nexus_domain::{Cause, Epoch, Event, Fault, NodeId, Problem, Read, RepoId, TaskId};
 use nexus_raft::Cluster;
 use nexus_rt::{Backoff, Timings, lock};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -21,7 +21,7 @@ use super::{MergeQueue, may_change_queue};
 use crate::error::RepoError;
 use crate::lease::hold_lease;
 use crate::log::{lands_changes, on_this_machine, propose, repository, target_of, wait_for_event};
-use crate::text::{QUEUE_PROBLEM, clipped, login_problem};
+use crate::text::{clipped, login_problem};
 
 /// The first delay before a failed round is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -105,19 +105,23 @@ impl Job {
 
     /// Records why the queue is stuck, or that it no longer is. A recorded problem stays as it is,
     /// so that people get one Inbox item.
-    pub(super) async fn set_problem(&self, cluster: &Cluster, why: Option<String>) {
+    pub(super) async fn set_problem(&self, cluster: &Cluster, problem: Option<Problem>) {
         let Ok(target) = self.target(cluster) else { return };
         let is_due = match &target.problem {
-            Some(known) => why.is_none() && known.starts_with(QUEUE_PROBLEM),
-            None => why.is_some(),
+            Some(known) => problem.is_none() && matches!(known.cause(), Some(Cause::Queue { .. })),
+            None => problem.is_some(),
         };
         if is_due && lands_changes(cluster) {
             let Self { repo, branch } = self.clone();
-            let text = why.map(|why| format!("{QUEUE_PROBLEM}of {branch} {why}"));
-            let problem = text.map(|text| clipped(&text, NOTE_CHARS_MAX));
             let command = RepoCommand::SetStuck { repo, branch: Some(branch), problem };
             propose(cluster, command).await.ok();
         }
+    }
+
+    /// Returns a problem of this queue. `why` continues the sentence that begins with its name.
+    pub(super) fn problem(&self, why: &str, is_login: bool) -> Problem {
+        let text = format!("the merge queue of {} {why}", self.branch);
+        Problem::new(Cause::Queue { is_login }, clipped(&text, NOTE_CHARS_MAX))
     }
 
     async fn run_rounds(&self, queue: &MergeQueue, fence: &Fence) -> Infallible {
@@ -172,10 +176,12 @@ impl Job {
         let cluster = &queue.context.cluster;
         tracing::debug!(%error, "merge failed");
         let error = error.to_string();
-        let why = on_this_machine(cluster, &login_problem(&error).unwrap_or(error));
+        let login = login_problem(&error);
+        let why = on_this_machine(cluster, login.as_ref().unwrap_or(&error));
         let is_shown = repository(cluster, &self.repo).is_ok_and(|it| it.forge_problem.is_some());
         if failures > FAILURES_MAX && !is_shown {
-            self.set_problem(cluster, Some(format!("is blocked, and keeps retrying: {why}"))).await;
+            let text = format!("is blocked, and keeps retrying: {why}");
+            self.set_problem(cluster, Some(self.problem(&text, login.is_some()))).await;
         }
         let report = if failures == FAILURES_MAX && self.may_pass_on(queue) {
             Report::Interrupted { why }
@@ -201,8 +207,8 @@ impl Job {
             if is_stuck || has_alerted {
                 let fix = "If this lasts, check the network and origin's hooks";
                 let cause = why.as_ref().filter(|_| is_stuck);
-                let problem =
-                    cause.map(|why| format!("has waited for over a minute: {why}. {fix}"));
+                let text = cause.map(|why| format!("has waited for over a minute: {why}. {fix}"));
+                let problem = text.map(|text| self.problem(&text, false));
                 Box::pin(self.set_problem(cluster, problem)).await;
                 has_alerted = is_stuck;
             }

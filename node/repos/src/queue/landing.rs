@@ -5,10 +5,10 @@
 
 use futures::FutureExt as _;
 use nexus_agents::repos::PushOutcome;
-use nexus_domain::CommitId;
-use nexus_domain::command::landing::{Batch, Candidate, PUSH_REFUSED, Verdict};
+use nexus_domain::command::landing::{Batch, Candidate, Verdict};
 use nexus_domain::command::repos::{Check, LandMode, Landing, Report, Stored};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
+use nexus_domain::{Cause, CommitId, Problem};
 
 use super::chain::{Link, task_ids};
 use super::round::{Round, outdated};
@@ -98,8 +98,8 @@ fn candidate(Link { entry, commit }: &Link) -> Candidate {
 
 /// Returns the verdict on a change whose push origin has rejected.
 pub(super) fn refusal(branch: &str, why: &str) -> Verdict {
-    let text = format!("{PUSH_REFUSED}{branch}: {why}");
-    Verdict::Refused(clipped(&text, NOTE_CHARS_MAX))
+    let text = format!("origin refused the push to {branch}: {why}");
+    Verdict::Refused(Problem::new(Cause::PushRefused, clipped(&text, NOTE_CHARS_MAX)))
 }
 
 /// Returns the error for a lost race.

@@ -66,7 +66,7 @@ impl Round<'_> {
                  branch, unless its pull request was merged"
             );
             let head = self.target.head.commit.clone();
-            return self.decide(&entry, &head, Verdict::Refused(why)).await;
+            return self.decide(&entry, &head, Verdict::Refused(why.into())).await;
         };
         let Some(link) = self.apply_or_return(&tip, entry).await? else { return Ok(()) };
         self.propose(&tip, &link, Branch { name, tip: Some(tip.clone()) }).boxed().await
@@ -87,7 +87,7 @@ impl Round<'_> {
                 return self.propose(&onto, &pushed, Branch { name, tip: Some(tip) }).boxed().await;
             }
         }
-        self.decide(&link.entry, &head, Verdict::Refused(taken)).await
+        self.decide(&link.entry, &head, Verdict::Refused(taken.into())).await
     }
 
     /// Returns the parent of `tip`, if `tip` adds only this change to the target branch.
@@ -185,7 +185,7 @@ impl Round<'_> {
         let published = published.boxed().await;
         match published {
             Ok((number, url)) => Ok(Verdict::Proposed { url, number, branch, tip, check }),
-            Err(RepoError::Invalid(why)) => Ok(Verdict::Refused(why)),
+            Err(RepoError::Invalid(why)) => Ok(Verdict::Refused(why.into())),
             Err(error) => Err(error),
         }
     }

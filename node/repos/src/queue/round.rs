@@ -70,7 +70,7 @@ impl<'a> Round<'a> {
             let why = "cannot land tasks, because the branch keeps moving before the check ends. \
                        nexus keeps trying: pause other pushes to the branch, make the check \
                        faster, or open pull requests with `nexus repo add --land pr`";
-            job.set_problem(cluster, Some(why.to_owned())).await;
+            job.set_problem(cluster, Some(job.problem(why, false))).await;
         }
         let replica = queue.replicas.open(repo).await?;
         let mut round = Self {
@@ -129,7 +129,7 @@ impl<'a> Round<'a> {
             Ok(Merged::Conflict(files)) => Verdict::Conflict(files),
             Err(error) if is_refusal(&error) && self.memory.errors_of(entry.task) >= ERRORS_MAX => {
                 let why = on_this_machine(self.cluster, &error.to_string());
-                Verdict::Refused(format!("the merge queue cannot merge it: {why}"))
+                Verdict::Refused(format!("the merge queue cannot merge it: {why}").into())
             }
             Err(error) => return Err(error),
         };
@@ -163,7 +163,7 @@ impl<'a> Round<'a> {
             }
             Verdict::Conflict(files) => Report::Conflict { head: onto, files },
             Verdict::Failed(check) => Report::MergeCheckFailed { head: onto, check },
-            Verdict::Refused(why) => Report::NeedsPerson { why },
+            Verdict::Refused(why) => Report::NeedsPerson { why: why.text },
             Verdict::Proposed { url, check, .. } => {
                 Report::Landed { landing: Landing::PullRequest { url }, check }
             }

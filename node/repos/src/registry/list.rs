@@ -221,7 +221,7 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
         let (name, why) = (names.name(holder.node), &holder.problem.as_ref()?.why);
         Some(Problem { text: format!("worker {name} cannot start tasks: {why}"), fix: None })
     });
-    let alerts = crate::log::shown_alerts(state)?.into_iter().filter(|it| it.repo == entry.id);
+    let alerts = repos::alerts(state)?.into_iter().filter(|it| it.repo == entry.id);
     let others = entry.targets.iter().filter(|other| other.branch != entry.target.branch);
     let is_command = |command: &String| !command.trim().is_empty();
     let pending = consent::pending_settings(state, &entry.id)?;

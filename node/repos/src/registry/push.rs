@@ -108,7 +108,7 @@ impl Registry {
             }
             let why = format!("a force push has reset {branch} to {}", short_commit(to));
             let tasks = self.origins.lost_tasks(repo, target, to, Vec::new()).await?;
-            rescue = Some(Rescue { why, tasks });
+            rescue = Some(Rescue { why: why.into(), tasks });
         }
         follow.to = self.replicas.publish(repo, to, None).await?;
         self.origins.record_rescue(follow, rescue).await

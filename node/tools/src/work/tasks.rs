@@ -9,6 +9,7 @@ pub(crate) mod board;
 mod code;
 pub mod diffs;
 mod edits;
+pub mod history;
 mod issues;
 pub mod overview;
 mod plans;

@@ -203,6 +203,11 @@ catalogue! {
     step_confirmed = "approved the start", "批准了开始";
     step_released = "released it", "放弃了任务";
     step_submitted = "submitted it", "提交了任务";
+    step_answered = "answered", "给出了答复";
+    step_asked = "asked a question", "提出了问题";
+    step_gave_up = "gave up", "放弃了任务";
+    step_replied = "replied", "回复了问题";
+    step_followed_up = "resumed the work", "恢复了工作";
     step_returned = "requested changes", "要求修改";
     step_approved = "approved it", "批准了任务";
     step_cancelled = "cancelled it", "取消了任务";

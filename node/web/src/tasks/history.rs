@@ -1,7 +1,7 @@
 //! The history of a task as a timeline.
 
 use maud::{Markup, html};
-use nexus_contract::board::Step;
+use nexus_contract::board::{Step, StepDetail};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::Task;
 use nexus_node_core::caller::display_name;
@@ -125,6 +125,15 @@ fn describe(step: &Step, is_of_plan: bool) -> (String, Text) {
             None => (strings::step_missed(), Text::Included),
         },
         "handed in" if is_of_plan => (strings::plans::step_proposed(), Text::Written),
+        _ if step.detail == Some(StepDetail::Answer) => (strings::step_answered(), Text::Written),
+        _ if step.detail == Some(StepDetail::Question) => (strings::step_asked(), Text::Written),
+        _ if step.detail == Some(StepDetail::GaveUp) => (strings::step_gave_up(), Text::Written),
+        _ if step.detail == Some(StepDetail::Reply) => (strings::step_replied(), Text::Written),
+        _ if step.detail == Some(StepDetail::FollowUp) => {
+            (strings::step_followed_up(), Text::Written)
+        }
+        "paused" => (strings::plans::step_paused(), Text::Generated),
+        "resumed" => (strings::plans::step_resumed(), Text::Included),
         "confirmed" if is_of_plan => (strings::plans::step_confirmed(), Text::Written),
         "confirmed" => (strings::step_confirmed(), Text::Written),
         "released" => (strings::step_released(), Text::Written),

@@ -8,10 +8,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::repos::{Check, Stored};
-use crate::{CommitId, RepoId, TaskId};
-
-/// The start of a [`Verdict::Refused`] for a rejected push. The branch and origin's words follow.
-pub const PUSH_REFUSED: &str = "origin refused the push to ";
+use crate::{CommitId, Problem, RepoId, TaskId};
 
 /// The choices of a task's author about its change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -83,7 +80,7 @@ pub enum Verdict {
     Failed(#[n(0)] Check),
     /// Origin, the forge or git has refused the change, in these words. A person is asked.
     #[n(2)]
-    Refused(#[n(0)] String),
+    Refused(#[n(0)] Problem),
     /// The task's pull request has the change.
     #[n(3)]
     Proposed {
@@ -131,7 +128,7 @@ pub struct Follow {
     pub lost: Vec<CommitId>,
     /// The reason for keeping the old head under a branch, if it has work that would be lost.
     #[n(7)]
-    pub rescue: Option<String>,
+    pub rescue: Option<Problem>,
     /// The landed tasks whose changes the new head lacks: at most 16, and none with `accepted`.
     #[n(8)]
     pub dropped: Option<Vec<TaskId>>,
@@ -151,7 +148,7 @@ pub enum PullRequestNews {
     Closed(#[n(0)] String),
     /// It is open. The text is a problem that only a person can fix, such as a conflict.
     #[n(2)]
-    Open(#[n(0)] Option<String>),
+    Open(#[n(0)] Option<Problem>),
     /// CI has failed, or people with write access have reviewed it.
     #[n(3)]
     Feedback {

@@ -2,6 +2,7 @@
 //!
 //! The log holds refs, never objects. A commit is its id in lower-case hexadecimal digits.
 
+mod causes;
 mod kinds;
 mod settings;
 
@@ -17,7 +18,7 @@ pub use self::settings::{
 use super::board::Evidence;
 use super::landing::{Batch, Change, Follow, PullRequestNews, Verdict};
 use crate::tasks::Remarks;
-use crate::{CommitId, Epoch, NodeId, RepoId, TaskId};
+use crate::{CommitId, Epoch, NodeId, Problem, RepoId, TaskId};
 
 /// A commit, and the machines that had it on disk when a ref moved to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -194,7 +195,7 @@ pub enum Report {
     NotCommitted {
         /// The cause, such as an unfinished merge or the output of a commit hook.
         #[n(0)]
-        why: String,
+        why: Problem,
     },
     /// The machine is retrying after a transient error. This renews the lease.
     #[n(4)]
@@ -402,7 +403,7 @@ pub enum RepoCommand {
         tip: Option<CommitId>,
         /// The reason why origin cannot be followed or pushed to, if there is one.
         #[n(2)]
-        problem: Option<String>,
+        problem: Option<Problem>,
     },
     /// Reports on a task; from the machine that runs its agent, or from its merger.
     #[n(7)]
@@ -467,7 +468,7 @@ pub enum RepoCommand {
         branch: Option<String>,
         /// The problem and its fix; absent once it is over.
         #[n(2)]
-        problem: Option<String>,
+        problem: Option<Problem>,
     },
     /// Deletes the branch of a rescued head.
     #[n(14)]

@@ -44,6 +44,10 @@ pub enum ScheduleAction {
         /// The following time.
         #[n(1)]
         next: u64,
+        /// The time on the machine whose clock is furthest ahead, if that has passed `next`. State
+        /// version 18.
+        #[n(2)]
+        latest_clock: Option<u64>,
     },
     /// Pauses a schedule whose following time cannot be computed; from the leader.
     #[n(3)]

@@ -39,7 +39,13 @@ pub(super) fn workspace_name(cwd: &str) -> Option<String> {
 /// Returns the task in whose workspace an agent runs.
 #[must_use]
 pub fn workspace_task(row: &CallerRow) -> Option<TaskId> {
-    task_number(&workspace_name(&row.cwd)?)
+    folder_task(&row.cwd)
+}
+
+/// Returns the task in whose workspace a folder lies.
+#[must_use]
+pub fn folder_task(folder: &str) -> Option<TaskId> {
+    task_number(&workspace_name(folder)?)
 }
 
 /// Returns the conversation that a name, `NAME@MACHINE` or a task addresses. Only a task's owner

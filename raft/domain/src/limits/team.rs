@@ -104,5 +104,7 @@ pub const PRINCIPLES_MAX: usize = 20;
 pub(crate) const SCHEDULES_MAX: usize = 2_000;
 /// The number of failed tasks in a row that pauses a schedule.
 pub(crate) const SCHEDULE_FAILURES_MAX: usize = 3;
+/// The number of starts and ends of pauses that a schedule's history keeps.
+pub(crate) const PAUSE_CHANGES_MAX: usize = 10;
 /// The maximum length of a schedule's expression, and of its time zone.
 pub const EXPRESSION_CHARS_MAX: usize = 200;

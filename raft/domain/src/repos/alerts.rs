@@ -7,11 +7,10 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::{Repository, RescuedHead, Target, all, landing_machines, tasks_of, workers};
-use crate::command::landing::PUSH_REFUSED;
 use crate::limits::team::SCAN_MAX;
 use crate::store::{Fault, Read};
 use crate::tasks::{self, Hold, Routing, Stage};
-use crate::{Epoch, RepoId, TaskId, cluster, consent};
+use crate::{Cause, Epoch, Problem, RepoId, TaskId, cluster, consent};
 
 /// A problem of a repository.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +53,11 @@ pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
     for repo in all(state)?.iter().filter(|repo| repo.target.is_some()) {
         for target in repo.stored_targets() {
             let key = format!("origin:{}:{}", target.branch, target.problem_index.unwrap_or(0));
-            found.extend(target.problem.clone().map(|text| Alert::stuck(repo, &key, text)));
+            // The forge's alert already asks for the login.
+            let is_repeated =
+                |it: &&Problem| is_login(it) && repo.forge_problem.iter().any(is_login);
+            let problem = target.problem.as_ref().filter(|it| !is_repeated(it));
+            found.extend(problem.map(|problem| Alert::stuck(repo, &key, problem.text.clone())));
             found.extend(no_merger(state, repo, target)?);
             found.extend(target.rescued.iter().flatten().map(|it| rescued(repo, target, it)));
         }
@@ -62,12 +65,13 @@ pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
         found.extend(red_bases(state, repo)?);
         found.extend(refusals(state, repo)?);
         let key = format!("forge:{}", repo.forge_problem_index.unwrap_or(0));
-        found.extend(repo.forge_problem.clone().map(|text| Alert::stuck(repo, &key, text)));
+        found.extend(repo.forge_problem.clone().map(|it| Alert::stuck(repo, &key, it.text)));
         for task in tasks::followed_pull_requests(state, &repo.id)? {
-            let id = task.id;
-            let Some(pull) = task.work.and_then(|work| work.code?.pull) else { continue };
+            let (id, code) = (task.id, task.work.and_then(|work| work.code).unwrap_or_default());
+            let Some(pull) = code.pull else { continue };
             let Some(problem) = pull.problem else { continue };
-            let text = format!("the pull request of task {id} needs a person: {problem}");
+            let link = code.pull_request.map(|url| format!(". See {url}")).unwrap_or_default();
+            let text = format!("the pull request of task {id} needs a person: {problem}{link}");
             let key = format!("pull:{id}:{}", pull.problem_index.unwrap_or(0));
             let alert = Alert::warning(repo, &key, text);
             found.push(Alert { task: Some(id), ..alert });
@@ -75,6 +79,10 @@ pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
         found.extend(single_copy(state, repo)?);
     }
     Ok(found)
+}
+
+fn is_login(problem: &Problem) -> bool {
+    problem.cause().is_some_and(Cause::is_login)
 }
 
 fn rescued(repo: &Repository, target: &Target, head: &RescuedHead) -> Alert {
@@ -183,13 +191,14 @@ fn refusals(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
     for task in tasks::in_stage(state, Stage::Escalated).take(SCAN_MAX) {
         let task = task?;
         let Some(work) = task.work.filter(|work| work.repo() == Some(&repo.id)) else { continue };
-        let why = work.attention_reason.as_ref().filter(|why| why.starts_with(PUSH_REFUSED));
+        let why =
+            work.attention_reason.as_ref().filter(|it| it.cause() == Some(Cause::PushRefused));
         let Some(why) = why.filter(|_| work.can_be_requeued()) else { continue };
         // Sizes, commit ids, paths and the branches of pull requests differ from push to push.
         let varies = |letter: char| letter.is_ascii_digit() || letter == '/';
         let cause: String = why.split_whitespace().filter(|word| !word.contains(varies)).collect();
         let group = groups.entry((work.branch().map(String::from), cause)).or_default();
-        group.push((task.id, work.epoch, why.clone()));
+        group.push((task.id, work.epoch, why.text.clone()));
     }
     let mut found = Vec::new();
     for mut group in groups.into_values() {

@@ -2,7 +2,6 @@
 
 use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::String;
 
 use super::{Repository, Target, existing, save};
 use crate::command::presence::NodeState;
@@ -15,7 +14,7 @@ use crate::limits::repos::BRANCH_BYTES_MAX;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Read;
-use crate::{CommitId, NodeId, RepoId, cluster, texts};
+use crate::{CommitId, NodeId, Problem, RepoId, cluster, texts};
 
 /// Checks the id of a commit: SHA-1 or SHA-256, in lower-case hexadecimal digits.
 pub(crate) fn check_commit(field: &str, commit: &str) -> Result<(), Rejection> {
@@ -121,7 +120,7 @@ pub(super) fn set_origin(
     context: &mut Context<'_>,
     id: &RepoId,
     tip: Option<CommitId>,
-    problem: Option<String>,
+    problem: Option<Problem>,
 ) -> Result<Reply, CommandError> {
     tip.as_ref().map_or(Ok(()), |tip| check_commit("tip", tip))?;
     let mut repo = existing(context.state, id)?;

@@ -14,7 +14,7 @@ use crate::context::{CommandError, Context};
 use crate::limits::repos::{BATCH_MAX, BRANCHES_MAX, RESCUED_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::{RepoId, events, tasks};
+use crate::{Problem, RepoId, events, tasks};
 
 impl Repository {
     /// Returns a target with the repository's settings and reviewer; for `None`, its own branch.
@@ -153,7 +153,7 @@ fn add_branch(repo: &mut Repository, follow: &Follow) -> Result<(), Rejection> {
 }
 
 /// Keeps the head under a branch, and returns that branch.
-fn rescue_head(target: &mut Target, why: &str) -> Result<String, Rejection> {
+fn rescue_head(target: &mut Target, why: &Problem) -> Result<String, Rejection> {
     let (head, rescued) = (target.head.clone(), target.rescued.get_or_insert_default());
     if let Some(known) = rescued.iter().find(|known| known.head.commit == head.commit) {
         return Ok(known.branch.clone());
@@ -168,7 +168,7 @@ fn rescue_head(target: &mut Target, why: &str) -> Result<String, Rejection> {
     if rescued.iter().any(|known| known.branch == branch) {
         branch = format!("rescued/head-{}", head.commit);
     }
-    rescued.push(RescuedHead { branch: branch.clone(), head, why: why.into() });
+    rescued.push(RescuedHead { branch: branch.clone(), head, why: why.clone() });
     Ok(branch)
 }
 
@@ -197,7 +197,7 @@ pub(super) fn set_stuck(
     context: &mut Context<'_>,
     id: &RepoId,
     branch: Option<&str>,
-    problem: Option<String>,
+    problem: Option<Problem>,
 ) -> Result<Reply, CommandError> {
     let mut repo = existing(context.state, id)?;
     check_holder(&repo, context.node)?;

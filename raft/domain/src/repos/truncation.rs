@@ -17,7 +17,7 @@ use crate::limits::team::{
     DIFF_BYTES_MAX, FILES_MAX, LINE_CHARS_MAX, NOTE_CHARS_MAX, OUTPUT_CHARS_MAX,
 };
 use crate::tasks::Remarks;
-use crate::{codec, texts};
+use crate::{Problem, codec, texts};
 
 impl RepoCommand {
     /// Returns the command with its texts and lists cut to their limits, so that it fits an entry.
@@ -30,12 +30,13 @@ impl RepoCommand {
             Self::Add(add) => add.other_agents.truncate(AGENTS_MAX),
             Self::SetAgents { other_agents, .. } => other_agents.truncate(AGENTS_MAX),
             Self::Report { report, .. } => cut_report(report),
-            Self::Follow(it) => it.rescue.iter_mut().for_each(|why| cut(why, NOTE_CHARS_MAX)),
+            Self::Follow(it) => it.rescue.iter_mut().for_each(cut_problem),
             Self::PullRequest { news, .. } => cut_news(news),
             Self::Revert { change, .. } => cut(&mut change.message, MESSAGE_CHARS_MAX),
-            Self::SetOrigin { problem: Some(why), .. }
-            | Self::SetStuck { problem: Some(why), .. }
-            | Self::Pause(Pause { why, .. })
+            Self::SetOrigin { problem, .. } | Self::SetStuck { problem, .. } => {
+                problem.iter_mut().for_each(cut_problem);
+            }
+            Self::Pause(Pause { why, .. })
             | Self::SetProblem { problem: Some(WorkerProblem { why, .. }), .. } => {
                 cut(why, NOTE_CHARS_MAX);
             }
@@ -43,10 +44,8 @@ impl RepoCommand {
             | Self::Attach { .. }
             | Self::MoveHead { .. }
             | Self::PushResult { .. }
-            | Self::SetOrigin { problem: None, .. }
             | Self::SetProblem { problem: None, .. }
             | Self::Rescued { .. }
-            | Self::SetStuck { problem: None, .. }
             | Self::DropRescued { .. }
             | Self::Purge { .. }
             | Self::KeepCopy { .. }
@@ -58,12 +57,13 @@ impl RepoCommand {
 
 fn cut_news(news: &mut PullRequestNews) {
     match news {
-        PullRequestNews::Closed(why) | PullRequestNews::Open(Some(why)) => cut(why, NOTE_CHARS_MAX),
+        PullRequestNews::Closed(why) => cut(why, NOTE_CHARS_MAX),
+        PullRequestNews::Open(problem) => problem.iter_mut().for_each(cut_problem),
         PullRequestNews::Feedback { text, keys } => {
             cut(text, OUTPUT_CHARS_MAX);
             keys.truncate(FEEDBACK_KEYS_MAX);
         }
-        PullRequestNews::Merged(_) | PullRequestNews::Open(None) => {}
+        PullRequestNews::Merged(_) => {}
     }
 }
 
@@ -77,7 +77,7 @@ fn cut_report(report: &mut Report) {
         }
         Report::Checkpoint(checkpoint) => cut_files(&mut checkpoint.changed),
         Report::Submitted(submission) => cut_submission(submission),
-        Report::NotCommitted { why } => cut(why, OUTPUT_CHARS_MAX),
+        Report::NotCommitted { why } => cut(&mut why.text, OUTPUT_CHARS_MAX),
         Report::Blocked { why: Some(why) }
         | Report::Interrupted { why }
         | Report::FollowedUp { text: why }
@@ -92,7 +92,7 @@ fn cut_report(report: &mut Report) {
         Report::Decided { verdict, .. } => match &mut **verdict {
             Verdict::Conflict(files) => cut_files(files),
             Verdict::Failed(check) => cut_check(check),
-            Verdict::Refused(words) => cut(words, NOTE_CHARS_MAX),
+            Verdict::Refused(words) => cut_problem(words),
             Verdict::Proposed { check, .. } => check.iter_mut().for_each(cut_check),
         },
         Report::Blocked { why: None }
@@ -130,6 +130,10 @@ fn cut_submission(submission: &mut Submission) {
         cut(&mut check.output, REMARK_CHARS_MAX);
         cut_flake(check, REMARK_CHARS_MAX);
     }
+}
+
+fn cut_problem(problem: &mut Problem) {
+    cut(&mut problem.text, NOTE_CHARS_MAX);
 }
 
 fn cut_check(check: &mut Check) {

@@ -30,7 +30,9 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tables::PROPOSED_PLANS;
-use crate::{Epoch, TaskId, consent, conversations, people, senders, texts, wording};
+use crate::{
+    Epoch, TaskId, VERSION_HISTORY, consent, conversations, people, senders, texts, wording,
+};
 
 /// The phase of a plan. A finished parent keeps its last one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -81,6 +83,10 @@ pub struct Breakdown {
     /// The number of the confirmation's step in the parent's history.
     #[n(8)]
     pub confirmed_step: Option<u64>,
+    /// The parent's dependencies at the confirmation, on which its subtasks build. State version
+    /// 18.
+    #[n(9)]
+    pub needs: Option<Vec<TaskId>>,
 }
 
 impl Work {
@@ -261,7 +267,8 @@ pub(super) fn confirm(
     let breakdown = card.work.breakdown.get_or_insert_default();
     (breakdown.phase, breakdown.subtasks, breakdown.total) = (Phase::Running, ids, count(&plan));
     // From now on, only its subtasks decide when the parent continues.
-    card.work.needs.clear();
+    let needs = core::mem::take(&mut card.work.needs);
+    breakdown.needs = (context.version >= VERSION_HISTORY && !needs.is_empty()).then_some(needs);
     card.work.former.clear();
     card.enter(Stage::Waiting, context.now.tick);
     card.add_step(context, StepKind::Confirmed, text, None)?;

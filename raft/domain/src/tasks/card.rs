@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use super::change::Group;
 use super::workers::is_machine_over_budget;
 use super::{
-    Action, Phase, Stage, Step, StepKind, Work, breakdown, code, dependents, holds, notifications,
-    promises, queue, routing, scheduler, stacks, subtasks,
+    Action, Phase, Stage, Step, StepDetail, StepKind, Work, breakdown, code, dependents, holds,
+    notifications, promises, queue, routing, scheduler, stacks, subtasks,
 };
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
@@ -21,7 +21,10 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tasks::{self, Task};
-use crate::{Epoch, TaskId, VERSION_REPOSITORIES, chat, consent, people, repos, tables, tally};
+use crate::{
+    Epoch, Problem, TaskId, VERSION_HISTORY, VERSION_REPOSITORIES, chat, consent, people, repos,
+    tables, tally,
+};
 
 /// A task with criteria.
 pub(super) struct Card {
@@ -77,6 +80,11 @@ impl Card {
         ))
     }
 
+    /// Returns the task of the same schedule whose turn has to end before this one may begin.
+    pub(super) fn overlapping_task(&self, state: &dyn Read) -> Result<Option<TaskId>, Fault> {
+        tasks::overlapping_task(state, &self.task, &self.work)
+    }
+
     /// Adds a step to the task's history.
     pub(super) fn add_step(
         &mut self,
@@ -86,6 +94,18 @@ impl Card {
         evidence: Option<&Evidence>,
     ) -> Result<(), Fault> {
         let step = Step { evidence: evidence.cloned(), ..self.step(context, kind, text)? };
+        self.push_step(context.state, &step)
+    }
+
+    /// Adds a step whose kind has several meanings.
+    pub(super) fn add_detailed_step(
+        &mut self,
+        context: &mut Context<'_>,
+        (kind, detail): (StepKind, Option<StepDetail>),
+        text: &str,
+    ) -> Result<(), Fault> {
+        let detail = detail.filter(|_| context.version >= VERSION_HISTORY);
+        let step = Step { detail, ..self.step(context, kind, text)? };
         self.push_step(context.state, &step)
     }
 
@@ -120,6 +140,7 @@ impl Card {
             check: None,
             commits: None,
             machine: self.machine(context)?,
+            detail: None,
         })
     }
 
@@ -248,7 +269,8 @@ impl Card {
         self.enqueue(context)?;
         let may_begin = self.work.stage == Stage::Ready
             && self.work.started.is_none()
-            && routing::may_instruct(context.state, &self.work)?;
+            && routing::may_instruct(context.state, &self.work)?
+            && self.overlapping_task(context.state)?.is_none();
         match self.work.owner.clone().filter(|_| may_begin) {
             Some(owner) if !is_machine_over_budget(context.state, &owner)? => {
                 self.assign_to(context, &owner)
@@ -265,6 +287,17 @@ impl Card {
         }
         self.escalate_silently(context, why)?;
         notifications::notify_escalated(context, self, why)
+    }
+
+    /// Like [`Self::escalate`], and keeps the problem's cause.
+    pub(super) fn escalate_for(
+        &mut self,
+        context: &mut Context<'_>,
+        problem: &Problem,
+    ) -> Result<(), Fault> {
+        self.escalate(context, problem)?;
+        self.work.attention_reason.iter_mut().for_each(|reason| reason.clone_from(problem));
+        Ok(())
     }
 
     /// Escalates the task without a notification.

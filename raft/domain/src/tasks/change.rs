@@ -12,7 +12,7 @@ use crate::limits::repos::CHANGE_ID_BYTES_MAX;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{STAGES, TASKS};
-use crate::{CommitId, NodeId, TaskId};
+use crate::{CommitId, NodeId, Problem, TaskId};
 
 /// An approval, which holds for as long as the change stays the same.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -93,7 +93,7 @@ pub struct PullRequest {
     pub seen: Vec<String>,
     /// A problem that only a person can fix.
     #[n(6)]
-    pub problem: Option<String>,
+    pub problem: Option<Problem>,
     /// The log index at which that problem last changed.
     #[n(7)]
     pub problem_index: Option<u64>,

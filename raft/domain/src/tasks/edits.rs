@@ -216,18 +216,9 @@ pub(super) fn comment(
         .into());
     }
     conversations::mark_active(context)?;
-    let step = Step {
-        at: context.now.at,
-        by: card.by.clone(),
-        kind: StepKind::Commented,
-        text: comment.text.trim_matches(texts::is_blank).into(),
-        evidence: None,
-        file: comment.file.clone(),
-        line: comment.line,
-        check: None,
-        commits: None,
-        machine: card.machine(context)?,
-    };
+    let text = comment.text.trim_matches(texts::is_blank);
+    let step = card.step(context, StepKind::Commented, text)?;
+    let step = Step { file: comment.file.clone(), line: comment.line, ..step };
     card.push_step(context.state, &step)?;
     consent::record_instructions(context, &mut card.work)?;
     if context.version >= crate::VERSION_PLANS

@@ -241,7 +241,7 @@ pub(super) fn decided(
             // This step gives the words to the agent, if the task is reassigned.
             card.add_step(context, StepKind::Refused, words, None)?;
             code::of(&mut card)?.must_merge_head = true;
-            card.escalate(context, words)?;
+            card.escalate_for(context, words)?;
         }
         Verdict::Proposed { url, number, branch: source, tip, check } => {
             if target.settings.land != LandMode::PullRequest {

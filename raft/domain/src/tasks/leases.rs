@@ -91,8 +91,10 @@ pub(super) fn expire(
     } else if card.work.stage == Stage::Review {
         let why = context.render(&Reason::ReviewTimedOut);
         review::open_review_to_people(context, &mut card, &why)?;
-    } else if subtasks::stopped_by(context.state, &card.work)?.is_some() {
-        // The parent is in the Inbox already.
+    } else if subtasks::stopped_by(context.state, &card.work)?.is_some()
+        || card.overlapping_task(context.state)?.is_some()
+    {
+        // The parent is in the Inbox already, or the other task has a lease of its own.
         card.set_deadline(tick);
     } else {
         let why = context.render(&Reason::NotTakenOver);

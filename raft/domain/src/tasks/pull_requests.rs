@@ -20,7 +20,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::wording::{ChangeText, RepoText};
-use crate::{RepoId, TaskId, consent, repos, tally, texts};
+use crate::{Problem, RepoId, TaskId, consent, repos, tally, texts};
 
 /// Returns the tasks of a repository whose pull request is open, and the unfinished ones whose pull
 /// request is closed.
@@ -138,7 +138,7 @@ fn close(context: &mut Context<'_>, card: &mut Card, why: &str) -> Result<(), Co
 fn keep_open(
     context: &mut Context<'_>,
     card: &mut Card,
-    problem: Option<String>,
+    problem: Option<Problem>,
 ) -> Result<(), CommandError> {
     let pull = pull(card)?;
     let was_closed = pull.state == PullRequestState::Closed;
@@ -191,7 +191,7 @@ fn feed_back(
     }
     pull.rounds = pull.rounds.saturating_add(1);
     if pull.rounds > FEEDBACK_ROUNDS_MAX {
-        pull.problem = Some(context.render(&ChangeText::TooMuchFeedback(task)));
+        pull.problem = Some(context.render(&ChangeText::TooMuchFeedback(task)).into());
         return Ok(card.add_step(context, StepKind::Commented, text, None)?);
     }
     card.add_step(context, StepKind::Reopened, text, None)?;

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::Work;
+use super::{StepDetail, Work};
 
 /// The way in which an agent's turn has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -24,6 +24,18 @@ pub enum Outcome {
     /// The agent cannot do the task.
     #[n(3)]
     GaveUp,
+}
+
+impl Outcome {
+    /// Returns the detail of a submission's step; `None` for an ordinary result.
+    pub(super) fn detail(self) -> Option<StepDetail> {
+        match self {
+            Self::Result => None,
+            Self::Answer => Some(StepDetail::Answer),
+            Self::Question => Some(StepDetail::Question),
+            Self::GaveUp => Some(StepDetail::GaveUp),
+        }
+    }
 }
 
 /// The outcome of a turn, and warnings about its result.

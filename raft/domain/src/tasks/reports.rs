@@ -4,11 +4,12 @@
 use super::card::Card;
 use super::change::check_change;
 use super::{
-    Action, Code, Hold, Outcome, Stage, StepKind, code, failover, holds, landing, leases, queue,
-    result_checks, review,
+    Action, Code, Hold, Outcome, Stage, StepDetail, StepKind, code, failover, holds, landing,
+    leases, queue, result_checks, review,
 };
 use crate::command::repos::{Checkpoint, Report, Stored, Submission};
 use crate::context::{CommandError, Context};
+use crate::problem::Cause;
 use crate::reply::Reply;
 use crate::wording::RepoText;
 use crate::{Epoch, RepoId, TaskId, consent, repos};
@@ -81,7 +82,8 @@ fn from_worker(
         Report::Checkpoint(checkpoint) => save_checkpoint(context, card, checkpoint)?,
         Report::Submitted(submission) => submit(context, card, submission)?,
         Report::NotCommitted { why } => {
-            card.add_step(context, StepKind::Refused, why, None)?;
+            let detail = (why.cause() == Some(Cause::Hook)).then_some(StepDetail::HookRefusal);
+            card.add_detailed_step(context, (StepKind::Refused, detail), why)?;
             result_checks::try_again(context, card)?;
         }
         Report::Blocked { why } => {
@@ -125,7 +127,7 @@ fn follow_up(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(
     if !is_here || card.work.repo().is_none() {
         return Err(card.conflict("its workspace is not on this machine").into());
     }
-    card.add_step(context, StepKind::Returned, text, None)?;
+    card.add_detailed_step(context, (StepKind::Returned, Some(StepDetail::FollowUp)), text)?;
     card.work.check_failures = None;
     card.work.withdraw_approval();
     consent::record_instructions(context, &mut card.work)?;

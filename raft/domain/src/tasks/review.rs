@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use super::card::Card;
 use super::machines::Machines;
 use super::{
-    Action, Approved, Code, Outcome, Stage, Step, StepKind, code, evidence, first_review,
-    last_submission, leases, notifications, plans, queue, result_checks, scheduler,
+    Action, Approved, Code, Outcome, Stage, Step, StepDetail, StepKind, code, evidence,
+    first_review, last_submission, leases, notifications, plans, queue, result_checks, scheduler,
 };
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
@@ -17,7 +17,9 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::store::Fault;
 use crate::wording::{Approval, ChangeText, Reason, RepoText};
-use crate::{VERSION_CHANGES, VERSION_NOTIFICATIONS, consent, people, tally, tokens};
+use crate::{
+    VERSION_CHANGES, VERSION_HISTORY, VERSION_NOTIFICATIONS, consent, people, tally, tokens,
+};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -57,7 +59,9 @@ pub(super) fn submit(
     let step = card.step(context, StepKind::Submitted, text)?;
     let commits = card.work.code.as_ref().and_then(Code::commits);
     let commits = commits.filter(|_| context.version >= VERSION_NOTIFICATIONS);
-    let step = Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, ..step };
+    let detail = card.work.outcome().detail().filter(|_| context.version >= VERSION_HISTORY);
+    let step =
+        Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, detail, ..step };
     card.push_step(context.state, &step)?;
     if !is_shown {
         let why = context.render(&Reason::NoEvidenceThreeTimes);
@@ -229,7 +233,8 @@ pub(super) fn request_changes(
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must say what is missing").into());
     }
-    card.add_step(context, StepKind::Returned, why, None)?;
+    let detail = (card.work.outcome() == Outcome::Question).then_some(StepDetail::Reply);
+    card.add_detailed_step(context, (StepKind::Returned, detail), why)?;
     Ok(rework(context, card)?)
 }
 

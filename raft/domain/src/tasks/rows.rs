@@ -13,6 +13,7 @@ use crate::command::landing::ChangePlan;
 use crate::command::repos::Check;
 use crate::consent::Ledger;
 use crate::limits::repos::MERGE_LEASE_TICKS;
+use crate::problem::{Cause, Problem};
 use crate::{CommitId, Epoch, NodeId, TaskId};
 
 /// The criteria, assignment and review of a task.
@@ -80,7 +81,7 @@ pub struct Work {
     pub reviewer: Option<String>,
     /// The reason why the task needs a person's attention.
     #[n(20)]
-    pub attention_reason: Option<String>,
+    pub attention_reason: Option<Problem>,
     /// The reason for accepting or cancelling the task.
     #[n(21)]
     pub reason: Option<String>,
@@ -275,6 +276,42 @@ pub struct Step {
     /// The name of the machine through which a caller took the step. State version 16.
     #[n(9)]
     pub machine: Option<String>,
+    /// The meaning of the step, if its kind has several. State version 18.
+    #[n(10)]
+    pub detail: Option<StepDetail>,
+}
+
+impl Step {
+    /// Returns whether a commit hook has rejected the task's files in this step.
+    #[must_use]
+    pub fn is_hook_refusal(&self) -> bool {
+        self.detail == Some(StepDetail::HookRefusal)
+            || (self.kind == StepKind::Refused && Cause::infer(&self.text) == Some(Cause::Hook))
+    }
+}
+
+/// The meaning of a step whose kind has several.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum StepDetail {
+    /// The submission is an answer, without changes.
+    #[n(0)]
+    Answer,
+    /// The submission is a question.
+    #[n(1)]
+    Question,
+    /// The submission says that the agent cannot do the task.
+    #[n(2)]
+    GaveUp,
+    /// The task was returned with the reply to its question.
+    #[n(3)]
+    Reply,
+    /// The task was returned, because work has resumed in its workspace.
+    #[n(4)]
+    FollowUp,
+    /// The work was refused by a commit hook.
+    #[n(5)]
+    HookRefusal,
 }
 
 /// The two commits whose difference was submitted.

@@ -67,12 +67,15 @@ fn schedule_at(context: &mut Context<'_>, first: Position) -> Result<(), Fault> 
 }
 
 /// Gives a task back to its previous owner. Returns `false` if that needs an agent for which no
-/// machine has capacity now.
+/// machine has capacity now, or another task of its schedule is in progress.
 pub(super) fn resume(
     context: &mut Context<'_>,
     card: &mut Card,
     machines: &Machines,
 ) -> Result<bool, Fault> {
+    if card.overlapping_task(context.state)?.is_some() {
+        return Ok(false);
+    }
     if card.work.started.is_some() && card.work.repo().is_some() {
         return failover::resume(context, card, machines);
     }
@@ -162,6 +165,8 @@ pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply
             if !resume(context, &mut card, &candidates.machines)? {
                 continue;
             }
+        } else if card.overlapping_task(context.state)?.is_some() {
+            continue;
         } else if let Some(owner) = candidates.conversation_for(context.state, &card)? {
             card.assign_to(context, &owner)?;
         } else if !start(context, &mut card, &candidates.machines)? {

@@ -24,7 +24,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Overlay, Read};
 use crate::tables::{SCHEDULES, TASKS};
-use crate::{TaskId, people, tasks, texts};
+use crate::{TaskId, VERSION_HISTORY, chat, people, tasks, texts};
 
 /// The time in the index of a schedule that waits for an occurrence, or that a person has paused.
 const IDLE: u64 = u64::MAX;
@@ -52,13 +52,25 @@ pub struct Schedule {
     /// The occurrences that have failed since the last success.
     #[n(5)]
     failed: BTreeSet<TaskId>,
+    /// The time on a machine whose clock was ahead at the latest occurrence. State version 18.
+    #[n(6)]
+    latest_clock: Option<u64>,
+    /// The latest pauses and their ends, oldest first. They are no steps, which would displace the
+    /// comments that each occurrence gets. State version 18.
+    #[n(7)]
+    pub pause_changes: Option<Vec<PauseChange>>,
 }
 
 impl Schedule {
-    /// Returns whether the next time has passed while an occurrence was unfinished.
+    /// Returns the time until which no task is created, if the next time lies before it.
+    ///
+    /// Times are skipped while an occurrence is unfinished. They are also skipped if the cluster's
+    /// time has jumped to a clock that was ahead at the latest occurrence, because that occurrence
+    /// was their catch-up.
     #[must_use]
-    pub fn skips_next(&self) -> bool {
-        self.repeat.next < self.ended_at
+    pub fn skipped_until(&self, now: u64) -> Option<u64> {
+        let caught_up = self.latest_clock.filter(|clock| *clock <= now).unwrap_or_default();
+        Some(self.ended_at.max(caught_up)).filter(|until| self.repeat.next < *until)
     }
 
     fn index_time(&self) -> u64 {
@@ -82,6 +94,20 @@ pub enum PauseCause {
     /// An occurrence could not be created.
     #[n(2)]
     Error(#[n(0)] String),
+}
+
+/// The start or the end of a pause, for a schedule's history.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PauseChange {
+    /// The time, in milliseconds since 1970.
+    #[n(0)]
+    pub at: u64,
+    /// The id of the actor.
+    #[n(1)]
+    pub by: String,
+    /// The cause; absent at the end of a pause.
+    #[n(2)]
+    pub cause: Option<PauseCause>,
 }
 
 impl Task {
@@ -128,15 +154,23 @@ pub fn failed_schedules(state: &dyn Read) -> impl Iterator<Item = Result<Task, F
     keys.map(move |key| TASKS.require(state, key?.1))
 }
 
+/// Returns the schedules that wait for an unfinished occurrence, and are not paused.
+pub fn blocked_schedules(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
+    let keys = SCHEDULES.keys(state, SCHEDULES.prefix_range::<u64>(IDLE), Direction::Forward);
+    let is_paused = |task: &Task| task.live_schedule().is_some_and(|it| it.pause.is_some());
+    keys.map(move |key| TASKS.require(state, key?.1))
+        .filter(move |task| !task.as_ref().is_ok_and(is_paused))
+}
+
 /// Returns the schedules that have missed a time by `now`, and whose occurrence waits for a worker.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn stalled_schedules(state: &dyn Read, now: u64) -> Result<Vec<Task>, Fault> {
     let mut found = Vec::new();
-    for key in SCHEDULES.keys(state, SCHEDULES.prefix_range::<u64>(IDLE), Direction::Forward) {
-        let task = TASKS.require(state, key?.1)?;
-        let overdue = task.live_schedule().filter(|it| it.pause.is_none() && it.repeat.next <= now);
+    for task in blocked_schedules(state) {
+        let task = task?;
+        let overdue = task.live_schedule().filter(|it| it.repeat.next <= now);
         let Some(id) = overdue.and_then(|it| it.open.first().copied()) else { continue };
         let Some(work) = super::stacks::work_of(state, id)? else { continue };
         let subtasks = super::subtasks::subtasks(state, &work)?;
@@ -215,14 +249,18 @@ pub(super) fn run(
                 schedule.failed.clear();
             }
         }
-        ScheduleAction::Fire { due, next } => {
+        ScheduleAction::Fire { due, next, latest_clock } => {
             check_due(&schedule, *due, now)?;
-            creates_task = !schedule.skips_next();
+            let skipped_until = schedule.skipped_until(now);
+            creates_task = skipped_until.is_none();
             // After a clock step, a time that was computed before it would be a second catch-up.
-            if *next <= if creates_task { now } else { schedule.ended_at } {
+            if *next <= skipped_until.unwrap_or(now) {
                 return Err(Rejection::conflict("next: has passed; compute it again").into());
             }
             schedule.repeat.next = *next;
+            if creates_task {
+                schedule.latest_clock = *latest_clock;
+            }
         }
         ScheduleAction::Fail { due, why } => {
             check_due(&schedule, *due, now)?;
@@ -407,9 +445,29 @@ fn schedule_of(task: &Task) -> Result<Schedule, Rejection> {
 }
 
 /// Writes a task with another schedule, and returns the new row.
-fn write(context: &mut Context<'_>, before: &Task, schedule: Schedule) -> Result<Task, Fault> {
+fn write(context: &mut Context<'_>, before: &Task, mut schedule: Schedule) -> Result<Task, Fault> {
+    if let Some(old) = before.schedule.as_deref().filter(|_| context.version >= VERSION_HISTORY) {
+        record_pause_change(context, old, &mut schedule);
+    }
     let updated_at = tasks::next_updated_at(before, context.now);
     let after = Task { schedule: Some(Box::new(schedule)), updated_at, ..before.clone() };
     tasks::save(context, Some(before), &after)?;
     Ok(after)
+}
+
+/// Adds to a schedule's history if a pause has begun, ended or got another cause.
+fn record_pause_change(context: &Context<'_>, old: &Schedule, new: &mut Schedule) {
+    let [before, cause] = [old, &*new].map(|it| it.pause.as_ref().map(|(_, cause)| cause));
+    if before == cause {
+        return;
+    }
+    let person = context.caller.filter(|_| matches!(cause, None | Some(PauseCause::Person)));
+    let cause = cause.map(|cause| match cause {
+        PauseCause::Error(why) => PauseCause::Error(texts::truncate(why, team::LINE_CHARS_MAX)),
+        PauseCause::Person | PauseCause::Failures => cause.clone(),
+    });
+    let by = person.map_or(chat::CLUSTER, |caller| &caller.id).into();
+    let changes = new.pause_changes.get_or_insert_default();
+    changes.push(PauseChange { at: context.now.at, by, cause });
+    changes.drain(..changes.len().saturating_sub(team::PAUSE_CHANGES_MAX));
 }

@@ -66,14 +66,27 @@ pub(crate) fn unmet_needs(state: &dyn Read, work: &Work) -> Result<Vec<(TaskId, 
     Ok(unmet)
 }
 
-/// Returns a task's dependencies. A done parent has no changes of its own, so its subtasks follow
-/// it, except for the cancelled ones.
+/// Returns the dependencies that a subtask has from its parent. A person cannot remove them, so the
+/// cancelled ones do not count.
+fn needs_of_parent(state: &dyn Read, work: &Work) -> Result<Vec<TaskId>, Fault> {
+    let parent = work.parent.map(|id| work_of(state, id)).transpose()?.flatten();
+    let mut found = Vec::new();
+    for id in parent.and_then(|it| it.breakdown?.needs).unwrap_or_default() {
+        let stage = task(state, id)?.as_ref().map(Task::stage_as_dependency);
+        let counts = stage.is_some_and(|it| it != Stage::Cancelled) && !work.needs.contains(&id);
+        found.extend(counts.then_some(id));
+    }
+    Ok(found)
+}
+
+/// Returns a task's dependencies, after those of its parent. A done parent among them has no
+/// changes of its own, so its subtasks follow it, except for the cancelled ones.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn needs_with_subtasks(state: &dyn Read, work: &Work) -> Result<Vec<TaskId>, Fault> {
     let mut found = Vec::new();
-    for id in &work.needs {
+    for id in needs_of_parent(state, work)?.iter().chain(&work.needs) {
         found.push(*id);
         if let Some(needed) = work_of(state, *id)?.filter(|it| it.stage == Stage::Done) {
             let mut subtasks = super::subtasks(state, &needed)?;
@@ -169,6 +182,7 @@ pub(super) fn builds_on(state: &dyn Read, given: &[TaskId], wanted: TaskId) -> R
             && let Some(work) = task(state, id)?.as_ref().and_then(Task::settings)
         {
             next.extend_from_slice(work.subtask_ids());
+            next.extend(needs_of_parent(state, work)?);
             next.extend(work.needs.iter().copied().chain(work.stacked_on()));
             if let Some(Hold::Conflict(first)) = work.hold() {
                 next.push(*first);

@@ -160,6 +160,10 @@ fn claim(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError>
     }
     card.check_stage(Action::Claim, "only a ready task can be claimed")?;
     plans::check_owner(&card.work, Some(&by))?;
+    if let Some(other) = card.overlapping_task(context.state)? {
+        let why = format!("task {other} of the same schedule is in progress, so wait for it");
+        return Err(card.conflict(&why).into());
+    }
     if let Some(refusal) = crate::tokens::refuse_task(context.state, &by, &card.work)? {
         return Err(refusal.into());
     }

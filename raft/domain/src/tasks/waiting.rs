@@ -28,6 +28,8 @@ pub enum Waiting {
     Subtasks(Vec<TaskId>),
     /// This parent has used up its token budget.
     ParentBudget(TaskId),
+    /// This task of the same schedule is in progress.
+    Occurrence(TaskId),
     /// No repository, worker or open agent has the task's project.
     UnknownProject {
         /// The projects of all repositories and workers.
@@ -89,6 +91,11 @@ pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fau
         && let Some(parent) = super::subtasks::stopped_by(state, work)?
     {
         return Ok(Some(Waiting::ParentBudget(parent)));
+    }
+    if work.stage == Stage::Ready
+        && let Some(other) = super::overlapping_task(state, task, work)?
+    {
+        return Ok(Some(Waiting::Occurrence(other)));
     }
     if let Some(waiting) = routing::waiting(state, task, work)? {
         return Ok(Some(waiting));

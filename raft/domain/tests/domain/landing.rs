@@ -1,7 +1,7 @@
 //! Warnings about branches that stay on origin, and alerts about refused pushes.
 
 use nexus_domain::command::board::Move;
-use nexus_domain::command::landing::{PUSH_REFUSED, PullRequestNews, Verdict};
+use nexus_domain::command::landing::{PullRequestNews, Verdict};
 use nexus_domain::command::repos::{LandMode, RepoSettings, Report};
 use nexus_domain::command::{Command, RepoCommand};
 use nexus_domain::reply::IdRange;
@@ -84,8 +84,8 @@ fn only_refusals_with_the_same_cause_share_an_alert() {
     let mut owners = Owners::start();
     for why in ["over quota by 12 kB", "no secrets", "over quota by 340 kB"] {
         let task = queue(&mut owners);
-        let words = format!("{PUSH_REFUSED}nexus/task-{task}: {why}");
-        decide(&mut owners, task, Verdict::Refused(words));
+        let words = format!("origin refused the push to nexus/task-{task}: {why}");
+        decide(&mut owners, task, Verdict::Refused(words.into()));
     }
     let alerts = repos::alerts(&owners.store).unwrap();
     let [alert] = alerts.as_slice() else { panic!("{alerts:?}") };

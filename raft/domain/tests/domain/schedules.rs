@@ -4,10 +4,10 @@ use nexus_domain::command::board::{Evidence, Move, Plan, Priority};
 use nexus_domain::command::schedules::{Repeat, ScheduleAction};
 use nexus_domain::command::{BoardCommand, Command, SystemCommand};
 use nexus_domain::tasks::{self, PauseCause, Phase, Schedule, Task};
-use nexus_domain::{TaskId, VERSION_PLANS, clock, invariants};
+use nexus_domain::{TaskId, VERSION_HISTORY, VERSION_PLANS, chat, clock, invariants};
 
 use crate::logs::owners::{
-    ALPHA, ANNA, BEN, BETA, GUEST, Owners, TEMPORARY, TOKEN, WORKER, add, holding, step,
+    ALPHA, ANNA, BEN, BETA, GUEST, Owners, TOKEN, WORKER, add, holding, step,
 };
 
 const ID: TaskId = TaskId(1);
@@ -19,12 +19,8 @@ fn hour(count: u64) -> u64 {
 
 fn upgraded() -> Owners {
     let mut owners = Owners::start();
-    for node in [ALPHA, BETA, TEMPORARY] {
-        let (supports, software) = (VERSION_PLANS, "0.17.0".into());
-        let started = SystemCommand::Started { boot: 1, nonce: 7, supports, software };
-        owners.run(node, Command::System(started));
-    }
-    owners.run(ALPHA, Command::System(SystemCommand::Upgrade { to: VERSION_PLANS }));
+    owners.upgrade(VERSION_PLANS);
+    owners.upgrade(VERSION_HISTORY);
     owners
 }
 
@@ -45,7 +41,7 @@ fn act(what: ScheduleAction) -> Command {
 }
 
 fn fire(due: u64, next: u64) -> Command {
-    act(ScheduleAction::Fire { due: hour(due), next: hour(next) })
+    act(ScheduleAction::Fire { due: hour(due), next: hour(next), latest_clock: None })
 }
 
 fn step_to(owners: &mut Owners, count: u64) {
@@ -96,6 +92,48 @@ fn time_that_was_computed_before_a_clock_step_is_refused() {
     owners.refuse(ALPHA, fire(1, 2), "has passed");
     owners.run(ALPHA, fire(1, 13));
     assert_eq!(schedule(&owners).last, Some(TaskId(2)));
+}
+
+/// Fires the first time while another machine's clock shows hour 12, and cancels the task.
+fn fired_with_a_clock_ahead() -> Owners {
+    let mut owners = scheduled();
+    step_to(&mut owners, 1);
+    let (due, next, latest_clock) = (hour(1), hour(2), Some(hour(12)));
+    owners.run(ALPHA, act(ScheduleAction::Fire { due, next, latest_clock }));
+    owners.run(ANNA, step(TaskId(2), Move::Cancel));
+    owners
+}
+
+#[test]
+fn correction_of_the_clusters_time_is_no_second_catch_up() {
+    let mut owners = fired_with_a_clock_ahead();
+    step_to(&mut owners, 12);
+    owners.refuse(ALPHA, fire(2, 3), "has passed");
+    owners.run(ALPHA, fire(2, 13));
+    assert_eq!(schedule(&owners).last, Some(TaskId(2)));
+    assert_eq!(fire_next(&mut owners), TaskId(3));
+}
+
+#[test]
+fn wrong_clock_postpones_no_time() {
+    assert_eq!(fire_next(&mut fired_with_a_clock_ahead()), TaskId(3));
+}
+
+#[test]
+fn history_keeps_the_latest_pauses_with_their_actors() {
+    let mut owners = scheduled();
+    for _ in 0..20 {
+        owners.run(ANNA, act(ScheduleAction::Pause));
+        owners.run(ANNA, act(ScheduleAction::Pause));
+        owners.run(BEN, act(ScheduleAction::Resume { next: hour(1) }));
+    }
+    for _ in 0..3 {
+        fail_next(&mut owners);
+    }
+    let changes = schedule(&owners).pause_changes.unwrap();
+    let latest: Vec<_> = changes[7..].iter().map(|it| (it.by.as_str(), it.cause.clone())).collect();
+    let (by_person, by_failures) = (Some(PauseCause::Person), Some(PauseCause::Failures));
+    assert_eq!(latest, [(ANNA.1, by_person), (BEN.1, None), (chat::CLUSTER, by_failures)]);
 }
 
 #[test]

@@ -113,7 +113,7 @@ fn task_follows_the_to_do_on_which_it_depends() {
         assert_eq!(task(&owners, 3).work, None);
     }
     let why = task(&owners, 2).work.unwrap().attention_reason.unwrap();
-    assert_eq!(why, "it depends on task 1, which has failed");
+    assert_eq!(why.text, "it depends on task 1, which has failed");
 }
 
 #[test]

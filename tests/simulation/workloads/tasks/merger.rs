@@ -95,7 +95,7 @@ async fn land(
     if machine.has_setback(8) {
         let refused = Follow { from, to: head.clone(), lost: settled, ..Follow::default() };
         follow(machine, refused).await?;
-        return Ok(Some(Verdict::Refused("pre-receive hook declined".to_owned())));
+        return Ok(Some(Verdict::Refused("pre-receive hook declined".into())));
     }
     if machine.world().origin.tip != onto {
         return Err("origin has moved".to_owned());

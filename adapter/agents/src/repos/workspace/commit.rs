@@ -34,6 +34,8 @@ pub enum Committed {
     },
     /// The agent has to fix this first.
     Refused(String),
+    /// A commit hook has rejected the files, or changed them in a way that is not allowed.
+    RefusedByHook(String),
 }
 
 impl Workspace {
@@ -86,17 +88,17 @@ impl Workspace {
                 drop(commands);
                 message = match self.run_hooks(&parent, message)? {
                     Hooked::Passed(message) => message,
-                    Hooked::Refused(why) => return Ok(Committed::Refused(why)),
+                    Hooked::Refused(why) => return Ok(Committed::RefusedByHook(why)),
                 };
                 commands = self.exclude_commands()?;
             }
             if let Some(why) = self.run_commit(&message, &mut notes)? {
-                return Ok(Committed::Refused(why));
+                return Ok(Committed::RefusedByHook(why));
             }
         }
         let commit = CommitId(git.text(&["rev-parse", "--verify", "HEAD"])?);
-        if let Some(why) = self.find_fault(&parent, &commit)? {
-            return Ok(Committed::Refused(why));
+        if let Some(refusal) = self.find_fault(&parent, &commit)? {
+            return Ok(refusal);
         }
         notes.extend(self.omissions()?);
         self.settle_branches(&history, &commit)?;
@@ -170,17 +172,21 @@ impl Workspace {
     }
 
     /// Returns why a commit must not leave this machine, or why other machines would refuse it.
-    fn find_fault(&self, parent: &CommitId, commit: &CommitId) -> Result<Option<String>, GitError> {
+    fn find_fault(
+        &self,
+        parent: &CommitId,
+        commit: &CommitId,
+    ) -> Result<Option<Committed>, GitError> {
         let (git, included) = (self.private.git(), self.included()?);
         let changes = index::changes(&git, parent, commit)?;
         let mut paths = changes.iter().map(|change| &change.path);
         if let Some(names) = listed(paths.clone().filter(|path| included.contains(*path))) {
-            return Ok(Some(format!(
+            return Ok(Some(Committed::RefusedByHook(format!(
                 "a commit hook added files of .worktreeinclude: ignore {names} in .gitignore"
-            )));
+            ))));
         }
         if let Some(names) = listed(git.files_with_secrets(parent, commit)?) {
-            return Ok(Some(secret_refusal(&names)));
+            return Ok(Some(Committed::Refused(secret_refusal(&names))));
         }
         // These are the only files whose content `git fsck` checks.
         if !paths.any(|path| path.ends_with(".gitmodules") || path.ends_with(".gitattributes")) {
@@ -193,7 +199,8 @@ impl Workspace {
         fs::write(&file, pack).map_err(at(&file))?;
         match git.run(&["index-pack", "--strict", &file.to_string_lossy()]) {
             Err(error) if !error.is_transient() => {
-                Ok(Some(format!(".gitmodules or .gitattributes is invalid: {error}")))
+                let why = format!(".gitmodules or .gitattributes is invalid: {error}");
+                Ok(Some(Committed::Refused(why)))
             }
             checked => checked.map(|_| None),
         }

@@ -133,14 +133,14 @@ pub(crate) fn done(
 ) -> (CommitId, CommitId, String) {
     match workspace.commit(base, head, "Fix the cart").unwrap() {
         Committed::Done { base, commit, notes } => (base, commit, notes.join("\n")),
-        Committed::Refused(why) => panic!("refused: {why}"),
+        Committed::Refused(why) | Committed::RefusedByHook(why) => panic!("refused: {why}"),
     }
 }
 
 /// Returns the reason why a commit is refused.
 pub(crate) fn refusal(workspace: &Workspace, base: &CommitId, head: &CommitId) -> String {
     match workspace.commit(base, head, "Fix the cart").unwrap() {
-        Committed::Refused(why) => why,
+        Committed::Refused(why) | Committed::RefusedByHook(why) => why,
         done @ Committed::Done { .. } => panic!("{done:?}"),
     }
 }

@@ -81,11 +81,18 @@ impl RepositoryTasks {
         answer: &str,
     ) -> Result<(), TaskError> {
         let steps = &self.steps;
-        let commit = match steps.run(attempt, || self.commit(attempt, repo)).await? {
+        let committed = steps.run(attempt, || self.commit(attempt, repo)).await?;
+        let is_by_hook = matches!(committed, Committed::RefusedByHook(_));
+        let commit = match committed {
             Committed::Done { base, commit, notes } => Commit { base, id: commit, notes },
-            Committed::Refused(why) => {
+            Committed::Refused(why) | Committed::RefusedByHook(why) => {
                 let why = prompt::refusal_with_answer(&nexus_rt::secrets::redact(&why), answer);
-                let why = nexus_node_repos::with_withheld_note(attempt.assignment.task.id, why);
+                let task = attempt.assignment.task.id;
+                let why = if is_by_hook {
+                    nexus_node_repos::hook_refusal(task, &why)
+                } else {
+                    why.into()
+                };
                 let (tokens, report) =
                     (self.tokens_used(attempt).await, Report::NotCommitted { why });
                 return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
@@ -141,7 +148,7 @@ impl RepositoryTasks {
         };
         let committed = blocking(&self.context.jobs, commit).await?;
         // Hooks such as pre-commit download their tools, with which the agent cannot help.
-        if let Committed::Refused(why) = &committed {
+        if let Committed::RefusedByHook(why) = &committed {
             let (mut log, environments) = (workspace.network_log(), &self.repos.environments);
             environments.check_network(repo, &log, why)?;
             let allowed = environments.rules(repo).unwrap_or_default().hosts;

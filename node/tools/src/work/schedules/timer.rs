@@ -1,14 +1,15 @@
 //! The job that creates the tasks of schedules. Every node runs it, and only the leader proposes.
 //!
 //! It follows the cluster's time, which never goes back, and jumps forward only if most machines
-//! agree. So one machine's wrong clock neither repeats a time nor postpones a schedule.
+//! agree. So one machine's wrong clock neither repeats a time nor postpones a schedule. If a clock
+//! is ahead, the task records its time, so that a later jump to that time is no second catch-up.
 
 use std::time::Duration;
 
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::schedules::{Repeat, ScheduleAction};
 use nexus_domain::tasks::{self, Schedule};
-use nexus_domain::{Actor, Command, Event, TaskId};
+use nexus_domain::{Actor, Command, Event, Fault, Read, TaskId, VERSION_HISTORY, system};
 use nexus_node_core::Context;
 use nexus_node_core::machines::Machines;
 use nexus_node_repos::wait_for_event;
@@ -30,7 +31,41 @@ const CLOCK_STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Creates the tasks of schedules until the node stops.
 #[boxed]
 pub async fn run(context: Context, stop: CancellationToken) {
-    stop.run_until_cancelled(Box::pin(follow(&context))).await;
+    let work = futures::future::join(follow(&context), announce_missed_times(&context));
+    stop.run_until_cancelled(Box::pin(work)).await;
+}
+
+/// Wakes pages and notifications when a blocked schedule misses a time. That may add an item to the
+/// Inbox, although the log has not changed.
+async fn announce_missed_times(context: &Context) {
+    let cluster = &context.cluster;
+    let (mut hints, mut announced) = (cluster.background_hints(), cluster.time_millis());
+    loop {
+        let changed = wait_for_event(&mut hints, |event| matches!(event, Event::Task { .. }));
+        let now = cluster.time_millis();
+        match cluster.read_local(|view| first_skipped_time(view, announced)) {
+            Ok(Some(time)) if time <= now => {
+                cluster.wake_listeners();
+                announced = now;
+            }
+            Ok(Some(time)) => {
+                sleep(Duration::from_millis(time - now).min(CLOCK_CHECK_INTERVAL)).await;
+            }
+            Ok(None) => {
+                changed.await;
+                sleep(CLOCK_CHECK_INTERVAL).await;
+            }
+            // `follow` logs the error.
+            Err(_) => sleep(CLOCK_CHECK_INTERVAL).await,
+        }
+    }
+}
+
+/// Returns the first time after `after` that a blocked schedule skips.
+fn first_skipped_time(state: &dyn Read, after: u64) -> Result<Option<u64>, Fault> {
+    let blocked = tasks::blocked_schedules(state).collect::<Result<Vec<_>, _>>()?;
+    let times = blocked.iter().filter_map(|task| Some(task.live_schedule()?.repeat.next));
+    Ok(times.filter(|time| *time > after).min())
 }
 
 async fn follow(context: &Context) {
@@ -73,16 +108,21 @@ async fn fire(
         *lags_since = None;
         return false;
     }
-    let what = match following_time(schedule, cluster.time_millis()) {
+    let now = cluster.time_millis();
+    let skipped_until = schedule.skipped_until(now);
+    let what = match following_time(&schedule.repeat, skipped_until.unwrap_or(now)) {
         Ok(next) => {
             // After downtime, the cluster's time is about to jump past `next`. A task before that
             // jump would be followed by a second catch-up.
-            if schedule.skips_next() || next > context.clock.wall_millis() {
+            if skipped_until.is_some() || next > context.clock.wall_millis() {
                 *lags_since = None;
             } else if lags_since.get_or_insert_with(Instant::now).elapsed() < CLOCK_STEP_TIMEOUT {
                 return false;
             }
-            ScheduleAction::Fire { due, next }
+            let version = cluster.read_local(|view| system::state_version(view));
+            let latest_clock = Some(cluster.latest_wall_millis())
+                .filter(|clock| *clock >= next && version.is_ok_and(|it| it >= VERSION_HISTORY));
+            ScheduleAction::Fire { due, next, latest_clock }
         }
         Err(why) => {
             let machines = cluster.read_local(|view| Machines::load(view)).unwrap_or_default();
@@ -96,9 +136,8 @@ async fn fire(
         .is_ok_and(|committed| committed.applied_here)
 }
 
-/// Returns the time after the one that is due. Missed times are left out, so there is one catch-up.
-fn following_time(schedule: &Schedule, now: u64) -> Result<u64, String> {
-    let Repeat { every, time_zone, next } = &schedule.repeat;
-    let after = if schedule.skips_next() { schedule.ended_at } else { now };
+/// Returns the first time after `after`. Missed times are left out, so there is one catch-up.
+fn following_time(repeat: &Repeat, after: u64) -> Result<u64, String> {
+    let Repeat { every, time_zone, next } = repeat;
     Recurrence::parse(every, time_zone)?.next(*next, after).ok_or_else(|| super::never_due(every))
 }

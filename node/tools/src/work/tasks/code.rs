@@ -58,7 +58,10 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
             tasks::PullRequestState::Merged => PullRequestState::Merged,
             tasks::PullRequestState::Closed => PullRequestState::Closed,
         }),
-        pull_request_problem: row.pull.as_ref().and_then(|pull| pull.problem.clone()),
+        pull_request_problem: row
+            .pull
+            .as_ref()
+            .and_then(|pull| Some(pull.problem.as_ref()?.text.clone())),
         message: row.change.as_ref().map(|change| change.message.clone()),
         approved_commit: row.approved.as_ref().map(|approved| approved.commits.result.0.clone()),
         hold: row.hold.as_ref().map(hold),

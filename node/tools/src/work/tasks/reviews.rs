@@ -14,7 +14,7 @@ use nexus_node_core::Context;
 use nexus_raft::Fresh;
 use nexus_rt::boxed;
 
-use super::{code, parse_task_id, task_not_found, task_with_text, view};
+use super::{code, parse_task_id, task_not_found, task_with_text};
 
 /// The source of a diff.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -175,7 +175,7 @@ fn git(work: &Work, Commits { base, result }: Commits) -> Option<Changes> {
 
 /// Returns the submissions that a task's history still has, newest first.
 fn submissions(state: &dyn Read, id: TaskId, work: &Work) -> Result<Vec<Submission>, Fault> {
-    let (converted, _evidence) = view::history(state, id)?;
+    let (converted, _evidence) = super::history::history(state, id)?;
     let (mut all, mut next) = (Vec::new(), Submission::default());
     let mut number = work.submissions;
     for (row, step) in tasks::steps(state, id).zip(converted.into_iter().rev()) {

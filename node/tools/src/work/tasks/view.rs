@@ -1,7 +1,7 @@
 //! Converts the parts of tasks from the state's types to the contract's.
 
 use nexus_contract::board::{
-    Action, Code, Evidence, Outcome, Placement, Promise, PullRequestState, Risk, Stage, Step, Work,
+    Action, Code, Outcome, Placement, Promise, PullRequestState, Risk, Stage, Work,
 };
 use nexus_contract::tasks::Task;
 use nexus_domain::command::Room;
@@ -69,7 +69,7 @@ pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> R
 
 /// Returns why a task needs a person, with the failure that led to it.
 fn trouble(state: &dyn Read, task: TaskId, row: &tasks::Work) -> Result<Option<String>, Fault> {
-    let Some(reason) = &row.attention_reason else { return Ok(None) };
+    let Some(reason) = row.attention_reason.as_ref().map(|it| &it.text) else { return Ok(None) };
     if row.stage != tasks::Stage::Escalated {
         return Ok(Some(reason.clone()));
     }
@@ -90,7 +90,7 @@ fn trouble(state: &dyn Read, task: TaskId, row: &tasks::Work) -> Result<Option<S
 }
 
 /// Returns the text of a step. If its check timed out, that includes the time and the fix.
-fn full_text(step: &tasks::Step) -> String {
+pub(super) fn full_text(step: &tasks::Step) -> String {
     match step.check.as_ref().filter(|check| check.timed_out) {
         Some(check) => format!(
             "{} after {} s (`nexus repo add --check-timeout 1h` sets another limit)",
@@ -282,39 +282,6 @@ pub(super) fn token_limit_note(state: &dyn Read, tasks: &[Task]) -> Result<Strin
     })
 }
 
-/// Returns a task's history, oldest first, and its latest submission.
-///
-/// # Errors
-/// If the local state cannot be read.
-pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
-    let (mut steps, mut last) = (Vec::new(), None);
-    for step in tasks::steps(state, task) {
-        let step = step?;
-        let text = full_text(&step);
-        let tasks::Step { at, by, kind, evidence, file, line, machine, .. } = step;
-        last = last.or(evidence);
-        steps.push(Step {
-            at: time::text(at),
-            by: participant(state, &by)?,
-            machine,
-            did: step_label(kind).into(),
-            text,
-            file,
-            line,
-        });
-    }
-    steps.reverse();
-    Ok((
-        steps,
-        last.map(|last| Evidence {
-            files: last.files,
-            output: last.output,
-            diff: last.diff,
-            diff_incomplete: false,
-        }),
-    ))
-}
-
 /// Returns the newest 50 messages in the reader's rooms since its work on a task began.
 pub(super) fn digest(state: &dyn Read, reader: &str, task: TaskId) -> Result<Vec<String>, Fault> {
     let began =
@@ -383,32 +350,6 @@ pub(super) fn action(action: tasks::Action) -> Action {
         tasks::Action::Promise => Action::Promise,
         tasks::Action::Decline => Action::Decline,
         tasks::Action::Cancel => Action::Cancel,
-    }
-}
-
-fn step_label(kind: StepKind) -> &'static str {
-    match kind {
-        StepKind::Confirmed => "confirmed",
-        StepKind::Assigned => "assigned",
-        StepKind::Released => "released",
-        StepKind::Refused => "was refused",
-        StepKind::Submitted => "handed in",
-        StepKind::Returned => "returned",
-        StepKind::Accepted => "accepted",
-        StepKind::Escalated => "escalated",
-        StepKind::Cancelled => "cancelled",
-        StepKind::Reopened => "reopened",
-        StepKind::Promised => "promise",
-        StepKind::Edited => "edited",
-        StepKind::Commented => "commented",
-        StepKind::Prepared => "prepared",
-        StepKind::CheckFailed => "check failed",
-        StepKind::Interrupted => "interrupted",
-        StepKind::Queued => "queued",
-        StepKind::Conflicted => "conflicted",
-        StepKind::Landed => "landed",
-        StepKind::Rescued => "rescued",
-        StepKind::Reviewed => "reviewed",
     }
 }
 

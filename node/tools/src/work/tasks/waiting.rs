@@ -30,6 +30,9 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
         Waiting::Dependencies(open) => dependencies(work, &open),
         Waiting::Subtasks(open) => subtasks(&open),
         Waiting::ParentBudget(parent) => parent_budget(parent),
+        Waiting::Occurrence(other) => {
+            format!("It waits for task {other}, because a schedule runs one task at a time.")
+        }
         Waiting::UnknownProject { known } => unknown_project(state, id, work, known)?,
         Waiting::NoWorker => no_worker(&work.project, placement.machine.as_deref()),
         Waiting::UnknownMachine { known } => {

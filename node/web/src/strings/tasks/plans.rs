@@ -47,6 +47,8 @@ catalogue! {
     proposal = "Proposed plan", "建议的计划";
     step_proposed = "proposed a plan", "提出了计划";
     step_confirmed = "confirmed the plan", "确认了计划";
+    step_paused = "paused the schedule", "暂停了定时任务";
+    step_resumed = "resumed the schedule", "恢复了定时任务";
     planning = "Planning", "制定计划中";
     plan_ready = "Plan ready", "计划待确认";
     combining = "Summarizing", "汇总中";

@@ -88,7 +88,7 @@ impl Sequence {
         match self.random.below(4) {
             0 => PullRequestNews::Merged(None),
             1 => PullRequestNews::Closed(text),
-            2 => PullRequestNews::Open(self.random.chance(50).then_some(text)),
+            2 => PullRequestNews::Open(self.random.chance(50).then(|| text.into())),
             _ => PullRequestNews::Feedback { text, keys: vec![format!("{}", self.index)] },
         }
     }

@@ -211,7 +211,7 @@ impl Sequence {
                 session: Some(commit(self.index)),
                 changed: vec![format!("{}.rs", self.random.below(3))],
             }),
-            3 => Report::NotCommitted { why },
+            3 => Report::NotCommitted { why: why.into() },
             4 => Report::Blocked { why: Some(why) },
             5 => Report::Interrupted { why },
             6 => Report::NeedsPerson { why },

@@ -32,7 +32,8 @@ impl Sequence {
         let what = match self.random.below(8) {
             0 => return self.as_person(command(ScheduleAction::Pause)),
             1 => ScheduleAction::Fail { due, why: "unknown time zone".into() },
-            _ => ScheduleAction::Fire { due, next },
+            2 => ScheduleAction::Fire { due, next, latest_clock: Some(next.saturating_add(1)) },
+            _ => ScheduleAction::Fire { due, next, latest_clock: None },
         };
         let node = cluster::members(&self.state).ok()?.first()?.id;
         self.as_node(node, command(what))

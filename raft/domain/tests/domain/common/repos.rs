@@ -8,7 +8,7 @@ use nexus_domain::command::repos::{
     Report, Stored, Submission, WorkerProblem,
 };
 use nexus_domain::tasks::{Outcome, Remarks};
-use nexus_domain::{CommitId, Epoch, NodeId, RepoId, TaskId};
+use nexus_domain::{Cause, CommitId, Epoch, NodeId, Problem, RepoId, TaskId};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -41,7 +41,7 @@ pub(super) fn command() -> BoxedStrategy<RepoCommand> {
             from,
             to
         }),
-        (commit(), option::of(commit()), option::of(text())).prop_map(|(repo, tip, problem)| {
+        (commit(), option::of(commit()), option::of(problem())).prop_map(|(repo, tip, problem)| {
             RepoCommand::SetOrigin { repo: RepoId(repo.0), tip, problem }
         }),
         (task(), option::of(commit()), commit(), stored()).prop_map(
@@ -70,32 +70,44 @@ pub(super) fn command() -> BoxedStrategy<RepoCommand> {
     prop_oneof![of_machine.boxed(), of_refs.boxed(), of_changes()].boxed()
 }
 
+fn problem() -> BoxedStrategy<Problem> {
+    let causes = [Cause::Hook, Cause::Queue { is_login: true }, Cause::PushRefused];
+    let problems = (text(), 0..5usize).prop_map(move |(text, cause)| match causes.get(cause) {
+        Some(cause) => Problem::new(*cause, text),
+        None => text.into(),
+    });
+    problems.boxed()
+}
+
 /// Generates a command of state version 15.
 fn of_changes() -> BoxedStrategy<RepoCommand> {
-    let parts = (0..9u8, task(), commit(), stored(), text(), option::of(text()));
-    let commands = parts.prop_map(|(kind, task, commit, tip, text, note)| {
+    let parts = (0..9u8, task(), commit(), stored(), text(), option::of(text()), problem());
+    let commands = parts.prop_map(|(kind, task, commit, tip, text, note, problem)| {
+        let optional = note.is_some().then(|| problem.clone());
         let (task, repo, onto) = (TaskId(task), RepoId(commit.0.clone()), commit.clone());
         let report = |report| RepoCommand::Report { task, epoch: Epoch(2), tokens: None, report };
         match kind {
             0 => RepoCommand::KeepCopy { repo },
             1 => RepoCommand::Purge { task },
-            2 => RepoCommand::SetStuck { repo, branch: note, problem: Some(text) },
+            2 => RepoCommand::SetStuck { repo, branch: note, problem: Some(problem) },
             3 => RepoCommand::DropRescued { repo, branch: text },
-            4 => RepoCommand::PullRequest { task, number: 1, news: PullRequestNews::Open(note) },
+            4 => {
+                RepoCommand::PullRequest { task, number: 1, news: PullRequestNews::Open(optional) }
+            }
             5 => {
                 let change = Change { id: commit.0, message: text };
                 RepoCommand::Revert { task, base: onto, result: tip, change }
             }
             6 => {
                 let follow = Follow { repo, branch: text, to: tip, ..Follow::default() };
-                RepoCommand::Follow(Box::new(Follow { rescue: note, ..follow }))
+                RepoCommand::Follow(Box::new(Follow { rescue: optional, ..follow }))
             }
             7 => {
                 let candidates = vec![Candidate { task, result: commit.clone(), commit }];
                 report(Report::Passed(Box::new(Batch { onto, candidates, tip, check: None })))
             }
             _ => {
-                let verdict = Box::new(Verdict::Refused(text));
+                let verdict = Box::new(Verdict::Refused(problem));
                 report(Report::Decided { task, result: commit, onto, verdict })
             }
         }
@@ -211,7 +223,7 @@ fn report() -> BoxedStrategy<Report> {
         }),
         submission.prop_map(Report::Submitted),
         text().prop_map(|text| Report::FollowedUp { text }),
-        text().prop_map(|why| Report::NotCommitted { why }),
+        problem().prop_map(|why| Report::NotCommitted { why }),
         option::of(text()).prop_map(|why| Report::Blocked { why }),
         text().prop_map(|why| Report::Interrupted { why }),
         text().prop_map(|why| Report::NeedsPerson { why }),

@@ -11,7 +11,9 @@ use nexus_domain::command::{
 };
 use nexus_domain::tasks::{self, Outcome, Phase, Remarks, Stage, Work};
 use nexus_domain::testing::Random;
-use nexus_domain::{CommitId, NodeId, RepoId, TaskId, VERSION_PLANS, due, invariants, limits};
+use nexus_domain::{
+    CommitId, NodeId, RepoId, SUPPORTED, TaskId, VERSION_PLANS, due, invariants, limits,
+};
 
 use super::cluster::Cluster;
 
@@ -105,7 +107,7 @@ fn propose(cluster: &mut Cluster, subtasks: Vec<Subtask>) {
 
 /// Creates a cluster in which task 1 has a proposal, which has cost 10 tokens.
 fn proposed(goal: Plan, subtasks: Vec<Subtask>) -> Cluster {
-    let mut cluster = with_repositories(VERSION_PLANS);
+    let mut cluster = with_repositories(SUPPORTED);
     run(&mut cluster, PIA, create(goal));
     propose(&mut cluster, subtasks);
     cluster
@@ -421,4 +423,26 @@ fn dependent_of_a_parent_builds_on_its_unmerged_subtasks() {
     assert_eq!(needs, [TaskId(1), TaskId(2)]);
     let below = tasks::unlanded_below(&cluster.store, &work(&cluster, 4)).unwrap();
     assert_eq!(below.iter().map(|it| it.id).collect::<Vec<_>>(), [TaskId(2)]);
+}
+
+#[test]
+fn subtasks_build_on_the_unmerged_dependencies_of_their_plan() {
+    let mut cluster = with_repositories(SUPPORTED);
+    run(&mut cluster, PIA, create(Plan { is_planned: None, ..goal() }));
+    finish(&mut cluster, 1);
+    run(&mut cluster, PIA, create(Plan { needs: vec![TaskId(1)], ..goal() }));
+    let elsewhere = Subtask { project: "blog".into(), ..part(&[]) };
+    let subtasks = vec![elsewhere, part(&[1])];
+    observe(&mut cluster, 2, 10, Observation::Proposed { text: "My plan".into(), subtasks });
+    run(&mut cluster, PIA, step(2, Move::Confirm));
+    run(&mut cluster, PIA, step(1, Move::Reopen));
+    submit(&mut cluster, 1, Outcome::Result);
+    let below = |cluster: &Cluster, task| {
+        let found = tasks::unlanded_below(&cluster.store, &work(cluster, task)).unwrap();
+        found.iter().map(|it| it.id.0).collect::<Vec<_>>()
+    };
+    assert_eq!([below(&cluster, 3), below(&cluster, 4)], [vec![], vec![1]]);
+    run(&mut cluster, PIA, step(1, Move::Cancel));
+    let needs = tasks::needs_with_subtasks(&cluster.store, &work(&cluster, 4)).unwrap();
+    assert_eq!(needs, [TaskId(3)]);
 }

@@ -23,6 +23,7 @@ pub(crate) mod v14;
 pub(crate) mod v15;
 pub(crate) mod v16;
 pub(crate) mod v17;
+mod v18;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -50,7 +51,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 29] {
+pub(crate) fn all() -> [Log; 30] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -82,5 +83,6 @@ pub(crate) fn all() -> [Log; 29] {
         Log { prefix: "v15/", entries: v15::log(), shared: 0 },
         Log { prefix: "v16/", entries: v16::log(), shared: 0 },
         Log { prefix: "v17/", entries: v17::log(), shared: 0 },
+        Log { prefix: "v18/", entries: v18::log(), shared: 0 },
     ]
 }

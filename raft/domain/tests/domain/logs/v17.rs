@@ -17,7 +17,7 @@ use super::owners::{ALPHA, ANNA, BEN, Owners, WORKER, add, commit, holding, step
 /// The number of commands that no other log counts: `Visit` and `MarkRead`.
 pub(crate) const COMMANDS: usize = 2;
 
-const HOUR_MILLIS: u64 = 3_600_000;
+pub(super) const HOUR_MILLIS: u64 = 3_600_000;
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
@@ -116,7 +116,8 @@ fn running_schedule(owners: &mut Owners) {
     owners.run(ANNA, act(task, ScheduleAction::Pause));
     owners.run(ANNA, act(task, ScheduleAction::Resume { next }));
     owners.skip(HOUR_MILLIS);
-    owners.run(ALPHA, act(task, ScheduleAction::Fire { due: next, next: next + HOUR_MILLIS }));
+    let fire = ScheduleAction::Fire { due: next, next: next + HOUR_MILLIS, latest_clock: None };
+    owners.run(ALPHA, act(task, fire));
 }
 
 /// Leaves one schedule paused for each cause, and one that waits for its time.
@@ -158,16 +159,16 @@ fn keys(owners: &mut Owners) {
     }
 }
 
-fn titled(title: &str) -> Plan {
+pub(super) fn titled(title: &str) -> Plan {
     Plan { title: title.into(), is_to_do: Some(false), ..Plan::default() }
 }
 
-fn goal() -> Plan {
+pub(super) fn goal() -> Plan {
     let (project, tokens_max) = ("shop".into(), Some(5_000));
     Plan { project, tokens_max, is_planned: Some(true), ..titled("Support coupons") }
 }
 
-fn subtasks() -> Vec<Subtask> {
+pub(super) fn subtasks() -> Vec<Subtask> {
     let second = Subtask {
         title: "Apply coupons".into(),
         text: "Do it at checkout.".into(),
@@ -178,7 +179,7 @@ fn subtasks() -> Vec<Subtask> {
     vec![Subtask { title: "Store coupons".into(), ..Subtask::default() }, second]
 }
 
-fn load(owners: &Owners, id: TaskId) -> Task {
+pub(super) fn load(owners: &Owners, id: TaskId) -> Task {
     tasks::task(&owners.store, id).unwrap().unwrap()
 }
 
@@ -188,7 +189,7 @@ fn id_of(created: &Reply) -> TaskId {
 }
 
 #[track_caller]
-fn create(owners: &mut Owners, plan: Plan) -> TaskId {
+pub(super) fn create(owners: &mut Owners, plan: Plan) -> TaskId {
     id_of(&owners.run(ANNA, Command::Board(BoardCommand::Create(Box::new(plan)))))
 }
 
@@ -201,16 +202,16 @@ fn add_to_do(owners: &mut Owners) -> TaskId {
 }
 
 #[track_caller]
-fn start_as_it_is(owners: &mut Owners, task: TaskId) {
+pub(super) fn start_as_it_is(owners: &mut Owners, task: TaskId) {
     let start = BoardCommand::Start { task, owner: None, edit: Box::default() };
     owners.run(ANNA, Command::Board(start));
 }
 
-fn next_hour(owners: &Owners) -> u64 {
+pub(super) fn next_hour(owners: &Owners) -> u64 {
     clock::clock(&owners.store).unwrap().at + HOUR_MILLIS
 }
 
-fn add_schedule(owners: &mut Owners, plan: Plan) -> TaskId {
+pub(super) fn add_schedule(owners: &mut Owners, plan: Plan) -> TaskId {
     let repeat = Repeat { every: "1h".into(), time_zone: "UTC".into(), next: next_hour(owners) };
     create(owners, Plan { repeat: Some(repeat), is_to_do: Some(true), ..plan })
 }
@@ -220,7 +221,7 @@ fn comment(task: TaskId) -> Command {
     Command::Board(BoardCommand::Comment { task, epoch: None, comment })
 }
 
-fn act(task: TaskId, what: ScheduleAction) -> Command {
+pub(super) fn act(task: TaskId, what: ScheduleAction) -> Command {
     Command::Board(BoardCommand::Schedule { task, what })
 }
 
@@ -250,7 +251,7 @@ fn answer(owners: &mut Owners, task: TaskId) {
     owners.run(ALPHA, owners.report(task, Report::Submitted(Box::new(submission))));
 }
 
-fn fire_timers(owners: &mut Owners) {
+pub(super) fn fire_timers(owners: &mut Owners) {
     while let Some(due::Due { due, kind, id, generation }) = due::first(&owners.store).unwrap()
         && due <= clock::clock(&owners.store).unwrap().tick
     {

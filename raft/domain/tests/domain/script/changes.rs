@@ -47,14 +47,14 @@ pub(super) fn command(
             origin_tip: args.take_key("tip").map(commit),
             accepted: list(args, "accepted", "").iter().map(|word| commit(word)).collect(),
             lost: list(args, "lost", "").iter().map(|word| commit(word)).collect(),
-            rescue: args.take_key("rescue").map(text),
+            rescue: args.take_key("rescue").map(text).map(Into::into),
             dropped: key(args, "dropped")?.map(|task| vec![TaskId(task)]),
             pushed: None,
         })),
         "stuck" => RepoCommand::SetStuck {
             repo: repo(args),
             branch: args.take_key("branch").map(text),
-            problem: args.next_pos().map(text),
+            problem: args.next_pos().map(text).map(Into::into),
         },
         "drop-rescued" => RepoCommand::DropRescued { repo: repo(args), branch: words(args) },
         "forge" => RepoCommand::PullRequest {
@@ -63,7 +63,7 @@ pub(super) fn command(
             news: match words(args).as_str() {
                 "merged" => PullRequestNews::Merged(args.next_pos().map(commit)),
                 "closed" => PullRequestNews::Closed("its pull request was closed".into()),
-                "open" => PullRequestNews::Open(args.next_pos().map(text)),
+                "open" => PullRequestNews::Open(args.next_pos().map(text).map(Into::into)),
                 _ => PullRequestNews::Feedback { text: words(args), keys: list(args, "keys", "") },
             },
         },
@@ -132,7 +132,7 @@ fn verdict(args: &mut ArgumentConsumer<'_>) -> Result<Verdict> {
     Ok(match words(args).as_str() {
         "conflict" => Verdict::Conflict(list(args, "files", "a.rs")),
         "failed" => Verdict::Failed(check(args, &commit("f"))?.ok_or("exit= must be given")?),
-        "refused" => Verdict::Refused(words(args)),
+        "refused" => Verdict::Refused(words(args).into()),
         "proposed" => {
             let (url, branch) = ("https://example.org/pull/7".into(), "nexus/task".into());
             Verdict::Proposed { url, number: 7, branch, tip: stored(args)?, check: None }

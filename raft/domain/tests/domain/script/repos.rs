@@ -78,7 +78,7 @@ pub(super) fn command(
         "origin" => RepoCommand::SetOrigin {
             repo: repo(args),
             tip: args.take_key("tip").map(commit),
-            problem: args.take_key("problem").map(text),
+            problem: args.take_key("problem").map(text).map(Into::into),
         },
         "task-report" => {
             let task = position(args, "task")?;
@@ -185,7 +185,7 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
             }))
         }
         "followed-up" => Report::FollowedUp { text: words(args) },
-        "not-committed" => Report::NotCommitted { why: words(args) },
+        "not-committed" => Report::NotCommitted { why: words(args).into() },
         "checked" => {
             let checked = commit(&words(args));
             Report::Checked { check: check(args, &checked)? }

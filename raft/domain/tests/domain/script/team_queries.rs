@@ -132,7 +132,7 @@ fn card(state: &MemoryStore, id: TaskId) -> Result<String> {
         ("reviewer", work.reviewer),
         ("until", work.until_tick.map(|tick| tick.to_string())),
         ("promise", work.promise.map(|it| format!("{:?}/{}/{}", it.status, it.by, it.at))),
-        ("trouble", work.attention_reason),
+        ("trouble", work.attention_reason.map(|why| why.text)),
         ("reason", work.reason),
     ];
     let parts = parts.into_iter().filter_map(|(name, part)| Some(format!(" {name}={}", part?)));

@@ -1,0 +1,98 @@
+//! Converts a task's history from the state's types to the contract's.
+
+use nexus_contract::board::{Evidence, Step, StepDetail};
+use nexus_domain::tasks::{self, PauseCause, PauseChange, StepKind};
+use nexus_domain::{Fault, Read, TaskId};
+use nexus_node_core::caller::participant;
+use nexus_node_format::time;
+
+use super::view::full_text;
+
+/// Returns a task's history, oldest first, and its latest submission.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
+    let (mut steps, mut last) = (Vec::new(), None);
+    for step in tasks::steps(state, task) {
+        let step = step?;
+        let text = full_text(&step);
+        let tasks::Step { at, by, kind, evidence, file, line, machine, detail, .. } = step;
+        last = last.or(evidence);
+        steps.push(Step {
+            at: time::text(at),
+            by: participant(state, &by)?,
+            machine,
+            did: step_label(kind).into(),
+            detail: detail.map(step_detail),
+            text,
+            file,
+            line,
+        });
+    }
+    steps.reverse();
+    add_pauses(state, task, &mut steps)?;
+    Ok((
+        steps,
+        last.map(|last| Evidence {
+            files: last.files,
+            output: last.output,
+            diff: last.diff,
+            diff_incomplete: false,
+        }),
+    ))
+}
+
+/// Adds the starts and ends of a schedule's pauses to its steps, in the order of their times.
+fn add_pauses(state: &dyn Read, task: TaskId, steps: &mut Vec<Step>) -> Result<(), Fault> {
+    let changes = tasks::task(state, task)?.and_then(|task| task.schedule?.pause_changes);
+    for PauseChange { at, by, cause } in changes.unwrap_or_default() {
+        let did = if cause.is_some() { "paused" } else { "resumed" }.to_owned();
+        let text = match cause {
+            Some(PauseCause::Failures) => "three of its tasks failed in a row".to_owned(),
+            Some(PauseCause::Error(why)) => why,
+            Some(PauseCause::Person) | None => String::new(),
+        };
+        let position = steps.partition_point(|step| time::millis(&step.at) <= Some(at));
+        let (at, by) = (time::text(at), participant(state, &by)?);
+        steps.insert(position, Step { at, by, did, text, ..Step::default() });
+    }
+    Ok(())
+}
+
+fn step_detail(detail: tasks::StepDetail) -> StepDetail {
+    match detail {
+        tasks::StepDetail::Answer => StepDetail::Answer,
+        tasks::StepDetail::Question => StepDetail::Question,
+        tasks::StepDetail::GaveUp => StepDetail::GaveUp,
+        tasks::StepDetail::Reply => StepDetail::Reply,
+        tasks::StepDetail::FollowUp => StepDetail::FollowUp,
+        tasks::StepDetail::HookRefusal => StepDetail::HookRefusal,
+    }
+}
+
+fn step_label(kind: StepKind) -> &'static str {
+    match kind {
+        StepKind::Confirmed => "confirmed",
+        StepKind::Assigned => "assigned",
+        StepKind::Released => "released",
+        StepKind::Refused => "was refused",
+        StepKind::Submitted => "handed in",
+        StepKind::Returned => "returned",
+        StepKind::Accepted => "accepted",
+        StepKind::Escalated => "escalated",
+        StepKind::Cancelled => "cancelled",
+        StepKind::Reopened => "reopened",
+        StepKind::Promised => "promise",
+        StepKind::Edited => "edited",
+        StepKind::Commented => "commented",
+        StepKind::Prepared => "prepared",
+        StepKind::CheckFailed => "check failed",
+        StepKind::Interrupted => "interrupted",
+        StepKind::Queued => "queued",
+        StepKind::Conflicted => "conflicted",
+        StepKind::Landed => "landed",
+        StepKind::Rescued => "rescued",
+        StepKind::Reviewed => "reviewed",
+    }
+}
