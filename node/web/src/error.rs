@@ -12,7 +12,28 @@ use crate::{pages, reasons, ui};
 /// The character that marks the start of each field in an error's description.
 const FIELD_MARK: char = '\u{1f}';
 /// Fields that no form has, and without which the Chinese message is complete.
-const IMPLIED_FIELDS: [&str; 4] = ["caller", "command", "request", "taskId"];
+const IMPLIED_FIELDS: [&str; 20] = [
+    "approval",
+    "caller",
+    "command",
+    "decisions",
+    "docId",
+    "from",
+    "head",
+    "invites",
+    "land",
+    "mail",
+    "meetings",
+    "node",
+    "principles",
+    "repo",
+    "repositories",
+    "request",
+    "rooms",
+    "taskId",
+    "webhook",
+    "webhooks",
+];
 
 /// Renders an error that occurred on the page at `address`.
 pub(crate) fn render(error: &ApiError, address: &Address) -> Markup {

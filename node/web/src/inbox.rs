@@ -19,7 +19,7 @@ use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, board, limits};
 use nexus_node_format::inbox::{Subject, entries, one_line, rank};
 use nexus_node_format::time;
-use nexus_node_tools::inbox::message_item;
+use nexus_node_tools::inbox::{Inbox, message_item};
 use nexus_node_tools::people::{self, DirectMessageView};
 
 use crate::address::{Form, link, query_link};
@@ -150,6 +150,36 @@ pub(crate) fn headline(item: &Item) -> String {
     }
 }
 
+/// Returns the title of each item by its key, for the browser's notifications.
+pub(crate) fn titles(inbox: &Inbox) -> BTreeMap<String, String> {
+    let pending = entries(&inbox.pending, &inbox.person).into_iter();
+    let pending = pending.map(|(item, subject)| (item, Content::Pending(subject)));
+    let messages = inbox.messages.iter().map(|it| (message_item(it), Content::Message(it, 0)));
+    let titled = |(item, content): (Item, Content<'_>)| (item.key.clone(), title(&item, &content));
+    pending.chain(messages).map(titled).collect()
+}
+
+/// Returns an item's title in the language of the request. The item itself has it in English, and
+/// cut to one line.
+fn title(item: &Item, content: &Content<'_>) -> String {
+    match content {
+        Content::Pending(Subject::Approval(_)) if item.kind == ItemKind::Approval => {
+            approval::translated_tool(&item.title)
+        }
+        Content::Pending(Subject::AccessRequest(request)) if request.access == Access::Read => {
+            strings::access_read().to_owned()
+        }
+        Content::Pending(Subject::AccessRequest(_)) => strings::access_steer().to_owned(),
+        Content::Pending(Subject::Task(task)) if item.tasks.is_empty() => {
+            one_line(&reasons::title(task))
+        }
+        Content::Pending(Subject::Worker(worker)) => one_line(&reasons::plain(&worker.why)),
+        Content::Pending(Subject::Repository(alert)) => one_line(&reasons::plain(&alert.text)),
+        Content::Pending(_) => item.title.clone(),
+        Content::Message(message, _) => one_line(&reasons::message(message).unwrap_or_default()),
+    }
+}
+
 fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Markup {
     let (symbol, tone) = match item.kind {
         ItemKind::Approval | ItemKind::Consent => (lucide::LuShieldAlert, Tone::Attention),
@@ -170,21 +200,15 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
     let tone = if item.is_risky { Tone::Danger } else { tone };
     let preview = match content {
         Content::Pending(Subject::Approval(request)) if item.kind == ItemKind::Approval => {
-            approval_preview(request).unwrap_or_else(|| item.title.clone())
+            approval_preview(request).unwrap_or_else(|| title(item, content))
         }
-        Content::Pending(Subject::AccessRequest(request)) if request.access == Access::Read => {
-            strings::access_read().to_owned()
-        }
-        Content::Pending(Subject::AccessRequest(_)) => strings::access_steer().to_owned(),
         Content::Pending(Subject::Task(task)) if item.tasks.is_empty() => {
-            format!("#{} {}", task.id, one_line(&reasons::title(task)))
+            format!("#{} {}", task.id, title(item, content))
         }
-        Content::Pending(Subject::Worker(worker)) => one_line(&reasons::plain(&worker.why)),
-        Content::Pending(Subject::Repository(alert)) => one_line(&reasons::plain(&alert.text)),
-        Content::Pending(_) => item.title.clone(),
         Content::Message(message, _) => {
             markdown::plain(&reasons::message(message).unwrap_or_default(), PREVIEW_CHARS)
         }
+        Content::Pending(_) => title(item, content),
     };
     let body_repeats_preview = match content {
         Content::Pending(Subject::Approval(request)) => !request.input.is_null(),
@@ -290,9 +314,11 @@ fn recently_answered(visit: &Visit<'_>) -> Result<Markup, ApiError> {
                 ul.rows.boxed {
                     @for event in &events {
                         @let text = |it: &Option<String>| ui::text(it.as_deref().unwrap_or(""));
+                        @let detail = event.detail.as_deref();
+                        @let detail = detail.map(|it| reasons::event(&event.action, it));
                         li.row {
                             span.row-title { (text(&event.target)) }
-                            span.row-detail { (text(&event.detail.as_deref().map(reasons::plain))) }
+                            span.row-detail { (text(&detail)) }
                             span.row-meta {
                                 @if event.actor.starts_with(PERSON) {
                                     (visit.name_of(&event.actor))

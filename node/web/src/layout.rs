@@ -148,12 +148,13 @@ fn header(view: &View) -> Markup {
 fn warnings(visit: &Visit<'_>) -> Markup {
     html! {
         @if let Some(reason) = visit.node().readiness_error() {
+            @let why = crate::reasons::plain(&reason.to_string());
             div role="alert" {
                 (ui::callout(Tone::Danger, &html! {
                     p { b { (strings::read_only()) } }
                     @if visit.node().context.outbox.is_on() { p { (strings::outage_messages()) } }
                     p { a href="/machines" { (strings::outage_link()) } }
-                    details { summary { (strings::outage_details()) } p { (reason.to_string()) } }
+                    details { summary { (strings::outage_details()) } p { (why) } }
                 }))
             }
         }

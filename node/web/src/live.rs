@@ -182,11 +182,12 @@ fn respond(
 
 /// Returns the keys of the Inbox's items, and the items that the person has not seen, as JSON.
 async fn inbox_state(visit: &Visit<'_>) -> String {
-    let items = visit.inbox().await.items();
+    let loaded = visit.inbox().await;
+    let (items, titles) = (loaded.items(), inbox::titles(loaded));
     let unseen = items.iter().filter(|it| !visit.node().notifier.is_seen(visit.person, &it.key));
     let alert = |item: &Item| {
-        let title = inbox::headline(item);
-        json!({"key": item.key, "title": title, "body": item.title, "link": item.link})
+        let (title, body) = (inbox::headline(item), titles.get(&item.key).unwrap_or(&item.title));
+        json!({"key": item.key, "title": title, "body": body, "link": item.link})
     };
     let keys: Vec<_> = items.iter().map(|item| &item.key).collect();
     json!({"keys": keys, "unseen": unseen.map(alert).collect::<Vec<_>>()}).to_string()

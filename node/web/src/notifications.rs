@@ -217,8 +217,13 @@ fn target(target: &TargetView) -> Markup {
 /// Renders the error of an attempt, if it has failed.
 fn failure(attempt: Option<&AttemptView>) -> Markup {
     let Some(AttemptView { machine, error: Some(error), .. }) = attempt else { return html! {} };
-    let text = strings::failed_on(ui::isolated(machine), ui::isolated(error));
+    let text = strings::failed_on(ui::isolated(machine), cause(error));
     ui::callout(Tone::Danger, &html! { (text) })
+}
+
+/// Returns the cause of a failed attempt, for a sentence of the catalogue.
+fn cause(error: &str) -> String {
+    ui::isolated(&crate::reasons::plain(error))
 }
 
 fn format_name(format: Format) -> &'static str {
@@ -264,7 +269,7 @@ fn test_results(report: &TestReport) -> Markup {
     html! {
         @for result in &report.results {
             @if let Some(error) = &result.error {
-                p.error { (strings::test_failed(ui::isolated(error))) }
+                p.error { (strings::test_failed(cause(error))) }
             } @else {
                 p { (strings::test_sent()) }
             }

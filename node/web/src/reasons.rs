@@ -1,5 +1,5 @@
-//! The reasons why a task waits or has failed, and problems of workers and repositories, in the
-//! language of the request.
+//! The texts that other crates have written, in the language of the request: reasons, errors,
+//! warnings, notices, the details of events, and lists of changed settings.
 //!
 //! The log and the API have a reason as English text. `catalogue.rs` parses that text into a
 //! template and its values. So old rows are translated too, a new reason needs no state version,
@@ -45,7 +45,35 @@ pub(crate) fn if_generated(text: &str) -> String {
 /// Returns the text of a message, which is translated if it is a notification from nexus.
 pub(crate) fn message(message: &DirectMessageView) -> Option<String> {
     let text = message.text.as_deref()?;
-    Some(if message.with == CLUSTER { plain(text) } else { text.to_owned() })
+    let groups = [Group::Notice, Group::Reason, Group::Error];
+    let known = (message.with == CLUSTER).then(|| translate(text, &groups, 0));
+    Some(known.flatten().unwrap_or_else(|| text.to_owned()))
+}
+
+/// Translates a message that nexus has posted in a room or a meeting.
+pub(crate) fn notice(text: &str) -> String {
+    translate(text, &[Group::Notice], 0).unwrap_or_else(|| text.to_owned())
+}
+
+/// Translates the summary of a meeting, unless a member has written it.
+pub(crate) fn outcome(summary: &str) -> String {
+    let is_own = ["Endorsed by ", "No decision: "].iter().any(|it| summary.starts_with(it));
+    if is_own { notice(summary) } else { summary.to_owned() }
+}
+
+/// Translates the details of an event, unless they are the words of a person or an agent.
+pub(crate) fn event(action: &str, detail: &str) -> String {
+    let is_reason = action.starts_with("approval.") || action.starts_with("board.");
+    translate(&format!("{action}: {detail}"), &[Group::Event], 0)
+        .unwrap_or_else(|| if is_reason { plain(detail) } else { detail.to_owned() })
+}
+
+/// Translates a list of changed settings.
+pub(crate) fn settings(change: &str) -> String {
+    match Language::current() {
+        Language::English => change.to_owned(),
+        Language::Chinese => catalogue::chinese_settings(change),
+    }
 }
 
 /// Translates the lines that nexus has added to a text of people or agents.
@@ -61,6 +89,18 @@ pub(crate) fn title(task: &Task) -> String {
     let title = task.display_title();
     let is_revert = task.board.as_ref().is_some_and(|work| work.reverts.is_some());
     if is_revert { plain(&title) } else { title }
+}
+
+/// Does the same as [`title`] where only the text of the title is known.
+pub(crate) fn stored_title(title: &str) -> String {
+    if title.starts_with("Revert task ") { plain(title) } else { title.to_owned() }
+}
+
+/// Returns a task's description, which is translated if nexus wrote it for a meeting's decision.
+pub(crate) fn description(task: &Task) -> Option<String> {
+    let text = task.text.as_deref()?;
+    let is_own = task.source_meeting_id.is_some() && text.starts_with("Meeting ");
+    Some(if is_own { notice(text) } else { text.to_owned() })
 }
 
 /// Translates a reason or an error. Returns `None` if it is unknown, or the page is in English.

@@ -174,7 +174,8 @@ fn gap_note(search: Search<'_>, gap: &Gap) -> Markup {
         Cause::Unreadable => (strings::unreadable(machine), html! {}),
         Cause::Failed => (strings::failed(machine), again),
     };
-    html! { div.search-gap title=(ui::isolated(&gap.message)) { span { (text) } (action) } }
+    let details = ui::isolated(&crate::reasons::plain(&gap.message));
+    html! { div.search-gap title=(details) { span { (text) } (action) } }
 }
 
 fn row(index: usize, hit: &Hit) -> Markup {

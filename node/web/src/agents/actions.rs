@@ -132,10 +132,11 @@ async fn move_session(visit: &Visit<'_>, form: &Form, place: &Place) -> Result<O
         return Ok(Outcome::Redirect(there));
     }
     let machine = ui::isolated(&moved.device);
+    let translated = |text: &str| ui::isolated(&crate::reasons::plain(text));
     Ok(Outcome::Notice(html! {
         p { a href=(there) { (strings::moved_to(&machine)) } }
-        @for what in &moved.left_out { p { (strings::not_moved(ui::isolated(what))) } }
-        @for note in &moved.notes { p { (strings::move_note(&machine, ui::isolated(note))) } }
-        @if let Some(why) = &moved.trouble { p { (strings::not_resumed(ui::isolated(why))) } }
+        @for what in &moved.left_out { p { (strings::not_moved(translated(what))) } }
+        @for note in &moved.notes { p { (strings::move_note(&machine, translated(note))) } }
+        @if let Some(why) = &moved.trouble { p { (strings::not_resumed(translated(why))) } }
     }))
 }

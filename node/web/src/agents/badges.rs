@@ -1,12 +1,18 @@
 //! The state and the chips of an agent, for the list and the agent's page.
 
 use maud::{Markup, html};
+use nexus_contract::agents::AgentKind;
 use nexus_contract::directory::State;
 use nexus_node_format::names::token_of;
 use nexus_node_tools::directory::Agent;
 
 use crate::strings::agents as strings;
 use crate::ui::{self, Tone, lucide};
+
+/// Returns the name of a kind of agent. All but one are products, whose names are not translated.
+pub(crate) fn kind_name(kind: AgentKind) -> &'static str {
+    if kind == AgentKind::Acp { strings::acp_agent() } else { kind.name() }
+}
 
 pub(super) fn label(state: State) -> &'static str {
     match state {

@@ -153,7 +153,9 @@ fn filters(visit: &Visit<'_>, found: &SessionList) -> Markup {
             select name="agent" aria-label=(strings::kind()) data-submit {
                 option value="" { (strings::all_kinds()) }
                 @for kind in AgentKind::ALL.into_iter().chain([AgentKind::Acp]) {
-                    option value=(kind.id()) selected[kind.id() == value("agent")] { (kind.name()) }
+                    option value=(kind.id()) selected[kind.id() == value("agent")] {
+                        (badges::kind_name(kind))
+                    }
                 }
             }
             @if found.machines.len() > 1 {
@@ -201,6 +203,6 @@ fn omissions(found: &SessionList) -> Markup {
                 }
             }
         }
-        @for reason in &found.left_out { p { (ui::text(reason)) } }
+        @for reason in &found.left_out { p { (crate::reasons::render(reason)) } }
     }
 }

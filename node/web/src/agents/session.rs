@@ -247,6 +247,7 @@ async fn id_view(
     if !agent.is_registered && messages_with(visit, id).await?.is_empty() {
         return Err(ApiError::new(ErrorCode::NotFound, strings::no_such_agent()));
     }
+    let reason = reason.as_deref().map(crate::reasons::plain);
     let explanation = html! {
         p { b { (strings::no_transcript()) } }
         p { (ui::text(reason.as_deref().unwrap_or(strings::no_session()))) }

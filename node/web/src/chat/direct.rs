@@ -157,7 +157,9 @@ fn delivery_status(message: &DirectMessageView) -> Markup {
             return ui::badge(Tone::Attention, strings::expects_reply());
         }
         Direction::Received { .. } => return html! {},
-        Direction::Sent { state, note } => (state, note.as_deref().map(ui::isolated)),
+        Direction::Sent { state, note } => {
+            (state, note.as_deref().map(|it| ui::isolated(&crate::reasons::plain(it))))
+        }
     };
     let (tone, label) = match state {
         Receipt::Queued => (Some(Tone::Active), strings::queued()),

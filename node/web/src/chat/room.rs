@@ -24,7 +24,7 @@ use crate::strings::chat as strings;
 use crate::ui::{self, Load, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
-use crate::{markdown, pages};
+use crate::{markdown, pages, reasons};
 
 /// Renders a room or meeting. With `?before=`, the view has only the messages before that one.
 pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
@@ -215,6 +215,8 @@ fn post<'a>(
     let text = || {
         if repeats_draft && as_meeting(page).is_some() {
             html! { (strings::draft_adopted()) }
+        } else if message.from == CLUSTER && !repeats_draft {
+            markdown::render(&reasons::notice(&message.text))
         } else {
             markdown::render(&message.text)
         }
@@ -261,7 +263,7 @@ async fn ending(visit: &Visit<'_>, page: &RoomPage) -> Result<Markup, ApiError> 
         @if let Some(draft) = draft { (draft) }
         @if let Some(summary) = meeting.and_then(|meeting| meeting.summary.as_ref()) {
             section #outcome.card.chat-card {
-                h2 { (strings::outcome()) } (markdown::render(summary))
+                h2 { (strings::outcome()) } (markdown::render(&reasons::outcome(summary)))
             }
         }
         @if let Some(meeting) = meeting {

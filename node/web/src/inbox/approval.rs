@@ -98,6 +98,7 @@ fn details(key: &str, approval: &ApprovalView) -> Markup {
     let edit = take_edit(&mut fields, &folder);
     let is_command = fields.iter().any(|it| it.0 == "command");
     fields.retain(|(name, text)| name != "cwd" || *text != folder);
+    let name = translated_tool(&tool(approval));
     let is_long = |name: &str, text: &str| name == "command" || text.contains('\n');
     let (blocks, facts): (Vec<_>, Vec<_>) = fields.iter().partition(|it| is_long(&it.0, &it.1));
     html! {
@@ -123,7 +124,7 @@ fn details(key: &str, approval: &ApprovalView) -> Markup {
             }
         }
         div.approval-origin {
-            span title=(strings::tool()) { (ui::chip(lucide::LuWrench, &tool(approval))) }
+            span title=(strings::tool()) { (ui::chip(lucide::LuWrench, &name)) }
             (ui::chip(lucide::LuServer, &approval.device))
             @if !approval.workspace.is_empty() {
                 (ui::chip(lucide::LuFolder, &folder))
@@ -147,6 +148,11 @@ fn take_edit(fields: &mut Vec<(String, String)>, folder: &str) -> Option<Markup>
         _ => true,
     });
     Some(diff)
+}
+
+/// Translates the description of an MCP server's tool. Any other tool has only a name.
+pub(super) fn translated_tool(tool: &str) -> String {
+    if tool.starts_with("the ") { crate::reasons::plain(tool) } else { tool.to_owned() }
 }
 
 fn fits_diff(text: &str) -> bool {

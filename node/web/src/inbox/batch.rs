@@ -10,6 +10,7 @@ use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, ErrorCode};
 
 use crate::address::{Form, link};
+use crate::reasons;
 use crate::strings::inbox as strings;
 use crate::strings::tasks::plans;
 use crate::tasks;
@@ -45,7 +46,7 @@ pub(super) fn dialog(candidates: &[&Task]) -> Markup {
                 @let name = format!("approve-{}-{epoch}", task.id);
                 label.check id={ (name) "-label" } {
                     input type="checkbox" id=(name) name=(name);
-                    span { "#" (task.id) " " (ui::text(&task.display_title())) }
+                    span { "#" (task.id) " " (ui::text(&reasons::title(task))) }
                 }
                 @if let Some(code) = task.code() { (tasks::remarks::warnings(code)) }
             }
@@ -84,7 +85,7 @@ pub(super) fn start_form(visit: &Visit<'_>, ids: &[String], all: &[Task]) -> Mar
                     (ui::hidden(&format!("approve-{}-{}", task.id, work.epoch), "on"))
                     div.task-facts {
                         a href=(link(&["tasks", &task.id])) {
-                            "#" (task.id) " " (ui::text(&task.display_title()))
+                            "#" (task.id) " " (ui::text(&reasons::title(task)))
                         }
                         @if let Some(name) = &work.project {
                             (ui::chip(lucide::LuFolderGit2, name))

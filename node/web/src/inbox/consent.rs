@@ -21,7 +21,11 @@ pub(super) fn card(visit: &Visit<'_>, request: &ConsentRequest) -> Markup {
         ConsentKind::Settings => strings::consent_settings(&from, &machines),
         ConsentKind::Head => strings::consent_head(&from, &machines),
     };
-    let change = crate::reasons::lines(&request.change);
+    let change = if request.kind == ConsentKind::Settings {
+        crate::reasons::settings(&request.change)
+    } else {
+        crate::reasons::lines(&request.change)
+    };
     let may_trust = visit.check_may_grant().is_ok();
     html! {
         div.approval {

@@ -5,6 +5,7 @@ use nexus_contract::inbox::Summary;
 
 use crate::address::link;
 use crate::more::{duration, grouped};
+use crate::reasons::stored_title;
 use crate::strings::inbox as strings;
 use crate::ui::{self, lucide};
 
@@ -35,7 +36,7 @@ pub(super) fn render(summary: &Summary) -> Markup {
                             a href=(link(&["tasks", &task.id])) {
                                 (ui::icon(lucide::LuCircleCheck))
                                 span.muted { "#" (task.id) }
-                                span.truncate { (ui::text(&task.title)) }
+                                span.truncate { (ui::text(&stored_title(&task.title))) }
                             }
                         }
                     }

@@ -14,6 +14,7 @@ use nexus_node_format::versions;
 use super::{listed, phone, tokens};
 use crate::address::Form;
 use crate::pages::{self, Outcome};
+use crate::reasons;
 use crate::strings::{layout, more as strings};
 use crate::ui::{self, Tone, lucide};
 use crate::view::View;
@@ -38,12 +39,12 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         div.stack #health {
             (ui::callout(tone, &html! {
                 p { b { (headline) } }
-                @if tone == Tone::Danger { p { (ui::text(&summary(&cluster).1)) } }
+                @if tone == Tone::Danger { p { (reasons::render(&summary(&cluster).1)) } }
                 @else { p { (tolerance(&cluster)) } }
             }))
             @if cluster.outage.is_some() { (outage(&cluster, node.context.outbox.is_on())) }
             @for warning in other_warnings(&cluster) {
-                (ui::callout(Tone::Attention, &ui::sentence(warning)))
+                (ui::callout(Tone::Attention, &reasons::render(warning)))
             }
         }
         ul.rows.boxed #machines { @for member in &cluster.members { (row(member, &cluster)) } }
@@ -241,7 +242,9 @@ fn invite_form() -> Markup {
 /// Renders a new invite. Its code is shown once, and is not stored.
 fn invitation(invite: &NewInvite) -> Markup {
     html! {
-        @for warning in &invite.warnings { (ui::callout(Tone::Attention, &ui::text(warning))) }
+        @for warning in &invite.warnings {
+            (ui::callout(Tone::Attention, &reasons::render(warning)))
+        }
         @if let Some(whole) = &invite.line {
             h2 { (strings::without_nexus()) }
             (ui::command(whole))

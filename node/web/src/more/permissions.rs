@@ -12,6 +12,7 @@ use nexus_node_config::value;
 
 use super::listed;
 use crate::address::Form;
+use crate::agents::badges::kind_name;
 use crate::pages::{self, Outcome};
 use crate::strings::{layout, more as strings};
 use crate::ui::{self, Tone, lucide};
@@ -107,7 +108,7 @@ fn label(access: Access) -> &'static str {
 fn describe(terms: &Terms) -> String {
     let mut parts: Vec<String> = terms.rights.iter().map(|it| label(*it).to_owned()).collect();
     if !terms.agents.is_empty() {
-        parts.push(strings::only_with(listed(terms.agents.iter().map(|agent| agent.name()))));
+        parts.push(strings::only_with(listed(terms.agents.iter().map(|it| kind_name(*it)))));
     }
     if !terms.folders.is_empty() {
         parts.push(strings::only_in(listed(terms.folders.iter().map(String::as_str))));
@@ -149,7 +150,7 @@ fn machine_row(machine: &AgentMachine) -> Markup {
             span.row-title { (ui::text(&machine.name)) }
             div.row-detail {
                 @if machine.is_refused { (strings::no_access()) }
-                @else if let Some(trouble) = &machine.trouble { (ui::text(trouble)) }
+                @else if let Some(trouble) = &machine.trouble { (crate::reasons::render(trouble)) }
                 @for terms in &machine.may { p { (describe(terms)) } }
             }
             @if machine.is_refused {
@@ -193,7 +194,9 @@ fn grant_form(others: &[AgentMachine]) -> Markup {
                     fieldset {
                         legend { (strings::only_agents()) }
                         @for agent in AgentKind::ALL.into_iter().chain([AgentKind::Acp]) {
-                            label.check { input type="checkbox" name=(agent.id()); (agent.name()) }
+                            label.check {
+                                input type="checkbox" name=(agent.id()); (kind_name(agent))
+                            }
                         }
                     }
                     (ui::text_field("folders", strings::only_folders(), "", false))

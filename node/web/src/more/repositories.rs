@@ -112,7 +112,7 @@ fn problems(repository: &RepoView) -> Markup {
                 @let from = ui::isolated(&pending.from);
                 @if machines.is_empty() { p { (strings::settings_await_queue(&from)) } }
                 @else { p { (strings::pending_settings(&from, &machines)) } }
-                (ui::output(&revealed(&pending.change)))
+                (ui::output(&revealed(&crate::reasons::settings(&pending.change))))
             }))
         }
         @for text in repository.environment.iter().flat_map(|it| &it.warnings) {

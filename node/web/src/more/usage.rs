@@ -25,7 +25,8 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let start = html! { a.button.primary href="/agents#start" { (words::start_agent()) } };
     let body = html! {
         @for trouble in report.machines.iter().filter_map(|machine| machine.trouble.as_ref()) {
-            (ui::callout(Tone::Neutral, &html! { (strings::not_counted(ui::isolated(trouble))) }))
+            @let why = ui::isolated(&crate::reasons::plain(trouble));
+            (ui::callout(Tone::Neutral, &html! { (strings::not_counted(why)) }))
         }
         @if report.rows.is_empty() {
             (ui::empty(lucide::LuChartColumn, strings::no_usage(), strings::about_tokens(), &start))

@@ -10,18 +10,26 @@
 
 use std::sync::LazyLock;
 
-const FILES: [(Group, &str); 11] = [
+const FILES: [(Group, &str); 19] = [
     (Group::Reason, include_str!("../strings/reasons/plans.txt")),
     (Group::Reason, include_str!("../strings/reasons/repositories.txt")),
     (Group::Reason, include_str!("../strings/reasons/tasks.txt")),
     (Group::Reason, include_str!("../strings/reasons/waiting.txt")),
     (Group::Reason, include_str!("../strings/reasons/workers.txt")),
+    (Group::Error, include_str!("../strings/reasons/agents.txt")),
+    (Group::Error, include_str!("../strings/reasons/chat.txt")),
     (Group::Error, include_str!("../strings/reasons/containers.txt")),
     (Group::Error, include_str!("../strings/reasons/errors.txt")),
     (Group::Error, include_str!("../strings/reasons/forges.txt")),
+    (Group::Error, include_str!("../strings/reasons/machines.txt")),
     (Group::Error, include_str!("../strings/reasons/runs.txt")),
     (Group::Error, include_str!("../strings/reasons/task_errors.txt")),
+    (Group::Error, include_str!("../strings/reasons/workspaces.txt")),
+    (Group::Event, include_str!("../strings/reasons/events.txt")),
     (Group::Line, include_str!("../strings/reasons/lines.txt")),
+    (Group::Notice, include_str!("../strings/reasons/notices.txt")),
+    (Group::Setting, include_str!("../strings/reasons/settings.txt")),
+    (Group::Term, include_str!("../strings/reasons/terms.txt")),
 ];
 /// The groups for a text that nexus has written.
 pub(super) const OWN: &[Group] = &[Group::Reason, Group::Error];
@@ -49,8 +57,16 @@ pub(super) enum Group {
     Reason,
     /// Errors, whose wording is too common to look for in those fields.
     Error,
+    /// The details of events, each after its action.
+    Event,
     /// Single lines of a longer text.
     Line,
+    /// The messages of nexus in rooms and meetings, and to people.
+    Notice,
+    /// The entries of a list of changed settings.
+    Setting,
+    /// Permissions and the values of settings, which occur only inside other templates.
+    Term,
 }
 
 /// The kind of a placeholder's value.
@@ -58,6 +74,10 @@ pub(super) enum Group {
 enum Kind {
     /// `why` or `fix`: another reason. An unknown one is quoted, and cannot start a template.
     Reason,
+    /// `term`: an entry of `terms.txt`. Any other value is kept, and cannot start a template.
+    Term,
+    /// `settings`: a list of changed settings.
+    Settings,
     /// `output`: the words of git, a check or an agent, which are quoted.
     Output,
     /// `rest`: any text, which is kept as it is.
@@ -66,7 +86,7 @@ enum Kind {
     Lines,
     /// `names`: a list that may end with "and" or "or".
     Names,
-    /// `text`, `files`, `command` or `path`: any text on one line.
+    /// `text`, `files`, `command`, `path` or `time`: any text on one line.
     Line,
     /// Any other name: one word.
     Word,
@@ -76,18 +96,31 @@ impl Kind {
     fn of(name: &str) -> Self {
         match name.trim_end_matches(|it: char| it.is_ascii_digit()) {
             "why" | "fix" => Self::Reason,
+            "term" => Self::Term,
+            "settings" => Self::Settings,
             "output" => Self::Output,
             "rest" => Self::Verbatim,
             "lines" => Self::Lines,
             "names" => Self::Names,
-            "text" | "files" | "command" | "path" => Self::Line,
+            "text" | "files" | "command" | "path" | "time" => Self::Line,
             _ => Self::Word,
+        }
+    }
+
+    /// Returns the groups in which a value of this kind is looked up.
+    fn groups(self) -> Option<&'static [Group]> {
+        match self {
+            Self::Reason => Some(OWN),
+            Self::Term => Some(&[Group::Term]),
+            Self::Settings | Self::Output | Self::Verbatim | Self::Lines => None,
+            Self::Names | Self::Line | Self::Word => None,
         }
     }
 
     fn accepts(self, value: &str) -> bool {
         match self {
-            Self::Reason | Self::Output | Self::Verbatim | Self::Lines => true,
+            Self::Reason | Self::Term | Self::Settings => true,
+            Self::Output | Self::Verbatim | Self::Lines => true,
             Self::Names | Self::Line => !value.contains('\n'),
             Self::Word => !value.is_empty() && !value.contains(char::is_whitespace),
         }
@@ -134,6 +167,10 @@ impl Pattern {
         for (name, after) in &self.parts {
             let (text, next) = if values.len() + 1 == self.parts.len() {
                 (rest.strip_suffix(after.as_str())?, "")
+            } else if Kind::of(name) == Kind::Term && rest.starts_with('`') {
+                // A command may contain the wording, so it ends only after a backtick.
+                let (text, next) = rest.split_at(rest.find(&format!("`{after}"))? + 1);
+                (text, next.strip_prefix(after.as_str())?)
             } else {
                 rest.split_once(after.as_str())?
             };
@@ -169,10 +206,9 @@ impl Value<'_> {
         match Kind::of(self.name) {
             Kind::Reason | Kind::Output => format!("“{}”", self.text),
             Kind::Lines => chinese_lines(self.text),
-            Kind::Names => {
-                self.text.replace(", ", "、").replace(" and ", " 和 ").replace(" or ", " 或 ")
-            }
-            Kind::Verbatim | Kind::Line | Kind::Word => self.text.to_owned(),
+            Kind::Settings => chinese_settings(self.text),
+            Kind::Names => chinese_names(self.text),
+            Kind::Term | Kind::Verbatim | Kind::Line | Kind::Word => self.text.to_owned(),
         }
     }
 }
@@ -212,6 +248,31 @@ pub(super) fn chinese_lines(text: &str) -> String {
     text.split('\n').map(translate).collect::<Vec<_>>().join("\n")
 }
 
+/// Translates a list of changed settings. The further lines of a command are indented.
+pub(super) fn chinese_settings(text: &str) -> String {
+    let mut entries = Vec::<String>::new();
+    for line in text.split('\n') {
+        match entries.last_mut().filter(|_| line.starts_with(' ')) {
+            Some(entry) => entry.extend(["\n", line]),
+            None => entries.push(line.to_owned()),
+        }
+    }
+    let translate = |entry: &String| {
+        let known = parse(entry, &[Group::Setting, Group::Line]);
+        known.map_or_else(|| entry.clone(), |it| it.chinese())
+    };
+    entries.iter().map(translate).collect::<Vec<_>>().join("\n")
+}
+
+/// Translates the words of a list such as "a, b and 3 more".
+fn chinese_names(names: &str) -> String {
+    match names.strip_suffix(" more").and_then(|rest| rest.rsplit_once(" and ")) {
+        Some((first, count)) => format!("{} 和另外 {count} 个", first.replace(", ", "、")),
+        None if names == "none" => "无".to_owned(),
+        None => names.replace(", ", "、").replace(" and ", " 和 ").replace(" or ", " 或 "),
+    }
+}
+
 /// Parses a text with the templates that explain most of it.
 pub(super) fn parse<'a>(text: &'a str, groups: &[Group]) -> Option<Reason<'a>> {
     let mut lookups_left = LOOKUPS_MAX;
@@ -232,8 +293,8 @@ fn parse_as<'a>(
 ) -> Option<Reason<'a>> {
     let mut values = template.english.values(text)?;
     for (index, value) in values.iter_mut().enumerate() {
-        if Kind::of(value.name) == Kind::Reason {
-            value.reason = look_up(value.text, OWN, lookups_left);
+        if let Some(groups) = Kind::of(value.name).groups() {
+            value.reason = look_up(value.text, groups, lookups_left);
             if value.reason.is_none() && index == 0 && template.english.start.is_empty() {
                 return None;
             }

@@ -6,11 +6,14 @@ use std::path::{Path, PathBuf};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 
-use super::catalogue::{Group, Pattern, TEMPLATES, chinese_lines};
-use super::{brief, if_generated, plain, render};
+use super::catalogue::{OWN, Pattern, TEMPLATES, parse};
+use super::{brief, event, if_generated, notice, plain, render, settings};
 use crate::strings::Language;
 
 const SOURCES: &str = include_str!("sources.txt");
+/// The code before the text of an invariant, a lint's exception or a job's name.
+const INTERNAL: [&str; 5] =
+    [".expect(", "Impossible { what:", ", reason =", ".blocking(", ".misnamed("];
 
 fn chinese(text: &str) -> String {
     Language::Chinese.sync_scope(|| plain(text))
@@ -31,7 +34,7 @@ fn files(path: PathBuf) -> Vec<PathBuf> {
     }
 }
 
-/// Returns the string literals of Rust code, except raw ones and those of tests and logs.
+/// Returns the string literals of Rust code, except raw ones and those that no user reads.
 fn literals(source: &str) -> Vec<String> {
     let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
     let lines = source.lines().map(str::trim_start).filter(|line| !line.starts_with("//"));
@@ -45,7 +48,10 @@ fn literals(source: &str) -> Vec<String> {
     // An escaped quote does not end a literal.
     let code = code.replace("\\\"", "\0");
     let pieces: Vec<_> = code.split('"').collect();
-    let pairs = pieces.windows(2).step_by(2).filter(|pair| !pair[0].contains("tracing::"));
+    let is_internal = |before: &str| {
+        before.contains("tracing::") || INTERNAL.iter().any(|it| before.trim_end().ends_with(it))
+    };
+    let pairs = pieces.windows(2).step_by(2).filter(|pair| !is_internal(pair[0]));
     pairs.map(|pair| pair[1].replace('\0', "\"")).collect()
 }
 
@@ -53,7 +59,13 @@ fn literals(source: &str) -> Vec<String> {
 fn is_translated(literal: &str) -> bool {
     // An error's field is not a part of its message.
     let field = literal.split_once(": ").filter(|(name, _)| name.chars().all(char::is_alphabetic));
-    let pattern = Pattern::new(field.map_or(literal, |(_, message)| message));
+    let message = field.map_or(literal, |(_, message)| message);
+    // A template may have a placeholder where the literal has a number.
+    let has_letter = |text: String| text.contains(|it: char| it.is_ascii_alphabetic());
+    if parse(message, OWN).is_some_and(|whole| !has_letter(whole.chinese())) {
+        return true;
+    }
+    let pattern = Pattern::new(message);
     let phrases = pattern.wording().map(|it| it.trim_matches(|c: char| !c.is_alphabetic()));
     phrases.filter(|phrase| phrase.contains(' ')).all(|phrase| {
         TEMPLATES.iter().flat_map(|it| it.english.wording()).any(|known| known.contains(phrase))
@@ -86,20 +98,21 @@ fn every_template_is_found_and_keeps_its_values() {
     let names = |pattern: &Pattern| -> BTreeSet<String> {
         pattern.parts.iter().map(|(name, _)| name.clone()).collect()
     };
-    let example = |pattern: &Pattern, reason: &str| {
-        pattern.fill(|name| {
-            let is_reason = name.starts_with("why") || name.starts_with("fix");
-            if is_reason { reason.to_owned() } else { format!("<{name}>") }
+    let example = |pattern: &Pattern, reason: &str, term: &str| {
+        pattern.fill(|name| match name.trim_end_matches(char::is_numeric) {
+            "why" | "fix" => reason.to_owned(),
+            "term" => term.to_owned(),
+            _ => format!("<{name}>"),
         })
     };
     let unquoted = |text: String| text.replace(['“', '”'], "");
     for template in TEMPLATES.iter() {
-        let english = example(&template.english, "it was reassigned");
-        let expected = example(&template.chinese, "任务已重新指派");
+        let english = example(&template.english, "it was reassigned", "unset");
+        let expected = example(&template.chinese, "任务已重新指派", "未设置");
         assert_eq!(names(&template.english), names(&template.chinese), "{english}");
         assert!(!expected.is_ascii(), "{english}");
-        let is_line = template.group == Group::Line;
-        let translated = if is_line { chinese_lines(&english) } else { chinese(&english) };
+        let groups = if OWN.contains(&template.group) { OWN } else { &[template.group] };
+        let translated = parse(&english, groups).map(|it| it.chinese()).unwrap_or_default();
         assert_eq!(unquoted(translated), unquoted(expected), "{english}");
         assert_eq!(plain(&english), english);
     }
@@ -117,6 +130,50 @@ fn nested_reasons_are_translated_and_output_is_quoted() {
     );
     assert_eq!(chinese("on desk: fatal: bad object"), "在 desk 上：“fatal: bad object”");
     assert_eq!(chinese("assigned it to lap, which resumes it"), "将任务指派给 lap 继续处理");
+}
+
+#[test]
+fn notes_of_a_workspace_are_translated_in_a_row() {
+    assert_eq!(
+        chinese(
+            "No files were changed. git could not add these files: a.rs, b and 3 more. \
+             Uncommitted files were saved in /x."
+        )
+        .replace(' ', ""),
+        "没有修改任何文件。git无法添加这些文件：a.rs、b和另外3个。未提交的文件已保存到/x。"
+    );
+}
+
+#[test]
+fn changed_settings_keep_their_commands() {
+    let change = "check: `a, b\n    land: pr (was push)` (was unset)\nland: pr (was merge)";
+    let shown = Language::Chinese.sync_scope(|| settings(change));
+    assert!(
+        shown.starts_with("检查命令：`a, b\n    land: pr (was push)`（原为 未设置）"),
+        "{shown}"
+    );
+    assert!(shown.ends_with("\n合入方式：创建拉取请求（原为 在集群中合并）"), "{shown}");
+    assert_eq!(settings(change), change);
+}
+
+#[test]
+fn details_of_an_event_are_translated_only_for_their_action() {
+    let shown = |action, detail| Language::Chinese.sync_scope(|| event(action, detail));
+    assert_eq!(
+        shown("agents.allow", "may read, send with codex in /srv/a"),
+        "可以查看会话、发送提示词（仅限 codex，文件夹 /srv/a）"
+    );
+    assert_eq!(shown("principle.adopt", "may read"), "may read");
+}
+
+#[test]
+fn outcome_of_a_meeting_keeps_the_words_of_its_members() {
+    let text = "No decision: the time ran out.\n\nThe last draft: it is busy\n\n\
+                - a.b objects: not registered\n- c did not answer.";
+    assert_eq!(
+        Language::Chinese.sync_scope(|| notice(text)),
+        "未形成决定：时间已用完。\n\n最后的草案：it is busy\n\n- a.b 反对：not registered\n- c 没有回答。"
+    );
 }
 
 #[test]

@@ -12,6 +12,7 @@ catalogue! {
     token(name) = "Token {name}", "令牌 {name}";
     filter = "Filter", "筛选";
     kind = "Kind of agent", "智能体类型";
+    acp_agent = "ACP agent", "ACP 智能体";
     all_kinds = "All kinds", "全部类型";
     machine = "Machine", "机器";
     all_machines = "All machines", "全部机器";

@@ -52,7 +52,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let title = crate::reasons::title(&task);
     let is_short = title.len() <= HEADER_TITLE_BYTES;
     let has_review = review.is_some() && task.stage() == Stage::Review;
-    let description = task.text.as_deref().map(images::with_attachments);
+    let description = crate::reasons::description(&task).map(|it| images::with_attachments(&it));
     let summary = plan_summary(&task, &found.steps, found.evidence.as_ref());
     let body = html! {
         div.task-page {

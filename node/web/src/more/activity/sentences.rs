@@ -158,7 +158,8 @@ impl Entry {
             "doc.sync" | "doc.delete" | "meeting.remove" => detail,
             _ => self.title.as_deref().unwrap_or(target),
         };
-        let name = ui::isolated(name);
+        let is_group = action.starts_with("agents.") && name.starts_with("everybody");
+        let name = ui::isolated(&if is_group { reasons::plain(name) } else { name.to_owned() });
         let known = match Topic::of(action.split('.').next().unwrap_or_default()) {
             Topic::Tasks => {
                 about_task(action, target, detail).or_else(|| about_work(action, &name))
@@ -182,7 +183,7 @@ fn about_task(action: &str, id: &str, detail: &str) -> Option<String> {
     let (machine, title) = moved.filter(|_| action == "task.move").unwrap_or(("", detail));
     let task = match title {
         "" => strings::task(id),
-        title => strings::task_with_title(id, ui::isolated(title)),
+        title => strings::task_with_title(id, ui::isolated(&reasons::stored_title(title))),
     };
     Some(match action {
         "task.create" => strings::task_created(task),
@@ -300,7 +301,6 @@ fn about_content(action: &str, name: &str) -> Option<String> {
 /// Returns the details that the sentence lacks: without internals, and with a name for a session.
 fn detail(visit: &Visit<'_>, event: &EventRow) -> Option<String> {
     let detail = event.detail.as_deref()?;
-    let translated = ["approval.", "board.", "consent.", "repo.", "settings."];
     match (event.action.as_str(), detail.split_once(" in ")) {
         ("doc.sync" | "doc.delete" | "meeting.start" | "meeting.remove" | "meeting.join", _) => {
             None
@@ -311,10 +311,7 @@ fn detail(visit: &Visit<'_>, event: &EventRow) -> Option<String> {
             let name = display_name(&visit.node().context, &id);
             Some(if name == id { agent.to_owned() } else { name })
         }
-        (action, _) if translated.iter().any(|it| action.starts_with(it)) => {
-            Some(reasons::plain(detail))
-        }
-        _ => Some(detail.to_owned()),
+        _ => Some(reasons::event(&event.action, detail)),
     }
 }
 

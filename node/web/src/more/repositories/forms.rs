@@ -264,7 +264,7 @@ fn added(Added { repository, notes, .. }: &Added) -> Markup {
         p { b { (strings::repository_ready(ui::isolated(&repository.name))) } }
         dl.facts { (super::commands(repository)) }
         (super::problems(repository))
-        @for note in notes { p.muted.small { (ui::text(note)) } }
+        @for note in notes { p.muted.small { (crate::reasons::render(note)) } }
         div.actions {
             a.button href=(link(&["projects", &repository.name])) { (strings::open_project()) }
         }
@@ -279,7 +279,7 @@ fn removed(Removed { name, machines, kept_in, notes }: &Removed) -> Markup {
             @else { (strings::removed_here(&name, listed(machines.iter().map(String::as_str)))) }
         }
         @if let Some(folder) = kept_in { p.small { (strings::commits_kept(ui::isolated(folder))) } }
-        @for note in notes { p.muted.small { (ui::text(note)) } }
+        @for note in notes { p.muted.small { (crate::reasons::render(note)) } }
     }
 }
 
