@@ -48,7 +48,9 @@ pub(crate) fn check(check: &Check) -> Markup {
     } else {
         (Tone::Danger, lucide::LuCircleX)
     };
-    let seconds = format!("{}.{}", check.duration_ms / 1_000, check.duration_ms % 1_000 / 100);
+    // Rounding up keeps a quick check from reading as "0.0 s".
+    let tenths = check.duration_ms.div_ceil(100).max(1);
+    let seconds = format!("{}.{}", tenths / 10, tenths % 10);
     html! {
         // The id changes with the result, so that a live page unfolds a new failure.
         details.task-check.(tone.class()) id={ "check-" (check.commit) "-" (tone.class()) }

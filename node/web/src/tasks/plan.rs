@@ -124,7 +124,8 @@ fn totals(task: &Task, plan: &Plan) -> String {
 pub(super) fn progress(plan: &Plan) -> Markup {
     html! {
         @if !plan.subtasks.is_empty() {
-            progress.task-progress max=(plan.total) value=(plan.done)
+            progress.task-progress.task-complete[plan.done == plan.total]
+                max=(plan.total) value=(plan.done)
                 aria-label=(words::progress()) {}
         }
     }
