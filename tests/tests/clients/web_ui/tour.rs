@@ -77,7 +77,7 @@ fn tasks(day: &Day) -> Vec<Stop> {
         Stop::page("task-escalated", &path(&tasks.escalated)),
         Stop::dialog("task-edit", &path(&tasks.high_risk), "edit"),
         Stop::page("review", &review),
-        Stop::page("review-comments", &review).shows(".diff-line .review-comment"),
+        Stop::page("task-comments", &path(&tasks.in_review)).shows(".diff-line .review-comment"),
         Stop::page("review-split", &format!("{review}?layout=split")).shows(".diff-line"),
         Stop::page("review-since", &format!("{review}?since=review")),
         Stop::page("review-earlier", &format!("{review}?submission=1")),
