@@ -3,7 +3,7 @@
 //! `leadership` transfers leadership, `compare` detects diverged states, `timing` adapts the timing
 //! profile to the links, and `catch_up` sends the log to reconnected members. `campaigns` decides
 //! when a follower may start an election, `crashes` starts one early if the leader's process has
-//! ended, and `ticks` decides when openraft's timers run.
+//! ended, and `ticks` sends heartbeats and notices their end.
 
 pub(crate) mod campaigns;
 pub(crate) mod catch_up;

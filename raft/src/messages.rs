@@ -2,6 +2,7 @@
 //!
 //! `network` sends them, and `server` answers them.
 
+mod consensus;
 pub(crate) mod legacy;
 pub(crate) mod status;
 
@@ -10,15 +11,11 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use nexus_domain::digest::Digests;
 use nexus_domain::{NodeId, Rejection, Reply};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
-};
 
+pub(crate) use self::consensus::{WireAppend, WireAppendAnswer, WireStreamAnswer, WireVoteRequest};
 use crate::snapshot::manifest::Manifest;
 use crate::snapshot::receive::Missing;
-use crate::types::TypeConfig;
-use crate::wire::{WireEntry, WireLogId, WireVote};
+use crate::wire::{WireLogId, WireVote};
 
 /// The first byte of the long stream that carries append requests.
 pub(crate) const KIND_APPEND: u8 = 1;
@@ -413,169 +410,6 @@ impl From<WireOutcome> for Result<Reply, Rejection> {
         match outcome {
             WireOutcome::Reply(reply) => Ok(reply),
             WireOutcome::Rejection(rejection) => Err(rejection),
-        }
-    }
-}
-
-/// An append request.
-#[derive(Debug, Encode, Decode)]
-pub(crate) struct WireAppend {
-    #[n(0)]
-    pub(crate) vote: WireVote,
-    #[n(1)]
-    prev: Option<WireLogId>,
-    #[n(2)]
-    commit: Option<WireLogId>,
-    #[n(3)]
-    entries: Vec<WireEntry>,
-    /// The freshness of the leader's state. Field number 4 was never used.
-    #[n(5)]
-    pub(crate) quorum: Option<WireQuorum>,
-}
-
-impl WireAppend {
-    /// Converts openraft's request.
-    pub(crate) fn new(
-        request: &AppendEntriesRequest<TypeConfig>,
-        quorum: Option<WireQuorum>,
-    ) -> Self {
-        Self {
-            vote: request.vote.into(),
-            prev: request.prev_log_id.map(Into::into),
-            commit: request.leader_commit.map(Into::into),
-            entries: request.entries.iter().map(Into::into).collect(),
-            quorum,
-        }
-    }
-
-    /// Converts this back to openraft's request.
-    ///
-    /// # Errors
-    /// Fails if it contains an invalid membership.
-    pub(crate) fn into_request(self) -> Result<AppendEntriesRequest<TypeConfig>, String> {
-        let entries: Result<Vec<_>, String> =
-            self.entries.into_iter().map(WireEntry::into_entry).collect();
-        Ok(AppendEntriesRequest {
-            vote: self.vote.into(),
-            prev_log_id: self.prev.map(Into::into),
-            entries: entries?,
-            leader_commit: self.commit.map(Into::into),
-        })
-    }
-}
-
-/// The answer to an append request.
-#[derive(Clone, Copy, Debug, Encode, Decode)]
-pub(crate) enum WireAppendAnswer {
-    #[n(0)]
-    Success,
-    #[n(1)]
-    Partial(#[n(0)] Option<WireLogId>),
-    #[n(2)]
-    Conflict,
-    #[n(3)]
-    HigherVote(#[n(0)] WireVote),
-}
-
-impl From<AppendEntriesResponse<TypeConfig>> for WireAppendAnswer {
-    fn from(answer: AppendEntriesResponse<TypeConfig>) -> Self {
-        match answer {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(id) => Self::Partial(id.map(Into::into)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(vote.into()),
-        }
-    }
-}
-
-impl From<WireAppendAnswer> for AppendEntriesResponse<TypeConfig> {
-    fn from(answer: WireAppendAnswer) -> Self {
-        match answer {
-            WireAppendAnswer::Success => Self::Success,
-            WireAppendAnswer::Partial(id) => Self::PartialSuccess(id.map(Into::into)),
-            WireAppendAnswer::Conflict => Self::Conflict,
-            WireAppendAnswer::HigherVote(vote) => Self::HigherVote(vote.into()),
-        }
-    }
-}
-
-/// One answer on the append stream.
-#[derive(Clone, Copy, Debug, Encode, Decode)]
-pub(crate) enum WireStreamAnswer {
-    #[n(0)]
-    Matched(#[n(0)] Option<WireLogId>),
-    #[n(1)]
-    Conflict(#[n(0)] WireLogId),
-    #[n(2)]
-    HigherVote(#[n(0)] WireVote),
-}
-
-impl From<StreamAppendResult<TypeConfig>> for WireStreamAnswer {
-    fn from(answer: StreamAppendResult<TypeConfig>) -> Self {
-        match answer {
-            Ok(id) => Self::Matched(id.map(Into::into)),
-            Err(StreamAppendError::Conflict(id)) => Self::Conflict(id.into()),
-            Err(StreamAppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
-        }
-    }
-}
-
-impl From<WireStreamAnswer> for StreamAppendResult<TypeConfig> {
-    fn from(answer: WireStreamAnswer) -> Self {
-        match answer {
-            WireStreamAnswer::Matched(id) => Ok(id.map(Into::into)),
-            WireStreamAnswer::Conflict(id) => Err(StreamAppendError::Conflict(id.into())),
-            WireStreamAnswer::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.into())),
-        }
-    }
-}
-
-/// A request for a vote.
-#[derive(Clone, Copy, Debug, Encode, Decode)]
-pub(crate) struct WireVoteRequest {
-    #[n(0)]
-    pub(crate) vote: WireVote,
-    #[n(1)]
-    last: Option<WireLogId>,
-    /// Without this, a planned hand-over waits for the end of the lease, instead of milliseconds.
-    #[n(2)]
-    leadership_transfer: bool,
-}
-
-impl From<VoteRequest<TypeConfig>> for WireVoteRequest {
-    fn from(request: VoteRequest<TypeConfig>) -> Self {
-        Self {
-            vote: request.vote.into(),
-            last: request.last_log_id.map(Into::into),
-            leadership_transfer: request.leadership_transfer,
-        }
-    }
-}
-
-impl From<WireVoteRequest> for VoteRequest<TypeConfig> {
-    fn from(wire: WireVoteRequest) -> Self {
-        let mut request = Self::new(wire.vote.into(), wire.last.map(Into::into));
-        request.leadership_transfer = wire.leadership_transfer;
-        request
-    }
-}
-
-impl From<VoteResponse<TypeConfig>> for Answer {
-    fn from(answer: VoteResponse<TypeConfig>) -> Self {
-        Self::Vote {
-            vote: answer.vote.into(),
-            granted: answer.vote_granted,
-            last: answer.last_log_id.map(Into::into),
-        }
-    }
-}
-
-impl From<TransferLeaderRequest<TypeConfig>> for Call {
-    fn from(request: TransferLeaderRequest<TypeConfig>) -> Self {
-        Self::Transfer {
-            from: (*request.from_leader()).into(),
-            to: *request.to_node_id(),
-            last: request.last_log_id().copied().map(Into::into),
         }
     }
 }

@@ -22,8 +22,8 @@ use openraft::errors::{
 };
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend};
 use tokio::time::Instant;
@@ -130,22 +130,14 @@ impl Network {
         &mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxStream<'_, Result<StreamAppendResult<TypeConfig>, Rpc>>
+    ) -> BoxStream<'_, Result<AppendResult<TypeConfig>, Rpc>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let network = &*self;
         Box::pin(input.then(move |request| {
             let option = option.clone();
-            async move {
-                let prev = request.prev_log_id;
-                let last = request.entries.last().map(|entry| entry.log_id).or(prev);
-                let answer = network.append_once(&request, &option).await?;
-                if answer.is_conflict() && prev.is_none() {
-                    return Err(network_error("conflict at the beginning of the log"));
-                }
-                Ok(answer.into_stream_result(prev, last))
-            }
+            async move { network.append_once(&request, &option).await }
         }))
     }
 
@@ -153,7 +145,7 @@ impl Network {
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
         option: &RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
+    ) -> Result<AppendResult<TypeConfig>, Rpc> {
         let quorum = self.factory.freshness.report_for(self.target);
         let call = Call::Append(WireAppend::new(request, quorum));
         let begun = Instant::now();
@@ -177,7 +169,9 @@ impl Network {
         if let Some(portable) = portable {
             self.factory.portables.record(self.target, portable);
         }
-        Ok(result.into())
+        result
+            .into_result(request)
+            .ok_or_else(|| network_error("conflict at the beginning of the log"))
     }
 
     /// Opens the long stream that replicates the log, and returns its answers.
@@ -188,7 +182,7 @@ impl Network {
     async fn append_stream<S>(
         &self,
         mut input: S,
-    ) -> Result<BoxStream<'static, Result<StreamAppendResult<TypeConfig>, Rpc>>, Rpc>
+    ) -> Result<BoxStream<'static, Result<AppendResult<TypeConfig>, Rpc>>, Rpc>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -236,7 +230,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
+    ) -> Result<AppendResult<TypeConfig>, Rpc> {
         self.append_once(&rpc, &option).await
     }
 
@@ -244,7 +238,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, Rpc>>, Rpc>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, Rpc>>, Rpc>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {

@@ -149,11 +149,12 @@ impl Core {
             }
             Call::DurableVote => Answer::DurableVote(self.durable_vote()),
             Call::Ping => self.answer_ping(),
-            Call::Vote(request) => match raft.vote(request.into()).await {
+            Call::Vote(request) => match raft.vote(request.into_request(self.durable_vote())).await
+            {
                 Ok(answer) => answer.into(),
                 Err(error) => failed(error),
             },
-            Call::PreVote(request) => match raft.pre_vote(request.into()).await {
+            Call::PreVote(request) => match raft.pre_vote(request.into_request(None)).await {
                 Ok(answer) => {
                     if !answer.vote_granted {
                         metrics::counter!("nexus_pre_votes_refused_total").increment(1);
@@ -406,7 +407,7 @@ async fn next_append(
 
 async fn answer_appends<S, E>(answers: S, mut sender: FrameSender, from: NodeId)
 where
-    S: futures::Stream<Item = Result<openraft::raft::StreamAppendResult<TypeConfig>, E>>,
+    S: futures::Stream<Item = Result<openraft::raft::AppendResult<TypeConfig>, E>>,
     E: std::fmt::Display,
 {
     let mut answers = std::pin::pin!(answers);

@@ -7,7 +7,7 @@
 //! has ended, a follower waits just for the lease (`leader/crashes.rs`).
 //!
 //! Users choose a profile instead of five related numbers. Heartbeats are at least 250 ms apart:
-//! openraft cancels a heartbeat after one interval, and Wi-Fi in power save can take 200 ms.
+//! a heartbeat has failed after one interval, and Wi-Fi in power save can take 200 ms.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -97,12 +97,14 @@ impl Profile {
             heartbeat_interval: self.heartbeat_millis,
             election_timeout_min: self.election_min_millis,
             election_timeout_max: self.election_max_millis,
+            // `leader/ticks.rs` triggers heartbeats, together with the process's other timers.
+            enable_tick: false,
             // Otherwise a laptop that wakes raises its term and deposes a healthy leader.
             enable_pre_vote: Some(true),
             // Two election periods. Without it, a partial partition can prevent any leader from
             // being elected.
             quorum_loss_probe_interval: Some(self.election_max_millis.saturating_mul(2)),
-            // A restarted leader is elected again, instead of continuing with an old commit index.
+            // A restarted leader campaigns only when `leader/campaigns.rs` allows it.
             enable_leader_restore: Some(false),
             // One request is in flight at a time, so it must be able to carry every proposal.
             max_payload_entries: waiting_max,

@@ -4,6 +4,9 @@
 //! runs. For a longer profile, elections stay disabled until the leader has been silent for long
 //! enough. A node whose folder is refused never campaigns: an old folder may lack votes and entries
 //! that it has acknowledged (decision 60).
+//!
+//! A leader that has handed the only vote to this node is succeeded at once. openraft would wait
+//! for the end of its lease, which its heartbeats keep renewing.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -51,6 +54,13 @@ pub(crate) async fn run(core: Arc<Core>) {
             tracing::debug!(allowed, "leadership: elections enabled or disabled");
             core.raft().runtime_config().elect(allowed);
         }
+        let with_pre_vote = false;
+        if allowed
+            && core.succeeds_leader()
+            && core.raft().trigger().elect(with_pre_vote).await.is_err()
+        {
+            return;
+        }
         let again = async {
             match campaigns {
                 Campaigns::Always | Campaigns::Never => std::future::pending().await,
@@ -68,6 +78,11 @@ pub(crate) async fn run(core: Arc<Core>) {
 }
 
 impl Core {
+    /// Returns whether this node is the only voter, and still follows another node.
+    fn succeeds_leader(&self) -> bool {
+        self.voters() == [self.node] && self.leader().is_some_and(|leader| leader != self.node)
+    }
+
     fn campaigns(&self, quiet: &Range<u64>, chance: u64) -> Campaigns {
         if self.reach.folder_is_refused() {
             return Campaigns::Never;

@@ -1,10 +1,8 @@
-//! Pauses openraft's timers while they are not needed.
+//! Sends a leader's heartbeats, and notices on a follower that they have stopped.
 //!
-//! openraft checks twenty times a second whether an election or a heartbeat is due, which causes
-//! most of an idle laptop's wake-ups. A follower that hears its leader needs neither: no election
-//! begins before the leader has been silent for the longest election timeout. A leader only needs a
-//! trigger for its heartbeats. So the timers are paused for both, and run on all other nodes. A
-//! leader that has given up its vote is succeeded immediately.
+//! Heartbeats are aligned with the process's other timers, which openraft's own timer would not be,
+//! so that an idle laptop wakes less often. A follower whose leader has been silent for the longest
+//! election timeout checks whether that leader has crashed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
     let mut raft = core.raft().server_metrics();
-    let mut was_paused = false;
+    let mut had_leader = false;
     loop {
         let (leads, followed) = {
             let now = raft.borrow_and_update();
@@ -40,11 +38,10 @@ pub(crate) async fn run(core: Arc<Core>) {
             let rest = followed.and(quiet.checked_sub(core.reach.leader_silent_for()));
             rest.filter(|rest| !rest.is_zero()).map(|rest| Instant::now() + rest)
         };
-        if let Some(leader) = followed.filter(|_| was_paused && until.is_none()) {
+        if let Some(leader) = followed.filter(|_| had_leader && until.is_none()) {
             core.jobs.spawn("leader probe", replace_if_crashed(core.clone(), leader));
         }
-        was_paused = until.is_some();
-        core.raft().runtime_config().tick(until.is_none());
+        had_leader = until.is_some();
         if leads && core.raft().trigger().heartbeat().await.is_err() {
             return;
         }

@@ -224,7 +224,7 @@ impl Core {
         Ok(View {
             leader: self.node,
             voters: membership.membership().get_joint_config().clone(),
-            learners: membership.membership().learner_ids().collect(),
+            learners: membership.membership().non_write_voter_ids().collect(),
             members,
             keeps_votes: self.keeps_votes,
         })

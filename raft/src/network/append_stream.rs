@@ -5,11 +5,9 @@
 //!
 //! # Rationale
 //!
-//! Linearizable reads depend on this order too. openraft 0.10.0-alpha.37 dates an answer by the
-//! newest request that ends at the same entry, even if that request was made after the follower had
-//! answered. A delayed answer could then confirm a deposed leader. So no request is taken from
-//! openraft while an earlier one is unanswered. A commit notice is the exception, because openraft
-//! never gets its answer: waiting for it would add a round trip to the next write.
+//! No request is taken from openraft while an earlier one is unanswered. A commit notice is the
+//! exception, because openraft never gets its answer: waiting for it would add a round trip to the
+//! next write.
 //!
 //! Requests are taken by openraft's own task, not by a job. All request streams to a follower share
 //! one position, so a job that outlived its stream could take the requests of the next stream.
@@ -20,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::Stream;
 use openraft::errors::{NetworkError, RPCError, Timeout};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::sync::Notify;
 
 use crate::messages::{WireAppend, WireStreamAnswer};
@@ -38,7 +36,7 @@ pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 const BYTES_PER_SECOND_MIN: usize = 8 << 10;
 
 type Request = AppendEntriesRequest<TypeConfig>;
-type Answer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Answer = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// An open append stream to one follower.
 #[derive(Debug)]

@@ -48,7 +48,6 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-node-web", &["nexus-node-http"]),
     ("nexus-node", &["nexus-node-web", "nexus-node-cli", "nexus-ops", "nexus-sleep"]),
     ("nexus-sleep", &[]),
-    ("base2histogram", &[]),
     ("nexus-bench", &["nexus-ops", "nexus-rt"]),
     ("nexus-xtask", &["nexus-contract"]),
     (
