@@ -50,6 +50,11 @@ pub(super) async fn confirm(
                 return Box::pin(edit_and_confirm(caller, input, &text, out)).await;
             }
             input.subtasks = Some(parse(&text)?);
+            let result = change(caller, &input, out).await;
+            if result.is_err() && !file::is_numbered_in_order(&text) {
+                out.warning("errors count subtasks from the top of the file, not by their numbers");
+            }
+            return result;
         }
         change(caller, &input, out).await?;
     }

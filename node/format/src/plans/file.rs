@@ -3,6 +3,7 @@
 //! The numbers of subtasks are labels, so that removing or moving one changes no dependency.
 
 use nexus_contract::board::Subtask;
+use nexus_domain::limits::plans::SUBTASKS_MAX;
 
 /// The explanation at the top of a file that a person edits.
 pub const HELP: &str = "\
@@ -62,6 +63,14 @@ pub fn render(subtasks: &[Subtask]) -> String {
     lines.join("\n")
 }
 
+/// Returns whether each subtask's label is its position, by which the node's errors name it.
+pub fn is_numbered_in_order(file: &str) -> bool {
+    let lines = file.trim_start_matches('\u{feff}').lines().map(Line::read);
+    let labels =
+        lines.filter_map(|it| if let Line::Title { label, .. } = it { Some(label) } else { None });
+    labels.zip(1_usize..).all(|(label, position)| label == position.to_string())
+}
+
 /// Reads the subtasks of a file, which may have none.
 ///
 /// # Errors
@@ -70,7 +79,15 @@ pub fn parse(file: &str) -> Result<Vec<Subtask>, String> {
     let lines = || file.trim_start_matches('\u{feff}').lines().map(Line::read).zip(1_usize..);
     let mut labels = Vec::new();
     for (line, number) in lines() {
-        let Line::Title { label, .. } = line else { continue };
+        let Line::Title { label, title } = line else { continue };
+        if title.is_empty() {
+            return Err(format!(
+                "line {number}: the subtask has no title: add one after the colon"
+            ));
+        }
+        if labels.len() == SUBTASKS_MAX {
+            return Err(format!("line {number}: a plan has at most {SUBTASKS_MAX} subtasks"));
+        }
         if !label.is_empty() && labels.contains(&label) {
             return Err(format!("line {number}: subtask {label} exists twice: use another number"));
         }
@@ -116,6 +133,7 @@ mod tests {
         let file = "\u{feff}Subtask 5: B\r\nafter：3\r\n\r\nSubtask 3: A\r\nSubtask: C";
         let expected = "Subtask 1: B\nAfter: 2\n\nSubtask 2: A\n\nSubtask 3: C\n";
         assert_eq!(render(&parse(file).unwrap()), expected);
+        assert_eq!([file, expected].map(is_numbered_in_order), [false, true]);
         assert!(parse(HELP).unwrap().is_empty());
     }
 
@@ -125,6 +143,8 @@ mod tests {
             ("\nAdd a cart", "line 2: expected"),
             ("Subtask 1: A\nSubtask 1: B", "line 2: subtask 1 exists twice"),
             ("Subtask 2: B\nAfter: 1", "line 2: there is no subtask 1"),
+            ("Subtask 1: A\nSubtask 2:", "line 2: the subtask has no title"),
+            (&"Subtask: A\n".repeat(500), "line 51: a plan has at most 50 subtasks"),
         ] {
             assert!(parse(file).unwrap_err().starts_with(error), "{file}");
         }
