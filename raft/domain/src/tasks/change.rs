@@ -222,7 +222,9 @@ impl Work {
 }
 
 impl Task {
-    pub(super) fn has_open_pull_request(&self) -> bool {
+    /// Returns whether the task has a pull request that is open.
+    #[must_use]
+    pub fn has_open_pull_request(&self) -> bool {
         let code = self.work.as_ref().and_then(|work| work.code.as_ref());
         code.is_some_and(Code::has_open_pull_request)
     }

@@ -1,6 +1,6 @@
 //! A task's base follows its branch and its dependencies, whatever happens to them.
 
-use nexus_tests::repos::{Machine, Team, write_script};
+use nexus_tests::repos::{Machine, Task, Team, write_script};
 
 use super::{ADD_CART, DESK, MINI, assert_has, assert_no_failure, count_commits};
 
@@ -125,6 +125,22 @@ async fn stacked_chain_needs_one_round_of_approvals() {
     desk.pull().await;
     assert_eq!(desk.read("chain").unwrap(), "1\n2\n3\n");
     assert_eq!(desk.git(&["log", "-3", "--format=%s"]).await, "Three\nTwo\nOne");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn review_warns_of_a_base_for_which_no_merge_waits() {
+    let team = Team::with_project(&[], &["--land", "branch"]).await;
+    let first = team.add_task("One", "echo 1 > one", &[]).await;
+    let second = team.add_task("Two", "echo 2 > two", &["--after", &first, "--stack"]).await;
+    team.wait_for_stage(&second, "review").await;
+    let warnings = async || team.task(&second).await.code()["warnings"].to_string();
+    assert_has(&warnings().await, "has the changes of task 1, which is not approved");
+    team.approve(&first).await;
+    assert_eq!(warnings().await, "null");
+    team.available().add_repository(&["--land", "merge"]).await;
+    let is_warned =
+        |task: &Task| task.code()["warnings"].to_string().contains("stays on its branch");
+    team.wait_for(&second, "a warning", is_warned).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! Converts the commits of a task from the state's types to the contract's.
 
 use nexus_contract::board::{Check, Code, Hold, HoldKind, Outcome, Overlap, PullRequestState};
-use nexus_domain::command::repos::Stored;
+use nexus_domain::command::repos::{LandMode, Stored};
 use nexus_domain::tasks::{self, Task, Work};
 use nexus_domain::{Fault, Read, TaskId, repos};
 use nexus_node_format::tasks::check_view;
@@ -28,7 +28,10 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
     let position = if row.hold.is_some() { None } else { tasks_ahead(state, &queue, task.id)? };
     let id_of = |stored: &Option<Stored>| stored.as_ref().map(|stored| stored.commit.clone());
     let overlaps = tasks::overlaps(state, task)?.into_iter();
-    let remarks = row.remarks.clone().unwrap_or_default();
+    let mut remarks = row.remarks.clone().unwrap_or_default();
+    if let Some(own) = own.filter(|_| work.stage == tasks::Stage::Review && row.has_changes()) {
+        remarks.warnings.extend(base_warnings(state, work, own.settings.land)?);
+    }
     let outcome = match remarks.outcome {
         _ if work.stage != tasks::Stage::Review => None,
         tasks::Outcome::Result => None,
@@ -70,6 +73,24 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
         rescued: row.rescued.iter().map(|(branch, _)| branch.clone()).collect(),
         overlaps: overlaps.map(|(id, files)| Overlap { task: id.to_string(), files }).collect(),
     }))
+}
+
+/// Warns of the changes below a result that its diff does not show, and for which no merge queue
+/// waits.
+fn base_warnings(state: &dyn Read, work: &Work, land: LandMode) -> Result<Vec<String>, Fault> {
+    let warning = |below: Task| {
+        let (id, is_done) = (below.id, below.stage() == tasks::Stage::Done);
+        if land == LandMode::Branch {
+            (!is_done).then(|| {
+                format!("Its branch also has the changes of task {id}, which is not approved.")
+            })
+        } else {
+            (is_done && !below.has_open_pull_request()).then(|| {
+                format!("It builds on task {id}, which stays on its branch and will not be merged.")
+            })
+        }
+    };
+    Ok(tasks::unlanded_below(state, work)?.into_iter().filter_map(warning).collect())
 }
 
 /// Counts the tasks before a queued task. The queue skips held tasks, so they do not count.
