@@ -191,6 +191,9 @@ pub struct Item {
     /// For a confirmation: true if it is about a proposed plan.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_plan: bool,
+    /// For an escalation: true if it is about a schedule that is paused, or has missed a time.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_schedule: bool,
     /// For the confirmation of several tasks that one agent has created: their ids.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<String>,

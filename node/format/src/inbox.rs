@@ -125,6 +125,7 @@ pub fn headline(item: &Item) -> String {
         ItemKind::Question => format!("{from} has a question"),
         ItemKind::Escalation if item.is_worker => format!("{from} cannot start tasks"),
         ItemKind::Escalation if item.is_repository => format!("Repository {from} needs attention"),
+        ItemKind::Escalation if item.is_schedule => "A schedule creates no tasks".to_owned(),
         ItemKind::Escalation => "A task needs a person".to_owned(),
         ItemKind::Confirmation if item.is_plan => "A plan needs your confirmation".to_owned(),
         ItemKind::Confirmation if !item.tasks.is_empty() => {
@@ -164,6 +165,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         is_worker: false,
         is_repository: false,
         is_plan: false,
+        is_schedule: false,
         tasks: Vec::new(),
     }
 }
@@ -231,7 +233,7 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
         let prefix = if schedule.paused { "schedule" } else { "stalled" };
         let key = key(prefix, &format!("{}-{}", task.id, hash(&at)));
         let base = item(ItemKind::Escalation, key, &task.display_title());
-        return Some(Item { at, link: link(&["tasks", &task.id]), ..base });
+        return Some(Item { at, link: link(&["tasks", &task.id]), is_schedule: true, ..base });
     }
     let work = task.board.as_ref();
     let (kind, prefix) = match task.stage() {

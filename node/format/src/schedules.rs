@@ -8,9 +8,14 @@ use nexus_contract::tasks::Task;
 /// Describes a schedule with its next times; `None` for any other task.
 pub fn describe(task: &Task) -> Option<String> {
     let schedule = task.schedule.as_ref()?;
-    let state = match obstacle(schedule) {
-        Some(obstacle) => format!("It is {obstacle}"),
-        None => format!("Next: {}", next_times(schedule).join(", ")),
+    let state = match (obstacle(schedule), schedule.blocked_by.as_ref()) {
+        (Some(obstacle), Some(open)) if !schedule.paused => {
+            format!(
+                "It is {obstacle}, and skips its times until then: see `nexus task show {open}`"
+            )
+        }
+        (Some(obstacle), _) => format!("It is {obstacle}"),
+        (None, _) => format!("Next: {}", next_times(schedule).join(", ")),
     };
     let Schedule { every, time_zone, .. } = schedule;
     Some(format!("Task {} is a schedule: {every} ({time_zone}). {state}.", task.id))

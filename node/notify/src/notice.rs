@@ -45,6 +45,7 @@ impl Notice {
         let is_urgent = |item: &Item| matches!(item.kind, ItemKind::Approval | ItemKind::Question);
         let (kind, title) = match items {
             [item] if item.is_repository => ("escalation", "A repository needs attention"),
+            [item] if item.is_schedule => ("escalation", "A schedule creates no tasks"),
             [item] if item.is_plan => ("confirmation", "A plan needs your confirmation"),
             [item] => describe(item.kind),
             _ => ("summary", ""),
@@ -147,6 +148,7 @@ pub(crate) mod tests {
             is_worker: false,
             is_repository: false,
             is_plan: false,
+            is_schedule: false,
             tasks: Vec::new(),
             outcome: None,
             key: key.to_owned(),

@@ -131,6 +131,7 @@ pub(crate) fn headline(item: &Item) -> String {
         ItemKind::Escalation if item.key.starts_with("schedule-") => {
             plans::schedule_headline().to_owned()
         }
+        ItemKind::Escalation if item.is_schedule => plans::stalled_headline().to_owned(),
         ItemKind::Escalation => strings::escalation().to_owned(),
         ItemKind::Confirmation if item.is_plan => plans::plan_headline().to_owned(),
         ItemKind::Confirmation if !item.tasks.is_empty() => plans::group_headline(item.tasks.len()),

@@ -116,4 +116,5 @@ async fn corrected_clocks_cause_no_second_catch_up_and_a_missed_time_is_notified
     set_clocks_ahead(&nodes, 13 * 60 + 30);
     let sent = webhook.wait_for(1).await[0].json();
     assert!(text(&sent["link"]).ends_with("/tasks/1"), "{sent}");
+    assert_eq!(sent["title"], "A schedule creates no tasks");
 }

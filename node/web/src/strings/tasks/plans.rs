@@ -47,6 +47,7 @@ catalogue! {
     proposal = "Proposed plan", "建议的计划";
     step_proposed = "proposed a plan", "提出了计划";
     step_confirmed = "confirmed the plan", "确认了计划";
+    step_combined = "combined the answers", "汇总了答复";
     step_paused = "paused the schedule", "暂停了定时任务";
     step_resumed = "resumed the schedule", "恢复了定时任务";
     planning = "Planning", "制定计划中";
@@ -113,6 +114,7 @@ catalogue! {
     paused_by_error = "Paused, because its task could not be created.", "无法创建任务，已暂停。";
     blocked_by(task) = "Runs are skipped until #{task} is finished.", "在 #{task} 完成之前会跳过运行。";
 
+    stalled_headline = "A schedule has missed a time", "有一个定时任务错过了执行时间";
     plan_headline = "A plan is ready to confirm", "有一份计划待确认";
     schedule_headline = "A schedule is paused", "有一个定时任务已暂停";
     group_headline(count) = "{count} tasks need approval to start", "{count} 个任务待批准开始";
