@@ -188,6 +188,9 @@ pub struct Step {
     pub detail: Option<StepDetail>,
     /// The comment.
     pub text: String,
+    /// Up to 500 characters of the agent's words, if it has answered, asked or given up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quote: Option<String>,
     /// The file that a comment is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
@@ -206,12 +209,16 @@ pub enum StepDetail {
     Question,
     /// The agent cannot do the task.
     GaveUp,
-    /// The agent's question got its reply.
+    /// A person has replied to the agent's answer or question.
     Reply,
     /// Work has resumed in the task's workspace.
     FollowUp,
     /// A commit hook has rejected the files.
     HookRefusal,
+    /// A plan was proposed or confirmed.
+    Plan,
+    /// The answers of a plan's subtasks were combined.
+    CombinedAnswer,
     /// A meaning from a newer version.
     #[serde(other)]
     Other,

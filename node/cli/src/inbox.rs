@@ -219,8 +219,13 @@ fn show_task(task: &Task, out: &mut Out) {
 /// Returns the hint for an outcome. An answer blocks its schedule until it is approved.
 fn reply_hint(id: &str, outcome: Outcome, schedule: Option<&str>) -> String {
     let reply = format!("nexus task reply {id} TEXT");
-    let Some(schedule) = schedule.filter(|_| outcome == Outcome::Answer) else { return reply };
-    format!("nexus task approve {id} to let schedule {schedule} continue, or {reply}")
+    match schedule {
+        _ if outcome != Outcome::Answer => reply,
+        Some(schedule) => {
+            format!("nexus task approve {id} to let schedule {schedule} continue, or {reply}")
+        }
+        None => format!("nexus task approve {id}, or {reply}"),
+    }
 }
 
 fn show(message: &DirectMessage, out: &mut Out) {

@@ -55,7 +55,13 @@ pub fn owner_text(task: &Task) -> Option<String> {
 }
 
 /// Returns the heading of the submitted output, which says whose word it is.
-pub fn summary_heading(work: &Work) -> &'static str {
+pub fn summary_heading(task: &Task, work: &Work) -> &'static str {
+    if task.outcome().is_some() {
+        return "The agent says";
+    }
+    if task.plan.is_some() && task.stage() == Stage::Done {
+        return "The combined answer";
+    }
     let is_person = work.owner.as_ref().is_some_and(|owner| owner.id.starts_with(PERSON));
     if is_person { "The assignee's summary" } else { "The agent's summary" }
 }
@@ -134,6 +140,7 @@ pub fn step_text(step: &Step) -> String {
             Some(target) => return format!("merged it into {target}"),
             None => return format!("published it {}", step.text),
         },
+        "confirmed" if step.detail == Some(StepDetail::Plan) => "confirmed the plan",
         "confirmed" => "approved the start",
         "was refused" if step.by.id == CLUSTER => "refused the work",
         "was refused" => return "submitted it without evidence".to_owned(),
@@ -141,6 +148,8 @@ pub fn step_text(step: &Step) -> String {
         "conflicted" => "could not merge it",
         "interrupted" => "interrupted it",
         "escalated" => "asked a person",
+        _ if step.detail == Some(StepDetail::Plan) => "proposed a plan",
+        _ if step.detail == Some(StepDetail::CombinedAnswer) => "combined the answers",
         _ if step.detail == Some(StepDetail::Answer) => "answered",
         _ if step.detail == Some(StepDetail::Question) => "asked",
         _ if step.detail == Some(StepDetail::GaveUp) => "gave up",
@@ -154,13 +163,14 @@ pub fn step_text(step: &Step) -> String {
         "reviewed" => "reported",
         other => other,
     };
-    let colon = if step.text.is_empty() { "" } else { ": " };
+    let text = step.quote.as_ref().unwrap_or(&step.text);
+    let colon = if text.is_empty() { "" } else { ": " };
     let location = match (&step.file, step.line) {
         (Some(file), Some(line)) => format!(" on {file}:{line}"),
         (Some(file), None) => format!(" on {file}"),
         (None, _) => String::new(),
     };
-    format!("{did}{location}{colon}{}", step.text)
+    format!("{did}{location}{colon}{text}")
 }
 
 /// Describes a step about a due date, whose text is `for DATE`, `declined` or `broken`.

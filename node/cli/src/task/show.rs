@@ -216,7 +216,7 @@ fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &m
         ("Warnings", warning_lines(&work)),
         ("Check (run by nexus)", check_lines(&work)),
         ("Result", task.result_uri.clone().unwrap_or_default()),
-        (task.outcome().map_or(summary_heading(&work), |_| "The agent says"), evidence.output),
+        (summary_heading(task, &work), evidence.output),
         ("Plan", plan),
         ("Files", evidence.files.join("\n")),
         changes,

@@ -100,7 +100,7 @@ catalogue! {
     confirm_start(title, author) = "Start the task “{title}”, written by {author}?",
         "开始由 {author} 创建的任务“{title}”？";
     has_answer = "Answered", "已回答";
-    has_question = "Question", "有问题";
+    has_question = "Question", "有提问";
     gave_up = "Gave up", "已放弃";
     reply = "Reply", "回复";
     reply_field = "Your reply to the agent", "你给智能体的回复";
@@ -206,7 +206,7 @@ catalogue! {
     step_answered = "answered", "给出了答复";
     step_asked = "asked a question", "提出了问题";
     step_gave_up = "gave up", "放弃了任务";
-    step_replied = "replied", "回复了问题";
+    step_replied = "replied", "作了回复";
     step_followed_up = "resumed the work", "恢复了工作";
     step_returned = "requested changes", "要求修改";
     step_approved = "approved it", "批准了任务";

@@ -37,7 +37,8 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
             ol.task-history {
                 (plain(&task.created_by, strings::step_created(), &task.created_at))
                 @for (at, step) in steps.iter().enumerate() {
-                    (entry(task, step, of_plan.contains(&Some(at))))
+                    @let is_of_plan = step.detail == Some(StepDetail::Plan);
+                    (entry(task, step, is_of_plan || of_plan.contains(&Some(at))))
                 }
                 @if steps.is_empty() && was_updated(task) {
                     (plain(&task.updated_by, strings::step_changed(), &task.updated_at))
@@ -54,7 +55,8 @@ fn was_updated(task: &Task) -> bool {
     task.schedule.is_none() && millis(&task.updated_at) - millis(&task.created_at) > 10
 }
 
-/// Returns the positions of the steps that proposed and confirmed a task's current plan.
+/// Returns the positions of the steps that proposed and confirmed a task's current plan. Steps from
+/// before state version 18 do not say so themselves.
 fn plan_steps(task: &Task, steps: &[Step]) -> [Option<usize>; 2] {
     let mut proposed = None;
     for (at, step) in steps.iter().enumerate() {
@@ -92,7 +94,9 @@ fn entry(task: &Task, step: &Step, is_of_plan: bool) -> Markup {
     html! {
         li {
             (heading(&step.by.id, &step_author(name, step), &did, &step.at))
-            @if !step.text.is_empty() {
+            @if let Some(quote) = &step.quote {
+                div.card { (images::with_attachments(quote)) }
+            } @else if !step.text.is_empty() {
                 @let shown = translated(step, text);
                 @if text == Text::Written { div.card { (images::with_attachments(&shown)) } }
                 @if text == Text::Generated { p.muted.small { (ui::sentence(&shown)) } }
@@ -131,6 +135,9 @@ fn describe(step: &Step, is_of_plan: bool) -> (String, Text) {
         _ if step.detail == Some(StepDetail::Reply) => (strings::step_replied(), Text::Written),
         _ if step.detail == Some(StepDetail::FollowUp) => {
             (strings::step_followed_up(), Text::Written)
+        }
+        _ if step.detail == Some(StepDetail::CombinedAnswer) => {
+            (strings::plans::step_combined(), Text::Written)
         }
         "paused" => (strings::plans::step_paused(), Text::Generated),
         "resumed" => (strings::plans::step_resumed(), Text::Included),

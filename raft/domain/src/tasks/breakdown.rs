@@ -19,8 +19,8 @@ use minicbor::{Decode, Encode};
 use super::card::Card;
 use super::plan_checks::{check_plan, dependency_order, repository_names};
 use super::{
-    Action, Code, NewTask, Outcome, Stage, StepKind, Work, last_submission, leases, plans, review,
-    subtasks,
+    Action, Code, NewTask, Outcome, Stage, Step, StepDetail, StepKind, Work, last_submission,
+    leases, plans, review, subtasks,
 };
 use crate::command::board::{Evidence, Placement, Subtask};
 use crate::command::landing::ChangePlan;
@@ -200,7 +200,7 @@ pub(super) fn propose(
     if let Some(owner) = &card.work.owner {
         card.by.clone_from(owner);
     }
-    add_submission(context, card, texts::truncate(text, team::OUTPUT_CHARS_MAX))?;
+    add_submission(context, card, StepDetail::Plan, texts::truncate(text, team::OUTPUT_CHARS_MAX))?;
     card.enter(Stage::Review, context.now.tick);
     let asked = card.work.approver.as_ref().unwrap_or(&card.task.created_by);
     // Without a reviewer, the plan appears in every person's Inbox.
@@ -217,14 +217,21 @@ fn count(plan: &[Subtask]) -> u32 {
 }
 
 /// Records a proposal's message or the combined answer, in place of any earlier question.
-fn add_submission(context: &mut Context<'_>, card: &mut Card, output: String) -> Result<(), Fault> {
+fn add_submission(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    detail: StepDetail,
+    output: String,
+) -> Result<(), Fault> {
     if let Some(code) = &mut card.work.code {
         (code.result, code.remarks, code.interruption) = (None, None, None);
     }
     (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
     let text = texts::truncate(&output, team::NOTE_CHARS_MAX);
-    let evidence = Evidence { output, ..Evidence::default() };
-    card.add_step(context, StepKind::Submitted, &text, Some(&evidence))
+    let evidence = Some(Evidence { output, ..Evidence::default() });
+    let detail = (context.version >= VERSION_HISTORY).then_some(detail);
+    let step = Step { evidence, detail, ..card.step(context, StepKind::Submitted, &text)? };
+    card.push_step(context.state, &step)
 }
 
 /// Confirms a plan, as it was proposed or with a person's edits.
@@ -271,7 +278,7 @@ pub(super) fn confirm(
     breakdown.needs = (context.version >= VERSION_HISTORY && !needs.is_empty()).then_some(needs);
     card.work.former.clear();
     card.enter(Stage::Waiting, context.now.tick);
-    card.add_step(context, StepKind::Confirmed, text, None)?;
+    card.add_detailed_step(context, (StepKind::Confirmed, Some(StepDetail::Plan)), text)?;
     card.work.breakdown.get_or_insert_default().confirmed_step = Some(card.work.steps);
     Ok(())
 }
@@ -391,7 +398,7 @@ pub(super) fn list_answers(state: &dyn Read, parent: &Work) -> Result<String, Fa
 }
 
 fn finish(context: &mut Context<'_>, card: &mut Card, answer: String) -> Result<(), Fault> {
-    add_submission(context, card, answer)?;
+    add_submission(context, card, StepDetail::CombinedAnswer, answer)?;
     let (done, total) = card.work.breakdown.as_ref().map_or((0, 0), |it| (it.done, it.total));
     review::finish(context, card, wording::plans::finished(done, total))
 }

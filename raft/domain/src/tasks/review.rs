@@ -233,7 +233,7 @@ pub(super) fn request_changes(
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must say what is missing").into());
     }
-    let detail = (card.work.outcome() == Outcome::Question).then_some(StepDetail::Reply);
+    let detail = (card.work.outcome() != Outcome::Result).then_some(StepDetail::Reply);
     card.add_detailed_step(context, (StepKind::Returned, detail), why)?;
     Ok(rework(context, card)?)
 }

@@ -303,7 +303,7 @@ pub enum StepDetail {
     /// The submission says that the agent cannot do the task.
     #[n(2)]
     GaveUp,
-    /// The task was returned with the reply to its question.
+    /// The task was returned with a reply to a submission that is no result.
     #[n(3)]
     Reply,
     /// The task was returned, because work has resumed in its workspace.
@@ -312,6 +312,12 @@ pub enum StepDetail {
     /// The work was refused by a commit hook.
     #[n(5)]
     HookRefusal,
+    /// The submission or the confirmation is that of a plan.
+    #[n(6)]
+    Plan,
+    /// The submission is a parent's combined answer.
+    #[n(7)]
+    CombinedAnswer,
 }
 
 /// The two commits whose difference was submitted.

@@ -24,7 +24,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Overlay, Read};
 use crate::tables::{SCHEDULES, TASKS};
-use crate::{TaskId, VERSION_HISTORY, chat, people, tasks, texts};
+use crate::{TaskId, VERSION_HISTORY, chat, cluster, people, tasks, texts};
 
 /// The time in the index of a schedule that waits for an occurrence, or that a person has paused.
 const IDLE: u64 = u64::MAX;
@@ -108,6 +108,9 @@ pub struct PauseChange {
     /// The cause; absent at the end of a pause.
     #[n(2)]
     pub cause: Option<PauseCause>,
+    /// The name of the machine through which a person acted.
+    #[n(3)]
+    pub machine: Option<String>,
 }
 
 impl Task {
@@ -447,7 +450,7 @@ fn schedule_of(task: &Task) -> Result<Schedule, Rejection> {
 /// Writes a task with another schedule, and returns the new row.
 fn write(context: &mut Context<'_>, before: &Task, mut schedule: Schedule) -> Result<Task, Fault> {
     if let Some(old) = before.schedule.as_deref().filter(|_| context.version >= VERSION_HISTORY) {
-        record_pause_change(context, old, &mut schedule);
+        record_pause_change(context, old, &mut schedule)?;
     }
     let updated_at = tasks::next_updated_at(before, context.now);
     let after = Task { schedule: Some(Box::new(schedule)), updated_at, ..before.clone() };
@@ -456,10 +459,14 @@ fn write(context: &mut Context<'_>, before: &Task, mut schedule: Schedule) -> Re
 }
 
 /// Adds to a schedule's history if a pause has begun, ended or got another cause.
-fn record_pause_change(context: &Context<'_>, old: &Schedule, new: &mut Schedule) {
+fn record_pause_change(
+    context: &Context<'_>,
+    old: &Schedule,
+    new: &mut Schedule,
+) -> Result<(), Fault> {
     let [before, cause] = [old, &*new].map(|it| it.pause.as_ref().map(|(_, cause)| cause));
     if before == cause {
-        return;
+        return Ok(());
     }
     let person = context.caller.filter(|_| matches!(cause, None | Some(PauseCause::Person)));
     let cause = cause.map(|cause| match cause {
@@ -467,7 +474,9 @@ fn record_pause_change(context: &Context<'_>, old: &Schedule, new: &mut Schedule
         PauseCause::Person | PauseCause::Failures => cause.clone(),
     });
     let by = person.map_or(chat::CLUSTER, |caller| &caller.id).into();
+    let machine = person.map(|_| cluster::display_name(context.state, context.node)).transpose()?;
     let changes = new.pause_changes.get_or_insert_default();
-    changes.push(PauseChange { at: context.now.at, by, cause });
+    changes.push(PauseChange { at: context.now.at, by, cause, machine });
     changes.drain(..changes.len().saturating_sub(team::PAUSE_CHANGES_MAX));
+    Ok(())
 }

@@ -9,7 +9,7 @@ use super::repos::check_outcome;
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
 use crate::limits::team;
-use crate::tasks::{Code, Outcome, Step, StepKind, Task, Work};
+use crate::tasks::{Code, Outcome, Step, StepDetail, StepKind, Task, Work};
 use crate::{TaskId, calendar, texts};
 
 /// The length of a task's title in the first line of a notification.
@@ -221,8 +221,10 @@ pub(crate) struct Brief<'a> {
 impl Text for Brief<'_> {
     fn current(&self) -> String {
         let mut parts = Vec::new();
-        if let Some(Step { kind, text, check, .. }) = self.rejection {
-            let label = if *kind == StepKind::Returned {
+        if let Some(Step { kind, text, check, detail, .. }) = self.rejection {
+            let label = if *detail == Some(StepDetail::Reply) {
+                "Reply"
+            } else if *kind == StepKind::Returned {
                 "Changes requested"
             } else if *kind == StepKind::Reopened {
                 "Reopened"

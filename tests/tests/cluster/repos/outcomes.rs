@@ -45,8 +45,11 @@ async fn question_frees_its_slot_and_survives_its_machine() {
 
     team.machines[Team::position(&first.machine)].lose_power();
     team.available().nexus(&["task", "reply", &id, "Net, please."]).await;
-    assert_has(&team.agent.wait_for_turn(&id, 2).await.prompt, "Net, please.");
+    assert_has(&team.agent.wait_for_turn(&id, 2).await.prompt, "Reply: Net, please.");
     assert_no_failure(&team.land(&id).await);
+    let shown = team.available().nexus(&["task", "show", &id]).await;
+    assert_has(&shown, " asked: Gross or net?");
+    assert_has(&shown, " replied: Net, please.");
     team.available().pull().await;
     assert_eq!(team.available().read("price.txt").unwrap(), "draft\nnet\n");
 }
@@ -120,6 +123,30 @@ async fn follow_up_that_a_restart_cuts_off_is_resumed_beside_an_open_shell() {
     team.machines[0].node.start(&[]).await;
     let second = wait_for_submission(&team, &id, 2).await;
     assert_eq!(second.0["evidence"]["files"], json!(["1.txt", "2.txt", "3.txt"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prompt_waits_for_the_other_task_of_its_schedule() {
+    let team = Team::with_project(&[], &[]).await;
+    let desk = &team.machines[0];
+    let script = r"answer='No API.\nOutcome: gave up'";
+    let schedule = team.add_task("Tidy", script, &["--on", "desk", "--every", "7d"]).await;
+    desk.nexus(&["task", "start", &schedule]).await;
+    team.wait_for_stage("2", "review").await;
+    team.agent.set_script("Tidy", "await finish");
+    desk.nexus(&["task", "start", &schedule]).await;
+    team.agent.wait_for_turn("3", 1).await;
+
+    let prompt = || {
+        let open = desk.command(&["task", "open", "2", "--session"]);
+        Running::with_stdin(open, b"Task 2: Tidy\n")
+    };
+    let refused = prompt().wait(TIMEOUT).await;
+    assert_has(&refused.stderr, "task 3 of the same schedule is in progress");
+    team.agent.signal("finish");
+    team.wait_for_stage("3", "review").await;
+    let _session = prompt();
+    wait_for_submission(&team, "2", 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,6 +8,9 @@ use nexus_node_format::time;
 
 use super::view::full_text;
 
+/// The maximum length of the agent's words in a step.
+const QUOTE_CHARS_MAX: usize = 500;
+
 /// Returns a task's history, oldest first, and its latest submission.
 ///
 /// # Errors
@@ -16,7 +19,7 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
     let (mut steps, mut last) = (Vec::new(), None);
     for step in tasks::steps(state, task) {
         let step = step?;
-        let text = full_text(&step);
+        let (text, quote) = (full_text(&step), quote(&step));
         let tasks::Step { at, by, kind, evidence, file, line, machine, detail, .. } = step;
         last = last.or(evidence);
         steps.push(Step {
@@ -26,6 +29,7 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
             did: step_label(kind).into(),
             detail: detail.map(step_detail),
             text,
+            quote,
             file,
             line,
         });
@@ -43,10 +47,27 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
     ))
 }
 
+/// Returns the agent's words in a submission that has nothing else. A long question is cut at its
+/// start, because it is asked at the end.
+fn quote(step: &tasks::Step) -> Option<String> {
+    use tasks::StepDetail::{Answer, GaveUp, Question};
+    let words = step.evidence.as_ref()?.output.trim();
+    if words.is_empty() || !matches!(step.detail, Some(Answer | GaveUp | Question)) {
+        return None;
+    }
+    Some(match words.chars().count().saturating_sub(QUOTE_CHARS_MAX) {
+        0 => words.to_owned(),
+        cut if step.detail == Some(Question) => {
+            "…".chars().chain(words.chars().skip(cut)).collect()
+        }
+        _ => words.chars().take(QUOTE_CHARS_MAX).chain(['…']).collect(),
+    })
+}
+
 /// Adds the starts and ends of a schedule's pauses to its steps, in the order of their times.
 fn add_pauses(state: &dyn Read, task: TaskId, steps: &mut Vec<Step>) -> Result<(), Fault> {
     let changes = tasks::task(state, task)?.and_then(|task| task.schedule?.pause_changes);
-    for PauseChange { at, by, cause } in changes.unwrap_or_default() {
+    for PauseChange { at, by, cause, machine } in changes.unwrap_or_default() {
         let did = if cause.is_some() { "paused" } else { "resumed" }.to_owned();
         let text = match cause {
             Some(PauseCause::Failures) => "three of its tasks failed in a row".to_owned(),
@@ -55,7 +76,7 @@ fn add_pauses(state: &dyn Read, task: TaskId, steps: &mut Vec<Step>) -> Result<(
         };
         let position = steps.partition_point(|step| time::millis(&step.at) <= Some(at));
         let (at, by) = (time::text(at), participant(state, &by)?);
-        steps.insert(position, Step { at, by, did, text, ..Step::default() });
+        steps.insert(position, Step { at, by, machine, did, text, ..Step::default() });
     }
     Ok(())
 }
@@ -68,6 +89,8 @@ fn step_detail(detail: tasks::StepDetail) -> StepDetail {
         tasks::StepDetail::Reply => StepDetail::Reply,
         tasks::StepDetail::FollowUp => StepDetail::FollowUp,
         tasks::StepDetail::HookRefusal => StepDetail::HookRefusal,
+        tasks::StepDetail::Plan => StepDetail::Plan,
+        tasks::StepDetail::CombinedAnswer => StepDetail::CombinedAnswer,
     }
 }
 

@@ -184,7 +184,7 @@ pub(super) fn describe_in_mode(task: &Task, mode: Option<LandMode>) -> String {
             format!("is approved, and is number {} in the merge queue", position.unwrap_or(1))
         }
         Stage::Escalated => "needs a person".to_owned(),
-        Stage::Cancelled if task.plan.as_ref().is_some_and(|plan| plan.cancelled > 0) => {
+        Stage::Cancelled if task.plan.as_ref().is_some_and(has_undone_subtasks) => {
             "is cancelled, and so are its unfinished subtasks".to_owned()
         }
         Stage::Done | Stage::Cancelled => format!("is {}", stage.label()),
@@ -197,6 +197,10 @@ pub(super) fn describe_in_mode(task: &Task, mode: Option<LandMode>) -> String {
     let due_date = work.promise.as_ref().map(describe_due_date).unwrap_or_default();
     let waiting = work.waiting.as_ref().map(|why| format!(" {why}")).unwrap_or_default();
     format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}{}", next_step(task))
+}
+
+fn has_undone_subtasks(plan: &nexus_contract::board::Plan) -> bool {
+    !plan.subtasks.is_empty() && plan.done < plan.total
 }
 
 /// Names the commands for a task that has come back to a person.

@@ -69,7 +69,8 @@ pub(super) fn board(coverage: &mut Coverage, task: &Task) {
         "more": true, "more_in": ["ready"],
         "steps": [
             {"at": TIME, "by": anna(), "machine": "desk", "did": "accepted", "text": ""},
-            {"at": TIME, "by": anna(), "did": "returned", "detail": "reply", "text": "yes"},
+            {"at": TIME, "by": anna(), "did": "handed in", "detail": "question", "text": "",
+                "quote": "With tax?"},
             {"at": TIME, "by": anna(), "did": "commented", "text": "x", "file": "a.rs", "line": 3},
         ],
     })));
