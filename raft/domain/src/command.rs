@@ -246,15 +246,19 @@ impl Command {
         is_push.then_some((&it.repo, Some(it.branch.as_str()), &it.to.commit))
     }
 
+    /// Returns whether the command needs state version 18.
+    fn needs_history_version(&self) -> bool {
+        if let Self::Board(BoardCommand::Schedule { what, .. }) = self {
+            return matches!(what, schedules::ScheduleAction::Fire { latest_clock: Some(_), .. });
+        }
+        matches!(self, Self::Repo(command) if command.names_cause())
+    }
+
     /// Returns the state version that this command needs; a proposal states at least this one.
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
-            Self::Board(BoardCommand::Schedule {
-                what: schedules::ScheduleAction::Fire { latest_clock: Some(_), .. },
-                ..
-            }) => crate::VERSION_HISTORY,
-            Self::Repo(command) if command.names_cause() => crate::VERSION_HISTORY,
+            _ if self.needs_history_version() => crate::VERSION_HISTORY,
             Self::Board(command) if command.needs_plans_version() => crate::VERSION_PLANS,
             Self::Repo(RepoCommand::Follow(it)) if it.pushed.is_some() => crate::VERSION_CONSENT,
             Self::Token(TokenCommand::Create(it)) if it.repos.is_some() => crate::VERSION_CONSENT,
