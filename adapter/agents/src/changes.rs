@@ -23,6 +23,9 @@ pub enum ChangesError {
     /// The folder is not in a git repository.
     #[error("cannot show changes: the folder is not in a git repository")]
     NoRepository,
+    /// The folder was deleted, as a task's workspace is after its merge.
+    #[error("cannot show changes: the folder no longer exists")]
+    NoFolder,
     /// git failed.
     #[error(transparent)]
     Git(#[from] GitError),
@@ -56,6 +59,9 @@ pub fn changes_within(
 ) -> Result<Changes, ChangesError> {
     if !is_allowed(folder) || top_folder(folder).is_some_and(|top| !is_allowed(&top)) {
         return Err(ChangesError::NotAllowed);
+    }
+    if !folder.is_dir() {
+        return Err(ChangesError::NoFolder);
     }
     let checkout = Checkout::find(folder)?.ok_or(ChangesError::NoRepository)?;
     // A `.git` file can point to any repository, whose files would then show as deleted.

@@ -45,6 +45,7 @@ fn file_list_and_diff_are_truncated() {
     let folder = machines.here.user.join("pot");
     fs::create_dir(&folder).unwrap();
     assert!(matches!(changes(&folder), Err(ChangesError::NoRepository)));
+    assert!(matches!(changes(&folder.join("deleted")), Err(ChangesError::NoFolder)));
     git(&folder, &["init", "-q"]);
     let found = changes(&folder).unwrap();
     assert!(found.files.is_empty() && found.commit.is_none() && found.diff.is_empty());
