@@ -58,7 +58,8 @@ async fn schedule_is_edited_paused_run_and_removed() {
         assert!(why.contains("only a person"), "{why}");
     }
     assert_eq!(count(&node, true).await, 1);
-    act(&node, "cancel", "1").await;
+    let removed = person_call(&node, "board", json!({"action": "cancel", "taskId": "1"})).await;
+    assert_eq!(removed["message"], "Schedule 1 is removed. Its task 2 stays open.");
     assert_eq!((count(&node, true).await, count(&node, false).await), (0, 1));
 }
 

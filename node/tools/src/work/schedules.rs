@@ -131,6 +131,17 @@ pub(super) fn actions(task: &Task) -> Vec<Action> {
     start.into_iter().chain([toggle, Action::Cancel]).collect()
 }
 
+/// Describes a schedule that was removed; `None` for any other task.
+pub(super) fn describe_removed(state: &dyn Read, id: TaskId) -> Result<Option<String>, Fault> {
+    let removed = tasks::task(state, id)?.filter(|task| task.status.is_finished());
+    let Some(schedule) = removed.and_then(|task| task.schedule) else { return Ok(None) };
+    let last = schedule.last.map(|last| tasks::task(state, last)).transpose()?.flatten();
+    Ok(Some(match last.filter(|task| !task.status.is_finished()) {
+        Some(open) => format!("Schedule {id} is removed. Its task {} stays open.", open.id),
+        None => format!("Schedule {id} is removed."),
+    }))
+}
+
 /// Converts a task's schedule, unless it was removed.
 pub(super) fn view(task: &Task) -> Option<Schedule> {
     let row = task.live_schedule()?;

@@ -229,7 +229,10 @@ async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -
 /// Returns a task with its text, its history and its latest submission.
 fn details(state: &dyn Read, id: TaskId) -> Result<Option<BoardOutput>, Fault> {
     let Some(task) = task_with_text(state, id)? else { return Ok(None) };
-    let message = view::describe_in_mode(&task, view::land_mode(state, id)?);
+    let message = match schedules::describe_removed(state, id)? {
+        Some(message) => message,
+        None => view::describe_in_mode(&task, view::land_mode(state, id)?),
+    };
     let (steps, evidence) = super::history::history(state, id)?;
     Ok(Some(BoardOutput { message, task: Some(task), steps, evidence, ..BoardOutput::default() }))
 }
