@@ -86,11 +86,15 @@ async fn schedule_fires_once_across_a_leader_change_and_a_night_off() {
 async fn corrected_clocks_cause_no_second_catch_up_and_a_missed_time_is_notified() {
     let Some((nodes, first)) = start_with_schedule().await else { return };
     let hours_later = |hours: i64| first + hours * 60 * MINUTE_MILLIS;
-    set_clocks_ahead(&nodes[2..], 12 * 60 + 30);
+    // A shift looks like a sleep, which the leader adds to the clocks that it last saw. So the
+    // shift to the due time is small.
+    set_clocks_ahead(&nodes, 59);
+    set_clocks_ahead(&nodes[2..], 12 * 60 + 10);
     wait::until("the leader knows the third clock", TIMEOUT, async || {
         let status = nodes[0].status().await;
         let mut members = status["members"].as_array().unwrap().iter();
-        let is_known = members.any(|it| it["clockAheadMillis"].as_i64() > Some(MINUTE_MILLIS));
+        let is_known =
+            members.any(|it| it["clockAheadMillis"].as_i64() > Some(600 * MINUTE_MILLIS));
         is_known.then_some(()).ok_or(status.clone())
     })
     .await;
