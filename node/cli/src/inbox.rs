@@ -245,9 +245,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answered_occurrence_offers_approve() {
+    fn only_an_answer_offers_approve() {
         assert!(reply_hint("2", Outcome::Answer, Some("1")).starts_with("nexus task approve 2 "));
-        assert_eq!(reply_hint("2", Outcome::Answer, None), "nexus task reply 2 TEXT");
+        let both = "nexus task approve 2, or nexus task reply 2 TEXT";
+        assert_eq!(reply_hint("2", Outcome::Answer, None), both);
         assert_eq!(reply_hint("2", Outcome::Question, Some("1")), "nexus task reply 2 TEXT");
     }
 

@@ -199,8 +199,9 @@ pub(super) fn describe_in_mode(task: &Task, mode: Option<LandMode>) -> String {
     format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}{}", next_step(task))
 }
 
+/// Returns whether a cancelled parent takes subtasks with it. They are cancelled shortly after it.
 fn has_undone_subtasks(plan: &nexus_contract::board::Plan) -> bool {
-    !plan.subtasks.is_empty() && plan.done < plan.total
+    plan.cancelled > 0 || (!plan.subtasks.is_empty() && plan.done < plan.total)
 }
 
 /// Names the commands for a task that has come back to a person.
