@@ -194,6 +194,9 @@ pub struct Item {
     /// For an escalation: true if it is about a schedule that is paused, or has missed a time.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_schedule: bool,
+    /// For a schedule: true if it is paused, and false if it has missed a time.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_paused: bool,
     /// For the confirmation of several tasks that one agent has created: their ids.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<String>,

@@ -166,6 +166,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         is_repository: false,
         is_plan: false,
         is_schedule: false,
+        is_paused: false,
         tasks: Vec::new(),
     }
 }
@@ -233,7 +234,8 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
         let prefix = if schedule.paused { "schedule" } else { "stalled" };
         let key = key(prefix, &format!("{}-{}", task.id, hash(&at)));
         let base = item(ItemKind::Escalation, key, &task.display_title());
-        return Some(Item { at, link: link(&["tasks", &task.id]), is_schedule: true, ..base });
+        let (link, is_paused) = (link(&["tasks", &task.id]), schedule.paused);
+        return Some(Item { at, link, is_schedule: true, is_paused, ..base });
     }
     let work = task.board.as_ref();
     let (kind, prefix) = match task.stage() {

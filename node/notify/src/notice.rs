@@ -149,6 +149,7 @@ pub(crate) mod tests {
             is_repository: false,
             is_plan: false,
             is_schedule: false,
+            is_paused: false,
             tasks: Vec::new(),
             outcome: None,
             key: key.to_owned(),

@@ -128,9 +128,7 @@ pub(crate) fn headline(item: &Item) -> String {
         ItemKind::Question => strings::question(from),
         ItemKind::Escalation if item.is_worker => strings::worker_paused(from),
         ItemKind::Escalation if item.is_repository => strings::repository_alert(from),
-        ItemKind::Escalation if item.key.starts_with("schedule-") => {
-            plans::schedule_headline().to_owned()
-        }
+        ItemKind::Escalation if item.is_paused => plans::schedule_headline().to_owned(),
         ItemKind::Escalation if item.is_schedule => plans::stalled_headline().to_owned(),
         ItemKind::Escalation => strings::escalation().to_owned(),
         ItemKind::Confirmation if item.is_plan => plans::plan_headline().to_owned(),
@@ -359,4 +357,19 @@ pub(crate) async fn read_next(
         left = if count == 0 { 0 } else { left.saturating_sub(count) };
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_node_format::inbox::item;
+
+    use super::*;
+
+    #[test]
+    fn headline_of_a_schedule_does_not_depend_on_its_key() {
+        let base = item(ItemKind::Escalation, "schedule-1".to_owned(), "Tidy");
+        let shown = |is_paused| headline(&Item { is_schedule: true, is_paused, ..base.clone() });
+        assert_eq!(shown(true), "A schedule is paused");
+        assert_eq!(shown(false), "A schedule has missed a time");
+    }
 }
