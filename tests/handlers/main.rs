@@ -35,6 +35,7 @@ mod suggestions;
 mod task_board;
 mod task_code;
 mod task_edits;
+mod task_landing;
 mod task_messages;
 mod task_pages;
 mod task_plans;

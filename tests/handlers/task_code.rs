@@ -22,6 +22,11 @@ pub(crate) struct Shop {
 
 impl Shop {
     pub(crate) async fn new() -> Self {
+        Self::landing("merge").await
+    }
+
+    /// Like [`Self::new`], with this value of `--land`.
+    pub(crate) async fn landing(land: &str) -> Self {
         let node = Node::bootstrap("desk").await;
         let folder = tempfile::tempdir_in(command::scratch()).unwrap();
         let clone = folder.path().join("shop");
@@ -29,6 +34,7 @@ impl Shop {
         git(&clone, &["branch", "-M", "main"]).await;
         let add = json!({
             "by": "person:pat", "folder": clone, "maxAgents": 0, "check": "ls cart.txt",
+            "land": land,
             // A sandbox needs the nexus binary.
             "environment": {"sandbox": false},
         });
@@ -39,13 +45,18 @@ impl Shop {
 
     /// Commits a file, pushes it as the result of task 1, and returns the commit.
     pub(crate) async fn push(&self, file: &str, contents: &str) -> String {
+        self.push_to("1", file, contents).await
+    }
+
+    /// Like [`Self::push`], for any task.
+    pub(crate) async fn push_to(&self, task: &str, file: &str, contents: &str) -> String {
         std::fs::write(self.clone.join(file), contents).unwrap();
         git(&self.clone, &["add", file]).await;
         git(&self.clone, &["commit", "-m", file]).await;
         let commit = git(&self.clone, &["rev-parse", "HEAD"]).await.trim().to_owned();
         // A real push needs the nexus binary, which would copy the objects and then call the route.
         git(&self.replica, &["fetch", self.clone.to_str().unwrap(), "main"]).await;
-        let push = json!({"name": "refs/heads/task/1", "to": commit});
+        let push = json!({"name": format!("refs/heads/task/{task}"), "to": commit});
         self.node.http().post("/api/repos/shop/push", &push).await.unwrap();
         commit
     }
@@ -198,7 +209,7 @@ async fn commit_is_reviewed_from_git_and_lands_with_its_check() {
     assert_eq!((&check["commit"], &check["passed"]), (&json!(commit), &json!(true)));
     let expected = json!({
         "repository": "shop", "target": "main", "branch": "task/1", "base": base.trim(),
-        "commit": commit,
+        "commit": commit, "land": "merge",
     });
     assert_eq!(shown["task"]["board"]["code"], expected);
     assert_eq!(shown["evidence"]["diff_incomplete"], true, "the owner's diff is only its word");

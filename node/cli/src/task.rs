@@ -123,7 +123,7 @@ enum Verb {
         #[arg(long, value_name = "TEXT")]
         diff: Option<String>,
     },
-    /// Approve one or more submitted tasks, and merge those that belong to a repository
+    /// Approve one or more submitted tasks; a repository's --land decides if they are merged
     #[command(alias = "accept")]
     Approve(approve::ApproveArgs),
     /// Request changes to a submitted task, or reply to its agent's question

@@ -4,6 +4,7 @@ use nexus_contract::board::{
     Check, Overlap, Participant, Placement, Stage, Step, StepDetail, Work,
 };
 use nexus_contract::browsers::PERSON;
+use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
 use nexus_domain::chat::CLUSTER;
 use nexus_domain::command::repos;
@@ -30,6 +31,16 @@ pub fn check_view(check: repos::Check) -> Check {
         duration_ms: check.millis,
         flake: check.flake,
         red_base: check.red_base.map(String::from),
+    }
+}
+
+/// Converts a landing mode from the state's type to the contract's.
+pub fn land_view(land: repos::LandMode) -> LandMode {
+    match land {
+        repos::LandMode::Merge => LandMode::Merge,
+        repos::LandMode::Push => LandMode::Push,
+        repos::LandMode::PullRequest => LandMode::Pr,
+        repos::LandMode::Branch => LandMode::Branch,
     }
 }
 
@@ -92,10 +103,17 @@ pub fn unchecked_warning(work: &Work) -> Option<String> {
         "only a repository from `nexus repo add` has a check"
     } else if work.started_on.is_some() {
         "the repository had no check command"
+    } else if code.land == Some(LandMode::Branch) {
+        "an approval runs none either, because the commit stays on its branch"
     } else {
         "a pushed commit is checked only after approval, in the merge queue"
     };
     (!is_checked).then(|| format!("nexus ran no check on commit {}: {why}.", short_commit(commit)))
+}
+
+/// Returns the warning about a result whose branch has the changes of an unapproved task.
+pub fn unapproved_base_warning(id: &str) -> String {
+    format!("Its branch also has the changes of task {id}, which is not approved.")
 }
 
 /// Lists the files of an overlap, or the first few of them.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Stage;
 use crate::marks::is_false;
+use crate::repos::LandMode;
 
 /// `GET /api/tasks/{id}/diff` streams the whole diff of a task.
 pub const PATH_TASKS: &str = "/api/tasks";
@@ -34,6 +35,9 @@ pub struct Code {
     /// The branch on which the task lands. A task of `nexus task offer` has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
+    /// The repository's current way of landing approved work, if the task has a target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub land: Option<LandMode>,
     /// The task's branch on the remote `nexus`, such as `task/12`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch: Option<String>,
@@ -97,6 +101,9 @@ pub struct Code {
     /// Warnings for the reviewer, such as deleted tests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The tasks that have to be approved first, because this task's branch has their changes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub approve_after: Vec<String>,
     /// The hosts that the sandbox did not let the task reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused_hosts: Vec<String>,

@@ -7,7 +7,9 @@ use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, Code, Outcom
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_format::names::shown_name;
-use nexus_node_format::tasks::{SHORT_COMMIT_CHARS, check_text, short_commit, step_text};
+use nexus_node_format::tasks::{
+    SHORT_COMMIT_CHARS, check_text, short_commit, step_text, unapproved_base_warning,
+};
 use nexus_node_format::time::local_times;
 use nexus_vendors::install::quoted;
 use serde_json::Value;
@@ -156,8 +158,10 @@ async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
         Some(Outcome::GaveUp) => Some("Its agent gave up, and has no result."),
         Some(Outcome::Answer) | None => None,
     };
-    let warnings: Vec<_> =
+    let mut warnings: Vec<_> =
         unfinished.into_iter().chain(code.warnings.iter().map(String::as_str)).collect();
+    // Either this command approves those tasks first, or the node refuses this one.
+    warnings.retain(|it| code.approve_after.iter().all(|id| unapproved_base_warning(id) != *it));
     warnings.iter().for_each(|warning| out.warning(&format!("task {id}: {warning}")));
     if warnings.is_empty() || !prompt::is_interactive(out) {
         return Ok(true);

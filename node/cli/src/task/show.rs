@@ -4,6 +4,7 @@ use nexus_contract::board::{
     Action, Board, BoardInput, BoardOutput, Code, Outcome, Participant, Stage, Work,
 };
 use nexus_contract::browsers::PERSON;
+use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
@@ -79,10 +80,12 @@ fn row(task: &Task) -> Vec<String> {
 
 /// Returns a task's stage, or the outcome that waits for a reply.
 pub(crate) fn stage_label(task: &Task) -> &'static str {
+    let is_for_pull_request = task.code().and_then(|code| code.land) == Some(LandMode::Pr);
     match task.outcome() {
         None if task.schedule.is_some() => "scheduled",
         None if task.board.is_none() && task.stage() == Stage::Ready => "to-do",
         None if task.awaits_pull_request() => "pull request open",
+        None if is_for_pull_request && task.stage() == Stage::Merging => "publishing",
         None => plan_summary::stage_label(task).unwrap_or(task.stage().label()),
         Some(Outcome::Answer) => "answered",
         Some(Outcome::Question) => "question",

@@ -5,6 +5,7 @@
 //! copy, and the result is marked as stale.
 
 mod actions;
+mod bases;
 pub(crate) mod board;
 mod code;
 pub mod diffs;

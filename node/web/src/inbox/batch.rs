@@ -31,7 +31,7 @@ pub(super) fn candidates<'a>(all: &'a [Task], person: &str) -> Vec<&'a Task> {
 pub(super) fn button() -> Markup {
     html! {
         button.quiet type="button" popovertarget=(DIALOG) {
-            (ui::icon(lucide::LuGitMerge)) (strings::approve_several())
+            (ui::icon(lucide::LuCheck)) (strings::approve_several())
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use maud::{Markup, html};
 use nexus_contract::board::{Action, Board, BoardInput, Stage};
+use nexus_contract::repos::LandMode;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::short_commit;
@@ -15,7 +16,7 @@ use super::comments::Anchor;
 use super::diff::File;
 use super::page::{self, Page};
 use super::{files, lines};
-use crate::address::Form;
+use crate::address::{Form, link};
 use crate::strings::tasks::review as strings;
 use crate::strings::ui as words;
 use crate::tasks;
@@ -115,13 +116,8 @@ pub(super) fn verdict_dialogs(page: &Page) -> Markup {
         (ui::text_field("text", strings::what_to_change(), "", comments == 0))
         @if comments > 0 { p.muted { (strings::comments_are_sent(comments)) } }
     };
-    let target = task.board.as_ref().and_then(|work| work.code.as_ref()?.target.as_deref());
     let approval = html! {
-        @if let (Some(commit), Some(target)) = (shown.commit(), target) {
-            p { (strings::approval_merges(short_commit(commit), ui::isolated(target))) }
-        } @else {
-            p { (strings::approval_finishes()) }
-        }
+        p { (approval_effect(&page.review)) }
         @if shown.check.as_ref().is_some_and(|check| !check.passed) {
             (ui::callout(Tone::Danger, &html! { (strings::approval_despite_check()) }))
         }
@@ -131,13 +127,41 @@ pub(super) fn verdict_dialogs(page: &Page) -> Markup {
         (ui::text_field("text", strings::comment_optional(), "", false))
     };
     let (approve, request) = (tasks::approve_label(task), strings::request_changes());
+    let approval = match task.code().and_then(|code| code.approve_after.first()) {
+        Some(first) => html! {
+            div.stack {
+                p { (strings::approve_first(first)) }
+                div.actions.end {
+                    a.button.primary href=(link(&["tasks", first])) {
+                        (crate::strings::tasks::open_other(first))
+                    }
+                }
+            }
+        },
+        None => form("accept", approve, approval),
+    };
     html! {
         @if page.may_decide {
             @if !page.is_embedded {
                 (ui::dialog("request-changes", request, &form("return", request, changes)))
             }
-            (ui::dialog("approve", approve, &form("accept", approve, approval)))
+            (ui::dialog("approve", approve, &approval))
         }
+    }
+}
+
+/// Says what an approval does with the submitted commit.
+fn approval_effect(Review { task, shown, .. }: &Review) -> String {
+    let (Some(commit), Some(code)) = (shown.commit().map(short_commit), task.code()) else {
+        return strings::approval_finishes().to_owned();
+    };
+    let name = |branch: &Option<String>| ui::isolated(branch.as_deref().unwrap_or_default());
+    match code.land.filter(|_| code.has_changes()) {
+        Some(LandMode::Merge) => strings::approval_merges(commit, name(&code.target)),
+        Some(LandMode::Push) => strings::approval_pushes(commit, name(&code.target)),
+        Some(LandMode::Pr) => strings::approval_proposes(commit, name(&code.target)),
+        Some(LandMode::Branch) => strings::approval_keeps(commit, name(&code.branch)),
+        None => strings::approval_finishes().to_owned(),
     }
 }
 

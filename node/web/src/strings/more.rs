@@ -270,8 +270,8 @@ catalogue! {
 catalogue! {
     no_repositories = "No repositories yet", "还没有仓库";
     about_repositories = "Add a git repository, and agents work on its tasks in workspaces of \
-        their own. Approved tasks are checked and merged.",
-        "添加 git 仓库后，智能体会在各自的工作区中处理它的任务。通过评审的任务会被检查并合并。";
+        their own. By default, approved tasks are checked and merged.",
+        "添加 git 仓库后，智能体会在各自的工作区中处理它的任务。默认情况下，通过评审的任务会被检查并合并。";
     copying(name, size) = "Copying {name}: {size} so far.", "正在复制 {name}：已复制 {size}。";
     copying_history = "Copying the history. A large repository can take minutes.",
         "正在复制历史记录，大型仓库可能需要几分钟。";

@@ -43,6 +43,7 @@ catalogue! {
     in_progress = "In progress", "进行中";
     in_review = "In review", "评审中";
     merging = "Merging", "合并中";
+    publishing = "Publishing", "发布中";
     needs_person = "Needs a person", "需人工处理";
     done = "Done", "已完成";
     cancelled = "Cancelled", "已取消";
@@ -72,6 +73,9 @@ catalogue! {
     not_verified = "Not verified by nexus", "未经 nexus 核实";
     queue_position(position, branch) = "Queued to merge into {branch}, at position {position}.",
         "在 {branch} 的合并队列中排第 {position} 位。";
+    queued_for_pull_request(position, branch) =
+        "Queued for a pull request into {branch}, at position {position}.",
+        "正在排队向 {branch} 提交拉取请求，排第 {position} 位。";
     merged(branch, commit) = "Merged into {branch} as {commit}.", "已合并到 {branch}，提交为 {commit}。";
     pull_request_open = "Pull request open", "拉取请求待合并";
     pull_request = "Pull request", "拉取请求";
@@ -112,6 +116,9 @@ catalogue! {
     review = "Review", "评审";
     approve = "Approve", "批准";
     approve_and_merge = "Approve and merge", "批准并合并";
+    approve_and_push = "Approve and push", "批准并推送";
+    approve_and_propose = "Approve and open PR", "批准并创建 PR";
+    approve_and_update = "Approve and update PR", "批准并更新 PR";
     retry = "Try again", "重试";
     claim = "Claim", "认领";
     submit = "Submit", "提交";

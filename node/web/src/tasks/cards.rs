@@ -3,6 +3,7 @@
 use icondata_core::Icon;
 use maud::{Markup, html};
 use nexus_contract::board::{Check, Code, Outcome, PlanPhase, Priority, Risk, Stage, Work};
+use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_domain::TaskId;
 use nexus_node_format::tasks::started_agent_name;
@@ -57,6 +58,8 @@ fn task_style(task: &Task) -> (Tone, Icon, &'static str) {
         (Tone::Active, lucide::LuGitPullRequest, strings::pull_request_open())
     } else if is_held(task) {
         (Tone::Neutral, lucide::LuCirclePause, strings::on_hold())
+    } else if stage == Stage::Merging && task.code().and_then(|it| it.land) == Some(LandMode::Pr) {
+        (Tone::Active, lucide::LuGitPullRequest, strings::publishing())
     } else {
         stage_style(stage)
     }

@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::board::{Check, Code, Evidence, Stage, Step};
 use nexus_contract::browsers::PERSON;
+use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
 use nexus_node_format::tasks::{overlap_files, short_commit};
 use nexus_vendors::install::quoted;
@@ -130,7 +131,12 @@ pub(crate) fn landing(stage: Stage, code: &Code) -> Markup {
     let pull = format!("git pull nexus {}", quoted(target));
     let target = ui::isolated(target);
     let (tone, body) = if let Some(position) = code.queue_position {
-        (Tone::Active, html! { (strings::queue_position(position, target)) })
+        let text = if code.land == Some(LandMode::Pr) {
+            strings::queued_for_pull_request(position, target)
+        } else {
+            strings::queue_position(position, target)
+        };
+        (Tone::Active, html! { (text) })
     } else if stage != Stage::Done || !code.has_changes() || code.dropped.is_some() {
         return html! {};
     } else if let Some(commit) = &code.landed {
@@ -192,6 +198,15 @@ mod tests {
         assert!(shown(Stage::Review, "bb", true) && shown(Stage::InProgress, "merge", false));
         assert!(!shown(Stage::Review, "aa", true) && !shown(Stage::Review, "aa", false));
         assert!(!shown(Stage::Done, "aa", true));
+    }
+
+    #[test]
+    fn queued_pull_request_promises_no_merge() {
+        let [target, branch] = ["main", "task/1"].map(|it| Some(it.to_owned()));
+        let land = Some(LandMode::Pr);
+        let code = Code { target, branch, land, queue_position: Some(1), ..Code::default() };
+        let html = landing(Stage::Merging, &code).0;
+        assert!(html.contains("Queued for a pull request") && !html.contains("merge"), "{html}");
     }
 
     #[test]

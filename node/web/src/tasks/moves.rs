@@ -4,7 +4,8 @@
 //! `data-to` names that column.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Action, Stage};
+use nexus_contract::board::{Action, PullRequestState, Stage};
+use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::{Task, TaskStatus};
 
 use super::path;
@@ -47,11 +48,20 @@ pub(crate) fn is_allowed(task: &Task, person: &str, action: Action) -> bool {
     task.allows(action) && is_permitted
 }
 
-/// Returns the label of the button that approves a task, which says if that starts a merge.
+/// Returns the label of the button that approves a task, which says what happens to its commit.
 pub(crate) fn approve_label(task: &Task) -> &'static str {
-    let code = task.board.as_ref().and_then(|work| work.code.as_ref());
-    let merges = code.is_some_and(|code| code.target.is_some() && code.has_changes());
-    if merges { strings::approve_and_merge() } else { strings::approve() }
+    let Some(code) = task.code().filter(|code| code.has_changes()) else {
+        return strings::approve();
+    };
+    match code.land {
+        Some(LandMode::Merge) => strings::approve_and_merge(),
+        Some(LandMode::Push) => strings::approve_and_push(),
+        Some(LandMode::Pr) if code.pull_request_state == Some(PullRequestState::Open) => {
+            strings::approve_and_update()
+        }
+        Some(LandMode::Pr) => strings::approve_and_propose(),
+        Some(LandMode::Branch) | None => strings::approve(),
+    }
 }
 
 /// Renders the field that ties a form to the assignment that the page shows.
@@ -160,6 +170,38 @@ impl Move {
             Control::Dialog(id) => link(format!("{page}#{id}")),
             Control::Reply => link(format!("{page}#reply-{}", task.id)),
             Control::Review(fragment) => link(format!("{page}{fragment}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn approve_button_says_what_happens_to_the_commit() {
+        for (land, pull_request, expected) in [
+            ("merge", None, "Approve and merge"),
+            ("push", None, "Approve and push"),
+            ("pr", None, "Approve and open PR"),
+            ("pr", Some("open"), "Approve and update PR"),
+            ("branch", None, "Approve"),
+        ] {
+            let code = json!({
+                "repository": "shop", "commit": "bb", "land": land,
+                "pull_request_state": pull_request,
+            });
+            let board = json!({
+                "stage": "review", "criteria": [], "risk": "low", "epoch": 1, "seconds": 0,
+                "code": code,
+            });
+            let task = json!({
+                "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
+                "updated_at": "", "updated_by": "", "board": board,
+            });
+            assert_eq!(approve_label(&serde_json::from_value(task).unwrap()), expected);
         }
     }
 }

@@ -177,6 +177,9 @@ pub(crate) async fn board(
     if matches!(what, Move::Submit(_) | Move::Release) {
         worker.report_cost(task).await;
     }
+    if what == Move::Accept {
+        Box::pin(super::bases::check_approval(context, task)).await?;
+    }
     if what == Move::Return
         && text.trim().is_empty()
         && context.read(|view| tasks::comments_for_owner(view, task)).await?.value.is_some()
@@ -231,7 +234,7 @@ fn details(state: &dyn Read, id: TaskId) -> Result<Option<BoardOutput>, Fault> {
     let Some(task) = task_with_text(state, id)? else { return Ok(None) };
     let message = match schedules::describe_removed(state, id)? {
         Some(message) => message,
-        None => view::describe_in_mode(&task, view::land_mode(state, id)?),
+        None => view::describe(&task),
     };
     let (steps, evidence) = super::history::history(state, id)?;
     Ok(Some(BoardOutput { message, task: Some(task), steps, evidence, ..BoardOutput::default() }))

@@ -1,11 +1,13 @@
 //! Converts the commits of a task from the state's types to the contract's.
 
 use nexus_contract::board::{Check, Code, Hold, HoldKind, Outcome, Overlap, PullRequestState};
-use nexus_domain::command::repos::{LandMode, Stored};
+use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Task, Work};
 use nexus_domain::{Fault, Read, TaskId, repos};
-use nexus_node_format::tasks::check_view;
+use nexus_node_format::tasks::{check_view, land_view};
 use nexus_node_format::{time, to_u64};
+
+use super::bases;
 
 /// Returns false for the approval of a task whose agent has stopped with unfinished changes.
 pub(super) fn permits(task: &Task, action: tasks::Action) -> bool {
@@ -29,9 +31,9 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
     let id_of = |stored: &Option<Stored>| stored.as_ref().map(|stored| stored.commit.clone());
     let overlaps = tasks::overlaps(state, task)?.into_iter();
     let mut remarks = row.remarks.clone().unwrap_or_default();
-    if let Some(own) = own.filter(|_| work.stage == tasks::Stage::Review && row.has_changes()) {
-        remarks.warnings.extend(base_warnings(state, work, own.settings.land)?);
-    }
+    let land = own.map(|own| own.settings.land);
+    let below = bases::review(state, work, land)?;
+    remarks.warnings.extend(below.warnings);
     let outcome = match remarks.outcome {
         _ if work.stage != tasks::Stage::Review => None,
         tasks::Outcome::Result => None,
@@ -44,10 +46,12 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
         outcome,
         answer: submission.and_then(|step| step.evidence).map(|evidence| evidence.output),
         warnings: remarks.warnings,
+        approve_after: below.unapproved,
         refused_hosts: remarks.refused_hosts,
         repository: if work.project.is_empty() { repo.name } else { work.project.clone() },
         branch: target.is_some().then(|| format!("task/{}", task.id)),
         target,
+        land: land.map(land_view),
         base: id_of(&row.base).map(String::from),
         commit: id_of(&row.result).map(String::from),
         checkpoint_at: row.checkpoint_at.map(time::text),
@@ -73,24 +77,6 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<
         rescued: row.rescued.iter().map(|(branch, _)| branch.clone()).collect(),
         overlaps: overlaps.map(|(id, files)| Overlap { task: id.to_string(), files }).collect(),
     }))
-}
-
-/// Warns of the changes below a result that its diff does not show, and for which no merge queue
-/// waits.
-fn base_warnings(state: &dyn Read, work: &Work, land: LandMode) -> Result<Vec<String>, Fault> {
-    let warning = |below: Task| {
-        let (id, is_done) = (below.id, below.stage() == tasks::Stage::Done);
-        if land == LandMode::Branch {
-            (!is_done).then(|| {
-                format!("Its branch also has the changes of task {id}, which is not approved.")
-            })
-        } else {
-            (is_done && !below.has_open_pull_request()).then(|| {
-                format!("It builds on task {id}, which stays on its branch and will not be merged.")
-            })
-        }
-    };
-    Ok(tasks::unlanded_below(state, work)?.into_iter().filter_map(warning).collect())
 }
 
 /// Counts the tasks before a queued task. The queue skips held tasks, so they do not count.

@@ -3,12 +3,12 @@
 use nexus_contract::board::{
     Action, Code, Outcome, Placement, Promise, PullRequestState, Risk, Stage, Work,
 };
+use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
 use nexus_domain::command::Room;
-use nexus_domain::command::repos::LandMode;
 use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
-use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, repos, rooms};
+use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_format::tasks::{short_commit, started_agent_name};
 use nexus_node_format::{time, to_u64};
@@ -101,17 +101,6 @@ pub(super) fn full_text(step: &tasks::Step) -> String {
     }
 }
 
-/// Describes a task's stage, and what it waits for.
-pub fn describe(task: &Task) -> String {
-    describe_in_mode(task, None)
-}
-
-/// Returns how a task's repository lands changes.
-pub(super) fn land_mode(state: &dyn Read, id: TaskId) -> Result<Option<LandMode>, Fault> {
-    let Some(code) = tasks::task(state, id)?.and_then(|it| it.work?.code) else { return Ok(None) };
-    Ok(repos::repository(state, &code.repo)?.and_then(|it| it.target).map(|it| it.settings.land))
-}
-
 /// Returns a task's actions. Another approval is not offered after an unresolved conflict, because
 /// the same change would conflict again.
 pub(super) fn actions(state: &dyn Read, task: &tasks::Task) -> Result<Vec<Action>, Fault> {
@@ -137,8 +126,8 @@ pub(super) fn actions(state: &dyn Read, task: &tasks::Task) -> Result<Vec<Action
     Ok(actions)
 }
 
-/// Like [`describe`], for a repository that lands changes in this mode.
-pub(super) fn describe_in_mode(task: &Task, mode: Option<LandMode>) -> String {
+/// Describes a task's stage, and what it waits for.
+pub fn describe(task: &Task) -> String {
     if let Some(text) = nexus_node_format::schedules::describe(task) {
         return text;
     }
@@ -193,7 +182,7 @@ pub(super) fn describe_in_mode(task: &Task, mode: Option<LandMode>) -> String {
     let trouble = work.trouble.as_deref().map(|why| why.trim_end_matches('.'));
     let trouble = trouble.map(|why| format!(": {why}")).unwrap_or_default();
     let code = task.code().filter(|_| task.plan.is_none());
-    let landing = code.map(|it| describe_landing(stage, it, mode)).unwrap_or_default();
+    let landing = code.map(|it| describe_landing(stage, it)).unwrap_or_default();
     let due_date = work.promise.as_ref().map(describe_due_date).unwrap_or_default();
     let waiting = work.waiting.as_ref().map(|why| format!(" {why}")).unwrap_or_default();
     format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}{}", next_step(task))
@@ -228,13 +217,15 @@ fn next_step(task: &Task) -> String {
 }
 
 /// Says where the commit of an approved task is, or will be.
-fn describe_landing(stage: Stage, code: &Code, mode: Option<LandMode>) -> String {
+fn describe_landing(stage: Stage, code: &Code) -> String {
     let (Some(target), Some(branch)) = (&code.target, &code.branch) else { return String::new() };
     if stage == Stage::Merging {
         let commit = short_commit(code.commit.as_deref().unwrap_or_default());
         let check = if code.check.is_some() { " if the result passes the check" } else { "" };
-        if mode == Some(LandMode::PullRequest) {
+        if code.land == Some(LandMode::Pr) {
             format!(" Commit {commit} will go into a pull request for {target}{check}.")
+        } else if code.land == Some(LandMode::Push) {
+            format!(" Commit {commit} will be merged into {target} and pushed to origin{check}.")
         } else {
             format!(" Commit {commit} will be merged into {target}{check}.")
         }
@@ -406,9 +397,13 @@ mod tests {
     fn approval_of_an_unchecked_commit_promises_no_check() {
         let [target, branch, commit] = ["main", "task/1", "bb"].map(|it| Some(it.to_owned()));
         let code = Code { target, branch, commit, ..Code::default() };
-        let text = describe_landing(Stage::Merging, &code, Some(LandMode::PullRequest));
-        assert_eq!(text, " Commit bb will go into a pull request for main.");
-        let text = describe_landing(Stage::Merging, &code, None);
-        assert_eq!(text, " Commit bb will be merged into main.");
+        for (land, expected) in [
+            (LandMode::Pr, " Commit bb will go into a pull request for main."),
+            (LandMode::Push, " Commit bb will be merged into main and pushed to origin."),
+            (LandMode::Merge, " Commit bb will be merged into main."),
+        ] {
+            let code = Code { land: Some(land), ..code.clone() };
+            assert_eq!(describe_landing(Stage::Merging, &code), expected);
+        }
     }
 }

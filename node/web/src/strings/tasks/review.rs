@@ -105,6 +105,17 @@ catalogue! {
         "{count} comments will be sent with your request.", "{count} 条评论将随此请求一并发送。";
     approval_merges(commit, branch) = "Approve commit {commit} for merging into {branch}.",
         "这将批准把提交 {commit} 合入 {branch}。";
+    approval_pushes(commit, branch) =
+        "Approve commit {commit} for merging into {branch}, which is then pushed to origin.",
+        "这将批准把提交 {commit} 合入 {branch}，并推送到 origin。";
+    approval_proposes(commit, branch) =
+        "Approve commit {commit} for a pull request into {branch}. nexus does not merge it.",
+        "这将批准把提交 {commit} 作为拉取请求提交到 {branch}。nexus 不会合并它。";
+    approval_keeps(commit, branch) =
+        "This finishes the task. Commit {commit} stays on the branch {branch}, and is not merged.",
+        "这将完成该任务。提交 {commit} 保留在分支 {branch} 上，不会被合并。";
+    approve_first(task) = "Approve task {task} first, because this branch also has its changes.",
+        "此分支还包含任务 {task} 的改动，请先批准该任务。";
     approval_finishes = "This finishes the task. Nothing is merged.", "这将完成该任务，不会合并任何内容。";
     unsent_comments = "Some of your comments have not been sent. Discard them and continue?",
         "你有尚未发送的评论。要放弃这些评论并继续吗？";

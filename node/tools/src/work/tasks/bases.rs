@@ -1,0 +1,96 @@
+//! The changes below a result, which its diff does not show, and for which no merge queue waits.
+//!
+//! With `--land branch`, an approval finishes a task at once, and its branch has the changes of its
+//! dependencies. So the dependencies are approved first. The state machine does not enforce that.
+
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::repos::LandMode;
+use nexus_domain::tasks::{self, Code, Stage, Task, Work};
+use nexus_domain::{Fault, Read, TaskId, repos};
+use nexus_node_core::{Context, errors};
+use nexus_node_format::tasks::unapproved_base_warning;
+
+/// The facts about a result's base that its reviewer needs.
+#[derive(Default)]
+pub(super) struct Below {
+    /// The tasks that have to be approved first, each after those on which it builds.
+    pub(super) unapproved: Vec<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Examines the base of a result in review, in a repository that lands changes in this mode.
+pub(super) fn review(
+    state: &dyn Read,
+    work: &Work,
+    land: Option<LandMode>,
+) -> Result<Below, Fault> {
+    let mut below = Below::default();
+    let has_result =
+        work.stage == Stage::Review && work.code.as_ref().is_some_and(Code::has_changes);
+    let Some(land) = land.filter(|_| has_result) else { return Ok(below) };
+    let mut unlanded = tasks::unlanded_below(state, work)?;
+    if land != LandMode::Branch {
+        unlanded.retain(|task| task.stage() == Stage::Done && !task.has_open_pull_request());
+        below.warnings.extend(unlanded.iter().map(|Task { id, .. }| {
+            format!("It builds on task {id}, which stays on its branch and will not be merged.")
+        }));
+        return Ok(below);
+    }
+    for id in tasks::needs_with_subtasks(state, work)? {
+        unlanded.extend(tasks::task(state, id)?.filter(|task| task.stage() == Stage::Cancelled));
+    }
+    for task in unlanded {
+        let id = task.id.to_string();
+        if !task.status.is_finished() {
+            below.warnings.push(unapproved_base_warning(&id));
+            below.unapproved.push(id);
+        } else if has_changed_since(state, &task, work)? {
+            below.warnings.push(format!(
+                "Its branch may have unapproved changes of task {id}, which was changed or \
+                 cancelled later. Request changes to have the branch rebuilt."
+            ));
+        }
+    }
+    Ok(below)
+}
+
+/// Returns whether a dependency's change was replaced or cancelled after a task's latest assignment
+/// began, which is when its base was chosen.
+fn has_changed_since(state: &dyn Read, dependency: &Task, work: &Work) -> Result<bool, Fault> {
+    let is_same_repo = dependency.work.as_ref().is_some_and(|other| other.repo() == work.repo());
+    let submitted = tasks::last_submission(state, dependency.id)?;
+    let Some(step) = submitted.filter(|it| is_same_repo && it.commits.is_some()) else {
+        return Ok(false);
+    };
+    Ok(if dependency.stage() == Stage::Cancelled {
+        dependency.finished_tick > Some(work.began_tick)
+    } else {
+        step.at > work.began_at
+    })
+}
+
+/// Refuses to approve a task whose branch has the changes of a task that is not approved.
+pub(super) async fn check_approval(context: &Context, id: TaskId) -> Result<(), ApiError> {
+    let known = context.cluster.read_local(|view| on_own_branch(view, id));
+    if known.map_err(errors::read_failed)?.is_none() {
+        return Ok(());
+    }
+    // The dependency may just have been approved on another machine.
+    let read = context.read(|view| {
+        let Some(work) = on_own_branch(view, id)? else { return Ok(Below::default()) };
+        review(view, &work, Some(LandMode::Branch))
+    });
+    let Some(first) = read.await?.value.unapproved.into_iter().next() else { return Ok(()) };
+    let text = format!(
+        "the branch of task {id} also has the changes of task {first}: approve task {first} first"
+    );
+    Err(ApiError::new(ErrorCode::Conflict, text))
+}
+
+/// Returns a task's work if its repository leaves approved tasks on their branches.
+fn on_own_branch(state: &dyn Read, id: TaskId) -> Result<Option<Work>, Fault> {
+    let work = tasks::task(state, id)?.and_then(|task| task.work);
+    let Some(repo) = work.as_ref().and_then(Work::repo) else { return Ok(None) };
+    let target = repos::repository(state, repo)?.and_then(|repo| repo.target);
+    Ok(work.filter(|_| target.is_some_and(|it| it.settings.land == LandMode::Branch)))
+}
