@@ -46,9 +46,10 @@ pub(super) async fn run(
         return Err(anyhow!("task {id} only plans: open one of its subtasks instead").into());
     }
     let folder = find(&caller.local.folder()?.workspaces(), id, &code.repository);
+    let person = caller.person.name();
     if out.is_json() {
         // The node then watches for edits. The worktree of an offer has no such record.
-        drop(folder.as_deref().map(|folder| Visits::of(folder).open_shell()));
+        drop(folder.as_deref().map(|folder| Visits::of(folder).open_shell(&person)));
         out.value(&json!({"machine": machine, "workspace": folder, "session": session}));
         return Ok(Exit::Done);
     }
@@ -60,7 +61,7 @@ pub(super) async fn run(
         Some(folder) => Ok(folder),
         None => Err(anyhow!("task {id} is on {machine}: open it there, use --session, or {fetch}")),
     }?;
-    let _open = Visits::of(&folder).open_shell().context("cannot open the workspace")?;
+    let _open = Visits::of(&folder).open_shell(&person).context("cannot open the workspace")?;
     if task.stage() == Stage::InProgress {
         out.warning("the task is in progress, so its agent may change these files too");
     }

@@ -13,8 +13,9 @@ use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session, SessionSta
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, ErrorCode, Reason};
-use nexus_domain::repos;
+use nexus_domain::{NodeId, repos};
 use nexus_node_core::{Context, errors};
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
 
 use super::isolation::RunIsolation;
@@ -25,6 +26,7 @@ use crate::access::control::AccessControl;
 use crate::access::permissions::{Permissions, required_for};
 use crate::components::Components;
 use crate::models::Models;
+use crate::peers::Peers;
 use crate::protocol::Requester;
 use crate::sessions::owners::SessionOwners;
 use crate::sessions::status::LiveStatus;
@@ -39,6 +41,7 @@ const NO_FOLDER_GRANTED: &str = "read-only, because the permission names no fold
 pub(crate) struct RunLauncher {
     context: Context,
     runs: Runs,
+    peers: Arc<Peers>,
     programs: Arc<Programs>,
     control: Arc<AccessControl>,
     audit: Arc<AuditLog>,
@@ -60,6 +63,7 @@ impl RunLauncher {
         Self {
             context: components.context.clone(),
             runs: components.runs.clone(),
+            peers: Arc::clone(&components.peers),
             programs: Arc::clone(&components.programs),
             control: Arc::clone(&components.control),
             audit: Arc::clone(&components.audit),
@@ -144,7 +148,8 @@ impl RunLauncher {
                 .map(u64::from),
             prior: prior.map(|origin| self.prior_session(origin)),
         };
-        let run = Box::pin(self.start(run_request, request.image.as_deref())).await?;
+        let run =
+            Box::pin(self.start(run_request, request.image.as_deref(), requester.node)).await?;
         self.recorder.record_in_background(run.clone(), requester.node);
         Ok(run)
     }
@@ -165,7 +170,12 @@ impl RunLauncher {
     }
 
     /// Starts a run, in the container or sandbox that its image or its folder asks for.
-    async fn start(&self, request: RunRequest, image: Option<&str>) -> Result<Run, ApiError> {
+    async fn start(
+        &self,
+        request: RunRequest,
+        image: Option<&str>,
+        from: NodeId,
+    ) -> Result<Run, ApiError> {
         // Identify the binary first: an unrelated program may have the same name.
         self.programs.find(request.agent).await;
         let start = |request| self.runs.start(request).map_err(api_error);
@@ -173,7 +183,10 @@ impl RunLauncher {
         let run = self.isolation.start(request, image, start).await?;
         let is_follow_up = !is_built_prompt && run.freedom != PermissionMode::ReadOnly;
         if is_follow_up && let Some(folder) = self.isolation.workspace_of(run.workspace.as_ref()) {
-            Visits::of(&folder).record_prompt(&run.text);
+            // The actor of this step in the task's history is nexus, so its text names the person.
+            let (name, machine) = (shown_name(&run.by, ""), self.peers.name_of(from));
+            Visits::of(&folder)
+                .record_prompt(&format!("{name}@{machine} sent a prompt: {}", run.text));
         }
         Ok(run)
     }

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::assignments::{POLL_INTERVAL, has_outcomes, wait_for_event};
 use super::folders::Folders;
 use crate::components::Components;
+use crate::peers::Peers;
 
 /// The interval for looking at the workspaces of submitted tasks.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -30,7 +31,7 @@ const EDITS_QUIET: Duration = Duration::from_secs(60);
 const SHELL_QUIET: Duration = Duration::from_secs(15 * 60);
 /// The time without a hook after which a terminal's turn counts as over. Esc fires no hook.
 const TURN_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-/// The history's texts for work that has no prompt which the node knows.
+/// The history's texts for work whose person the node does not know.
 const IN_TERMINAL: &str = "an agent in a terminal got a prompt in the task's workspace";
 const IN_SHELL: &str = "a person changed files in the task's workspace";
 
@@ -39,6 +40,7 @@ const IN_SHELL: &str = "a person changed files in the task's workspace";
 pub struct FollowUps {
     context: Context,
     runs: Runs,
+    peers: Arc<Peers>,
     repos: Arc<Repos>,
     folders: Arc<Folders>,
     /// The workspaces in which a terminal's agent is in a turn, with the time of its last hook.
@@ -52,6 +54,7 @@ impl FollowUps {
         Arc::new(Self {
             context: components.context.clone(),
             runs: components.runs.clone(),
+            peers: Arc::clone(&components.peers),
             repos: Arc::clone(&components.repos),
             folders: Arc::clone(folders),
             turns: Mutex::default(),
@@ -163,12 +166,13 @@ impl FollowUps {
                     }
                     return Ok(());
                 }
-                IN_SHELL.to_owned()
+                self.edited_text(&visits)
             }
             None if visits.was_opened() && self.has_late_edits(task, code, &folder).await? => {
                 // The record tells the next attempt that it needs no agent.
-                visits.open_shell().map_err(|source| GitError::File { path: folder, source })?;
-                IN_SHELL.to_owned()
+                let opened = visits.open_shell(&visits.person().unwrap_or_default());
+                opened.map_err(|source| GitError::File { path: folder, source })?;
+                self.edited_text(&visits)
             }
             None => return Ok(()),
         };
@@ -176,6 +180,13 @@ impl FollowUps {
         let command =
             RepoCommand::Report { task: task.id, epoch: work.epoch, tokens: None, report };
         propose(&self.context.cluster, command).await
+    }
+
+    /// Returns the history's text for edits by hand. The actor of a report is always nexus, so the
+    /// text names the person.
+    fn edited_text(&self, visits: &Visits) -> String {
+        let Some(name) = visits.person() else { return IN_SHELL.to_owned() };
+        format!("{name}@{} changed files in the task's workspace", self.peers.own_name())
     }
 
     /// Returns whether an editor that has outlived its shell has finished some edits. After an

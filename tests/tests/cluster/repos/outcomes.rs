@@ -60,10 +60,11 @@ async fn changes_in_an_opened_workspace_are_checked_and_submitted() {
     let id = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;
     team.wait_for_stage(&id, "review").await;
     let desk = &team.machines[0];
-    let open = ["task", "open", &id, "--", "sh", "-c", "echo by hand >> cart.txt"];
+    let open = ["task", "open", &id, "--as", "dana", "--", "sh", "-c", "echo by hand >> cart.txt"];
     desk.nexus(&open).await;
     let second = wait_for_submission(&team, &id, 2).await;
     assert_has(&second.code()["check"]["output"].to_string(), "by hand");
+    assert_has(&second.0["steps"].to_string(), "dana@desk changed files in the task's workspace");
     assert_has(&second.0["evidence"]["output"].to_string(), "All tests pass.");
     assert_eq!(team.agent.turns(&id).len(), 1);
     assert_has(&team.machines[1].try_nexus(&open).await.stderr, "is on desk");
@@ -146,7 +147,8 @@ async fn prompt_waits_for_the_other_task_of_its_schedule() {
     team.agent.signal("finish");
     team.wait_for_stage("3", "review").await;
     let _session = prompt();
-    wait_for_submission(&team, "2", 2).await;
+    let second = wait_for_submission(&team, "2", 2).await;
+    assert_has(&second.0["steps"].to_string(), "@desk sent a prompt: Task 2: Tidy");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@
 //! The records are files in the workspace's state, so they survive a restart of the node.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 /// The prompts and the shells in one workspace.
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 pub struct Visits {
     /// The latest prompt whose result is not submitted.
     prompt: PathBuf,
-    /// The file on which each open shell has a shared lock.
+    /// The file on which each open shell has a shared lock. It names the latest shell's person.
     shell: PathBuf,
     /// The name of that file once its shells have ended.
     closed: PathBuf,
@@ -59,13 +59,20 @@ impl Visits {
         fs::read_to_string(&self.prompt).ok()
     }
 
-    /// Records a shell, which counts as open until the file is dropped.
+    /// Records a person's shell, which counts as open until the file is dropped.
     ///
     /// # Errors
     /// If the folder is no workspace.
-    pub fn open_shell(&self) -> io::Result<File> {
-        let file = File::create(&self.shell)?;
+    pub fn open_shell(&self, person: &str) -> io::Result<File> {
+        let mut file = File::create(&self.shell)?;
+        file.write_all(person.as_bytes())?;
         file.lock_shared().map(|()| file)
+    }
+
+    /// Returns the name of the person who opened the workspace last. Older versions recorded none.
+    pub fn person(&self) -> Option<String> {
+        let name = fs::read_to_string(&self.shell).or_else(|_| fs::read_to_string(&self.closed));
+        name.ok().filter(|name| !name.is_empty())
     }
 
     /// Returns whether a shell is open, or was since the last [`Self::forget_shell`].
