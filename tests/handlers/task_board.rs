@@ -115,3 +115,40 @@ async fn tasks_of_an_agent_need_a_person_who_starts_those_shown() {
     assert_eq!(tasks_in(&anna, "column-pending").await, ["1", "2", "3"]);
     assert_shows(&anna, "/tasks?status=attention", "id=\"task-4\"").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn done_tasks_are_sorted_by_their_finishing_time() {
+    let node = Node::bootstrap("desk").await;
+    let anna = sign_in(&node, "anna").await;
+    let finish = async |id: u64| {
+        person_call(&node, "board", json!({"action": "hand_in", "taskId": id.to_string()})).await;
+    };
+    // Task 1 finishes last, and is older than the 500 tasks that are sorted.
+    for id in 1..=510 {
+        person_call(&node, "create_task", json!({"title": "Tidy"})).await;
+        if ![1, 400].contains(&id) {
+            finish(id).await;
+        }
+    }
+    for id in [400, 1] {
+        // Tasks that finish within one millisecond are sorted by number.
+        tokio::time::sleep(std::time::Duration::from_millis(2)).await;
+        finish(id).await;
+    }
+    assert_eq!(tasks_in(&anna, "column-completed").await[..3], ["1", "400", "510"]);
+    let listed = person_call(&node, "board", json!({"action": "list"})).await;
+    assert_eq!([&listed["tasks"][0]["id"], &listed["tasks"][1]["id"]], ["1", "400"]);
+
+    let (mut ids, mut next) = (Vec::new(), Some(String::new()));
+    while let Some(before) = next {
+        let page = anna.get(&format!("/tasks?status=completed&before={before}")).await.1;
+        let after = |marker: &str| -> Vec<u64> {
+            let rests = page.split(marker).skip(1);
+            rests.filter_map(|rest| rest.split('"').next()?.parse().ok()).collect()
+        };
+        ids.extend(after("id=\"task-"));
+        next = after("tasks-before-").first().map(u64::to_string);
+    }
+    let others = (2..=510).rev().filter(|id| *id != 400);
+    assert_eq!(ids, Vec::from_iter([1, 400].into_iter().chain(others)));
+}

@@ -42,7 +42,7 @@ pub(super) fn render(summary: &Summary) -> Markup {
                     }
                     @if summary.unlisted() > 0 {
                         li {
-                            a href="/tasks?status=done&view=list" {
+                            a href="/tasks?status=completed&view=list" {
                                 (strings::more_finished(summary.unlisted()))
                             }
                         }

@@ -320,19 +320,18 @@ pub(super) fn stage_page(
     stage: Stage,
     limit: usize,
 ) -> Result<tasks::Page, Fault> {
-    let mut page = tasks::list_stage(state, stage, limit)?;
-    if stage == Stage::Done {
-        let mut open = Vec::new();
-        for repo in repos::all(state)? {
-            let followed = tasks::followed_pull_requests(state, &repo.id)?;
-            open.extend(followed.into_iter().filter(awaits_pull_request));
-        }
-        open.truncate(limit.max(STAGE_MAX));
-        page.tasks.retain(|task| open.iter().all(|it| it.id != task.id));
-        open.append(&mut page.tasks);
-        page.tasks = open;
+    if stage != Stage::Done {
+        return tasks::list_stage(state, stage, limit);
     }
-    Ok(page)
+    let (mut page, mut open) = (super::finished::last_done(state, limit)?, Vec::new());
+    for repo in repos::all(state)? {
+        let followed = tasks::followed_pull_requests(state, &repo.id)?;
+        open.extend(followed.into_iter().filter(awaits_pull_request));
+    }
+    open.truncate(limit.max(STAGE_MAX));
+    page.tasks.retain(|task| open.iter().all(|it| it.id != task.id));
+    open.append(&mut page.tasks);
+    Ok(tasks::Page { tasks: open, ..page })
 }
 
 /// Returns whether a task is done, except that its pull request is not merged yet.

@@ -14,7 +14,7 @@ use nexus_domain::{
 use nexus_node_core::caller::participant;
 
 use super::board::{DONE_MAX, LISTED, STAGE_MAX, awaits_pull_request, stage_page};
-use super::{code, from_metadata, into_status, to_task, view};
+use super::{code, finished, from_metadata, into_status, to_task, view};
 
 /// The number of tasks of each stage among which the board looks for those that match a filter.
 const STAGE_SCAN_MAX: usize = 250;
@@ -209,14 +209,14 @@ pub fn subtasks(state: &dyn Read, parent: TaskId) -> Result<Vec<Entry>, Fault> {
 /// One page of a list.
 #[derive(Debug, Default)]
 pub struct Page {
-    /// The tasks, newest first.
+    /// The tasks, newest first. In a list of finished tasks, the latest to finish come first.
     pub tasks: Vec<Task>,
-    /// The value of `before` for the next page, if there are older tasks.
+    /// The value of `before` for the next page, if there are further tasks.
     pub next: Option<TaskId>,
 }
 
-/// Returns up to `limit` tasks that are older than `before`, with their checks. A page may be empty
-/// and still have a next one.
+/// Returns up to `limit` tasks that follow the task `before`, with their checks. A page may be
+/// empty and still have a next one.
 ///
 /// # Errors
 /// If the local state cannot be read.
@@ -229,10 +229,33 @@ pub fn list(
     if filter.kind == Some(Kind::Schedule) {
         return list_schedules(state, filter, before, limit);
     }
-    let mut found = Vec::new();
+    let (status, mut found) = (filter.status.map(into_status), Vec::new());
+    let finished_status = status.filter(|status| status.is_finished());
+    let recent = finished_status.map(|status| finished::recent(state, status)).transpose()?;
+    let sorted = recent.as_ref().map_or(&[][..], |recent| &recent.tasks);
+    let position = |id: TaskId| sorted.iter().position(|row| row.id == id);
+    // The sorted tasks come first, and all older ones follow by number.
+    let start = before.map_or(Some(0), |id| Some(position(id)? + 1));
+    let mut older_than = before;
+    if let Some((recent, start)) = recent.as_ref().zip(start) {
+        for row in sorted.iter().skip(start) {
+            if filter.matches(state, row)? {
+                if found.len() >= limit {
+                    return Ok(Page { tasks: found, next: before });
+                }
+                found.push(with_check(state, row)?);
+            }
+            before = Some(row.id);
+        }
+        older_than = recent.rest_before;
+        if older_than.is_none() {
+            return Ok(Page { tasks: found, next: None });
+        }
+    }
     for _ in 0..LIST_SCAN_MAX / BATCH {
-        let batch = tasks::list(state, filter.status.map(into_status), before, BATCH)?;
-        for row in &batch.tasks {
+        let batch = tasks::list(state, status, older_than, BATCH)?;
+        older_than = batch.tasks.last().map(|row| row.id);
+        for row in batch.tasks.iter().filter(|row| position(row.id).is_none()) {
             if filter.matches(state, row)? {
                 if found.len() >= limit {
                     return Ok(Page { tasks: found, next: before });
