@@ -168,6 +168,7 @@ catalogue! {
     minutes(minutes) = "{minutes} min", "{minutes} 分钟";
     hours(hours, minutes) = "{hours} h {minutes} min", "{hours} 小时 {minutes} 分钟";
     tokens = "Tokens", "Token 用量";
+    with_subtasks(count) = "{count}, including subtasks", "{count}（含子任务）";
     token_limit = "Token limit", "Token 上限";
     due_requested = "requested", "待确认";
     due_confirmed = "confirmed", "已承诺";

@@ -279,6 +279,7 @@ fn properties(task: &Task, work: &Work, container: Option<&str>) -> Markup {
                     dt { (strings::container()) } dd #container { (ui::text(image)) }
                 }
                 (schedule(work))
+                (costs(task, work))
                 @if let Some(commits) = code { (self::commits(commits)) }
                 @if let Some(id) = &task.source_meeting_id {
                     dt { (strings::source()) }
@@ -339,7 +340,7 @@ fn place(work: &Work) -> Markup {
     }
 }
 
-/// Renders the dependencies, dates and costs.
+/// Renders the dependencies and dates.
 fn schedule(work: &Work) -> Markup {
     html! {
         @if !work.depends_on.is_empty() {
@@ -354,8 +355,21 @@ fn schedule(work: &Work) -> Markup {
             }
         }
         @if let Some(until) = &work.until { dt { (strings::times_out()) } dd { (ui::time(until)) } }
-        @if work.seconds > 0 { dt { (strings::time_spent()) } dd { (duration(work.seconds)) } }
-        @if let Some(tokens) = work.tokens { dt { (strings::tokens()) } dd { (grouped(tokens)) } }
+    }
+}
+
+/// Renders the time and the tokens. A parent's time is left out, because it lacks the subtasks.
+fn costs(task: &Task, work: &Work) -> Markup {
+    let plan = task.plan.as_ref().filter(|_| cards::has_subtasks(task));
+    let tokens = match plan {
+        Some(plan) => plan.tokens.map(|tokens| strings::with_subtasks(grouped(tokens))),
+        None => work.tokens.map(grouped),
+    };
+    html! {
+        @if work.seconds > 0 && plan.is_none() {
+            dt { (strings::time_spent()) } dd { (duration(work.seconds)) }
+        }
+        @if let Some(tokens) = tokens { dt { (strings::tokens()) } dd { (tokens) } }
         @if let Some(limit) = work.max_tokens {
             dt { (strings::token_limit()) } dd { (grouped(limit)) }
         }
@@ -414,6 +428,21 @@ fn commits(code: &Code) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn tokens_of_a_parent_include_its_subtasks() {
+        let task = serde_json::json!({
+            "id": "7", "status": "pending", "progress": 0, "created_at": "", "created_by": "",
+            "updated_at": "", "updated_by": "",
+            "plan": {
+                "phase": "running", "revision": 1, "subtasks": ["8"], "done": 0, "total": 1,
+                "tokens": 900,
+            },
+        });
+        let own = Work { tokens: Some(40), seconds: 5, ..Work::default() };
+        let html = costs(&serde_json::from_value(task).unwrap(), &own).0;
+        assert_eq!(html, "<dt>Tokens</dt><dd>900, including subtasks</dd>");
+    }
 
     #[test]
     fn approval_is_shown_without_its_bookkeeping() {
