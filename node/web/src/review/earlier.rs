@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use nexus_contract::board::Step;
+use nexus_contract::board::{Step, StepDetail};
 use similar::{Algorithm, capture_diff_slices};
 
 use super::comments::{self, Anchor};
@@ -33,29 +33,41 @@ pub(super) struct EarlierComment {
 impl EarlierComment {
     /// Renders the comment below its line.
     pub(super) fn in_place(&self) -> Markup {
-        render(&self.step, None, self.quote.as_deref())
+        render(&self.step, strings::last_review(), None, self.quote.as_deref())
     }
 
     /// Renders the comment away from its line, with the place that it was written on.
     pub(super) fn with_place(&self) -> Markup {
-        render(&self.step, comments::place(&self.step).as_deref(), self.quote.as_deref())
+        let place = comments::place(&self.step);
+        render(&self.step, strings::last_review(), place.as_deref(), self.quote.as_deref())
     }
 }
 
-/// Renders the last review's change request, and its comments that name no file.
+/// Renders the last review's change request and its comments that name no file, and the later
+/// replies to the agent.
 pub(super) fn general(page: &Page) -> Markup {
     let request = page.review.earlier_verdict.iter().filter(|verdict| !verdict.is_approval);
     let steps = page.review.earlier_comments.iter().chain(request.map(|verdict| &verdict.step));
-    let has_text = |step: &Step| !step.text.is_empty() && step.text != DEFAULT_REQUEST;
-    let mut steps: Vec<_> = steps.filter(|step| step.file.is_none() && has_text(step)).collect();
-    steps.sort_by_key(|step| step.at.parse::<jiff::Timestamp>().ok());
-    html! { @for step in steps { (render(step, None, None)) } }
+    let label = |step: &Step| {
+        let is_follow_up = step.detail == Some(StepDetail::FollowUp);
+        if is_follow_up { strings::follow_up() } else { strings::last_review() }
+    };
+    let of_review = steps.filter(|step| step.file.is_none()).map(|step| (step, label(step)));
+    let replies = page.review.replies.iter().map(|step| (step, strings::reply_to_agent()));
+    let mut steps: Vec<_> = of_review.chain(replies).collect();
+    steps.retain(|(step, _)| !step.text.is_empty() && step.text != DEFAULT_REQUEST);
+    steps.sort_by_key(|(step, _)| step.at.parse::<jiff::Timestamp>().ok());
+    html! {
+        @for (step, label) in steps {
+            (render(step, label, comments::place(step).as_deref(), None))
+        }
+    }
 }
 
-fn render(step: &Step, place: Option<&str>, quote: Option<&str>) -> Markup {
+fn render(step: &Step, label: &str, place: Option<&str>, quote: Option<&str>) -> Markup {
     let preface = html! {
         p.review-earlier {
-            (ui::badge(Tone::Neutral, strings::last_review()))
+            (ui::badge(Tone::Neutral, label))
             @if let Some(quote) = quote {
                 span.muted { (strings::line_was()) } code dir="ltr" { (quote.trim()) }
             }

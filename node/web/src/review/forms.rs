@@ -248,6 +248,10 @@ fn refusal(review: &Review) -> ApiError {
         let by = ui::isolated(shown_name(&verdict.step.by.id, &verdict.step.by.name));
         if verdict.is_approval {
             strings::refused_approved(by)
+        } else if verdict.is_reply() {
+            strings::refused_replied(by)
+        } else if verdict.is_follow_up() {
+            strings::refused_not_in_review().to_owned()
         } else {
             strings::refused_returned(by)
         }

@@ -147,6 +147,8 @@ fn outcome(page: &Page, code: Option<&Code>) -> Markup {
                     p {
                         b {
                             @if verdict.is_approval { (strings::approved_by(&by)) }
+                            @else if verdict.is_reply() { (strings::reply_from(&by)) }
+                            @else if verdict.is_follow_up() { (strings::work_resumed()) }
                             @else { (strings::changes_requested_by(&by)) }
                         }
                         " " (ui::time(&verdict.step.at))

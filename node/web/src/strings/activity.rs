@@ -10,7 +10,7 @@ catalogue! {
     task_started(task) = "{task} was started", "{task}已开始";
     task_released(task) = "{task} went back to the queue", "{task}已退回队列";
     task_submitted(task) = "{task} was submitted for review", "{task}已提交评审";
-    task_returned(task) = "{task} was sent back for changes", "{task}被要求修改";
+    task_returned(task) = "{task} was sent back", "{task}已退回";
     task_approved(task) = "{task} was approved", "{task}已通过评审";
     task_escalated(task) = "{task} needs a person", "{task}需人工处理";
     task_cancelled(task) = "{task} was cancelled", "{task}已取消";

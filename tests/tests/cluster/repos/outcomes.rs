@@ -50,6 +50,13 @@ async fn question_frees_its_slot_and_survives_its_machine() {
     let shown = team.available().nexus(&["task", "show", &id]).await;
     assert_has(&shown, " asked: Gross or net?");
     assert_has(&shown, " replied: Net, please.");
+    let link = team.available().try_nexus(&["open", "--json"]).await.success().json();
+    let session = Session::sign_in(&process::text(&link["url"])).await;
+    for (submission, label) in [(1, "Reply from"), (2, "Reply to the agent")] {
+        let page = session.get(&format!("/tasks/{id}/review?submission={submission}")).await.1;
+        assert_has(&page, label);
+        assert!(!page.contains("Last review") && !page.contains("Changes requested"), "{page}");
+    }
     team.available().pull().await;
     assert_eq!(team.available().read("price.txt").unwrap(), "draft\nnet\n");
 }

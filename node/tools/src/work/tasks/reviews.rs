@@ -5,7 +5,7 @@
 //! submitted, for example because its check failed.
 
 use nexus_contract::ApiError;
-use nexus_contract::board::{Check, Evidence, Step};
+use nexus_contract::board::{Check, Evidence, Step, StepDetail};
 use nexus_contract::tasks::Task;
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Commits, Stage, StepKind, Work};
@@ -86,6 +86,20 @@ pub struct Verdict {
     pub step: Step,
 }
 
+impl Verdict {
+    /// Returns whether this is a reply to the agent's question or answer, and so no review.
+    #[must_use]
+    pub fn is_reply(&self) -> bool {
+        self.step.detail == Some(StepDetail::Reply)
+    }
+
+    /// Returns whether nobody has decided, and the work has resumed in the task's workspace.
+    #[must_use]
+    pub fn is_follow_up(&self) -> bool {
+        self.step.detail == Some(StepDetail::FollowUp)
+    }
+}
+
 /// A task with one of its submissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Review {
@@ -95,12 +109,14 @@ pub struct Review {
     pub shown: Submission,
     /// The number of the submission to show when none is requested.
     pub latest: u32,
-    /// The changes of the latest earlier submission that had a verdict.
+    /// The changes of the latest earlier submission that had a verdict other than a reply.
     pub reviewed: Option<Changes>,
     /// The comments on that earlier submission, oldest first.
     pub earlier_comments: Vec<Step>,
     /// The verdict on that earlier submission.
     pub earlier_verdict: Option<Verdict>,
+    /// The replies to the agent since that verdict, with the comments that they delivered.
+    pub replies: Vec<Step>,
     /// The difference from the approved change, if that is why the submission is in review.
     pub resolution: Option<Changes>,
 }
@@ -131,7 +147,15 @@ fn review(state: &dyn Read, id: TaskId, number: Option<u32>) -> Result<Option<Re
         is_submitted(&work) || submissions.first().is_some_and(|newest| newest.changes == result);
     let latest = if result.is_some() && !is_result_submitted { 0 } else { work.submissions };
     let number = number.unwrap_or(latest);
-    let reviewed = submissions.iter().find(|it| it.number < number && it.verdict.is_some());
+    let (mut reviewed, mut replies) = (None, Vec::new());
+    for earlier in submissions.iter().filter(|it| it.number < number) {
+        let Some(verdict) = &earlier.verdict else { continue };
+        if !verdict.is_reply() {
+            reviewed = Some(earlier);
+            break;
+        }
+        replies.extend(earlier.comments.iter().chain([&verdict.step]).cloned());
+    }
     let Submission {
         changes: reviewed, comments: earlier_comments, verdict: earlier_verdict, ..
     } = reviewed.cloned().unwrap_or_default();
@@ -153,6 +177,7 @@ fn review(state: &dyn Read, id: TaskId, number: Option<u32>) -> Result<Option<Re
         reviewed,
         earlier_comments,
         earlier_verdict,
+        replies,
         resolution,
     }))
 }

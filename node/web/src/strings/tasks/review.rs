@@ -11,6 +11,8 @@ catalogue! {
         "此任务获批后又有更改（例如为了解决冲突）。这里只显示这部分差异。";
     since_last_review = "Since last review", "上次评审以来的更改";
     last_review = "Last review", "上次评审";
+    reply_to_agent = "Reply to the agent", "给智能体的回复";
+    follow_up = "Follow-up", "后续工作";
     line_was = "The line was:", "该行原为：";
     removed_line_of(file, number) = "{file}, removed line {number}", "{file}，已删除的第 {number} 行";
     viewed = "Viewed", "已查看";
@@ -39,6 +41,8 @@ catalogue! {
     first_reviewer(name) = "First reviewer: {name}", "初审：{name}";
     approved_by(name) = "Approved by {name}", "{name} 已批准";
     changes_requested_by(name) = "Changes requested by {name}", "{name} 要求修改";
+    reply_from(name) = "Reply from {name}", "{name} 的回复";
+    work_resumed = "Work has resumed in the workspace", "工作区中的工作已恢复";
 
     files = "Files", "文件";
     files_changed(count) = "{count} file", "{count} files", "{count} 个文件";
@@ -140,6 +144,8 @@ catalogue! {
         submission", "未保存：{name} 已批准此提交";
     refused_returned(name) = "nothing was saved, because {name} has already requested changes",
         "未保存：{name} 已要求修改";
+    refused_replied(name) = "nothing was saved, because {name} has already replied",
+        "未保存：{name} 已回复";
     refused_not_in_review = "nothing was saved, because the task is not in review",
         "未保存：该任务不在评审中";
 }
