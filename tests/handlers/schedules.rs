@@ -9,6 +9,7 @@ use nexus_tests::process::text;
 use serde_json::{Value, json};
 
 use crate::node::Node;
+use crate::task_pages::sign_in;
 
 fn pat() -> Caller {
     Caller::Other("person:pat".to_owned())
@@ -106,6 +107,31 @@ async fn failing_schedule_is_in_the_inbox_until_it_is_resumed() {
     let history: Vec<_> = steps.map(|it| [&it["by"]["id"], &it["did"], &it["text"]]).collect();
     let pause = [nexus_domain::chat::CLUSTER, "paused", "three of its tasks failed in a row"];
     assert_eq!(history, [pause, ["person:pat", "resumed", ""]]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn earlier_task_offers_no_retry_while_a_later_one_is_unfinished() {
+    let node = Node::bootstrap("sole").await;
+    let browser = sign_in(&node, "pat").await;
+    person_call(&node, "create_task", every("1h")).await;
+    act(&node, "start", "1").await;
+    for action in ["claim", "release", "claim", "release"] {
+        act(&node, action, "2").await;
+    }
+    act(&node, "start", "1").await;
+    let shown = person_call(&node, "board", json!({"action": "show", "taskId": "2"})).await;
+    let message = text(&shown["message"]);
+    assert!(message.contains("only after task 3") && !message.contains("reassign"), "{message}");
+    assert!(!shown["task"]["actions"].to_string().contains("assign"), "{shown}");
+    for path in ["/", "/tasks/2"] {
+        let page = browser.get(path).await.1;
+        assert!(page.contains("only after task 3"), "{page}");
+        assert!(!page.contains("value=\"assign\"") && !page.contains("and try again"), "{page}");
+    }
+
+    act(&node, "cancel", "3").await;
+    assert!(browser.get("/").await.1.contains("value=\"assign\""));
+    act(&node, "assign", "2").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

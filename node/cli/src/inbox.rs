@@ -11,6 +11,7 @@ use nexus_contract::usage::clock_time;
 use nexus_contract::{ErrorCode, limits};
 use nexus_node_format::inbox::{self, Subject};
 use nexus_node_format::names::shown_name;
+use nexus_node_format::schedules::waits_for_its_turn;
 use nexus_node_format::time::local_text;
 use nexus_rt::boxed;
 use serde_json::json;
@@ -170,7 +171,7 @@ fn show_unconfirmed(item: &Item, tasks: &[Task], out: &mut Out) {
 }
 
 fn show_task(task: &Task, out: &mut Out) {
-    let (id, stage) = (&task.id, task.stage());
+    let id = &task.id;
     let unpaused = task.schedule.as_ref().filter(|schedule| !schedule.paused);
     if let Some(open) = unpaused.and_then(|schedule| schedule.blocked_by.as_ref()) {
         let title = task.display_title();
@@ -187,16 +188,30 @@ fn show_task(task: &Task, out: &mut Out) {
     for text in task.code().iter().flat_map(|code| &code.answer).chain(&warnings) {
         text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
-    if let Some(outcome) = task.outcome() {
+    let is_blocked = waits_for_its_turn(task);
+    if let Some(outcome) = task.outcome().filter(|_| !is_blocked) {
         return out.hint(&reply_hint(id, outcome, task.scheduled_by.as_deref()));
     }
-    if let Some(why) = task.board.as_ref().and_then(|work| work.trouble.as_ref()) {
-        why.lines().for_each(|line| out.line(&format!("  {line}")));
+    if let Some(work) = &task.board {
+        let reasons = work.trouble.iter().chain(work.waiting.iter().filter(|_| is_blocked));
+        reasons.flat_map(|why| why.lines()).for_each(|line| out.line(&format!("  {line}")));
     }
     if let Some(url) = task.code().and_then(|code| code.pull_request.as_ref()) {
         out.line(&format!("  Pull request: {url}"));
     }
-    let next = if task.has_proposal() {
+    out.hint(&format!("nexus task show {id}{}", next_commands(task)));
+}
+
+/// Returns the end of a task's hint: the commands that settle it.
+fn next_commands(task: &Task) -> String {
+    let (id, stage) = (&task.id, task.stage());
+    if waits_for_its_turn(task) {
+        if stage == Stage::Escalated && task.allows(Action::Accept) {
+            format!(", then nexus task approve {id} to queue it again")
+        } else {
+            format!(", or nexus task cancel {id}")
+        }
+    } else if task.has_proposal() {
         format!(", then nexus task approve-start {id}, with --edit to change its plan")
     } else if task.plan.as_ref().is_some_and(|plan| plan.over_budget) {
         format!(", then nexus task edit {id} --max-tokens NUMBER, or nexus task cancel {id}")
@@ -212,8 +227,7 @@ fn show_task(task: &Task, out: &mut Out) {
         format!(", then nexus task reassign {id} to retry, or nexus task cancel {id}")
     } else {
         String::new()
-    };
-    out.hint(&format!("nexus task show {id}{next}"));
+    }
 }
 
 /// Returns the hint for an outcome. An answer blocks its schedule until it is approved.
@@ -250,6 +264,20 @@ mod tests {
         let both = "nexus task approve 2, or nexus task reply 2 TEXT";
         assert_eq!(reply_hint("2", Outcome::Answer, None), both);
         assert_eq!(reply_hint("2", Outcome::Question, Some("1")), "nexus task reply 2 TEXT");
+    }
+
+    #[test]
+    fn earlier_task_of_a_busy_schedule_offers_no_retry() {
+        let hint = |actions: &[&str]| {
+            let task = json!({
+                "id": "2", "status": "pending", "stage": "escalated", "progress": 0,
+                "created_at": "", "created_by": "", "updated_at": "", "updated_by": "",
+                "scheduledBy": "1", "actions": actions,
+            });
+            next_commands(&serde_json::from_value(task).unwrap())
+        };
+        assert_eq!(hint(&["cancel"]), ", or nexus task cancel 2");
+        assert!(hint(&["assign", "cancel"]).contains("reassign 2 to retry"));
     }
 
     #[test]

@@ -6,6 +6,7 @@ use nexus_contract::board::{Check, Code, Outcome, PlanPhase, Priority, Risk, Sta
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_domain::TaskId;
+use nexus_node_format::schedules::waits_for_its_turn;
 use nexus_node_format::tasks::started_agent_name;
 use nexus_node_tools::work::tasks::overview;
 
@@ -218,7 +219,8 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     if let Some(found) = &task.schedule {
         return schedule::details(task, found, "/");
     }
-    if task.has_proposal() || plan::is_over_budget(task) {
+    let is_blocked = waits_for_its_turn(task);
+    if task.has_proposal() || (plan::is_over_budget(task) && !is_blocked) {
         return html! {
             div.stack {
                 @if let Some(why) = detail(task) { p.small { (why) } }
@@ -240,8 +242,12 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     // A verdict is given on the review page, which shows what it is about.
     others.retain(|it| {
         let is_alternative = matches!(it.control, Control::Dialog("assign" | "cancel"));
-        task.stage() != Stage::Review && (it.column.is_some() || is_alternative)
+        let is_for_inbox = task.stage() != Stage::Review && (it.column.is_some() || is_alternative);
+        is_for_inbox || (is_blocked && is_alternative)
     });
+    // `why` shows only the trouble of a task that has one.
+    let troubled = task.board.as_ref().filter(|work| is_blocked && work.trouble.is_some());
+    let turn = troubled.and_then(|work| work.waiting.as_deref());
     let work = task.board.as_ref().filter(|work| work.criteria != [task.display_title()]);
     html! {
         div.stack {
@@ -249,6 +255,7 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
             @else if task.stage() == Stage::PendingApproval {
                 p.small { (strings::waits_for_approval()) }
             }
+            @if let Some(turn) = turn { p.small { (reasons::render(turn)) } }
             @if let Some(work) = work.filter(|work| !work.criteria.is_empty()) {
                 @let criteria = reasons::if_generated(&work.criteria.join("; "));
                 @let criteria = markdown::plain(&criteria, CRITERIA_CHARS_MAX);

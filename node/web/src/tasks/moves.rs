@@ -94,6 +94,7 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
     };
     let needs_reply = task.outcome().is_some();
     let is_refused = stage == Stage::Escalated && can(Action::Accept);
+    let may_retry = stage == Stage::Escalated && can(Action::Assign);
     let may_review = !is_refused && !task.has_proposal() && can(Action::Accept);
     let has_project = task.settings().is_some_and(|work| work.project.is_some());
     let start = if has_project { Post("start") } else { Dialog("start") };
@@ -102,7 +103,7 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
     let main = [
         (stage == Stage::PendingApproval || (is_queued && can(Action::Confirm)), confirm),
         (is_refused, to("completed", strings::approve_again(), Post("accept"))),
-        (stage == Stage::Escalated, to("running", strings::retry(), Post("assign"))),
+        (may_retry, to("running", strings::retry(), Post("assign"))),
         (needs_reply && can(Action::Return), to("running", strings::reply(), Control::Reply)),
         (!needs_reply && may_review, review),
         (may_start && has_project, start),

@@ -139,7 +139,7 @@ pub(super) fn is_over_budget(task: &Task) -> bool {
 /// Renders the form that raises a plan's token limit, if the limit is reached.
 pub(super) fn budget_form(task: &Task, back: &str) -> Markup {
     html! {
-        @if is_over_budget(task) {
+        @if is_over_budget(task) && task.allows(Action::Assign) {
             form.actions id={ "budget-" (task.id) } method="post" action=(path(&task.id)) {
                 (ui::hidden("back", back))
                 input name="tokens" required inputmode="numeric" autocomplete="off"

@@ -10,6 +10,7 @@ use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
 use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
+use nexus_node_format::schedules::waits_for_its_turn;
 use nexus_node_format::tasks::{short_commit, started_agent_name};
 use nexus_node_format::{time, to_u64};
 
@@ -118,6 +119,9 @@ pub(super) fn actions(state: &dyn Read, task: &tasks::Task) -> Result<Vec<Action
             actions.retain(|it| *it != Action::Accept);
         }
     }
+    if crate::work::schedules::blocker(state, task)?.is_some() {
+        actions.retain(|it| !matches!(it, Action::Return | Action::Assign | Action::Reopen));
+    }
     if super::todos::can_start(state, task)? {
         actions.push(Action::Start);
     } else if task.work.is_none() {
@@ -201,7 +205,7 @@ fn next_step(task: &Task) -> String {
             " It has changed since its approval: `nexus task show {id} --resolution` prints only \
              that difference, and `--diff` the whole change."
         )
-    } else if task.stage() != Stage::Escalated {
+    } else if task.stage() != Stage::Escalated || waits_for_its_turn(task) {
         String::new()
     } else if task.plan.as_ref().is_some_and(|plan| plan.over_budget) {
         format!(" To resume its subtasks, run `nexus task edit {id} --max-tokens NUMBER`.")

@@ -21,6 +21,14 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
              reopen {id} REASON`. To erase it, run `nexus task purge {id}`."
         )));
     }
+    if !task.status.is_finished()
+        && let Some(other) = crate::work::schedules::blocker(state, task)?
+    {
+        return Ok(Some(format!(
+            "It can continue only after task {other} is done or cancelled, because a schedule runs \
+             one task at a time."
+        )));
+    }
     let Some(waiting) = tasks::waiting_for(state, task)? else { return approval(state, work) };
     let (id, placement) = (task.id, work.placement.clone().unwrap_or_default());
     Ok(Some(match waiting {
