@@ -53,6 +53,7 @@ pub use agents::Agents;
 pub use approver::Approver;
 pub use meeting_turns::MeetingTurns;
 pub use mentions::Mentions;
+pub use nexus_node_search::TextKind;
 pub use profiles::Profiles;
 pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, TransferStep};
 pub use replies::Replies;

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use nexus_contract::search::{Cause, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results};
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::{Context, as_of};
-use nexus_node_search::{Filter, Matches, StateIndex};
+use nexus_node_search::{Filter, Matches, StateIndex, Translate, untranslated};
 use nexus_raft::MemberStatus;
 use nexus_rt::boxed;
 use tokio::time::timeout;
@@ -59,15 +59,26 @@ impl ClusterSearch {
 
     /// Searches on behalf of `by`. Machines that fail or refuse are named in the results.
     pub async fn search(&self, by: &str, request: SearchRequest<'_>) -> Results {
+        self.search_translated(by, &request, untranslated).await
+    }
+
+    /// Like [`Self::search`], and translates the texts that nexus has put in the replicated state.
+    #[boxed]
+    pub async fn search_translated(
+        &self,
+        by: &str,
+        request: &SearchRequest<'_>,
+        translate: Translate,
+    ) -> Results {
         let words: String = request.words.chars().take(QUERY_CHARS_MAX).collect();
         let limit = request.limit.min(HITS_MAX);
         // One more hit shows that there are more.
-        let request = SearchRequest { words: &words, limit: limit + 1, ..request };
+        let request = SearchRequest { words: &words, limit: limit + 1, ..*request };
         let mut machines = self.peers.machines();
         machines.retain(|_| request.kind.is_none_or(|kind| kind == Kind::Session));
         let sessions = join_all(machines.iter().map(|it| self.search_sessions(by, it, request)));
         let ((mut state, as_of), mut sessions) =
-            tokio::join!(self.search_state(request, &[]), sessions);
+            tokio::join!(self.search_state(request, &[], translate), sessions);
 
         let answers = std::iter::once(&mut state).chain(&mut sessions);
         let partial = fall_back_to_partial(answers.flatten().collect());
@@ -110,7 +121,7 @@ impl ClusterSearch {
     ) -> Result<Results, ApiError> {
         let limit = request.limit.min(HITS_MAX);
         let request = SearchRequest { limit: limit + 1, ..*request };
-        let (matches, as_of) = self.search_state(request, hidden).await;
+        let (matches, as_of) = self.search_state(request, hidden, untranslated).await;
         let (mut matches, mut gaps) = (matches?, Vec::new());
         let partial = fall_back_to_partial(vec![&mut matches]);
         let mut hits = take_hits(&self.peers.own_name(), Ok(matches), &mut gaps);
@@ -124,6 +135,7 @@ impl ClusterSearch {
         &self,
         request: SearchRequest<'_>,
         hidden: &'static [Kind],
+        translate: Translate,
     ) -> (Result<Matches, ApiError>, Option<String>) {
         let SearchRequest { words, kind, limit, is_quick } = request;
         if kind == Some(Kind::Session) {
@@ -137,7 +149,8 @@ impl ClusterSearch {
             Err(_elapsed) => Some(None),
         };
         let now = self.context.clock.wall_millis();
-        let matches = self.state.search(words, limit, Filter { kind, hidden }, now, wait).await;
+        let filter = Filter { kind, hidden, translate };
+        let matches = self.state.search(words, limit, filter, now, wait).await;
         (matches, stale.map(|known| as_of(&self.context.cluster, known)))
     }
 

@@ -27,7 +27,7 @@ mod words;
 use nexus_contract::search::Hit;
 use serde::{Deserialize, Serialize};
 pub use sessions::{Scope, SessionIndex};
-pub use state::{Filter, StateIndex};
+pub use state::{Filter, StateIndex, TextKind, Translate, untranslated};
 
 use crate::index::Error;
 use crate::query::Query;

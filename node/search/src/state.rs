@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use items::Item;
+pub use items::{TextKind, Translate, untranslated};
 use nexus_contract::ApiError;
 use nexus_contract::search::{Hit, Kind};
 use nexus_domain::command::{Category, Room};
@@ -33,13 +34,15 @@ const BLOCK_MESSAGES: u64 = 256;
 /// The revision of each source. A key is `KIND/ID`, or `chat/ROOM/BLOCK` for messages.
 type Revisions = Cursors<u64>;
 
-/// The kinds of content that a search returns.
+/// The kinds of content that a search returns, and their language.
 #[derive(Debug, Clone, Copy)]
 pub struct Filter {
     /// The only kind to find.
     pub kind: Option<Kind>,
     /// The kinds that the caller may not read.
     pub hidden: &'static [Kind],
+    /// The translation of the hits. The index has the stored texts.
+    pub translate: Translate,
 }
 
 /// Searches the tasks, chat, documents and projects.
@@ -69,10 +72,10 @@ impl StateIndex {
         wait: Duration,
     ) -> Result<Matches, ApiError> {
         let Some(query) = Query::parse(words) else { return Ok(Matches::default()) };
-        let Filter { kind, hidden } = filter;
+        let Filter { kind, hidden, .. } = filter;
         let ranking = Ranking { kind, now, uses_rarity: hidden.is_empty() };
         let search = move |state: &State, index: Searchable<State>| {
-            Matches::find(&query, |query| state.search(&index, query, limit, ranking, hidden))
+            Matches::find(&query, |query| state.search(&index, query, limit, ranking, filter))
         };
         self.0.search(wait, search).await
     }
@@ -97,7 +100,7 @@ impl State {
         query: &Query,
         limit: usize,
         ranking: Ranking,
-        hidden: &[Kind],
+        Filter { hidden, translate, .. }: Filter,
     ) -> Result<Vec<Hit>, Error> {
         let mut hits = Vec::new();
         for found in ranking.find(&index.snapshot.searcher, query)? {
@@ -108,7 +111,8 @@ impl State {
             if hidden.contains(&found.kind) {
                 continue;
             }
-            let item = self.read(|view| items::load(view, found.kind, &found.id, found.place))?;
+            let item =
+                self.read(|view| items::load(view, found.kind, &found.id, found.place, translate))?;
             let decision = found.kind == Kind::Decision;
             hits.extend(item.map(|item| Hit {
                 kind: if decision { Kind::Chat } else { found.kind },
@@ -159,7 +163,7 @@ impl State {
         batch: &mut Batch,
     ) -> Result<(), Error> {
         let (room, end) = (items::room(id), (block + 1) * BLOCK_MESSAGES);
-        let meeting = self.read(|view| items::load(view, Kind::Chat, id, None))?;
+        let meeting = self.read(|view| items::load(view, Kind::Chat, id, None, untranslated))?;
         let agenda = self.read(|view| meetings::meeting(view, id))?.and_then(|it| it.agenda);
         let question = agenda.map(|agenda| agenda.question).unwrap_or_default();
         let topic = [meeting.as_ref().map_or("", |meeting| meeting.title.as_str()), &question];
@@ -220,7 +224,9 @@ impl Content for State {
         let Some((kind, id)) = kind.zip(parts.next()) else { return Ok(None) };
         if let Some(block) = parts.next().and_then(|block| block.parse().ok()) {
             self.add_messages(key, id, block, batch)?;
-        } else if let Some(item) = self.read(|view| items::load(view, kind, id, None))? {
+        } else if let Some(item) =
+            self.read(|view| items::load(view, kind, id, None, untranslated))?
+        {
             let Item { title, text, at, .. } = item;
             // The id of a meeting is a time and a part of its topic.
             let titles = [title.as_str(), if kind == Kind::Chat { "" } else { id }];

@@ -99,8 +99,12 @@ pub(crate) fn stored_title(title: &str) -> String {
 /// Returns a task's description, which is translated if nexus wrote it for a meeting's decision.
 pub(crate) fn description(task: &Task) -> Option<String> {
     let text = task.text.as_deref()?;
-    let is_own = task.source_meeting_id.is_some() && text.starts_with("Meeting ");
-    Some(if is_own { notice(text) } else { text.to_owned() })
+    Some(if task.source_meeting_id.is_some() { meeting_task(text) } else { text.to_owned() })
+}
+
+/// Translates the description of a task from a meeting, unless a member has written it.
+pub(crate) fn meeting_task(text: &str) -> String {
+    if text.starts_with("Meeting ") { notice(text) } else { text.to_owned() }
 }
 
 /// Translates a reason or an error. Returns `None` if it is unknown, or the page is in English.

@@ -8,11 +8,12 @@ use nexus_contract::ApiError;
 use nexus_contract::search::{Cause, Excerpt, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results};
 use nexus_domain::command::Room;
 use nexus_domain::rooms;
-use nexus_node_coding::SearchRequest;
+use nexus_node_coding::{SearchRequest, TextKind};
 use nexus_rt::terminal::escaped;
 
 use crate::address::{link, query_link};
-use crate::strings::search as strings;
+use crate::reasons;
+use crate::strings::{Language, search as strings};
 use crate::ui::{self, Load, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
@@ -45,8 +46,24 @@ impl Search<'_> {
         }
         let Self { words, kind, limit } = self;
         let request = SearchRequest { words, kind, limit, is_quick };
-        Box::pin(visit.node().agents.search.search(visit.person, request)).await
+        let search = &visit.node().agents.search;
+        match Language::current() {
+            Language::English => Box::pin(search.search(visit.person, request)).await,
+            Language::Chinese => search.search_translated(visit.person, &request, chinese).await,
+        }
     }
+}
+
+/// Translates a text as its own page does. The search calls this on another thread.
+fn chinese(kind: TextKind, text: &str) -> String {
+    Language::Chinese.sync_scope(|| match kind {
+        TextKind::Title => reasons::stored_title(text),
+        TextKind::MeetingTask => reasons::meeting_task(text),
+        TextKind::Remark => reasons::if_generated(text),
+        TextKind::Submission => reasons::plain(text),
+        TextKind::Notice => reasons::notice(text),
+        TextKind::Summary => reasons::outcome(text),
+    })
 }
 
 /// Renders the page, its results (`view=results`), or the items of the palette (`view=palette`).
@@ -174,7 +191,7 @@ fn gap_note(search: Search<'_>, gap: &Gap) -> Markup {
         Cause::Unreadable => (strings::unreadable(machine), html! {}),
         Cause::Failed => (strings::failed(machine), again),
     };
-    let details = ui::isolated(&crate::reasons::plain(&gap.message));
+    let details = ui::isolated(&reasons::plain(&gap.message));
     html! { div.search-gap title=(details) { span { (text) } (action) } }
 }
 

@@ -16,6 +16,31 @@ const WRITTEN_STEPS: [StepKind; 6] = [
     StepKind::Cancelled,
 ];
 
+/// A place in which nexus, too, writes texts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TextKind {
+    /// The title of a task.
+    Title,
+    /// The description of a task that comes from a meeting.
+    MeetingTask,
+    /// A criterion, a comment, or another text that anyone may have written.
+    Remark,
+    /// The text with which a worker submits a task.
+    Submission,
+    /// A message of nexus in a room or a meeting.
+    Notice,
+    /// The summary of a meeting.
+    Summary,
+}
+
+/// Returns a stored text as its reader sees it. Excerpts are cut from the result.
+pub type Translate = fn(TextKind, &str) -> String;
+
+/// The [`Translate`] that changes nothing.
+pub fn untranslated(_kind: TextKind, text: &str) -> String {
+    text.to_owned()
+}
+
 /// A task, a message, a meeting, a document or a project.
 pub(super) struct Item {
     pub(super) title: String,
@@ -31,13 +56,14 @@ pub(super) fn load(
     kind: Kind,
     id: &str,
     place: Option<u64>,
+    translate: Translate,
 ) -> Result<Option<Item>, Fault> {
     match (kind, place) {
-        (Kind::Task, _) => id.parse().map_or(Ok(None), |id| task(state, id)),
-        (Kind::Chat | Kind::Decision, Some(number)) => message(state, id, number),
-        (Kind::Chat, None) => meeting(state, id),
+        (Kind::Task, _) => id.parse().map_or(Ok(None), |id| task(state, id, translate)),
+        (Kind::Chat | Kind::Decision, Some(number)) => message(state, id, number, translate),
+        (Kind::Chat, None) => meeting(state, id, translate),
         (Kind::Document, _) => document(state, id),
-        (Kind::Project, _) => project(state, id),
+        (Kind::Project, _) => project(state, id, translate),
         (Kind::Decision, None) | (Kind::Session, _) => Ok(None),
     }
 }
@@ -47,42 +73,56 @@ pub(super) fn room(id: &str) -> Room {
     if id == rooms::id_of(&Room::Global) { Room::Global } else { Room::Meeting(id.to_owned()) }
 }
 
-fn task(state: &dyn Read, id: TaskId) -> Result<Option<Item>, Fault> {
+fn task(state: &dyn Read, id: TaskId, translate: Translate) -> Result<Option<Item>, Fault> {
     let Some(task) = tasks::task(state, id)? else { return Ok(None) };
     let mut texts: Vec<String> = tasks::text(state, id)?.into_iter().collect();
-    let settings = task.work.or(task.draft.map(|draft| *draft));
-    texts.extend(settings.into_iter().flat_map(|work| work.criteria));
-    texts.extend(task.error_message);
+    if let Some(text) = texts.first_mut().filter(|_| task.source_meeting.is_some()) {
+        *text = translate(TextKind::MeetingTask, text);
+    }
+    let criteria = task.settings().into_iter().flat_map(|work| &work.criteria);
+    texts.extend(criteria.chain(&task.error_message).map(|it| translate(TextKind::Remark, it)));
+    let has_worker =
+        task.work.as_ref().is_some_and(|work| work.started.is_some() && work.breakdown.is_none());
     for step in tasks::steps(state, id) {
         let step = step?;
         if WRITTEN_STEPS.contains(&step.kind) {
             texts.extend(step.file);
-            texts.push(step.text);
+            let is_of_worker = has_worker && step.kind == StepKind::Submitted;
+            let kind = if is_of_worker { TextKind::Submission } else { TextKind::Remark };
+            texts.push(translate(kind, &step.text));
         }
     }
     // A task without a title is described by its metadata.
     texts.extend(task.metadata.filter(|_| task.title.is_none()));
-    let title = task.title.unwrap_or_default();
+    let title = translate(TextKind::Title, &task.title.unwrap_or_default());
     Ok(Some(Item { title, text: texts.join("\n"), author: None, at: task.updated_at }))
 }
 
-fn message(state: &dyn Read, id: &str, number: u64) -> Result<Option<Item>, Fault> {
+fn message(
+    state: &dyn Read,
+    id: &str,
+    number: u64,
+    translate: Translate,
+) -> Result<Option<Item>, Fault> {
     let next = chat::after(state, &room(id), number.saturating_sub(1), 1)?.pop();
     let Some(message) = next.filter(|message| message.id == number) else { return Ok(None) };
-    let title = meeting(state, id)?.map_or_else(|| id.to_owned(), |meeting| meeting.title);
+    let title =
+        meeting(state, id, untranslated)?.map_or_else(|| id.to_owned(), |meeting| meeting.title);
     let name = message.sender_name.as_deref().unwrap_or_default();
     let author = Some(shown_name(&message.from, name).to_owned());
-    Ok(Some(Item { title, text: message.text, author, at: message.at }))
+    let is_notice = message.from == chat::CLUSTER;
+    let text = if is_notice { translate(TextKind::Notice, &message.text) } else { message.text };
+    Ok(Some(Item { title, text, author, at: message.at }))
 }
 
-fn meeting(state: &dyn Read, id: &str) -> Result<Option<Item>, Fault> {
+fn meeting(state: &dyn Read, id: &str, translate: Translate) -> Result<Option<Item>, Fault> {
     Ok(meetings::meeting(state, id)?.map(|meeting| {
         let (title, mut text) = if rooms::is_named(id) {
             (meeting.id, format!("{}\n", meeting.topic))
         } else {
             (meeting.topic, String::new())
         };
-        text.extend(meeting.summary);
+        text.extend(meeting.summary.map(|summary| translate(TextKind::Summary, &summary)));
         Item { title, text, author: None, at: meeting.ended_at.unwrap_or(meeting.started_at) }
     }))
 }
@@ -93,10 +133,12 @@ fn document(state: &dyn Read, id: &str) -> Result<Option<Item>, Fault> {
     Ok(Some(Item { title: document.title, text, author: None, at: document.updated_at }))
 }
 
-fn project(state: &dyn Read, id: &str) -> Result<Option<Item>, Fault> {
+fn project(state: &dyn Read, id: &str, translate: Translate) -> Result<Option<Item>, Fault> {
     let Some(project) = projects::project(state, id)? else { return Ok(None) };
     let notes = projects::internal_docs(state, id)?.unwrap_or_default();
     let manifest = project.manifest;
-    let text = [manifest.description, manifest.tech_stack.join(", "), notes].join("\n");
+    let [description, notes] =
+        [manifest.description, notes].map(|text| translate(TextKind::Remark, &text));
+    let text = [description, manifest.tech_stack.join(", "), notes].join("\n");
     Ok(Some(Item { title: manifest.name, text, author: None, at: project.updated_at }))
 }
