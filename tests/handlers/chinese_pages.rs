@@ -62,6 +62,8 @@ async fn task_pages_and_their_errors_have_no_english_sentence() {
         ("/tasks/1", "do=depend&depends_on=1", "依赖：任务 1 不能依赖自身"),
         ("/tasks/1", "do=pause", "任务 1 不是定时任务"),
         ("/tasks/1", "do=start", "任务已经启动"),
+        ("/tasks/1", "do=say&effect=comment&text=好%07", "含有控制字符 U+0007"),
+        ("/tasks", "do=create&title=审%07计&mode=todo", "含有控制字符 U+0007"),
         ("/tasks", "do=create&title=审计&mode=start&every=sometimes", "cron 表达式"),
         ("/tasks", "do=create&title=审计&mode=plan&project=blog", "制定计划需要已添加的仓库"),
     ] {
@@ -72,6 +74,21 @@ async fn task_pages_and_their_errors_have_no_english_sentence() {
     for path in ["/", "/tasks/1"] {
         assert_chinese(&anna, path, "", "购物车").await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn search_excerpts_and_drafts_have_no_english_sentence() {
+    let node = Node::bootstrap("desk").await;
+    let (anna, person) = (sign_in(&node, "anna").await, Caller::Other("person:anna".to_owned()));
+    call(&node, &person, "create_task", json!({"title": "购物车", "criteria": ["能求和"]})).await;
+    call(&node, &person, "board", json!({"action": "cancel", "taskId": "1"})).await;
+    for view in ["results", "palette"] {
+        assert_chinese(&anna, &format!("/search?view={view}&q=求和"), "", "能求和").await;
+    }
+    let id =
+        text(&call(&node, &person, "start_meeting", json!({"topic": "退款"})).await["meetingId"]);
+    meetings::draft(&node, &person, &id, "全额退款").await;
+    assert_chinese(&anna, &format!("/chat/meetings/{id}"), "", "草案需要两位审批人").await;
 }
 
 /// Holds a meeting that ends without a decision, and returns its path.
@@ -115,6 +132,7 @@ async fn meetings_votes_and_activity_have_no_english_sentence() {
         ("/", "", "未形成决定：ben 结束了会议"),
         ("/chat", "", "裁定"),
         (meeting.as_str(), "", "critic 反对 #"),
+        ("/search?view=results&q=decision", "", "未形成决定：ben 结束了会议"),
         ("/activity?show=all", "", "原先可以查看会话、发送提示词"),
         ("/machines", "", "desk"),
         ("/repositories", "", "shop"),

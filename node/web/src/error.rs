@@ -12,12 +12,15 @@ use crate::{pages, reasons, ui};
 /// The character that marks the start of each field in an error's description.
 const FIELD_MARK: char = '\u{1f}';
 /// Fields that no form has, and without which the Chinese message is complete.
-const IMPLIED_FIELDS: [&str; 20] = [
+const IMPLIED_FIELDS: [&str; 24] = [
     "approval",
+    "base64Content",
     "caller",
     "command",
     "decisions",
     "docId",
+    "draft",
+    "fileName",
     "from",
     "head",
     "invites",
@@ -31,6 +34,7 @@ const IMPLIED_FIELDS: [&str; 20] = [
     "request",
     "rooms",
     "taskId",
+    "uploads",
     "webhook",
     "webhooks",
 ];

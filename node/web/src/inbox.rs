@@ -242,6 +242,7 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
 /// Returns the command of an approval, or its file relative to the agent's folder.
 fn approval_preview(request: &ApprovalView) -> Option<String> {
     let subject = nexus_node_format::approval::subject(request)?;
+    let subject = &approval::translated_command(request, subject);
     let is_file = request.input.get("command").is_none() && !request.workspace.is_empty();
     let relative =
         subject.strip_prefix(request.workspace.as_str()).and_then(|it| it.strip_prefix('/'));

@@ -159,7 +159,9 @@ fn warnings(visit: &Visit<'_>) -> Markup {
             }
         }
         @if let Some(as_of) = visit.stale() {
-            (ui::callout(Tone::Attention, &html! { (strings::stale()) " " (ui::time(&as_of)) }))
+            // An unknown time is given in words.
+            @let time = ui::time(&crate::reasons::plain(&as_of));
+            (ui::callout(Tone::Attention, &html! { (strings::stale()) " " (time) }))
         }
     }
 }

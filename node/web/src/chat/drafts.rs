@@ -117,7 +117,9 @@ fn stances(meeting: &Meeting, approvals: &Approvals) -> Markup {
         // Otherwise the list says it.
         @if approvals.waiting.is_empty() && approvals.objections.is_empty()
             && approvals.seat.is_none() {
-            @if let Some(why) = &approvals.undecided { p.muted.small { (ui::text(why)) } }
+            @if let Some(why) = &approvals.undecided {
+                p.muted.small { (ui::text(&crate::reasons::plain(why))) }
+            }
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Approval cards: an agent's command, edit or question, with buttons to answer it.
 
 use maud::{Markup, html};
-use nexus_contract::ApiError;
 use nexus_contract::approvals::{AnswerRequest, ApprovalView, QUESTION_TOOL};
+use nexus_contract::coding_tool::CodingAgents;
+use nexus_contract::{ApiError, Tool as _};
 use nexus_node_format::approval::{fields, one_line, tool};
 use nexus_node_tools::inbox::approval_key;
 use serde_json::{Map, Value};
@@ -105,7 +106,9 @@ fn details(key: &str, approval: &ApprovalView) -> Markup {
         @if let Some(edit) = edit { (edit) }
         @for (at, (name, text)) in blocks.into_iter().enumerate() {
             @if name == "command" {
-                pre.output.approval-command dir="ltr" title=(strings::command()) { (text) }
+                pre.output.approval-command dir="ltr" title=(strings::command()) {
+                    (translated_command(approval, text))
+                }
             } @else if name.ends_with(".diff") && text.starts_with("@@") && fits_diff(text) {
                 p.muted.small { (ui::text(name)) }
                 (review::patch(&format!("{key}-{at}"), text))
@@ -153,6 +156,12 @@ fn take_edit(fields: &mut Vec<(String, String)>, folder: &str) -> Option<Markup>
 /// Translates the description of an MCP server's tool. Any other tool has only a name.
 pub(super) fn translated_tool(tool: &str) -> String {
     if tool.starts_with("the ") { crate::reasons::plain(tool) } else { tool.to_owned() }
+}
+
+/// Translates the sentence that stands for the command of a call to the tool for coding agents.
+pub(super) fn translated_command(approval: &ApprovalView, command: &str) -> String {
+    let is_own = approval.tool == CodingAgents::NAME;
+    if is_own { crate::reasons::plain(command) } else { command.to_owned() }
 }
 
 fn fits_diff(text: &str) -> bool {

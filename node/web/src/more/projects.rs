@@ -19,6 +19,7 @@ use nexus_domain::{Fault, Read, projects, repos};
 
 use super::{clipped, repositories};
 use crate::address::{link, query_link};
+use crate::reasons::if_generated;
 use crate::strings::{layout, more as strings, ui as words};
 use crate::ui::{self, lucide};
 use crate::view::View;
@@ -86,7 +87,7 @@ impl Listing {
             let alias = aliases(&id, &name).into_iter().find(|alias| names.contains_key(alias));
             let branch = alias.as_ref().and_then(|alias| names.get(alias)?.branch.clone());
             merged.extend(alias);
-            rows.push(Row { id, title: name, description, branch });
+            rows.push(Row { id, title: name, description: if_generated(&description), branch });
         }
         let query = query.to_lowercase();
         for (key, WorkName { name, branch }) in names {
@@ -205,7 +206,7 @@ pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let repository = repository.map(|it| repositories::card(&it, &html! {}));
     let body = html! {
         @if let Some(text) = manifest.map(|it| &it.description).filter(|it| !it.is_empty()) {
-            (markdown::render(text))
+            (markdown::render(&if_generated(text)))
         }
         (section(layout::tasks(), task_rows, strings::no_tasks(), None))
         @let start = Some(("/agents#start", words::start_agent()));
@@ -256,7 +257,7 @@ async fn details(visit: &Visit<'_>, stored: &GetProjectOutput) -> Result<Markup,
         @if let Some(notes) = notes {
             section.section #notes {
                 h2 { (strings::notes()) }
-                div.card { (markdown::render(notes)) }
+                div.card { (markdown::render(&if_generated(notes))) }
             }
         }
         section.section #about {

@@ -10,7 +10,7 @@
 
 use std::sync::LazyLock;
 
-const FILES: [(Group, &str); 19] = [
+const FILES: [(Group, &str); 20] = [
     (Group::Reason, include_str!("../strings/reasons/plans.txt")),
     (Group::Reason, include_str!("../strings/reasons/repositories.txt")),
     (Group::Reason, include_str!("../strings/reasons/tasks.txt")),
@@ -20,6 +20,7 @@ const FILES: [(Group, &str); 19] = [
     (Group::Error, include_str!("../strings/reasons/chat.txt")),
     (Group::Error, include_str!("../strings/reasons/containers.txt")),
     (Group::Error, include_str!("../strings/reasons/errors.txt")),
+    (Group::Error, include_str!("../strings/reasons/files.txt")),
     (Group::Error, include_str!("../strings/reasons/forges.txt")),
     (Group::Error, include_str!("../strings/reasons/machines.txt")),
     (Group::Error, include_str!("../strings/reasons/runs.txt")),

@@ -133,6 +133,14 @@ fn nested_reasons_are_translated_and_output_is_quoted() {
 }
 
 #[test]
+fn request_to_prompt_an_agent_keeps_all_its_values() {
+    assert_eq!(
+        chinese("codex:a wants to send a prompt to claude on desk, in a new session: \"a on b\""),
+        "codex:a 想向 claude 发送提示词（机器 desk，新会话）：\"a on b\""
+    );
+}
+
+#[test]
 fn notes_of_a_workspace_are_translated_in_a_row() {
     assert_eq!(
         chinese(

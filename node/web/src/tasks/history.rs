@@ -109,7 +109,8 @@ fn entry(task: &Task, step: &Step, is_of_plan: bool) -> Markup {
 fn translated(step: &Step, text: Text) -> String {
     match step.did.as_str() {
         "prepared" => step.text.lines().map(reasons::plain).collect::<Vec<_>>().join("\n"),
-        "commented" if step.by.id.starts_with(PERSON) => step.text.clone(),
+        // A comment on a file may begin with the number of a removed line.
+        "commented" if step.by.id.starts_with(PERSON) && step.file.is_none() => step.text.clone(),
         _ if text == Text::Written => reasons::if_generated(&step.text),
         _ => reasons::plain(&step.text),
     }
