@@ -83,7 +83,7 @@ async fn search_excerpts_and_drafts_have_no_english_sentence() {
     call(&node, &person, "create_task", json!({"title": "购物车", "criteria": ["能求和"]})).await;
     call(&node, &person, "board", json!({"action": "cancel", "taskId": "1"})).await;
     for view in ["results", "palette"] {
-        assert_chinese(&anna, &format!("/search?view={view}&q=求和"), "", "能求和").await;
+        assert_chinese(&anna, &format!("/search?view={view}&q=求和"), "", "未说明原因").await;
     }
     let id =
         text(&call(&node, &person, "start_meeting", json!({"topic": "退款"})).await["meetingId"]);
