@@ -11,6 +11,7 @@ mod logs;
 mod overlay;
 mod plan_consent;
 mod properties;
+mod requests;
 mod schedules;
 mod script;
 mod scripts;
