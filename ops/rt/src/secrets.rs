@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-use std::time::SystemTime;
+use std::sync::{Mutex, OnceLock};
+use std::time::{Duration, SystemTime};
 use std::{fmt, fs, io};
 
 use serde_json::Value;
@@ -24,17 +24,40 @@ const FORGES: [&str; 5] = ["GH_", "GITHUB_", "GITLAB_", "GITEA_", "SSH_AUTH_SOCK
 /// Settings that are stored beside secrets. They are not redacted, because ordinary URLs have them.
 const PUBLIC: [&str; 4] = ["NO_PROXY", "GH_HOST", "GITLAB_HOST", "GITEA_HOST"];
 const REPLACEMENT: &[u8] = b"[secret]";
+/// The coarsest step of modification times on a disk. A folder that changed within this time can
+/// change again and keep its time.
+const MODIFICATION_TIME_STEP: Duration = Duration::from_secs(2);
+/// The time for which redaction reuses the values. A file that was edited in place does not change
+/// the time of its folder.
+const CACHE_TTL: Duration = Duration::from_secs(1);
 
 static ACTIVE: OnceLock<Store> = OnceLock::new();
 
 /// The secrets of one data folder.
-#[derive(Debug)]
-pub struct Store(PathBuf);
+pub struct Store {
+    folder: PathBuf,
+    /// Every tool call is redacted, and reading the folder would be a twentieth of a write's cost.
+    cache: Mutex<Option<CachedValues>>,
+}
+
+/// The values to redact, as they were at one time.
+struct CachedValues {
+    values: Vec<String>,
+    changed_at: SystemTime,
+    /// The time since `changed_at` at which they were read.
+    age: Duration,
+}
+
+impl fmt::Debug for Store {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Store").field("folder", &self.folder).finish_non_exhaustive()
+    }
+}
 
 impl Store {
     /// Returns the store of a data folder.
     pub fn of(data: &Path) -> Self {
-        Self(data.join(FOLDER))
+        Self { folder: data.join(FOLDER), cache: Mutex::default() }
     }
 
     /// Makes these the secrets of this process. Only the first call has an effect.
@@ -47,7 +70,7 @@ impl Store {
     /// # Errors
     /// If the disk refuses.
     pub fn create(&self) -> io::Result<()> {
-        crate::platform::create_private_folder(&self.0)
+        crate::platform::create_private_folder(&self.folder)
     }
 
     /// Returns the sorted names.
@@ -55,7 +78,7 @@ impl Store {
     /// # Errors
     /// If the folder exists and cannot be read.
     pub fn names(&self) -> io::Result<Vec<String>> {
-        let entries = match fs::read_dir(&self.0) {
+        let entries = match fs::read_dir(&self.folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries?,
         };
@@ -87,19 +110,53 @@ impl Store {
         if name.is_empty() || !is_plain {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        Ok(self.0.join(name))
+        Ok(self.folder.join(name))
+    }
+
+    fn read(&self) -> BTreeMap<String, String> {
+        let read = |name| fs::read_to_string(self.folder.join(&name)).ok().map(|it| (name, it));
+        self.names().unwrap_or_default().into_iter().filter_map(read).collect()
+    }
+
+    fn changed_at(&self) -> Option<SystemTime> {
+        self.folder.metadata().ok()?.modified().ok()
+    }
+
+    /// Returns the values to redact. A secret counts as soon as it is set, by whichever process.
+    fn redacted_values(&self) -> Vec<String> {
+        let changed_at = self.changed_at();
+        self.redacted_values_at(changed_at.and_then(|at| Some((at, at.elapsed().ok()?))))
+    }
+
+    /// `changed` has the folder's modification time, and the time since then.
+    fn redacted_values_at(&self, changed: Option<(SystemTime, Duration)>) -> Vec<String> {
+        let settled = changed.filter(|(_, age)| *age > MODIFICATION_TIME_STEP);
+        if let Some((changed_at, age)) = settled
+            && let Some(cached) = &*crate::lock(&self.cache)
+            && cached.changed_at == changed_at
+            && age.abs_diff(cached.age) < CACHE_TTL
+        {
+            return cached.values.clone();
+        }
+        let mut stored = self.read();
+        stored.retain(|name, _| !PUBLIC.contains(&name.to_uppercase().as_str()));
+        let values: Vec<String> = stored.into_values().collect();
+        *crate::lock(&self.cache) = settled.map(|(changed_at, age)| CachedValues {
+            values: values.clone(),
+            changed_at,
+            age,
+        });
+        values
     }
 }
 
 fn stored() -> BTreeMap<String, String> {
-    let Some(store) = ACTIVE.get() else { return BTreeMap::new() };
-    let read = |name: String| fs::read_to_string(store.0.join(&name)).ok().map(|it| (name, it));
-    store.names().unwrap_or_default().into_iter().filter_map(read).collect()
+    ACTIVE.get().map(Store::read).unwrap_or_default()
 }
 
 /// Returns the time at which a secret was last set or removed.
 pub fn changed_at() -> Option<SystemTime> {
-    ACTIVE.get()?.0.metadata().ok()?.modified().ok()
+    ACTIVE.get()?.changed_at()
 }
 
 /// Returns a secret, or else the variable of this process.
@@ -164,9 +221,7 @@ impl fmt::Debug for Redactor {
 impl Redactor {
     /// Creates a redactor for the stored secrets and these further values.
     pub fn new(mut values: Vec<String>) -> Self {
-        let mut stored = stored();
-        stored.retain(|name, _| !PUBLIC.contains(&name.to_uppercase().as_str()));
-        values.extend(stored.into_values());
+        values.extend(ACTIVE.get().map(Store::redacted_values).unwrap_or_default());
         let lines = values.iter().flat_map(|value| value.lines()).map(str::trim);
         let escape = |it: &str| it.replace('\\', r"\\").replace('"', "\\\"").replace('\t', r"\t");
         // A transcript has JSON inside the strings of JSON.
@@ -237,6 +292,34 @@ impl Redactor {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn secret_is_redacted_as_soon_as_another_process_sets_it() {
+        let data = tempfile::tempdir().unwrap();
+        let (node, command) = (Store::of(data.path()), Store::of(data.path()));
+        command.set("FIRST", "first-value").unwrap();
+        fs::File::open(&node.folder).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        assert_eq!(node.redacted_values(), ["first-value"]);
+        command.set("SECOND", "second-value").unwrap();
+        assert_eq!(node.redacted_values(), ["first-value", "second-value"]);
+    }
+
+    #[test]
+    fn values_are_reused_only_briefly_and_not_after_a_recent_change() {
+        let data = tempfile::tempdir().unwrap();
+        let store = Store::of(data.path());
+        // The folder keeps its time, as on a coarse disk, or after an edit in place.
+        let after_setting = |value: &str, age_millis| {
+            store.set("KEY", value).unwrap();
+            let age = Duration::from_millis(age_millis);
+            store.redacted_values_at(Some((SystemTime::UNIX_EPOCH, age)))
+        };
+        assert_eq!(after_setting("one", 0), ["one"]);
+        assert_eq!(after_setting("two", 1_900), ["two"]);
+        assert_eq!(after_setting("three", 2_100), ["three"]);
+        assert_eq!(after_setting("four", 3_000), ["three"]);
+        assert_eq!(after_setting("five", 3_100), ["five"]);
+    }
 
     #[test]
     fn masked_transcript_stays_valid_json() {
