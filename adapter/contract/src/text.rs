@@ -27,7 +27,7 @@ const SHIFTS: [char; 2] = ['\u{e}', '\u{f}'];
 ///
 /// A code that is cut off by the end of the text is removed as well.
 pub fn remove_terminal_codes(text: &mut String) -> bool {
-    if !text.contains([ESCAPE, SHIFTS[0], SHIFTS[1]]) {
+    if !may_have_control_characters(text) || !text.contains([ESCAPE, SHIFTS[0], SHIFTS[1]]) {
         return false;
     }
     let mut clean = String::with_capacity(text.len());
@@ -91,8 +91,9 @@ fn code_length(text: &str) -> usize {
 /// Fails if the text is only white space, or contains a control character other than a line break,
 /// form feed or tab.
 pub fn check(text: &str) -> Result<(), TextError> {
-    let allowed = |c: char| !c.is_control() || matches!(c, '\n' | '\r' | '\t' | '\u{c}');
-    if let Some(bad) = text.chars().find(|c| !allowed(*c)) {
+    if may_have_control_characters(text)
+        && let Some(bad) = text.chars().find(|letter| is_forbidden(*letter))
+    {
         return Err(TextError {
             problem: format!("contains the control character U+{:04X}", u32::from(bad)),
             expected: "without control characters other than line breaks and tabs",
@@ -103,6 +104,17 @@ pub fn check(text: &str) -> Result<(), TextError> {
         return Err(TextError { problem, expected: "that is not blank" });
     }
     Ok(())
+}
+
+fn is_forbidden(letter: char) -> bool {
+    letter.is_control() && !matches!(letter, '\n' | '\r' | '\t' | '\u{c}')
+}
+
+/// Returns `false` only if no character is forbidden. It looks at bytes and does not stop early, so
+/// the compiler checks many at once. U+0080 to U+009F begin with the byte 0xC2.
+fn may_have_control_characters(text: &str) -> bool {
+    let is_suspect = |byte| matches!(byte, 0..=0x08 | 0x0B | 0x0E..=0x1F | 0x7F | 0xC2);
+    text.bytes().fold(false, |found, byte| found | is_suspect(byte))
 }
 
 /// Checks a text of one line.
@@ -158,6 +170,15 @@ fn is_blank(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn check_of_bytes_misses_no_forbidden_character() {
+        for letter in char::MIN..=char::MAX {
+            let is_found = may_have_control_characters(letter.encode_utf8(&mut [0; 4]));
+            assert!(is_found || !is_forbidden(letter), "{letter:?}");
+        }
+        assert!(!may_have_control_characters("tabs\tand lines\r\n, 中文 and é\u{c}"));
+    }
 
     #[test]
     fn texts_are_visible_and_have_no_control_characters() {

@@ -272,7 +272,9 @@ impl Checker {
         let others = schema.get("additionalProperties");
         let required_names = schema.get("required").and_then(Value::as_array);
         let required = |key: &str| required_names.is_some_and(|all| all.iter().any(|it| it == key));
-        if self.is_lenient() {
+        let is_regular =
+            fields.iter().all(|(key, value)| !value.is_null() && known.contains_key(key));
+        if self.is_lenient() && !is_regular {
             spelling::correct_keys(known, fields);
             // For an optional field, null means the same as leaving it out. In a patch, however,
             // null is an attempt to remove something, and ignoring it would look like success.
@@ -304,6 +306,9 @@ impl Checker {
                 }
                 None => {}
             }
+        }
+        if is_regular {
+            return;
         }
         for (key, value) in fields.iter_mut().filter(|(key, _)| !known.contains_key(*key)) {
             match others {
