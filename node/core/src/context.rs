@@ -5,6 +5,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use nexus_contract::browsers::PERSON;
@@ -50,6 +51,8 @@ pub struct Context {
     pub reminder_minutes: u32,
     /// The policy for loopback calls with which the node was started.
     pub local_trust: LocalTrust,
+    /// True once a post has found this node's start in the state.
+    pub(crate) has_started: Arc<AtomicBool>,
 }
 
 /// One tool call, with its caller and request id.
@@ -156,6 +159,7 @@ impl Context {
             data: data.into(),
             reminder_minutes: config.stance_reminder_minutes,
             local_trust: config.local_trust,
+            has_started: Arc::default(),
             cluster,
             clock,
             jobs,

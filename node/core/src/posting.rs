@@ -8,6 +8,7 @@ mod local_reads;
 mod recipients;
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use nexus_contract::chat::Category;
@@ -195,9 +196,16 @@ async fn wait_for_earlier(context: &Context, sender: &str) -> bool {
 /// message is tried that early, because the deadline of a tried message cannot be extended.
 async fn wait_for_tick(context: &Context) -> bool {
     let cluster = &context.cluster;
+    if context.has_started.load(Ordering::Relaxed) {
+        return true;
+    }
     let is_starting = || {
-        let own = cluster.read_local(|view| member(view, cluster.node()));
-        own.is_ok_and(|own| own.is_some_and(|own| own.nonce != cluster.nonce()))
+        let Ok(Some(own)) = cluster.read_local(|view| member(view, cluster.node())) else {
+            return false;
+        };
+        let has_started = own.nonce == cluster.nonce();
+        context.has_started.fetch_or(has_started, Ordering::Relaxed);
+        !has_started
     };
     let started = async {
         while is_starting() {
