@@ -150,7 +150,7 @@ impl Cluster {
             System::Nexus => {
                 for _ in 0..count {
                     clients.push(Client::Nexus(
-                        client::Client::connect(address, token).await?.with_request_ids(),
+                        client::Client::connect(address, token).await?.with_request_ids(true),
                     ));
                 }
             }
@@ -184,6 +184,14 @@ pub(crate) enum Client {
 }
 
 impl Client {
+    /// Leaves out the request ids, which only nexus has.
+    pub(crate) fn without_request_ids(self) -> Self {
+        match self {
+            Self::Nexus(client) => Self::Nexus(client.with_request_ids(false)),
+            Self::Etcd(_) => self,
+        }
+    }
+
     /// Makes one durable write.
     pub(crate) async fn write(&mut self) -> anyhow::Result<()> {
         let value = client::next_value();

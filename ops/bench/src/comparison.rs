@@ -18,6 +18,8 @@ use crate::workspace::Workspace;
 const ETCD_CONNECTIONS: [usize; 4] = [1, 4, 16, 64];
 /// The minimum throughput of nexus, as a multiple of etcd's.
 const THROUGHPUT_RATIO_MIN: f64 = 1.25;
+/// The same for writes on all nodes, which nexus answers only after the caller's node has them.
+const SPREAD_WRITES_RATIO_MIN: f64 = 1.0;
 
 /// The rounds of one load on both systems.
 #[derive(Debug, Serialize)]
@@ -52,7 +54,9 @@ impl Comparison {
     ) -> Option<Figure> {
         let summary = |system| Summary::of(self.rounds(system).iter().map(value));
         let figure = Figure::new(self.load.kind(), unit, self.load.size(), summary(System::Nexus)?);
-        let figure = figure.against(summary(System::Etcd)?).with_target(target);
+        let figure = figure.against(summary(System::Etcd)?);
+        let has_target = self.load.operation != Operation::WriteWithoutId;
+        let figure = if has_target { figure.with_target(target) } else { figure };
         let has_failures = self.nexus.iter().chain(&self.etcd).any(|it| it.failures.failed > 0);
         Some(if has_failures { figure.invalid() } else { figure })
     }
@@ -65,15 +69,14 @@ pub(crate) async fn loads(
     report: &mut Report,
 ) -> anyhow::Result<()> {
     let mut loads = selected_loads(flags);
-    if flags.etcd_connections.is_none() {
-        choose_etcd_connections(flags, workspace, &mut loads, report).await?;
-    }
+    choose_etcd_connections(flags, workspace, &mut loads, report).await?;
     let empty = |load| Comparison { load, nexus: Vec::new(), etcd: Vec::new() };
     let mut all: Vec<Comparison> = loads.into_iter().map(empty).collect();
     let result = rounds(flags, workspace, &mut all, report).await;
-    let faster = Target::RatioAtLeast(THROUGHPUT_RATIO_MIN);
     for kind in all.chunk_by(|one, other| one.load.kind() == other.load.kind()) {
-        let rate = |it: &Comparison| it.figure("per second", |round| round.per_second, faster);
+        let rate = |it: &Comparison| {
+            it.figure("per second", |round| round.per_second, throughput_target(it.load))
+        };
         let p99 = |it: &Comparison| {
             it.figure("p99 in ms", |round| round.p99_millis, Target::RatioBelow(1.0))
         };
@@ -91,6 +94,15 @@ pub(crate) async fn loads(
     result
 }
 
+fn throughput_target(load: Load) -> Target {
+    let is_spread_write = (load.operation, load.placement) == (Operation::Write, Placement::Spread);
+    Target::RatioAtLeast(if is_spread_write {
+        SPREAD_WRITES_RATIO_MIN
+    } else {
+        THROUGHPUT_RATIO_MIN
+    })
+}
+
 fn selected_loads(flags: &Flags) -> Vec<Load> {
     let etcd_connections = flags.etcd_connections.map_or(1, usize::from);
     let operations = [(Part::Writes, Operation::Write), (Part::Reads, Operation::Read)];
@@ -101,24 +113,34 @@ fn selected_loads(flags: &Flags) -> Vec<Load> {
             loads.extend(flags.clients.iter().copied().map(usize::from).map(load));
         }
     }
+    // The largest load shows best what the records of request ids cost.
+    let at_leader = loads.iter().filter(|load| load.placement == Placement::Leader);
+    let writes = at_leader.filter(|load| load.operation == Operation::Write);
+    if let Some(&largest) = writes.max_by_key(|load| load.clients) {
+        loads.push(Load { operation: Operation::WriteWithoutId, ..largest });
+    }
     loads
 }
 
 /// Returns the measured time of a load. Reads do not wait for the disk, so they vary less.
 fn duration(flags: &Flags, load: Load) -> Duration {
     match load.operation {
-        Operation::Write => flags.seconds,
+        Operation::Write | Operation::WriteWithoutId => flags.seconds,
         Operation::Read => flags.seconds / 2,
     }
 }
 
-/// Gives each load the number of connections with which etcd is fastest in a short trial.
-async fn choose_etcd_connections(
+/// Gives each load the number of connections with which etcd is fastest in a short trial, unless
+/// the flags name one.
+pub(crate) async fn choose_etcd_connections(
     flags: &Flags,
     workspace: &Workspace,
     loads: &mut [Load],
     report: &mut Report,
 ) -> anyhow::Result<()> {
+    if flags.etcd_connections.is_some() {
+        return Ok(());
+    }
     let mut cluster = Cluster::start(System::Etcd, flags, workspace).await?;
     for load in loads {
         let clients = load.placement.shares(load.clients).into_iter().max().unwrap_or_default();

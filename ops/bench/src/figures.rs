@@ -10,6 +10,7 @@ use crate::stats::Summary;
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Target {
+    AtLeast(f64),
     AtMost(f64),
     Below(f64),
     RatioAtLeast(f64),
@@ -21,6 +22,7 @@ impl Target {
     /// Compares a value of nexus, or its ratio to etcd's, with the bound.
     pub(crate) fn verdict(self, value: f64, ratio: Option<f64>) -> Verdict {
         let is_met = match self {
+            Self::AtLeast(bound) => value >= bound,
             Self::AtMost(bound) => value <= bound,
             Self::Below(bound) => value < bound,
             Self::RatioAtLeast(bound) => ratio.is_some_and(|ratio| ratio >= bound),
@@ -34,6 +36,7 @@ impl Target {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::AtLeast(bound) => write!(f, "≥ {bound}"),
             Self::AtMost(bound) => write!(f, "≤ {bound}"),
             Self::Below(bound) => write!(f, "< {bound}"),
             Self::RatioAtLeast(bound) => write!(f, "ratio ≥ {bound}"),
@@ -122,6 +125,7 @@ mod tests {
             (51.0, 100.0, Target::RatioAtMost(0.5), Verdict::Missed),
             (99.0, 100.0, Target::RatioBelow(1.0), Verdict::Met),
             (100.0, 100.0, Target::RatioBelow(1.0), Verdict::Missed),
+            (0.79, 0.5, Target::AtLeast(0.8), Verdict::Missed),
             (4.0, 1.0, Target::AtMost(4.0), Verdict::Met),
             (35.0, 99.0, Target::Below(35.0), Verdict::Missed),
         ] {

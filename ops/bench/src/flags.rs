@@ -62,6 +62,8 @@ pub(crate) struct Flags {
 pub(crate) enum Part {
     /// Durable writes per second and their latency, against etcd
     Writes,
+    /// Durable writes of 64 clients for a minute, against a burst and against etcd
+    Sustained,
     /// Linearizable reads per second, against etcd
     Reads,
     /// Time from killing the leader to the next write, against etcd

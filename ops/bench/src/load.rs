@@ -18,6 +18,9 @@ const WARM_UP: Duration = Duration::from_millis(200);
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Operation {
     Write,
+    /// A write of nexus that only its node can retry. It is the same as [`Self::Write`] for etcd.
+    #[serde(rename = "write_without_id")]
+    WriteWithoutId,
     Read,
 }
 
@@ -37,6 +40,7 @@ impl Load {
         match (self.operation, self.placement) {
             (Operation::Write, Placement::Leader) => "Writes through the leader",
             (Operation::Write, Placement::Spread) => "Writes spread over all nodes",
+            (Operation::WriteWithoutId, _) => "Writes without request ids",
             (Operation::Read, Placement::Leader) => "Reads through the leader",
             (Operation::Read, Placement::Spread) => "Reads spread over all nodes",
         }
@@ -76,7 +80,7 @@ struct Repeater(Client, Operation);
 impl Call for Repeater {
     async fn call(&mut self) -> anyhow::Result<()> {
         match self.1 {
-            Operation::Write => self.0.write().await,
+            Operation::Write | Operation::WriteWithoutId => self.0.write().await,
             Operation::Read => self.0.read().await,
         }
     }
@@ -87,6 +91,9 @@ pub(crate) async fn run(cluster: &Cluster, load: Load, time: Duration) -> anyhow
     let mut clients = Vec::new();
     for (node, count) in load.placement.shares(load.clients).into_iter().enumerate() {
         clients.extend(cluster.clients(node, count, load.etcd_connections).await?);
+    }
+    if load.operation == Operation::WriteWithoutId {
+        clients = clients.into_iter().map(Client::without_request_ids).collect();
     }
     let clients = clients.into_iter().map(|it| Repeater(it, load.operation)).collect();
     let (total, [before, after]) =

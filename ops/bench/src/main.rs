@@ -17,6 +17,7 @@ mod nexus_only;
 mod plot;
 mod report;
 mod stats;
+mod sustained;
 mod workspace;
 
 use std::io::Write as _;
@@ -69,6 +70,10 @@ async fn measure(flags: &Flags, workspace: &Workspace) -> anyhow::Result<Report>
     if flags.has(Part::Writes) || flags.has(Part::Reads) {
         let result = comparison::loads(flags, workspace, &mut report).await;
         report.record_error("writes and reads", result);
+    }
+    if flags.has(Part::Sustained) {
+        let result = sustained::measure(flags, workspace, &mut report).await;
+        report.record_error("sustained writes", result);
     }
     if flags.has(Part::Failover) {
         let result = failover::measure(flags, workspace, &mut report).await;

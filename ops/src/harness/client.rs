@@ -56,10 +56,11 @@ impl Client {
         Ok(Self { connection, caller: next_caller(), writes: None })
     }
 
-    /// Gives each write a new request id. Only for a new cluster, because another run repeats them.
+    /// Gives each write a new request id, or none. Ids are only for a new cluster, because another
+    /// run repeats them.
     #[must_use]
-    pub fn with_request_ids(self) -> Self {
-        Self { writes: Some(0), ..self }
+    pub fn with_request_ids(self, has_ids: bool) -> Self {
+        Self { writes: has_ids.then_some(0), ..self }
     }
 
     /// Posts a message to the global chat.
