@@ -5,6 +5,7 @@ use nexus_tests::network::Network;
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::repos::{Link, Team, TeamSetup, Turn, is_alive, write_file, write_script};
 use nexus_tests::{skip, wait};
+use tokio::time::Instant;
 
 use super::faults::{Fault, Faults};
 use super::{DESK, LAP, assert_has, assert_no_failure, count_commits};
@@ -107,6 +108,37 @@ async fn task_survives_an_unplugged_machine() {
     match Network::new('w') {
         Ok(network) => Box::pin(task_survives(Link::Namespaces(network), Fault::CutOff)).await,
         Err(why) => skip("network namespaces, which need root and ip", why),
+    }
+}
+
+/// Returns the seconds from a fault until the task's agent runs on another machine.
+async fn failover_seconds(fault: Fault) -> Option<f64> {
+    // A team that may be killed has the real timers.
+    let (mut team, faults) = Faults::start_team(Link::Loopback, &[fault, Fault::Kill]).await?;
+    team.create_project(&[]).await;
+    team.add_repository(&[]).await;
+    let script = "if [ $turn = 1 ]; then tool touch saved.txt; await never; fi";
+    let id = team.add_task("Outlive the machine", script, &[]).await;
+    let first = team.agent.wait_for_turn(&id, 1).await;
+    team.wait_for_checkpoint(&id, "saved.txt").await;
+    let (at, since) = (Team::position(&first.machine), Instant::now());
+    faults.inject(&mut team, at, fault).await;
+    let second = team.agent.wait_for_turn(&id, 2).await;
+    let seconds = since.elapsed().as_secs_f64();
+    assert_resumed_elsewhere(&first, &second);
+    faults.recover(&mut team, at, fault).await;
+    Some(seconds)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a benchmark: see ops/docs/benchmarks.md"]
+async fn measure_task_failover() {
+    for fault in [Fault::Sleep, Fault::PowerLoss] {
+        let mut seconds = Vec::new();
+        for _ in 0..3 {
+            seconds.extend(Box::pin(failover_seconds(fault)).await);
+        }
+        println!("{fault:?}, until the agent resumes elsewhere: {seconds:.1?} s");
     }
 }
 
