@@ -10,6 +10,19 @@ use nexus_node_format::{join_names, time};
 
 /// Returns why a task waits, and what to do about it.
 pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
+    if !task.status.is_finished()
+        && let Some(other) = crate::work::schedules::blocker(state, task)?
+    {
+        return Ok(Some(format!(
+            "It can continue only after task {other} is done or cancelled, because a schedule runs \
+             one task at a time."
+        )));
+    }
+    own_reason(state, task, work)
+}
+
+/// Returns why a task waits, if its schedule lets it continue.
+fn own_reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
     if let Some(hold) = work.hold().filter(|hold| **hold != Hold::Consent) {
         return held(state, task.id, hold).map(Some);
     }
@@ -19,14 +32,6 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
         return Ok(Some(format!(
             "Its target branch has dropped its commit {commit}. To land it again, run `nexus task \
              reopen {id} REASON`. To erase it, run `nexus task purge {id}`."
-        )));
-    }
-    if !task.status.is_finished()
-        && let Some(other) = crate::work::schedules::blocker(state, task)?
-    {
-        return Ok(Some(format!(
-            "It can continue only after task {other} is done or cancelled, because a schedule runs \
-             one task at a time."
         )));
     }
     let Some(waiting) = tasks::waiting_for(state, task)? else { return approval(state, work) };
