@@ -87,7 +87,9 @@ async fn search_excerpts_and_drafts_have_no_english_sentence() {
     }
     let id =
         text(&call(&node, &person, "start_meeting", json!({"topic": "退款"})).await["meetingId"]);
-    meetings::draft(&node, &person, &id, "全额退款").await;
+    let draft = meetings::draft(&node, &person, &id, "全额退款").await;
+    let stance = json!({"meetingId": id, "messageId": draft, "stance": "endorse"});
+    call(&node, &person, "stance", stance).await;
     assert_chinese(&anna, &format!("/chat/meetings/{id}"), "", "草案需要两位审批人").await;
 }
 
