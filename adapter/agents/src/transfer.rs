@@ -20,7 +20,7 @@
 
 mod archive;
 mod destinations;
-mod flags;
+pub(crate) mod flags;
 mod left_behind;
 mod new_folder;
 mod place;

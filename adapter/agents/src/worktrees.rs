@@ -18,6 +18,8 @@ use nexus_git::snapshot::{Differences, stage_submodules};
 use nexus_git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 use nexus_ids::CommitId;
 
+use crate::transfer::flags::Flags;
+
 /// The worktree of a task.
 #[derive(Debug, Clone)]
 pub struct Worktree {
@@ -338,6 +340,7 @@ impl Worktree {
         if left_branch {
             git.run(&["update-ref", "--no-deref", "HEAD", "HEAD"])?;
         }
+        Flags::reveal_edits(checkout)?;
         let (head, before) = (git.tree("HEAD")?, git.index()?);
         // With a private index, the agent cannot change the entries meanwhile.
         let private = git.with_index(Some(&checkout.index_file()))?.0;

@@ -11,7 +11,7 @@ use super::swap::is_file;
 
 /// The flagged paths of an index.
 #[derive(Debug, Default)]
-pub(super) struct Flags {
+pub(crate) struct Flags {
     pub(super) assumed: BTreeSet<PathBuf>,
     pub(super) skipped: BTreeSet<PathBuf>,
 }
@@ -29,6 +29,21 @@ impl Flags {
             }
         }
         Ok(flags)
+    }
+
+    /// Removes the flags that hide edits from a checkout's index. Files that a sparse checkout
+    /// leaves out keep their flag, so they do not count as deleted.
+    pub(crate) fn reveal_edits(checkout: &Checkout) -> Result<(), GitError> {
+        let (git, flags) = (&checkout.git, Self::read(&checkout.git)?);
+        let skipped = &flags.edited(checkout)? & &flags.skipped;
+        for (option, paths) in
+            [("--no-assume-unchanged", &flags.assumed), ("--no-skip-worktree", &skipped)]
+        {
+            if !paths.is_empty() {
+                git.run_with_input(&["update-index", option, "-z", "--stdin"], &joined(paths))?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the flagged files whose content differs from the index.

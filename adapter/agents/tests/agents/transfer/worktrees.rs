@@ -14,12 +14,11 @@ pub(crate) fn worktree(machines: &Machines, name: &str) -> Worktree {
 }
 
 #[test]
-fn removal_keeps_ignored_flagged_and_staged_content() {
+fn removal_keeps_ignored_and_staged_content() {
     let machines = Machines::new();
     let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
     tree.prepare(&folder, &[]).unwrap();
-    git(&tree.folder, &["update-index", "--assume-unchanged", "old"]);
-    for name in ["target/load.csv", "old", "pot.txt"] {
+    for name in ["target/load.csv", "pot.txt"] {
         write(&tree.folder.join(name), name);
     }
     git(&tree.folder, &["add", "pot.txt"]);
@@ -30,10 +29,35 @@ fn removal_keeps_ignored_flagged_and_staged_content() {
     assert_eq!(git(&folder, &["show", kept.trim()]), "pot.txt");
     tree.remove(&FinalTip::Latest).unwrap();
     assert!(!tree.folder.exists() && git(&folder, &["worktree", "list"]).lines().count() == 1);
-    for name in ["target/load.csv", "old"] {
-        assert_eq!(fs::read_to_string(tree.aside.join(name)).unwrap(), name);
+    assert_eq!(fs::read_to_string(tree.aside.join("target/load.csv")).unwrap(), "target/load.csv");
+    assert_eq!(fs::read_dir(&tree.aside).unwrap().count(), 1);
+}
+
+#[test]
+fn result_has_the_edits_of_flagged_files() {
+    for (flag, edit, is_changed) in [
+        ("--assume-unchanged", Some("edited"), true),
+        ("--skip-worktree", Some("edited"), true),
+        ("--assume-unchanged", None, true),
+        // As in a sparse checkout.
+        ("--skip-worktree", None, false),
+    ] {
+        let machines = Machines::new();
+        let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+        tree.prepare(&folder, &[]).unwrap();
+        git(&tree.folder, &["update-index", flag, "old"]);
+        match edit {
+            Some(text) => write(&tree.folder.join("old"), text),
+            None => fs::remove_file(tree.folder.join("old")).unwrap(),
+        }
+        let files = tree.collect("work", 999).unwrap().files;
+        assert_eq!(files, Vec::from_iter(is_changed.then_some("old")), "{flag} {edit:?}");
+        tree.remove(&FinalTip::Latest).unwrap();
+        if let Some(text) = edit {
+            assert_eq!(git(&folder, &["show", "task:old"]), text);
+        }
+        assert!(!tree.aside.exists(), "{flag} {edit:?}");
     }
-    assert_eq!(fs::read_dir(&tree.aside).unwrap().count(), 2);
 }
 
 #[test]
