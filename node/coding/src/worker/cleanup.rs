@@ -75,11 +75,12 @@ impl Cleanup {
                     Err(error)
                         if error.is_transient() || matches!(error, RepoError::Conflict(_)) =>
                     {
-                        tracing::debug!(%error, "cannot remove {} yet", folder.display());
+                        let (task, shown) = (task.id.0, folder.display());
+                        tracing::debug!(task, %error, "cannot remove {shown} yet");
                         failed.insert(folder, Some(Instant::now() + RETRY_INTERVAL));
                     }
                     Err(error) => {
-                        tracing::warn!("{} stays: {error}", folder.display());
+                        tracing::warn!(task = task.id.0, "{} stays: {error}", folder.display());
                         failed.insert(folder, None);
                     }
                 }
@@ -125,7 +126,7 @@ impl Cleanup {
             }
         };
         for note in notes {
-            tracing::info!("{} was removed. {note}", folder.display());
+            tracing::info!(task = id.0, "{} was removed. {note}", folder.display());
         }
         if let Some(parent) = folder.parent() {
             // The parent folder stays if it contains other files.
