@@ -24,7 +24,7 @@ pub struct LogsArgs {
     #[arg(long, short = 'n', value_name = "N", default_value_t = 100)]
     lines: u32,
     /// Show all of this machine's lines about a task, its runs and its merge
-    #[arg(long, value_name = "ID", conflicts_with = "lines", value_parser = value::whole_number)]
+    #[arg(long, value_name = "ID", conflicts_with = "lines", value_parser = task_id)]
     task: Option<u64>,
     /// Data folder [default on Linux: ~/.local/share/n2n-nexus]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
@@ -71,6 +71,11 @@ pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(if is_shown { Exit::Done } else { Exit::Failed })
 }
 
+/// Parses an id as the task commands do, with or without `#`.
+fn task_id(text: &str) -> Result<u64, String> {
+    value::whole_number(text.strip_prefix('#').unwrap_or(text))
+}
+
 /// Returns whether a file was modified in or after the second of a time in milliseconds.
 fn was_written_since(file: &Path, millis: u64) -> bool {
     let seconds = file.metadata().ok().and_then(|metadata| u64::try_from(metadata.mtime()).ok());
@@ -114,6 +119,11 @@ fn is_about(line: &str, task: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn task_id_may_have_a_number_sign() {
+        assert_eq!(["12", "#12", "##12"].map(|id| task_id(id).ok()), [Some(12), Some(12), None]);
+    }
 
     #[test]
     fn task_is_found_in_spans_and_fields_of_both_formats() {
