@@ -1,7 +1,7 @@
 //! The variables that `nexus secret set` has stored on this machine, and their redaction.
 //!
 //! Like the environment, they belong to the whole process. Unlike it, they are read at each use,
-//! and no child process inherits them.
+//! except that redaction reuses them for a second. No child process inherits them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
