@@ -20,7 +20,6 @@
 
 mod archive;
 mod destinations;
-pub(crate) mod flags;
 mod left_behind;
 mod new_folder;
 mod place;

@@ -14,11 +14,9 @@ use std::path::{Path, PathBuf};
 pub use dependencies::DependencyResult;
 pub use final_tip::FinalTip;
 use nexus_git::preserve::{self, SetAside};
-use nexus_git::snapshot::{Differences, stage_submodules};
+use nexus_git::snapshot::{Differences, Flags, stage_submodules};
 use nexus_git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 use nexus_ids::CommitId;
-
-use crate::transfer::flags::Flags;
 
 /// The worktree of a task.
 #[derive(Debug, Clone)]

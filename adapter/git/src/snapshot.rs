@@ -4,12 +4,14 @@
 //! write, and never records a nested repository that nobody could check out. The [`Git`] decides
 //! which index is changed, and whether filters convert the content.
 
+mod flags;
 mod spelling;
 
 use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+pub use flags::Flags;
 use nexus_rt::disk::CHECK_INTERVAL_BYTES;
 use nexus_rt::no_follow::{self, Folder};
 pub use spelling::has_other_spelling;

@@ -2,9 +2,9 @@
 
 use std::fs;
 
+use nexus_git::snapshot::Flags;
 use nexus_git::{Checkout, GitError, listed};
 
-use super::flags::Flags;
 use super::repository::Repository;
 
 /// Returns one line for each kind of content that stays behind.

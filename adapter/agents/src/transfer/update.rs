@@ -7,9 +7,9 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use nexus_git::preserve::{SetAside, keep_commit};
+use nexus_git::snapshot::Flags;
 use nexus_git::{Entries, GitError, copy_with_time, joined, listed};
 
-use super::flags::Flags;
 use super::new_folder::unbundle;
 use super::repository::Repository;
 use super::shadow::Shadow;

@@ -5,19 +5,24 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
-use nexus_git::{Checkout, Git, GitError, joined, records};
-
-use super::swap::is_file;
+use super::is_storable;
+use crate::{Checkout, Git, GitError, joined, records};
 
 /// The flagged paths of an index.
 #[derive(Debug, Default)]
-pub(crate) struct Flags {
-    pub(super) assumed: BTreeSet<PathBuf>,
-    pub(super) skipped: BTreeSet<PathBuf>,
+pub struct Flags {
+    /// Paths marked `assume-unchanged`.
+    pub assumed: BTreeSet<PathBuf>,
+    /// Paths marked `skip-worktree`.
+    pub skipped: BTreeSet<PathBuf>,
 }
 
 impl Flags {
-    pub(super) fn read(git: &Git) -> Result<Self, GitError> {
+    /// Reads the flags from the index.
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn read(git: &Git) -> Result<Self, GitError> {
         let mut flags = Self::default();
         for record in records(&git.run(&["ls-files", "-z", "-v"])?) {
             let [tag, _, name @ ..] = record else { continue };
@@ -33,7 +38,10 @@ impl Flags {
 
     /// Removes the flags that hide edits from a checkout's index. Files that a sparse checkout
     /// leaves out keep their flag, so they do not count as deleted.
-    pub(crate) fn reveal_edits(checkout: &Checkout) -> Result<(), GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn reveal_edits(checkout: &Checkout) -> Result<(), GitError> {
         let (git, flags) = (&checkout.git, Self::read(&checkout.git)?);
         let skipped = &flags.edited(checkout)? & &flags.skipped;
         for (option, paths) in
@@ -47,9 +55,12 @@ impl Flags {
     }
 
     /// Returns the flagged files whose content differs from the index.
-    pub(super) fn edited(&self, checkout: &Checkout) -> Result<BTreeSet<PathBuf>, GitError> {
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn edited(&self, checkout: &Checkout) -> Result<BTreeSet<PathBuf>, GitError> {
         let flagged = self.assumed.union(&self.skipped);
-        let present: Vec<_> = flagged.filter(|path| is_file(&checkout.root, path)).collect();
+        let present: Vec<_> = flagged.filter(|path| is_storable(&checkout.root, path)).collect();
         if present.is_empty() {
             return Ok(BTreeSet::new());
         }
