@@ -112,6 +112,11 @@ async fn edit_fixes_the_project_and_placement() {
     let created = add(node, json!({"project": "shpo", "agent": "codex", "model": "large"})).await;
     let waiting = text(&created["task"]["board"]["waiting"]);
     assert!(waiting.contains("Run `nexus task edit 1 --project shop`"), "{waiting}");
+    let expected = json!({
+        "kind": "worker", "cause": "unknown_project", "name": "shpo", "suggestion": "shop",
+        "editable": true,
+    });
+    assert_eq!(created["task"]["board"]["waiting_for"], expected);
 
     let edit =
         json!({"action": "edit", "taskId": "1", "project": "shop", "model": "", "machine": "desk"});

@@ -3,6 +3,7 @@
 mod code;
 mod plan;
 mod priority;
+mod wait;
 
 pub use code::{
     Check, Code, Hold, HoldKind, Outcome, Overlap, PATH_TASKS, Placement, PullRequestState,
@@ -11,6 +12,8 @@ pub use plan::{Plan, PlanPhase, Subtask};
 pub use priority::Priority;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+pub use wait::{LandingWait, Wait, WorkerError, WorkerWait};
 
 use crate::limits;
 use crate::marks::is_false;
@@ -136,6 +139,10 @@ pub struct Work {
     /// The reason why the task waits, and what to do about it, in full sentences.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<String>,
+    /// The same reason for programs: its `kind`, and the values of that kind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Map<String, Value>>")]
+    pub waiting_for: Option<Box<Wait>>,
     /// The number of assignments so far.
     pub epoch: u64,
     /// The end of the lease, or of the wait for the approver or the next owner.

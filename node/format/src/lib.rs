@@ -11,6 +11,7 @@ pub mod schedules;
 pub mod tasks;
 pub mod time;
 pub mod versions;
+pub mod waiting;
 pub mod when;
 
 /// Joins names as in a sentence: `a`, `a and b`, `a, b and c`.

@@ -1,13 +1,14 @@
 //! The texts that other crates have written, in the language of the request: reasons, errors,
 //! warnings, notices, the details of events, and lists of changed settings.
 //!
-//! The log and the API have a reason as English text. `catalogue.rs` parses that text into a
-//! template and its values. So old rows are translated too, a new reason needs no state version,
-//! and an unknown reason is shown as it is. Use the result only for display.
+//! The reason why a task waits is a typed value, which `waiting.rs` words. The other texts are
+//! stored in English, and `catalogue.rs` parses them into a template and its values (decision 173).
+//! An unknown text is shown as it is. Use the result only for display.
 
 mod catalogue;
 #[cfg(test)]
 mod tests;
+mod waiting;
 
 use catalogue::{Group, OWN};
 use maud::Markup;
@@ -24,12 +25,26 @@ const DISTINCTIVE_BYTES: usize = 11;
 
 /// Renders a reason.
 pub(crate) fn render(reason: &str) -> Markup {
-    ui::sentence(&capitalized(plain(reason)))
+    ui::sentence(&sentence(reason))
 }
 
-/// Renders a reason without its advice, for a card. The task's page has the whole text.
-pub(crate) fn brief(reason: &str) -> Markup {
-    ui::sentence(without_commands(&capitalized(plain(reason))))
+/// Renders a translated reason without its advice, for a card. The task's page has the whole text.
+pub(crate) fn brief(translated: &str) -> Markup {
+    ui::sentence(without_commands(translated))
+}
+
+/// Translates a reason that stands alone.
+pub(crate) fn sentence(reason: &str) -> String {
+    capitalized(plain(reason))
+}
+
+/// Returns the translated reason why a task waits.
+pub(crate) fn waiting(task: &Task) -> Option<String> {
+    let work = task.board.as_ref()?;
+    match Language::current() {
+        Language::English => work.waiting.clone(),
+        Language::Chinese => Some(waiting::chinese(&task.id, work.waiting_for.as_ref()?)),
+    }
 }
 
 /// Translates a reason.

@@ -10,11 +10,10 @@
 
 use std::sync::LazyLock;
 
-const FILES: [(Group, &str); 20] = [
+const FILES: [(Group, &str); 19] = [
     (Group::Reason, include_str!("../strings/reasons/plans.txt")),
     (Group::Reason, include_str!("../strings/reasons/repositories.txt")),
     (Group::Reason, include_str!("../strings/reasons/tasks.txt")),
-    (Group::Reason, include_str!("../strings/reasons/waiting.txt")),
     (Group::Reason, include_str!("../strings/reasons/workers.txt")),
     (Group::Error, include_str!("../strings/reasons/agents.txt")),
     (Group::Error, include_str!("../strings/reasons/chat.txt")),

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use nexus_contract::board::{Wait, WorkerWait};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 
 use super::catalogue::{OWN, Pattern, TEMPLATES, parse};
-use super::{brief, event, if_generated, notice, plain, render, settings};
+use super::{brief, event, if_generated, notice, plain, render, settings, waiting};
 use crate::strings::Language;
 
 const SOURCES: &str = include_str!("sources.txt");
@@ -206,9 +207,22 @@ fn short_reason_keeps_the_cause_and_omits_the_command() {
     assert_eq!(brief("No machine has a. Run `b`, or `c`.").0, "<bdi>No machine has a.</bdi>");
     assert_eq!(brief("No machine starts a: run `b`.").0, "<bdi>No machine starts a</bdi>");
     assert_eq!(brief("The check `a` failed.").0, "<bdi>The check <code>a</code> failed.</bdi>");
-    let reason = "Its agent needs approval to continue: see `nexus inbox`.";
-    let short = Language::Chinese.sync_scope(|| brief(reason));
+    let short = brief(&waiting::chinese("1", &Wait::Approval));
     assert_eq!(short.0, "<bdi>智能体需要批准才能继续</bdi>");
+}
+
+#[test]
+fn reason_for_waiting_keeps_names_and_translates_errors() {
+    let shown = |wait| Language::Chinese.sync_scope(|| waiting::chinese("1", &wait));
+    let machines = vec!["black and white".to_owned(), "none".to_owned()];
+    assert_eq!(
+        shown(Wait::Worker(WorkerWait::Offline { machines })),
+        "工作机均已离线：请唤醒或启动 black and white 或 none。"
+    );
+    assert_eq!(
+        shown(Wait::Retrying { error: "on desk: fatal: bad object".to_owned() }),
+        "以下问题解决后会自动继续：在 desk 上：“fatal: bad object”。"
+    );
 }
 
 #[test]

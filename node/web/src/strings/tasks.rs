@@ -4,6 +4,23 @@ pub(crate) mod page;
 pub(crate) mod plans;
 pub(crate) mod review;
 
+use nexus_contract::board::Stage;
+
+pub(crate) fn stage_name(stage: Stage) -> &'static str {
+    match stage {
+        Stage::PendingApproval => needs_approval(),
+        Stage::Waiting => waiting(),
+        Stage::Ready => ready(),
+        Stage::InProgress => in_progress(),
+        Stage::Review => in_review(),
+        Stage::Merging => merging(),
+        Stage::Escalated => needs_person(),
+        Stage::Done => done(),
+        Stage::Cancelled => cancelled(),
+        Stage::Failed => failed(),
+    }
+}
+
 catalogue! {
     tasks = "Tasks", "任务";
     view = "View", "视图";

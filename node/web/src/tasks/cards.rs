@@ -23,20 +23,19 @@ use crate::visit::Visit;
 const CRITERIA_CHARS_MAX: usize = 200;
 
 fn stage_style(stage: Stage) -> (Tone, Icon, &'static str) {
-    match stage {
-        Stage::PendingApproval => {
-            (Tone::Attention, lucide::LuCirclePause, strings::needs_approval())
-        }
-        Stage::Waiting => (Tone::Neutral, lucide::LuCircleDashed, strings::waiting()),
-        Stage::Ready => (Tone::Neutral, lucide::LuCircle, strings::ready()),
-        Stage::InProgress => (Tone::Active, lucide::LuCircleDot, strings::in_progress()),
-        Stage::Review => (Tone::Attention, lucide::LuGitPullRequest, strings::in_review()),
-        Stage::Merging => (Tone::Active, lucide::LuGitMerge, strings::merging()),
-        Stage::Escalated => (Tone::Attention, lucide::LuCircleAlert, strings::needs_person()),
-        Stage::Done => (Tone::Success, lucide::LuCircleCheck, strings::done()),
-        Stage::Cancelled => (Tone::Neutral, lucide::LuCircleSlash, strings::cancelled()),
-        Stage::Failed => (Tone::Danger, lucide::LuCircleX, strings::failed()),
-    }
+    let (tone, icon) = match stage {
+        Stage::PendingApproval => (Tone::Attention, lucide::LuCirclePause),
+        Stage::Waiting => (Tone::Neutral, lucide::LuCircleDashed),
+        Stage::Ready => (Tone::Neutral, lucide::LuCircle),
+        Stage::InProgress => (Tone::Active, lucide::LuCircleDot),
+        Stage::Review => (Tone::Attention, lucide::LuGitPullRequest),
+        Stage::Merging => (Tone::Active, lucide::LuGitMerge),
+        Stage::Escalated => (Tone::Attention, lucide::LuCircleAlert),
+        Stage::Done => (Tone::Success, lucide::LuCircleCheck),
+        Stage::Cancelled => (Tone::Neutral, lucide::LuCircleSlash),
+        Stage::Failed => (Tone::Danger, lucide::LuCircleX),
+    };
+    (tone, icon, strings::stage_name(stage))
 }
 
 fn task_style(task: &Task) -> (Tone, Icon, &'static str) {
@@ -247,15 +246,15 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     });
     // `why` shows only the trouble of a task that has one.
     let troubled = task.board.as_ref().filter(|work| is_blocked && work.trouble.is_some());
-    let turn = troubled.and_then(|work| work.waiting.as_deref());
+    let turn = troubled.and_then(|_| reasons::waiting(&task));
     let work = task.board.as_ref().filter(|work| work.criteria != [task.display_title()]);
     html! {
         div.stack {
-            @if let Some(why) = why(&task, reasons::render) { p.small { (why) } }
+            @if let Some(why) = why(&task, ui::sentence) { p.small { (why) } }
             @else if task.stage() == Stage::PendingApproval {
                 p.small { (strings::waits_for_approval()) }
             }
-            @if let Some(turn) = turn { p.small { (reasons::render(turn)) } }
+            @if let Some(turn) = turn { p.small { (ui::sentence(&turn)) } }
             @if let Some(work) = work.filter(|work| !work.criteria.is_empty()) {
                 @let criteria = reasons::if_generated(&work.criteria.join("; "));
                 @let criteria = markdown::plain(&criteria, CRITERIA_CHARS_MAX);
@@ -297,7 +296,7 @@ pub(super) fn progress(task: &Task) -> Markup {
 fn why(task: &Task, render: fn(&str) -> Markup) -> Option<Markup> {
     let work = task.board.as_ref()?;
     if let Some(trouble) = &work.trouble {
-        return Some(html! { span.task-trouble { (render(trouble)) } });
+        return Some(html! { span.task-trouble { (render(&reasons::sentence(trouble))) } });
     }
     if work.stage == Stage::Waiting && !is_held(task) {
         let numbers: Vec<_> = work.depends_on.iter().map(|id| format!("#{id}")).collect();
@@ -306,7 +305,7 @@ fn why(task: &Task, render: fn(&str) -> Markup) -> Option<Markup> {
     if work.stage == Stage::PendingApproval {
         return None;
     }
-    work.waiting.as_deref().map(render)
+    reasons::waiting(task).as_deref().map(render)
 }
 
 /// Returns the path of the page of the agent that a worker started for a task.

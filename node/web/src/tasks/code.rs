@@ -166,8 +166,8 @@ pub(crate) fn obstacles(task: &Task) -> Markup {
         }
         @if work.stage == Stage::PendingApproval {
             (ui::callout(Tone::Attention, &html! { (strings::waits_for_approval()) }))
-        } @else if let Some(waiting) = &work.waiting {
-            (ui::callout(Tone::Neutral, &reasons::render(waiting)))
+        } @else if let Some(waiting) = reasons::waiting(task) {
+            (ui::callout(Tone::Neutral, &ui::sentence(&waiting)))
         }
     }
 }

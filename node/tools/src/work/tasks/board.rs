@@ -222,7 +222,8 @@ async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -
         && let Some(work) = &mut task.board
         && let Some(reason) = waiting::without_quorum(work, worker.has_unsubmitted_result(id))
     {
-        work.waiting = Some(reason.to_owned());
+        work.waiting = Some(nexus_node_format::waiting::describe_wait(&task.id, &reason));
+        work.waiting_for = Some(Box::new(reason));
         output.message = view::describe(task);
     }
     diffs::mark_incomplete(&mut output, call.bytes_max);

@@ -12,6 +12,7 @@ use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_format::schedules::waits_for_its_turn;
 use nexus_node_format::tasks::{short_commit, started_agent_name};
+use nexus_node_format::waiting::describe_wait;
 use nexus_node_format::{time, to_u64};
 
 use super::{code, waiting};
@@ -31,6 +32,7 @@ pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> R
         Ok::<_, Fault>(time::text(now.at.saturating_add(tick.saturating_sub(now.tick))))
     };
     let change = row.change.clone().unwrap_or_default();
+    let wait = waiting::reason(state, task, row)?;
     Ok(Work {
         stage: stage(row.stage),
         criteria: row.criteria.clone(),
@@ -56,7 +58,8 @@ pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> R
         issue: change.issue,
         reverts: change.reverts.map(|id| id.to_string()),
         code: code::code(state, task, row)?,
-        waiting: waiting::reason(state, task, row)?,
+        waiting: wait.as_ref().map(|wait| describe_wait(&task.id.to_string(), wait)),
+        waiting_for: wait.map(Box::new),
         epoch: row.epoch.0,
         until: row.until_tick.map(moment).transpose()?,
         trouble: trouble(state, task.id, row)?,

@@ -43,6 +43,7 @@ pub(super) fn work() -> Work {
         "project": "app", "epoch": 2, "until": TIME, "trouble": "late", "reason": "it shuts",
         "promise": {"by": anna(), "at": TIME, "state": "kept"}, "tokens": 5, "max_tokens": 9,
         "seconds": 60, "code": code, "waiting": "desk is offline.", "branch": "main",
+        "waiting_for": {"kind": "worker", "cause": "offline", "machines": ["desk"]},
         "stack": true, "issue": "https://forge.example/app/issues/2", "reverts": "5",
         "placement": {"agent": "codex", "model": "o4", "machine": "desk", "profile": "critic"},
     });
