@@ -12,7 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 pub use dependencies::DependencyResult;
-pub use final_tip::FinalTip;
+pub use final_tip::{FinalTip, abandoned_branches};
 use nexus_git::preserve::{self, SetAside};
 use nexus_git::snapshot::{Differences, Flags, stage_submodules};
 use nexus_git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};

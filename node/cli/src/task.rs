@@ -5,6 +5,7 @@ mod approve;
 mod attachments;
 mod diff;
 mod offer;
+mod offered;
 mod open;
 mod plan;
 mod plan_summary;

@@ -1,6 +1,8 @@
 //! Keeps unreviewed work off the branch of an accepted task.
 
-use nexus_git::{Git, GitError};
+use std::path::Path;
+
+use nexus_git::{Checkout, Git, GitError};
 use nexus_ids::CommitId;
 
 use super::Worktree;
@@ -15,6 +17,17 @@ pub enum FinalTip {
     Collected,
     /// A result that was made elsewhere. Without its commit, the branch is deleted.
     Elsewhere(Option<CommitId>),
+}
+
+/// Lists the branches that keep unreviewed work of the task branches that match a glob pattern.
+///
+/// # Errors
+/// If git cannot be run, or refuses the repository.
+pub fn abandoned_branches(repository: &Path, pattern: &str) -> Result<Vec<String>, GitError> {
+    let Some(Checkout { git, .. }) = Checkout::find(repository)? else { return Ok(Vec::new()) };
+    let pattern = format!("refs/heads/abandoned/{pattern}");
+    let names = git.run(&["for-each-ref", "--format=%(refname:strip=2)", &pattern])?;
+    Ok(String::from_utf8_lossy(&names).lines().map(str::to_owned).collect())
 }
 
 impl Worktree {

@@ -6,7 +6,7 @@ use nexus_contract::board::{Priority, Risk};
 use nexus_contract::tasks::{CreateTask, CreateTaskInput};
 use nexus_node_format::schedules::local_zone;
 
-use super::{attachments, project, show, text_or_stdin};
+use super::{attachments, offered, project, show, text_or_stdin};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
@@ -112,13 +112,17 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
     let hint = clone.as_ref().filter(|_| new.branch.is_none());
     let hint = hint.and_then(|(repo, current)| project::branch_hint(repo, current.as_deref()?));
     let names_project = new.project.is_some();
+    let name = match new.project.or(clone.map(|(repo, _)| repo.name)) {
+        None if reads_clone => offered::current_project(&caller.local).await,
+        name => name,
+    };
     let mut input = CreateTaskInput {
         title: new.title.map(|title| title.trim().to_owned()),
         text: attachments::add_to(text_or_stdin(new.text)?, &new.attach, caller).await?,
         criteria: Some(new.criterion).filter(|criteria| !criteria.is_empty()),
         approver: new.approver,
         depends_on: new.after,
-        project: new.project.or(clone.map(|(repo, _)| repo.name)),
+        project: name,
         branch: new.branch,
         stack: new.stack.then_some(true),
         issue: new.issue,
@@ -154,6 +158,7 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
     }
     let exit = created?;
     if let Some(name) = input.project.as_ref().filter(|_| input.every.is_some() && !out.is_json())
+        && names_project
         && let Some(warning) = Box::pin(project::schedule_warning(&caller.local, name)).await
     {
         out.warning(&warning);

@@ -6,6 +6,14 @@ use nexus_vendors::install::quoted;
 
 use crate::LocalArgs;
 
+/// Returns the project of a task that is added in the current folder.
+pub(crate) async fn default_name(local: &LocalArgs) -> Option<String> {
+    match of_current_clone(local).await {
+        None => super::offered::current_project(local).await,
+        added => added,
+    }
+}
+
 /// Returns the name of the added repository of which the current folder is a clone or worktree.
 ///
 /// Errors are not reported: creating the task reports an unreachable node itself.

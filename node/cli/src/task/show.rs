@@ -13,7 +13,7 @@ use nexus_node_format::tasks::{
 };
 use nexus_node_format::time::{local_text, local_times};
 
-use super::{diff, plan_summary};
+use super::{diff, offered, plan_summary};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, call};
@@ -167,16 +167,22 @@ pub(super) async fn task(
         Some(task) => diff::resolution(&caller.local, &task.id).await,
         None => None,
     };
-    let plan = match &found.task {
-        Some(task) => plan_summary::section(caller, task).await?,
-        None => String::new(),
-    };
-    details(found, resolution, plan, out);
+    if let Some(task) = &found.task {
+        let plan = plan_summary::section(caller, task).await?;
+        let abandoned = offered::abandoned_work(&caller.local, task).await;
+        details(found, resolution, plan, abandoned, out);
+    }
     call::show_marks(&result, out);
     Ok(Exit::Done)
 }
 
-fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &mut Out) {
+fn details(
+    found: BoardOutput,
+    resolution: Option<String>,
+    plan: String,
+    abandoned: String,
+    out: &mut Out,
+) {
     let Some(task) = &found.task else { return };
     let work = task.settings().cloned().unwrap_or_default();
     let evidence = found.evidence.unwrap_or_default();
@@ -214,6 +220,7 @@ fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &m
         ("Requires", work.placement.as_ref().map(placement_text).unwrap_or_default()),
         ("Acceptance criteria", work.criteria.join("\n")),
         ("Code", work.code.as_ref().map(code_lines).unwrap_or_default()),
+        ("Work that was not reviewed", abandoned),
         ("Commit message", message.unwrap_or_default()),
         ("Overlaps", overlaps.collect()),
         ("Warnings", warning_lines(&work)),

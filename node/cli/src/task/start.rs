@@ -51,7 +51,7 @@ pub(super) async fn run(
     args: StartArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let clone = project::of_current_clone(&caller.local).await.filter(|_| args.project.is_none());
+    let clone = project::default_name(&caller.local).await.filter(|_| args.project.is_none());
     let shared = BoardInput {
         action: Action::Start,
         criteria: Some(args.criterion).filter(|criteria| !criteria.is_empty()),

@@ -85,3 +85,28 @@ async fn attachment_reaches_the_task_of_an_offer_and_is_not_committed() {
     assert_eq!(evidence["files"], serde_json::json!(["copy.txt"]));
     assert_has(&evidence["diff"].to_string(), "Round down.");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_gets_the_project_of_its_offered_clone_and_names_abandoned_work() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    desk.git(&["clone", ".", "../till"]).await;
+    for folder in [PROJECT, "till"] {
+        desk.nexus(&["task", "offer", folder]).await;
+    }
+    let outside = desk.nexus(&["task", "add", "Outside", "--start"]).await;
+    assert_has(&outside, "(known: shop, till). Run `nexus task edit 1 --project NAME`");
+    let mut add = desk.command(&["task", "add", "Inside", "--start", "--high-risk", "--json"]);
+    add.current_dir(desk.clone_folder());
+    let inside = nexus_tests::command::run(add).await.success().json();
+    assert_eq!(inside["task"]["board"]["project"], PROJECT);
+
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.wait_for_stage(&id, "review").await;
+    write_file(&team.agent.turns(&id)[0].folder.join("late.txt"), "late");
+    team.land(&id).await;
+    desk.wait_for_cleanup(&id).await;
+    let branch = desk.git(&["branch", "--list", "--format=%(refname:short)", "abandoned/*"]).await;
+    assert_eq!(desk.git(&["show", &format!("{branch}:late.txt")]).await, "late");
+    assert_has(&desk.nexus(&["task", "show", &id]).await, &format!("not reviewed:\n  {branch}"));
+}
