@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -12,20 +12,12 @@ use nexus_node_format::to_u64;
 use nexus_rt::{Jobs, boxed};
 
 use crate::out::Out;
-use crate::{Exit, Failure};
+use crate::{Exit, Failure, log_file};
 
 /// The interval at which the starting node's warnings are shown.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The flag to omit when starting the background process.
 const FLAG: &str = "--detach";
-
-/// Returns the log file of a background node. It is next to the data folder, which a join may
-/// rename.
-pub(super) fn log_file(folder: &Folder) -> PathBuf {
-    let mut name = folder.path().as_os_str().to_owned();
-    name.push(".log");
-    name.into()
-}
 
 /// Starts the node.
 ///
@@ -33,7 +25,7 @@ pub(super) fn log_file(folder: &Folder) -> PathBuf {
 /// If the node cannot be started.
 #[boxed]
 pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
-    let path = log_file(folder);
+    let path = log_file::path(folder);
     let (mut child, mut log) = start(&path)?;
     let mut stdout = BufReader::new(child.stdout.take().ok_or_else(|| anyhow::anyhow!("no pipe"))?);
     let jobs = Jobs::new();
@@ -69,11 +61,9 @@ pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
 /// Starts this binary without the flag. Returns the child and its log file, opened for reading.
 fn start(path: &Path) -> Result<(Child, File), Failure> {
     let cannot = |what: &'static str| move |error| anyhow::Error::new(error).context(what);
-    if let Some(parent) = path.parent() {
-        std::fs::create_dir_all(parent).map_err(cannot("cannot create the log's folder"))?;
-    }
-    let log = File::create(path).map_err(cannot("cannot write the log"))?;
-    let reader = File::open(path).map_err(cannot("cannot read the log"))?;
+    let log = log_file::open(path).map_err(cannot("cannot write the log"))?;
+    let reader = File::open(path).and_then(|mut file| file.seek(SeekFrom::End(0)).map(|_| file));
+    let reader = reader.map_err(cannot("cannot read the log"))?;
     let program = std::env::current_exe().map_err(cannot("cannot find the nexus binary"))?;
     let arguments: Vec<OsString> = std::env::args_os().skip(1).filter(|it| it != FLAG).collect();
     let mut command = Command::new(program);

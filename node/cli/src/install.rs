@@ -10,7 +10,7 @@ use nexus_node_config::{Folder, value};
 use nexus_vendors::install::{CLIENT_BINARY, Setup};
 
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs, detach, service};
+use crate::{Exit, Failure, LocalArgs, log_file, service};
 
 /// The name of this binary in hints.
 const COMMAND: &str = "nexus";
@@ -107,7 +107,7 @@ fn show_kept(folder: &Folder, out: &mut Out) {
     let binaries = nexus_rt::platform::own_command()
         .map(|own| vec![own.with_file_name("nexus-hook"), own.with_file_name(CLIENT_BINARY), own]);
     let mut logs = service::log_files();
-    logs.push(detach::log_file(folder));
+    logs.push(log_file::path(folder));
     out.line("\nThese stay on this machine:");
     for (label, paths, advice) in [
         ("service", service::installed_files(), " (remove with `nexus service uninstall`)"),

@@ -27,6 +27,7 @@ pub mod inbox;
 pub mod install;
 pub mod invite;
 pub mod lan;
+pub mod log_file;
 pub mod machine;
 pub mod mcp;
 pub mod meeting;

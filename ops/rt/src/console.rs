@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
-use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crate::lock;
@@ -47,6 +47,7 @@ pub fn stdout() -> &'static Console {
 pub struct Console {
     thread: &'static str,
     stream: Option<File>,
+    copy: OnceLock<File>,
     queue: Mutex<Queue>,
     changed: Condvar,
 }
@@ -66,7 +67,18 @@ struct Queue {
 
 impl Console {
     fn new(thread: &'static str, stream: Option<File>) -> Self {
-        Self { thread, stream, queue: Mutex::default(), changed: Condvar::new() }
+        Self {
+            thread,
+            stream,
+            copy: OnceLock::new(),
+            queue: Mutex::default(),
+            changed: Condvar::new(),
+        }
+    }
+
+    /// Also writes all further lines to a file. Only the first call has an effect.
+    pub fn copy_to(&self, file: File) {
+        self.copy.set(file).ok();
     }
 
     /// Queues a line, which includes its newline. Drops it if the queue is full.
@@ -126,6 +138,10 @@ impl Console {
             };
             queue.bytes -= line.len();
             drop(queue);
+            if let Some(mut copy) = self.copy.get() {
+                // The stream still gets the line.
+                copy.write_all(&line).ok();
+            }
             let is_written = self.write_line(&line);
             let mut queue = lock(&self.queue);
             queue.done += 1;

@@ -1,9 +1,9 @@
 //! `nexus logs`: shows the node's log, or the lines about one task.
 
 use std::io::{self, BufRead as _, BufReader};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::{Duration, UNIX_EPOCH};
 
 use nexus_node_config::{Folder, value};
 
@@ -33,30 +33,30 @@ pub struct LogsArgs {
     scope: ScopeArgs,
 }
 
-/// Shows the log of the service, or of `nexus up --detach`.
+/// Shows the log of the service, or of `nexus up`.
 ///
 /// # Errors
 /// If the log cannot be found or shown.
 pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
     let manager = args.scope.manager()?;
     let folder = Folder::find(args.data.as_deref())?;
-    let detached = crate::detach::log_file(&folder);
+    let file = crate::log_file::path(&folder);
     let is_installed = manager.file().exists();
-    let is_current = folder.holder().map(|holder| was_written_since(&detached, holder.since));
+    let is_current = folder.holder().map(|holder| was_written_since(&file, holder.since));
     let wants_service = is_installed && (args.scope.system || args.scope.user);
-    let has_detached = detached.exists() && (!is_installed || is_current == Some(true));
+    let has_file = file.exists() && (!is_installed || is_current == Some(true));
     let lines = if args.task.is_some() { ALL_LINES } else { args.lines };
-    let mut command = if has_detached && !wants_service {
+    let mut command = if has_file && !wants_service {
         if is_current == Some(false) {
-            out.warning("this log is older than the running node, which may log to a terminal");
+            out.warning("this log is older than the running node, whose output goes elsewhere");
         }
-        if detached.metadata().is_ok_and(|metadata| metadata.len() == 0) {
-            out.note(&format!("The log {} is empty.", detached.display()));
+        if file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
+            out.note(&format!("The log {} is empty.", file.display()));
         }
-        manager::tail(lines, args.follow, &detached)
+        manager::tail(lines, args.follow, &file)
     } else {
         if !is_installed {
-            out.hint("no service is installed, and a foreground `nexus up` logs to its terminal");
+            out.hint("no service is installed, and `nexus up` has written no log file");
         }
         manager.log(lines, args.follow, &manager.log_file()?)
     };
@@ -76,10 +76,11 @@ fn task_id(text: &str) -> Result<u64, String> {
     value::whole_number(text.strip_prefix('#').unwrap_or(text))
 }
 
-/// Returns whether a file was modified in or after the second of a time in milliseconds.
+/// Returns whether a file was modified since a time in milliseconds.
 fn was_written_since(file: &Path, millis: u64) -> bool {
-    let seconds = file.metadata().ok().and_then(|metadata| u64::try_from(metadata.mtime()).ok());
-    seconds.is_some_and(|seconds| seconds >= millis / 1_000)
+    let modified = file.metadata().and_then(|metadata| metadata.modified()).ok();
+    let since_1970 = modified.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    since_1970.is_some_and(|time| time >= Duration::from_millis(millis))
 }
 
 /// Runs a command that prints the log, and shows a task's lines. Returns whether it succeeded.

@@ -196,3 +196,19 @@ async fn failed_handover_to_the_service_leaves_a_node_with_the_same_flags() {
     assert!(!user.path("home/.config/systemd/user/nexus.service").exists());
     let _running = user.nexus(&["status"]).await.success();
 }
+
+#[tokio::test]
+async fn log_of_a_node_in_a_terminal_is_kept_across_starts() {
+    if let Some(why) = Terminal::missing() {
+        return skip("a node in a terminal", why);
+    }
+    let user = User::new();
+    let terminal = user.terminal("up --cluster 127.0.0.1:0");
+    terminal.shows("nexus ready").await;
+    let _stopped = user.nexus(&["down"]).await.success();
+    terminal.shows("ended 0").await;
+    let first = user.read("data.log");
+    assert!(first.contains(" INFO "), "{first}");
+    let _started = user.nexus(&["up", "--detach", "--cluster", "127.0.0.1:0"]).await.success();
+    assert!(user.read("data.log").starts_with(&first));
+}

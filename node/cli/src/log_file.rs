@@ -1,0 +1,67 @@
+//! The log file of a node that runs in the background or in a terminal.
+
+use std::fs::File;
+use std::io::{self, IsTerminal as _};
+use std::path::{Path, PathBuf};
+
+use nexus_node_config::Folder;
+use nexus_rt::{console, platform};
+
+use crate::out::Out;
+
+/// The size above which a starting node empties the file.
+const KEPT_BYTES_MAX: u64 = 16 << 20;
+
+/// Returns the file's path. It is next to the data folder, which a join may rename.
+pub(crate) fn path(folder: &Folder) -> PathBuf {
+    let mut name = folder.path().as_os_str().to_owned();
+    name.push(".log");
+    name.into()
+}
+
+/// Opens the file for appending, because a task outlasts a restart of its node.
+pub(crate) fn open(path: &Path) -> io::Result<File> {
+    if let Some(parent) = path.parent() {
+        std::fs::create_dir_all(parent)?;
+    }
+    let file = platform::file_options(0o600).append(true).create(true).open(path)?;
+    if file.metadata()?.len() > KEPT_BYTES_MAX {
+        file.set_len(0)?;
+    }
+    Ok(file)
+}
+
+/// Copies this node's log into the file if it goes to a terminal, which `nexus logs` cannot read.
+pub fn copy_terminal(folder: &Folder, out: &mut Out) {
+    if !io::stderr().is_terminal() {
+        return;
+    }
+    let path = path(folder);
+    match open(&path) {
+        Ok(file) => console::stderr().copy_to(file),
+        Err(error) => out.warning(&format!(
+            "cannot write {}, so only this terminal has the log: {error}",
+            path.display()
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[test]
+    fn earlier_lines_stay_until_the_file_is_too_large() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("share/data.log");
+        for line in ["one", "two"] {
+            writeln!(open(&path).unwrap(), "{line}").unwrap();
+        }
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "one\ntwo\n");
+        open(&path).unwrap().set_len(KEPT_BYTES_MAX + 1).unwrap();
+        writeln!(open(&path).unwrap(), "three").unwrap();
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "three\n");
+    }
+}
