@@ -374,9 +374,9 @@ impl Verb {
             | Self::Mcp(_)
             | Self::Hook(_)
             | Self::Completions(_)
-            | Self::Logs(_)
             | Self::Attach(_)
             | Self::GitService(_) => false,
+            Self::Logs(args) => args.json(),
             Self::Setup(args) => args.json,
             Self::Down(args) => args.json,
             Self::Restart(args) => args.json,

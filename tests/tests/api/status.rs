@@ -30,4 +30,6 @@ async fn logs_shows_the_log_of_a_detached_node() {
     std::fs::write(&log, "first\nsecond\n").unwrap();
     let shown = node.nexus(&["logs", "-n", "1"]).await.success();
     assert_eq!(shown.stdout, "second\n", "{shown}");
+    let shown = node.nexus(&["logs", "--json"]).await.success();
+    assert_eq!(shown.stdout, "{\"message\":\"first\"}\n{\"message\":\"second\"}\n");
 }

@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, UNIX_EPOCH};
 
 use nexus_node_config::{Folder, value};
+use serde_json::{Value, json};
 
 use super::{ScopeArgs, manager};
 use crate::out::Out;
@@ -13,6 +14,7 @@ use crate::{Exit, Failure};
 
 /// The largest number of lines that `journalctl` accepts.
 const ALL_LINES: u32 = i32::MAX.unsigned_abs();
+const LEVELS: [&str; 5] = ["ERROR", "WARN", "INFO", "DEBUG", "TRACE"];
 
 /// Arguments of `nexus logs`.
 #[derive(Debug, clap::Args)]
@@ -31,6 +33,13 @@ pub struct LogsArgs {
     data: Option<PathBuf>,
     #[command(flatten)]
     scope: ScopeArgs,
+}
+
+impl LogsArgs {
+    /// Returns whether the lines are JSON.
+    pub fn json(&self) -> bool {
+        self.scope.json
+    }
 }
 
 /// Shows the log of the service, or of `nexus up`.
@@ -60,11 +69,7 @@ pub fn logs(args: &LogsArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         manager.log(lines, args.follow, &manager.log_file()?)
     };
-    let shown = match args.task {
-        Some(task) => show_task(&mut command, task, out),
-        None => command.status().map(|status| status.success()),
-    };
-    let is_shown = shown.map_err(|error| {
+    let is_shown = show(&mut command, args.task, out).map_err(|error| {
         let what = format!("cannot run {}", command.get_program().display());
         anyhow::Error::new(error).context(what)
     })?;
@@ -83,26 +88,43 @@ fn was_written_since(file: &Path, millis: u64) -> bool {
     since_1970.is_some_and(|time| time >= Duration::from_millis(millis))
 }
 
-/// Runs a command that prints the log, and shows a task's lines. Returns whether it succeeded.
-fn show_task(command: &mut Command, task: u64, out: &mut Out) -> io::Result<bool> {
+/// Runs a command that prints the log, and shows all lines or those of a task. Returns whether
+/// the command succeeded.
+fn show(command: &mut Command, task: Option<u64>, out: &mut Out) -> io::Result<bool> {
+    if task.is_none() && !out.is_json() {
+        return Ok(command.status()?.success());
+    }
     let mut child = command.stdout(Stdio::piped()).spawn()?;
     let mut is_found = false;
     for line in child.stdout.take().into_iter().flat_map(|log| BufReader::new(log).split(b'\n')) {
         let line = String::from_utf8_lossy(&line?).into_owned() + "\n";
-        if !is_about(&line, task) {
+        if task.is_some_and(|task| !is_about(&line, task)) {
             continue;
         }
         is_found = true;
+        let line = if out.is_json() { format!("{}\n", to_json(line.trim_end())) } else { line };
         if let Err(error) = out.contents_part(line.as_bytes()) {
             child.kill()?;
             return if error.kind() == io::ErrorKind::BrokenPipe { Ok(true) } else { Err(error) };
         }
     }
-    if !is_found {
+    if let Some(task) = task.filter(|_| !is_found) {
         out.note(&format!("This machine's log has no line about task {task}."));
         out.hint(&format!("`nexus task show {task}` names the machines that worked on it"));
     }
     Ok(child.wait()?.success())
+}
+
+/// Converts a line to an object with the field names of `nexus up --log json`.
+fn to_json(line: &str) -> Value {
+    let from_text = || {
+        let (timestamp, rest) = line.split_once(' ')?;
+        let (level, message) = rest.trim_start().split_once(' ')?;
+        let is_event = timestamp.ends_with('Z') && LEVELS.contains(&level);
+        is_event.then(|| json!({"timestamp": timestamp, "level": level, "message": message}))
+    };
+    let object = serde_json::from_str(line).ok().filter(Value::is_object);
+    object.or_else(from_text).unwrap_or_else(|| json!({"message": line}))
 }
 
 /// Returns whether a line in either log format has this id in a field `task`. The field of a
@@ -120,6 +142,17 @@ fn is_about(line: &str, task: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_line_becomes_an_object() {
+        let event =
+            json!({"timestamp": "2026-01-02T03:04:05Z", "level": "WARN", "message": "a: b"});
+        assert_eq!(to_json("2026-01-02T03:04:05Z  WARN a: b"), event);
+        assert_eq!(to_json(&event.to_string()), event);
+        for line in ["", "7", "[1]", "{\"cut", "an ERROR happened"] {
+            assert_eq!(to_json(line), json!({"message": line}));
+        }
+    }
 
     #[test]
     fn task_id_may_have_a_number_sign() {
