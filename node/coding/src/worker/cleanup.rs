@@ -125,6 +125,10 @@ impl Cleanup {
                 blocking(&self.context.jobs, move || tree.remove(&tip)).await?
             }
         };
+        match task.work.as_ref().and_then(|work| work.code.as_ref()?.landed.as_ref()) {
+            Some(commit) => tracing::info!(task = id.0, %commit, "merged and cleaned up"),
+            None => tracing::info!(task = id.0, stage = ?task.stage(), "cleaned up"),
+        }
         for note in notes {
             tracing::info!(task = id.0, "{} was removed. {note}", folder.display());
         }

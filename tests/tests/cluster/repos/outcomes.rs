@@ -316,10 +316,14 @@ async fn logs_of_a_task_have_its_run_check_and_merge() {
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
     team.land(&id).await;
     let node = &team.available().node;
-    let log: String = team.machines.iter().map(|machine| machine.node.log()).collect();
+    let log = wait::until("the task's last line", TIMEOUT, async || {
+        let log: String = team.machines.iter().map(|machine| machine.node.log()).collect();
+        if log.contains("merged and cleaned up") { Ok(log) } else { Err(log) }
+    })
+    .await;
     std::fs::write(format!("{}.log", node.data().display()), log).unwrap();
     let shown = node.nexus(&["logs", "--task", &id]).await.success().stdout;
-    for words in ["workspace prepared", "run ended", "check ended", "result submitted", "merge"] {
+    for words in ["workspace prepared", "run ended", "check ended", "result submitted", "merged"] {
         assert_has(&shown, words);
     }
     let other = node.nexus(&["logs", "--task", "11"]).await.success();
