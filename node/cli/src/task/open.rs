@@ -61,20 +61,32 @@ pub(super) async fn run(
         Some(folder) => Ok(folder),
         None => Err(anyhow!("task {id} is on {machine}: open it there, use --session, or {fetch}")),
     }?;
-    let _open = Visits::of(&folder).open_shell(&person).context("cannot open the workspace")?;
+    let visit = match Visits::of(&folder).open_shell(&person) {
+        // The worktree of an offer has no such record, and the node does not watch it.
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+        opened => Some(opened.context("cannot open the workspace")?),
+    };
     if task.stage() == Stage::InProgress {
         out.warning("the task is in progress, so its agent may change these files too");
     }
-    if !args.command.is_empty() {
+    if visit.is_none() {
+        out.note(&format!(
+            "Your edits are submitted only with the agent's next turn, which `nexus task \
+             request-changes {id}` starts."
+        ));
+    } else if !args.command.is_empty() {
         out.note("If this command changes files, nexus checks and submits them.");
     }
     let mut words = args.command.into_iter().map(Into::into);
     let program = words.next().unwrap_or_else(|| {
         out.note(&format!(
             "Opening {}\nThis shell has no sandbox, and an agent wrote these files and their git \
-             settings.\nWhen you exit, nexus checks and submits your changes.",
+             settings.",
             folder.display()
         ));
+        if visit.is_some() {
+            out.note("When you exit, nexus checks and submits your changes.");
+        }
         std::env::var_os("SHELL").unwrap_or_else(|| "/bin/sh".into())
     });
     let status = Command::new(&program).args(words).current_dir(folder).status();

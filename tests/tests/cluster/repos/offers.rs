@@ -103,7 +103,7 @@ async fn task_gets_the_project_of_its_offered_clone_and_names_abandoned_work() {
 
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
     team.wait_for_stage(&id, "review").await;
-    write_file(&team.agent.turns(&id)[0].folder.join("late.txt"), "late");
+    desk.nexus(&["task", "open", &id, "--", "sh", "-c", "echo late > late.txt"]).await;
     team.land(&id).await;
     desk.wait_for_cleanup(&id).await;
     let branch = desk.git(&["branch", "--list", "--format=%(refname:short)", "abandoned/*"]).await;
