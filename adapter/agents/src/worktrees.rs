@@ -9,6 +9,7 @@ mod limits;
 mod start;
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 pub use dependencies::DependencyResult;
@@ -17,6 +18,9 @@ use nexus_git::preserve::{self, SetAside};
 use nexus_git::snapshot::{Differences, Flags, stage_submodules};
 use nexus_git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 use nexus_ids::CommitId;
+
+/// The age in seconds at which the index lock of an agent whose turn has ended counts as stale.
+const STALE_LOCK_SECONDS: u64 = 60;
 
 /// The worktree of a task.
 #[derive(Debug, Clone)]
@@ -330,6 +334,18 @@ impl Worktree {
         Ok(checkout)
     }
 
+    /// Removes the index lock of a git command that was killed, as by a tool's timeout.
+    fn remove_stale_lock(&self, checkout: &Checkout) {
+        let lock = checkout.own.join("index.lock");
+        let written = lock.symlink_metadata().ok().and_then(|it| u64::try_from(it.mtime()).ok());
+        let is_stale = written.is_some_and(|at| self.now.saturating_sub(at) >= STALE_LOCK_SECONDS);
+        // A moved agent may work in a person's own clone.
+        if is_stale && checkout.own != checkout.common {
+            // If this fails, git reports the lock.
+            fs::remove_file(lock).ok();
+        }
+    }
+
     /// Commits the folder to the task's branch, whatever the agent has checked out. Returns a
     /// sentence on staged content that the commit does not have.
     fn commit(&self, checkout: &Checkout, message: &str) -> Result<Option<String>, GitError> {
@@ -338,6 +354,7 @@ impl Worktree {
         if left_branch {
             git.run(&["update-ref", "--no-deref", "HEAD", "HEAD"])?;
         }
+        self.remove_stale_lock(checkout);
         Flags::reveal_edits(checkout)?;
         let (head, before) = (git.tree("HEAD")?, git.index()?);
         // With a private index, the agent cannot change the entries meanwhile.

@@ -198,19 +198,6 @@ fn a_new_folder_outside_a_sparse_checkout_is_committed() {
 }
 
 #[test]
-fn a_held_index_lock_is_a_transient_error() {
-    let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
-    tree.prepare(&folder, &[]).unwrap();
-    write(&tree.folder.join("cart.txt"), "cart\n");
-    let lock = folder.join(".git/worktrees/task/index.lock");
-    write(&lock, "");
-    assert!(tree.collect("work", 999).unwrap_err().is_transient());
-    fs::remove_file(lock).unwrap();
-    assert_eq!(tree.collect("work", 999).unwrap().files, ["cart.txt"]);
-}
-
-#[test]
 fn diff_that_only_changes_a_mode_is_applied() {
     let machines = Machines::new();
     let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
@@ -238,4 +225,18 @@ fn result_names_skipped_rules_large_files_and_private_commits() {
     {
         assert!(notes.contains(words), "{notes}");
     }
+}
+
+#[test]
+fn index_lock_is_a_transient_error_until_it_is_stale() {
+    let machines = Machines::new();
+    let (folder, mut tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    tree.prepare(&folder, &[]).unwrap();
+    write(&tree.folder.join("mine.txt"), "mine\n");
+    let lock = git(&tree.folder, &["rev-parse", "--git-path", "index.lock"]);
+    let now = std::time::UNIX_EPOCH + std::time::Duration::from_secs(tree.now);
+    fs::File::create(tree.folder.join(lock.trim())).unwrap().set_modified(now).unwrap();
+    assert!(tree.collect("work", 999).unwrap_err().is_transient());
+    tree.now += 60;
+    assert_eq!(tree.collect("work", 999).unwrap().files, ["mine.txt"]);
 }
