@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use nexus_git::{Checkout, GitError, listed};
+use nexus_git::{Checkout, Git, GitError, listed};
 use nexus_ids::CommitId;
 
 use super::Worktree;
@@ -16,8 +16,9 @@ impl Worktree {
         files: &[String],
     ) -> Result<Vec<String>, GitError> {
         let Checkout { git, config, common, .. } = checkout;
+        let outside = self.work_outside(git)?;
         if files.is_empty() {
-            return Ok(Vec::new());
+            return Ok(Vec::from_iter(outside));
         }
         let has_hooks = config.get("core.hookspath").is_some()
             || ["pre-commit", "commit-msg"].iter().any(|it| common.join("hooks").join(it).exists());
@@ -34,8 +35,33 @@ impl Worktree {
         let large = listed(large).map(|names| {
             format!("The content of these Git LFS files is only in the worker's clone: {names}.")
         });
-        let all = [rules, large, self.unshared_commits(checkout, base)?];
+        let all = [outside, rules, large, self.unshared_commits(checkout, base)?];
         Ok(all.into_iter().flatten().collect())
+    }
+
+    /// Names the agent's stashes and branches that the result lacks. The clone shares both with its
+    /// owner and other tasks, so only the reflogs tell whose they are.
+    fn work_outside(&self, git: &Git) -> Result<Option<String>, GitError> {
+        let reflog = |format: &str, name: &str| {
+            git.line(&["log", "--walk-reflogs", "--no-show-signature", format, name, "--"])
+        };
+        let visited = reflog("--format=%H %gs", "HEAD")?.unwrap_or_default();
+        let format = "--format=%(objectname) %(refname:strip=2)";
+        let unmerged = git.line(&["for-each-ref", "--no-merged=HEAD", format, "refs/heads"])?;
+        let tips = unmerged.iter().flat_map(|all| all.lines()).filter_map(|it| it.split_once(' '));
+        let own = tips.filter(|(tip, _)| visited.contains(&format!("{tip} commit")));
+        let branches: Vec<_> = own.map(|(_, name)| name).collect();
+        let stashes = reflog("--format=%gs", "refs/stash")?.unwrap_or_default();
+        let mut names = Vec::new();
+        for (at, subject) in stashes.lines().enumerate() {
+            // A subject starts with "WIP on BRANCH:" or "On BRANCH:".
+            let branch = subject.split_once(':').and_then(|(start, _)| start.rsplit(' ').next());
+            if branch.is_some_and(|it| it == self.branch || branches.contains(&it)) {
+                names.push(format!("stash@{{{at}}}"));
+            }
+        }
+        names.extend(branches.iter().map(|name| format!("the branch {name}")));
+        Ok(listed(names).map(|names| format!("Work that is not in the commit: {names}.")))
     }
 
     /// Describes the owner's commits below the task, which a merge of its branch would bring along.

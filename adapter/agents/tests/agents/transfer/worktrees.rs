@@ -240,3 +240,20 @@ fn index_lock_is_a_transient_error_until_it_is_stale() {
     tree.now += 60;
     assert_eq!(tree.collect("work", 999).unwrap().files, ["mine.txt"]);
 }
+
+#[test]
+fn stash_and_branch_of_the_agent_are_named_but_not_those_of_the_owner() {
+    let machines = Machines::new();
+    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    tree.prepare(&folder, &[]).unwrap();
+    for (place, name) in [(&tree.folder, "side"), (&folder, "owners")] {
+        write(&place.join("stashed.txt"), name);
+        git(place, &["stash", "--include-untracked"]);
+        git(place, &["checkout", "-b", name]);
+        write(&place.join("side.txt"), name);
+        commit(place, name);
+        git(place, &["checkout", "-"]);
+    }
+    let notes = tree.collect("work", 999).unwrap().notes;
+    assert_eq!(notes, ["Work that is not in the commit: stash@{1}, the branch side."]);
+}
