@@ -30,7 +30,7 @@ fn started(of: Program, folder: &Path) -> Value {
         step(of.shell("echo wheels >> cart.txt"), json!({"after": "Attempt 2.*has no wheels"})),
         {"text": "it has wheels", "wait_file": folder.join("returned")},
         step(
-            of.shell("cat cart.txt till.txt >> shop.txt"),
+            of.shell("touch shop.txt && git add shop.txt && cat cart.txt till.txt >> shop.txt"),
             json!({"after": "Task 3: .*Attempt 1"})
         ),
         {"text": "the shop is open"},

@@ -15,6 +15,8 @@ use crate::driver::Confinement;
 pub(super) const PROFILE: &str = "nexus-run";
 /// The names that Codex keeps read-only in each writable folder, unless they have a rule.
 const PROTECTED_BY_CODEX: [&str; 4] = [".git", ".agents", ".codex", ".aws"];
+/// The size limit of a worktree's `.git` file, which has one path.
+const GIT_LINK_BYTES_MAX: u64 = 8 << 10;
 
 /// Returns the configuration overrides of a thread; `current` is the result of `config/read`.
 pub(super) fn overrides(
@@ -34,6 +36,7 @@ pub(super) fn overrides(
         }
         PermissionMode::Full if confinement.enclosing_data().is_some() => {
             files.insert(key(folder), json!("write"));
+            files.extend(git_folder(confinement).map(|it| (key(&it), json!("write"))));
         }
         PermissionMode::Full => {}
     }
@@ -97,6 +100,21 @@ fn names<'a>(config: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Strin
     config.pointer(pointer).and_then(Value::as_object).into_iter().flat_map(Map::keys)
 }
 
+/// Returns a task's git directory, which Codex would keep read-only even with full access. An agent
+/// can redirect `.git`, so a directory that full access does not cover is left out.
+fn git_folder(confinement: &Confinement) -> Option<PathBuf> {
+    let own = confinement.folder.join(".git");
+    let file = own.symlink_metadata().ok()?;
+    if !file.is_file() || file.len() > GIT_LINK_BYTES_MAX {
+        return file.is_dir().then_some(own);
+    }
+    let link = std::fs::read_to_string(own).ok()?;
+    let linked =
+        confinement.folder.join(link.strip_prefix("gitdir:")?.trim()).canonicalize().ok()?;
+    let data = confinement.enclosing_data()?;
+    (!linked.starts_with(data) && !data.starts_with(&linked)).then_some(linked)
+}
+
 /// Returns the rules that let git work in a workspace.
 fn borrowed_objects(confinement: &Confinement) -> Vec<(PathBuf, &'static str)> {
     let Some(borrowed) = &confinement.borrowed else { return Vec::new() };
@@ -130,8 +148,13 @@ fn read_only_paths(confinement: &Confinement) -> Vec<(PathBuf, &'static str)> {
 mod tests {
     use super::*;
 
-    fn rules(data: &str, folder: &str, borrowed: Option<&str>, read_only: &[&str]) -> Value {
-        let confinement = Confinement {
+    fn confinement(
+        data: &str,
+        folder: &str,
+        borrowed: Option<&str>,
+        read_only: &[&str],
+    ) -> Confinement {
+        Confinement {
             folder: folder.into(),
             hidden: Some(data.into()),
             borrowed: borrowed.map(PathBuf::from),
@@ -143,9 +166,29 @@ mod tests {
             is_strict: true,
             is_in_container: false,
             built_in: None,
-        };
+        }
+    }
+
+    fn rules(data: &str, folder: &str, borrowed: Option<&str>, read_only: &[&str]) -> Value {
+        let confinement = confinement(data, folder, borrowed, read_only);
         let mut all = overrides(&confinement, PermissionMode::Edit, &Value::Null);
         all["permissions"][PROFILE]["filesystem"].take()
+    }
+
+    #[test]
+    fn redirected_git_link_does_not_open_the_data_folder() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap().display().to_string();
+        let [data, task, keys, clone] =
+            ["data", "data/task", "data/keys", "clone"].map(|name| format!("{root}/{name}"));
+        for path in [&task, &keys, &clone] {
+            std::fs::create_dir_all(path).unwrap();
+        }
+        for target in [clone.as_str(), &keys, "../keys", &root] {
+            std::fs::write(format!("{task}/.git"), format!("gitdir: {target}\n")).unwrap();
+            let expected = (target == clone).then(|| PathBuf::from(target));
+            assert_eq!(git_folder(&confinement(&data, &task, None, &[])), expected);
+        }
     }
 
     #[test]
