@@ -130,9 +130,9 @@ pub(crate) fn known(text: &str) -> Option<String> {
 fn translate(text: &str, groups: &[Group], known_bytes_min: usize) -> Option<String> {
     match Language::current() {
         Language::English => None,
-        Language::Chinese => catalogue::parse(text, groups)
-            .filter(|reason| reason.known_bytes() >= known_bytes_min)
-            .map(|reason| reason.chinese()),
+        Language::Chinese => Some(catalogue::parse_all(text, groups))
+            .filter(|all| !all.is_empty() && catalogue::known_bytes(all) >= known_bytes_min)
+            .map(|all| all.iter().map(catalogue::Reason::chinese).collect()),
     }
 }
 

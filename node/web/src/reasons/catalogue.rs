@@ -35,6 +35,8 @@ const FILES: [(Group, &str); 19] = [
 pub(super) const OWN: &[Group] = &[Group::Reason, Group::Error];
 /// The maximum number of a text's parts that are looked up. Further parts are quoted.
 const LOOKUPS_MAX: usize = 320;
+/// The maximum number of a text's sentences that are looked up one by one.
+const SENTENCES_MAX: usize = 12;
 /// The maximum length of the wording of a template that only joins two reasons.
 const SEPARATOR_BYTES_MAX: usize = 4;
 
@@ -221,7 +223,7 @@ pub(super) struct Reason<'a> {
 
 impl Reason<'_> {
     /// Returns the length of the catalogue's wording in the text.
-    pub(super) fn known_bytes(&self) -> usize {
+    fn known_bytes(&self) -> usize {
         let nested = self.values.iter().filter_map(|value| value.reason.as_ref());
         self.template.english.wording().map(str::len).chain(nested.map(Self::known_bytes)).sum()
     }
@@ -239,6 +241,32 @@ impl Reason<'_> {
             value.map(Value::chinese).unwrap_or_default()
         })
     }
+}
+
+/// Parses a text as one reason, or as a row of sentences if that explains more of it. Only the
+/// first sentence has to be in `groups`. The result is empty for an unknown text.
+pub(super) fn parse_all<'a>(text: &'a str, groups: &[Group]) -> Vec<Reason<'a>> {
+    let whole = Vec::from_iter(parse(text, groups));
+    if !groups.contains(&Group::Reason) || !text.contains(". ") {
+        return whole;
+    }
+    let (mut sentences, mut start) = (Vec::new(), 0);
+    let ends = text.match_indices(". ").map(|(at, _)| at + 1).take(SENTENCES_MAX);
+    for end in ends.chain([text.len()]) {
+        let part = text.get(start..end).unwrap_or_default().trim_start();
+        // A template may have several sentences, so an unknown one is joined with the next.
+        if let Some(reason) = parse(part, if start == 0 { groups } else { OWN }) {
+            sentences.push(reason);
+            start = end;
+        }
+    }
+    let is_better = start == text.len() && known_bytes(&sentences) > known_bytes(&whole);
+    if is_better { sentences } else { whole }
+}
+
+/// Returns the length of the catalogue's wording in some reasons.
+pub(super) fn known_bytes(reasons: &[Reason<'_>]) -> usize {
+    reasons.iter().map(Reason::known_bytes).sum()
 }
 
 /// Translates the lines that nexus has added to a text, and keeps the others.
@@ -266,10 +294,16 @@ pub(super) fn chinese_settings(text: &str) -> String {
 
 /// Translates the words of a list such as "a, b and 3 more".
 fn chinese_names(names: &str) -> String {
+    let translate = |name: &str| {
+        // A single word is a name, even if it is also a term.
+        let known = name.contains(' ').then(|| parse(name, &[Group::Term])).flatten();
+        known.map_or_else(|| name.to_owned(), |it| it.chinese())
+    };
+    let listed = |names: &str| Vec::from_iter(names.split(", ").map(translate)).join("、");
     match names.strip_suffix(" more").and_then(|rest| rest.rsplit_once(" and ")) {
-        Some((first, count)) => format!("{} 和另外 {count} 个", first.replace(", ", "、")),
+        Some((first, count)) => format!("{} 和另外 {count} 个", listed(first)),
         None if names == "none" => "无".to_owned(),
-        None => names.replace(", ", "、").replace(" and ", " 和 ").replace(" or ", " 或 "),
+        None => listed(names).replace(" and ", " 和 ").replace(" or ", " 或 "),
     }
 }
 

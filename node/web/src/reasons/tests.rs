@@ -154,6 +154,18 @@ fn notes_of_a_workspace_are_translated_in_a_row() {
 }
 
 #[test]
+fn submission_of_an_offer_is_translated_with_all_its_notes() {
+    let text = "The changes are on the branch b on desk: commit 1, based on 2. Work that is not in \
+                the commit: stash@{0}, the branch side. nexus neither signed the commit nor ran \
+                commit hooks; after `nexus repo add` it does.";
+    let expected = "改动位于 desk 上的分支 b：提交 1，基于 2。\
+                    未包含在提交中的改动：stash@{0}、分支 side。\
+                    nexus 没有为提交签名，也没有运行提交钩子；运行 `nexus repo add` 之后才会这样做。";
+    assert_eq!(chinese(text), expected);
+    assert_eq!(Language::Chinese.sync_scope(|| if_generated(text)), expected);
+}
+
+#[test]
 fn changed_settings_keep_their_commands() {
     let change = "check: `a, b\n    land: pr (was push)` (was unset)\nland: pr (was merge)";
     let shown = Language::Chinese.sync_scope(|| settings(change));
@@ -239,7 +251,7 @@ proptest! {
 
     #[test]
     fn any_text_keeps_its_values_and_is_escaped(
-        text in r"(on ü: |the agent failed: |title|, | \(|\)|`|ü|<i>|\{why\}|\n){0,12}"
+        text in r"(on ü: |the agent failed: |title|\. |, | \(|\)|`|ü|<i>|\{why\}|\n){0,12}"
     ) {
         let html = Language::Chinese.sync_scope(|| render(&text)).0;
         prop_assert_eq!(html.matches('ü').count(), text.matches('ü').count());
