@@ -148,7 +148,10 @@ fn capitalized(mut reason: String) -> String {
 
 /// Cuts a reason before the clause that suggests a command.
 fn without_commands(reason: &str) -> &str {
-    let Some((before, _)) = reason.split_once('`') else { return reason };
+    let Some((before, _)) = reason.split_once("`nexus ").or_else(|| reason.split_once("`--"))
+    else {
+        return reason;
+    };
     let marks = [". ", "? ", ": ", "。", "？", "："].into_iter();
     let end = marks.filter_map(|mark| Some(before.rfind(mark)? + mark.len())).max();
     let cause = end.and_then(|end| before.get(..end));

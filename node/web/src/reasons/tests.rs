@@ -216,9 +216,10 @@ fn reason_is_capitalized_unless_it_starts_with_a_name() {
 
 #[test]
 fn short_reason_keeps_the_cause_and_omits_the_command() {
-    assert_eq!(brief("No machine has a. Run `b`, or `c`.").0, "<bdi>No machine has a.</bdi>");
-    assert_eq!(brief("No machine starts a: run `b`.").0, "<bdi>No machine starts a</bdi>");
+    assert_eq!(brief("No machine has a. Run `nexus b`.").0, "<bdi>No machine has a.</bdi>");
+    assert_eq!(brief("No machine starts a: run `nexus b`.").0, "<bdi>No machine starts a</bdi>");
     assert_eq!(brief("The check `a` failed.").0, "<bdi>The check <code>a</code> failed.</bdi>");
+    assert_eq!(brief("Failure: `a` failed").0, "<bdi>Failure: <code>a</code> failed</bdi>");
     let short = brief(&waiting::chinese("1", &Wait::Approval));
     assert_eq!(short.0, "<bdi>智能体需要批准才能继续</bdi>");
 }
