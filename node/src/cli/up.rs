@@ -103,8 +103,8 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
             }
         }
     };
-    let app = match built {
-        Ok(app) => app,
+    let running = match built {
+        Ok(app) => app.spawn().map_err(anyhow::Error::new)?,
         Err(error) => {
             let (hint, is_usage) = (error.hint(), error.is_usage());
             out.error(&nexus_rt::error_chain(&error));
@@ -114,7 +114,8 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
             return Ok(if is_usage { Exit::Usage } else { Exit::Failed });
         }
     };
-    let running = app.spawn().map_err(anyhow::Error::new)?;
+    // `nexus logs` tells by this line that its file belongs to the running node.
+    tracing::info!(version = env!("CARGO_PKG_VERSION"), "started");
     running.join_own_machines(out).await;
     // Scripts take this line to mean that the node keeps running.
     if !stop.is_cancelled() {
