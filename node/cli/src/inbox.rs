@@ -224,7 +224,8 @@ fn next_commands(task: &Task) -> String {
     } else if matches!(stage, Stage::PendingApproval | Stage::Ready | Stage::Waiting) {
         format!(", then nexus task approve-start {id}")
     } else if stage == Stage::Escalated {
-        format!(", then nexus task reassign {id} to retry, or nexus task cancel {id}")
+        let retry = nexus_node_format::tasks::retry_command(task);
+        format!(", then {retry} to retry, or nexus task cancel {id}")
     } else {
         String::new()
     }

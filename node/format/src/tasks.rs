@@ -44,6 +44,14 @@ pub fn land_view(land: repos::LandMode) -> LandMode {
     }
 }
 
+/// Returns the command that retries an escalated task, with a new limit if its tokens are used up.
+pub fn retry_command(task: &Task) -> String {
+    let budget = task.board.as_ref().and_then(|work| work.tokens.zip(work.max_tokens));
+    let is_used_up = budget.is_some_and(|(used, most)| used >= most);
+    let limit = if is_used_up { " --max-tokens NUMBER" } else { "" };
+    format!("nexus task reassign {}{limit}", task.id)
+}
+
 /// Abbreviates a commit id.
 pub fn short_commit(commit: &str) -> &str {
     commit.get(..SHORT_COMMIT_CHARS).unwrap_or(commit)

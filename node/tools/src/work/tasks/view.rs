@@ -11,7 +11,7 @@ use nexus_domain::tasks::{self, PromiseStatus, StepKind};
 use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_format::schedules::waits_for_its_turn;
-use nexus_node_format::tasks::{short_commit, started_agent_name};
+use nexus_node_format::tasks::{retry_command, short_commit, started_agent_name};
 use nexus_node_format::waiting::describe_wait;
 use nexus_node_format::{time, to_u64};
 
@@ -219,7 +219,10 @@ fn next_step(task: &Task) -> String {
             waiting::retry(id)
         )
     } else {
-        format!(" To retry, {}.", waiting::retry(id))
+        format!(
+            " To retry, run `{}`; its `--comment` gives the agent instructions.",
+            retry_command(task)
+        )
     }
 }
 
