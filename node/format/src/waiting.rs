@@ -68,7 +68,7 @@ pub fn describe_wait(id: &str, wait: &Wait) -> String {
 fn worker(id: &str, cause: &WorkerWait) -> String {
     match cause {
         WorkerWait::NoProject { known } => format!(
-            "No worker starts it without a project (known: {}). Run {}.",
+            "It has no project, and the workers have several ({}). Run {}.",
             known.join(", "),
             edit_command(id, "project", None)
         ),

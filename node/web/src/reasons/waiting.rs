@@ -56,7 +56,7 @@ pub(super) fn chinese(id: &str, wait: &Wait) -> String {
 fn worker(id: &str, cause: &WorkerWait) -> String {
     match cause {
         WorkerWait::NoProject { known } => format!(
-            "任务未指定项目，工作机不会开始它（现有 {}）。请运行 {}。",
+            "任务未指定项目，而工作机有多个项目（{}）。请运行 {}。",
             known.join("、"),
             edit_command(id, "project", None)
         ),

@@ -95,7 +95,7 @@ async fn task_gets_the_project_of_its_offered_clone_and_names_abandoned_work() {
         desk.nexus(&["task", "offer", folder]).await;
     }
     let outside = desk.nexus(&["task", "add", "Outside", "--start"]).await;
-    assert_has(&outside, "(known: shop, till). Run `nexus task edit 1 --project NAME`");
+    assert_has(&outside, "several (shop, till). Run `nexus task edit 1 --project NAME`");
     let mut add = desk.command(&["task", "add", "Inside", "--start", "--high-risk", "--json"]);
     add.current_dir(desk.clone_folder());
     let inside = nexus_tests::command::run(add).await.success().json();
