@@ -72,6 +72,7 @@ catalogue! {
     waits_for_approval = "Work on this task starts only after you approve it.",
         "此任务经你批准后才会开始。";
     queue_chip(position) = "No. {position} in the queue", "队列第 {position} 位";
+    warnings_chip(count) = "{count} warning", "{count} warnings", "{count} 条警告";
     overlaps_chip(task) = "Overlaps #{task}", "与 #{task} 重叠";
     due = "Due", "截止";
     overdue = "Overdue", "已逾期";

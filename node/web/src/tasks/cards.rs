@@ -358,6 +358,9 @@ pub(super) fn facts(task: &Task) -> Markup {
             (ui::chip(lucide::LuListTree, &plans::done_of(plan.done, plan.total)))
         } @else if let Some(commits) = &work.code {
             (check(work.stage, commits))
+            @if work.stage == Stage::Review && !commits.warnings.is_empty() {
+                (ui::chip(lucide::LuCircleAlert, &strings::warnings_chip(commits.warnings.len())))
+            }
             @if let Some(position) = commits.queue_position {
                 (ui::chip(lucide::LuGitMerge, &strings::queue_chip(position)))
             }
