@@ -138,7 +138,7 @@ start_progress() {
   rocksdb_is_built && return 0
   if [[ -z "$progress_told" ]]; then
     say "
-The first build takes 25 to 40 minutes on two cores: RocksDB, a C++ library of about $ROCKSDB_FILES
+The first build takes 25 to 45 minutes on two cores: RocksDB, a C++ library of about $ROCKSDB_FILES
 files, is compiled once. Later builds take seconds. It all goes to
 $CARGO_TARGET_DIR (about 5 GB; delete it to get the space back).
 "
