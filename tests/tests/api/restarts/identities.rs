@@ -1,9 +1,12 @@
 //! A conversation that continues in another session keeps its identity over a restart.
 
+use std::time::Duration;
+
 use nexus_tests::api::hooks::hook;
 use nexus_tests::api::{call, texts, wait_for_status};
 use nexus_tests::call::Caller;
 use nexus_tests::process::Node;
+use nexus_tests::wait;
 use serde_json::{Value, json};
 
 /// Calls a tool as Claude Code does, with a `PreToolUse` hook first.
@@ -32,6 +35,13 @@ async fn backgrounded_session_keeps_its_name_and_inbox() {
     let read = call_of(&node, "back", 1, "read", json!({})).await;
     assert_eq!(texts(&read), ["before", "after"]);
 
+    // Hooks do not wait for the disk, so the mapping is saved in the background.
+    wait::until("the saved mapping", Duration::from_secs(60), async || {
+        let file = std::fs::read(node.data().join("local/presence.json")).unwrap_or_default();
+        let saved: Value = serde_json::from_slice(&file).unwrap_or_default();
+        if saved["sessions"]["claude:back"] == "claude:front" { Ok(()) } else { Err(saved) }
+    })
+    .await;
     // The mapping survives a restart, and the old session resumes under another identity.
     node.kill();
     node.start(&[]).await;
