@@ -76,6 +76,11 @@ impl Node {
         read.unwrap().since
     }
 
+    /// Stops writing the activity of callers, which any call may do once a minute.
+    pub(crate) fn ignore_activity(&self) {
+        self.running.ignore_activity();
+    }
+
     /// Cuts the node off from all other members. It still answers HTTP.
     pub(crate) fn disconnect(&self) {
         let own = self.running.cluster().node();

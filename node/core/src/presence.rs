@@ -80,6 +80,8 @@ struct Inner {
     past: PastMappings,
     previews: Previews,
     open_reads: OpenReads,
+    /// True if calls are not reported as activity. Only tests set it.
+    ignores_calls: bool,
 }
 
 impl Inner {
@@ -446,11 +448,17 @@ impl Presence {
         }
         inner.liveness.note_call(id, incarnation);
         // A write updates the caller's activity in the state; a read does not.
-        if inner.liveness.should_report_call(id, now) {
+        if !inner.ignores_calls && inner.liveness.should_report_call(id, now) {
             inner.queue.add(id, PendingReport::new(Activity::Seen));
             drop(inner);
             self.reports_added.notify_one();
         }
+    }
+
+    /// Stops writing the activity of callers, which changes the state once a minute.
+    #[cfg(feature = "testing")]
+    pub fn ignore_calls(&self) {
+        self.lock().ignores_calls = true;
     }
 
     /// Records that the latest result did not reach a conversation or instance. As for a new

@@ -84,6 +84,11 @@ impl InMemoryNode {
         Ok((token.name, token.secret))
     }
 
+    /// Stops writing the activity of callers, so that a refused call never changes the state.
+    pub fn ignore_activity(&self) {
+        self.running.node.context.presence.ignore_calls();
+    }
+
     /// Returns the network of the node's cluster.
     pub fn net(&self) -> &MemoryNet {
         &self.net
