@@ -63,7 +63,7 @@ pub struct Presence {
     new_conversation: Notify,
     /// Signals unsaved changes.
     unsaved: Notify,
-    /// Signals that a binding, a preview or an open read must be saved without the usual pause.
+    /// Signals a binding, a mapping, a preview or an open read, which is saved without a pause.
     save_now: Notify,
 }
 
@@ -339,6 +339,7 @@ impl Presence {
         if earlier != session {
             self.lock().continue_session(session, &earlier, self.clock.wall_millis());
             self.unsaved.notify_one();
+            self.save_now.notify_one();
         }
     }
 
@@ -352,6 +353,7 @@ impl Presence {
             inner.continue_session(session, earlier, self.clock.wall_millis());
             drop(inner);
             self.unsaved.notify_one();
+            self.save_now.notify_one();
         }
     }
 
