@@ -111,8 +111,10 @@ fn git_folder(confinement: &Confinement) -> Option<PathBuf> {
     let link = std::fs::read_to_string(own).ok()?;
     let linked =
         confinement.folder.join(link.strip_prefix("gitdir:")?.trim()).canonicalize().ok()?;
-    let data = confinement.enclosing_data()?;
-    (!linked.starts_with(data) && !data.starts_with(&linked)).then_some(linked)
+    // A link in the data folder hides its target too.
+    let hidden = confinement.hidden_paths().into_iter().filter_map(|it| it.canonicalize().ok());
+    let mut protected = hidden.chain([confinement.enclosing_data()?.to_owned()]);
+    protected.all(|it| !linked.starts_with(&it) && !it.starts_with(&linked)).then_some(linked)
 }
 
 /// Returns the rules that let git work in a workspace.
@@ -179,12 +181,13 @@ mod tests {
     fn redirected_git_link_does_not_open_the_data_folder() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().canonicalize().unwrap().display().to_string();
-        let [data, task, keys, clone] =
-            ["data", "data/task", "data/keys", "clone"].map(|name| format!("{root}/{name}"));
-        for path in [&task, &keys, &clone] {
+        let names = ["data", "data/task", "data/keys", "clone", "disk/state/current"];
+        let [data, task, keys, clone, moved] = names.map(|name| format!("{root}/{name}"));
+        for path in [&task, &keys, &clone, &moved] {
             std::fs::create_dir_all(path).unwrap();
         }
-        for target in [clone.as_str(), &keys, "../keys", &root] {
+        std::os::unix::fs::symlink("../disk/state", format!("{data}/state")).unwrap();
+        for target in [clone.as_str(), &keys, "../keys", &root, &moved, "../../disk"] {
             std::fs::write(format!("{task}/.git"), format!("gitdir: {target}\n")).unwrap();
             let expected = (target == clone).then(|| PathBuf::from(target));
             assert_eq!(git_folder(&confinement(&data, &task, None, &[])), expected);
