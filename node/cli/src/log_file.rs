@@ -9,9 +9,6 @@ use nexus_rt::{console, platform};
 
 use crate::out::Out;
 
-/// The size above which a starting node empties the file.
-const KEPT_BYTES_MAX: u64 = 16 << 20;
-
 /// Returns the file's path. It is next to the data folder, which a join may rename.
 pub(crate) fn path(folder: &Folder) -> PathBuf {
     let mut name = folder.path().as_os_str().to_owned();
@@ -24,19 +21,17 @@ pub(crate) fn open(path: &Path) -> io::Result<File> {
     if let Some(parent) = path.parent() {
         std::fs::create_dir_all(parent)?;
     }
-    let file = platform::file_options(0o600).append(true).create(true).open(path)?;
-    if file.metadata()?.len() > KEPT_BYTES_MAX {
-        file.set_len(0)?;
-    }
-    Ok(file)
+    platform::file_options(0o600).append(true).create(true).open(path)
 }
 
-/// Copies this node's log into the file if it goes to a terminal, which `nexus logs` cannot read.
-pub fn copy_terminal(folder: &Folder, out: &mut Out) {
+/// Limits the file's size, and copies this node's log into it if that goes to a terminal, which
+/// `nexus logs` cannot read.
+pub fn attach(folder: &Folder, out: &mut Out) {
+    let path = path(folder);
+    console::stderr().limit(path.clone());
     if !io::stderr().is_terminal() {
         return;
     }
-    let path = path(folder);
     match open(&path) {
         Ok(file) => console::stderr().copy_to(file),
         Err(error) => out.warning(&format!(
@@ -53,15 +48,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn earlier_lines_stay_until_the_file_is_too_large() {
+    fn earlier_lines_stay() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("share/data.log");
         for line in ["one", "two"] {
             writeln!(open(&path).unwrap(), "{line}").unwrap();
         }
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "one\ntwo\n");
-        open(&path).unwrap().set_len(KEPT_BYTES_MAX + 1).unwrap();
-        writeln!(open(&path).unwrap(), "three").unwrap();
-        assert_eq!(std::fs::read_to_string(&path).unwrap(), "three\n");
     }
 }

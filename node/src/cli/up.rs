@@ -80,7 +80,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
             anyhow::Error::new(error).into()
         }
     })?;
-    nexus_node_cli::log_file::copy_terminal(&config.folder, out);
+    nexus_node_cli::log_file::attach(&config.folder, out);
     let old_data = predecessor::home_warning(config.folder.path());
     for warning in config.warnings.iter().chain(&old_data) {
         out.warning(warning);

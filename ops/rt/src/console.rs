@@ -10,11 +10,12 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
+use std::path::PathBuf;
 use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use crate::lock;
 use crate::platform::duplicate;
+use crate::{lock, log_limit};
 
 /// The log target of the warning about dropped lines, which no filter disables.
 pub const LOST_LINES_TARGET: &str = "nexus_log";
@@ -48,6 +49,7 @@ pub struct Console {
     thread: &'static str,
     stream: Option<File>,
     copy: OnceLock<File>,
+    limited: OnceLock<PathBuf>,
     queue: Mutex<Queue>,
     changed: Condvar,
 }
@@ -71,6 +73,7 @@ impl Console {
             thread,
             stream,
             copy: OnceLock::new(),
+            limited: OnceLock::new(),
             queue: Mutex::default(),
             changed: Condvar::new(),
         }
@@ -79,6 +82,12 @@ impl Console {
     /// Also writes all further lines to a file. Only the first call has an effect.
     pub fn copy_to(&self, file: File) {
         self.copy.set(file).ok();
+    }
+
+    /// Limits the size of the file to which the stream or its copy appends. Only the first call has
+    /// an effect.
+    pub fn limit(&self, file: PathBuf) {
+        self.limited.set(file).ok();
     }
 
     /// Queues a line, which includes its newline. Drops it if the queue is full.
@@ -126,6 +135,7 @@ impl Console {
 
     /// Writes lines as they come, until the process ends.
     fn write_lines(&self) {
+        let mut unchecked_bytes = log_limit::CHECK_INTERVAL_BYTES;
         loop {
             let mut queue = lock(&self.queue);
             let line = loop {
@@ -138,6 +148,15 @@ impl Console {
             };
             queue.bytes -= line.len();
             drop(queue);
+            // Only this thread appends to the file, so no line is lost while it is shortened.
+            if let Some(file) = self.limited.get()
+                && unchecked_bytes >= log_limit::CHECK_INTERVAL_BYTES
+            {
+                // There is nowhere to report a failure, and the next check tries again.
+                log_limit::shorten(file).ok();
+                unchecked_bytes = 0;
+            }
+            unchecked_bytes = unchecked_bytes.saturating_add(line.len());
             if let Some(mut copy) = self.copy.get() {
                 // The stream still gets the line.
                 copy.write_all(&line).ok();
@@ -224,6 +243,26 @@ mod tests {
         assert!(lines.map(Result::unwrap).all(|line| line.len() == 1023));
         console.finish();
         assert_eq!(lock(&console.queue).lost, 0);
+    }
+
+    #[test]
+    fn limited_file_keeps_its_newest_lines() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let stream = File::options().append(true).open(file.path()).unwrap();
+        let console: &Console = Box::leak(Box::new(Console::new("test", Some(stream))));
+        console.limit(file.path().to_owned());
+        for number in 0..200 {
+            console.send(format!("{number} {}\n", "x".repeat(100_000)).as_bytes());
+            let queue = lock(&console.queue);
+            drop(console.changed.wait_while(queue, |it| it.done < it.accepted).unwrap());
+        }
+        let text = std::fs::read_to_string(file.path()).unwrap();
+        let mut lines = text.lines();
+        assert_eq!(lines.next(), Some("(older lines were deleted to limit this file's size)"));
+        let numbers: Vec<u32> =
+            lines.map(|it| it.split(' ').next().unwrap().parse().unwrap()).collect();
+        assert!(numbers[0] > 80 && numbers[0] < 120, "{numbers:?}");
+        assert_eq!(numbers, Vec::from_iter(numbers[0]..200));
     }
 
     #[test]

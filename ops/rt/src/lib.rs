@@ -41,6 +41,7 @@ pub mod http;
 mod jobs;
 mod json_file;
 mod known_bug;
+mod log_limit;
 mod mutex;
 #[cfg(unix)]
 pub mod no_follow;
