@@ -1,5 +1,7 @@
 //! `nexus bench`: measures the performance of nodes on this machine.
 
+use std::fmt::Display;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -100,7 +102,7 @@ impl TargetArgs {
     /// Prints a report, and returns the exit code.
     fn show<T>(&self, report: &T, meets_targets: bool, out: &mut Out) -> Exit
     where
-        T: serde::Serialize + std::fmt::Display,
+        T: serde::Serialize + Display,
     {
         show(report, out);
         if self.strict && !meets_targets { Exit::Failed } else { Exit::Done }
@@ -167,13 +169,13 @@ async fn measure(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure> {
         Some(Benchmark::Failover(args)) => return failover(args, out).await,
         None => {}
     }
-    let options = options(&args)?;
+    let options = options(&args, out)?;
     let report = bench::run(options).await?;
     show(&report, out);
     Ok(Exit::Done)
 }
 
-fn options(args: &BenchArgs) -> Result<Options, Failure> {
+fn options(args: &BenchArgs, out: &mut Out) -> Result<Options, Failure> {
     let mut clients = Vec::new();
     for text in args.clients.iter().filter(|text| !text.trim().is_empty()) {
         let number = text.trim().parse().ok().filter(|number| *number > 0);
@@ -188,8 +190,8 @@ fn options(args: &BenchArgs) -> Result<Options, Failure> {
     if args.spread {
         options.places.push(Placement::Spread);
     }
-    options.rounds = args.rounds.max(1);
-    options.run = Duration::from_secs(args.seconds.max(1));
+    options.rounds = within("--rounds", args.rounds, 1..=usize::MAX, out);
+    options.run = Duration::from_secs(within("--seconds", args.seconds, 1..=u64::MAX, out));
     options.messages = args.messages;
     options.idle = Duration::from_secs(args.idle);
     if args.tools {
@@ -198,6 +200,20 @@ fn options(args: &BenchArgs) -> Result<Options, Failure> {
         options.tools = Some(ToolCalls { url: endpoint.url, token });
     }
     Ok(options)
+}
+
+/// Returns the nearest value that a flag allows, with a warning if that is not the given one.
+fn within<T: Copy + Ord + Display>(
+    flag: &str,
+    given: T,
+    range: RangeInclusive<T>,
+    out: &mut Out,
+) -> T {
+    let used = given.clamp(*range.start(), *range.end());
+    if used != given {
+        out.warning(&format!("{flag} {given} is out of range, so {used} is used"));
+    }
+    used
 }
 
 fn folder(given: Option<&PathBuf>) -> anyhow::Result<PathBuf> {
@@ -261,8 +277,8 @@ async fn scale(args: ScaleArgs, out: &mut Out) -> Result<Exit, Failure> {
         nodes: if args.three { 3 } else { 1 },
         near_empty: Amounts { messages: args.baseline_messages, ..Amounts::PAGE },
         full: Amounts { messages: args.messages, ..Amounts::FULL },
-        rounds: args.rounds,
-        calls: args.calls.max(1),
+        rounds: within("--rounds", args.rounds, 1..=usize::MAX, out),
+        calls: within("--calls", args.calls, 1..=usize::MAX, out),
         idle: Duration::from_secs(args.idle),
         progress: |text| Out::new(false).note(text),
     };
@@ -293,8 +309,8 @@ async fn file(args: FileArgs, out: &mut Out) -> Result<Exit, Failure> {
         folder: folder(args.targets.folder.as_ref())?,
         up: program("up")?,
         nodes: if args.three { 3 } else { 1 },
-        bytes: args.mib.clamp(1, 256) << 20,
-        quiet: Duration::from_secs(args.seconds.max(1)),
+        bytes: within("--mib", args.mib, 1..=256, out) << 20,
+        quiet: Duration::from_secs(within("--seconds", args.seconds, 1..=u64::MAX, out)),
         progress: |text| Out::new(false).note(text),
     };
     let report = bench::run_file(&options).await?;
@@ -321,7 +337,7 @@ async fn wake(args: WakeArgs, out: &mut Out) -> Result<Exit, Failure> {
         folder: folder(args.targets.folder.as_ref())?,
         up: program("up")?,
         hook: hook()?,
-        rounds: args.rounds.max(1),
+        rounds: within("--rounds", args.rounds, 1..=usize::MAX, out),
         idle: Duration::from_secs(args.idle),
         progress: |text| Out::new(false).note(text),
     };
@@ -366,7 +382,7 @@ async fn failover(args: FailoverArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(args.targets.show(&report, report.meets_targets(), out))
 }
 
-fn show<T: serde::Serialize + std::fmt::Display>(report: &T, out: &mut Out) {
+fn show<T: serde::Serialize + Display>(report: &T, out: &mut Out) {
     if out.is_json() {
         out.value(report);
     } else {
