@@ -221,5 +221,8 @@ pub const VERSION_PLANS: u32 = 17;
 /// causes, a schedule's tasks take turns, and subtasks build on the dependencies of their plan.
 pub const VERSION_HISTORY: u32 = 18;
 
+/// The state version in which a person's edits and prompts also resume the task of an offer.
+pub const VERSION_OFFER_FOLLOW_UPS: u32 = 19;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_HISTORY;
+pub const SUPPORTED: u32 = VERSION_OFFER_FOLLOW_UPS;

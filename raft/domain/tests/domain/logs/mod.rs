@@ -24,6 +24,7 @@ pub(crate) mod v15;
 pub(crate) mod v16;
 pub(crate) mod v17;
 mod v18;
+mod v19;
 mod v2;
 mod v3;
 pub(crate) mod v4;
@@ -51,7 +52,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 30] {
+pub(crate) fn all() -> [Log; 31] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -84,5 +85,6 @@ pub(crate) fn all() -> [Log; 30] {
         Log { prefix: "v16/", entries: v16::log(), shared: 0 },
         Log { prefix: "v17/", entries: v17::log(), shared: 0 },
         Log { prefix: "v18/", entries: v18::log(), shared: 0 },
+        Log { prefix: "v19/", entries: v19::log(), shared: 0 },
     ]
 }
