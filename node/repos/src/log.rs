@@ -8,7 +8,7 @@ use nexus_domain::{
 };
 use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, Hint, Request, View};
-use nexus_rt::boxed;
+use nexus_rt::{boxed, secrets, terminal};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -29,7 +29,7 @@ pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), Repo
         if !lands_changes(cluster) {
             strip_new_fields(report);
         }
-        step_of(report).map(|step| (step, subjects(*task, report)))
+        describe(report).map(|step| (step, subjects(*task, report)))
     } else {
         None
     };
@@ -95,7 +95,23 @@ fn strip_new_fields(report: &mut Report) {
     }
 }
 
-/// Names a report for the diagnostic log, without its text, which may quote a person or an agent.
+/// Describes a report for the diagnostic log. Of a reason, it has only the first line, because
+/// further ones may quote a person or an agent.
+fn describe(report: &Report) -> Option<String> {
+    let why = if let Report::Blocked { why: Some(why) }
+    | Report::Interrupted { why }
+    | Report::NeedsPerson { why } = report
+    {
+        why.lines().next()
+    } else if let Report::NotCommitted { why } = report {
+        why.text.lines().next()
+    } else {
+        None
+    };
+    let why = why.map(|why| format!(": {:.300}", terminal::plain(&secrets::redact(why))));
+    Some(format!("{}{}", step_of(report)?, why.unwrap_or_default()))
+}
+
 fn step_of(report: &Report) -> Option<&'static str> {
     Some(match report {
         Report::Checkpoint(_) | Report::Blocked { why: None } => return None,

@@ -127,6 +127,9 @@ impl Cleanup {
         };
         match task.work.as_ref().and_then(|work| work.code.as_ref()?.landed.as_ref()) {
             Some(commit) => tracing::info!(task = id.0, %commit, "merged and cleaned up"),
+            None if !task.status.is_finished() => {
+                tracing::info!(task = id.0, "cleaned up, because it continues on another machine");
+            }
             None => tracing::info!(task = id.0, stage = ?task.stage(), "cleaned up"),
         }
         for note in notes {

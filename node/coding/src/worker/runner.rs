@@ -12,7 +12,7 @@ use nexus_domain::profiles::{self, Profile};
 use nexus_domain::tasks::Started;
 use nexus_node_core::Context;
 use nexus_node_repos::RepoError;
-use nexus_rt::boxed;
+use nexus_rt::{boxed, terminal};
 use tokio::time::sleep;
 
 use super::agent_runs::AgentRuns;
@@ -102,6 +102,10 @@ impl TaskRunner {
             let why = "the machine is no longer a worker for this project".to_owned();
             return self.assignments.finish(&assignment, None, failure(why)).await;
         };
+        let interruption = assignment.work.code.as_ref().and_then(|it| it.interruption.as_ref());
+        if let Some(why) = interruption.and_then(|why| why.lines().next()) {
+            tracing::info!("resuming after an interruption: {:.300}", terminal::plain(why));
+        }
         let folder = self.folders.of(&assignment.task, &offer.project);
         let mut attempt = Attempt { assignment, offer, by: settings.by, folder, profile: None };
         let result = match self.profile_of(&attempt) {

@@ -48,6 +48,7 @@ async fn held_index_lock_only_delays_the_task_of_an_offer() {
     team.wait_for(&id, "the reason", |task| task.waiting().contains("lock")).await;
     std::fs::remove_file(lock).unwrap();
     assert_no_failure(&team.wait_for_stage(&id, "review").await);
+    assert_has(&lap.node.log(), "blocked: on lap, ");
     assert_eq!(team.agent.turns(&id).len(), 1);
 }
 

@@ -193,6 +193,8 @@ async fn stash_and_branch_survive_a_failover_and_are_named() {
     team.machines[Team::position(&first.machine)].lose_power();
 
     team.wait_for_stage(&id, "review").await;
+    let second = &team.machines[Team::position(&team.agent.turns(&id)[1].machine)];
+    assert_has(&second.node.log(), "resuming after an interruption: ");
     let warnings = team.available().try_nexus(&["task", "approve", &id]).await.success().stderr;
     for name in ["idea", "stash", "left-behind-"] {
         assert_has(&warnings, name);
