@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use nexus_contract::ApiError;
 use nexus_contract::board::{Priority, Risk};
 use nexus_contract::tasks::{CreateTask, CreateTaskInput};
 use nexus_node_format::schedules::local_zone;
@@ -150,13 +151,12 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
         input.assign_to(owner);
     }
     let created = caller.call::<CreateTask>(&input, out, show::created).await;
-    if let (Err(Failure::Refused(error)), Some(branch)) = (&created, &input.branch)
-        && error.field() == Some("branch")
-        && !out.is_json()
-    {
-        return Err(error.wrap(error.describe(|_| Some(format!("--branch {branch:?}")))).into());
-    }
-    let exit = created?;
+    let exit = match created {
+        Err(Failure::Refused(error)) if !out.is_json() => {
+            return Err(explained(*error, &input, names_project).into());
+        }
+        created => created?,
+    };
     if let Some(name) = input.project.as_ref().filter(|_| input.every.is_some() && !out.is_json())
         && names_project
         && let Some(warning) = Box::pin(project::schedule_warning(&caller.local, name)).await
@@ -167,4 +167,18 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
         out.hint(&hint);
     }
     Ok(exit)
+}
+
+/// Rewords a refusal that names a value which the person did not type in this form.
+fn explained(error: ApiError, input: &CreateTaskInput, names_project: bool) -> ApiError {
+    match (error.field(), &input.branch) {
+        (Some("branch"), Some(branch)) => {
+            error.wrap(error.describe(|_| Some(format!("--branch {branch:?}"))))
+        }
+        (Some("project"), _) if input.plan.is_some() && !names_project => error.wrap(
+            "--plan needs an added repository: run `nexus repo add` in its clone, or name one \
+             with --project",
+        ),
+        _ => error,
+    }
 }

@@ -101,6 +101,9 @@ async fn task_gets_the_project_of_its_offered_clone_and_names_abandoned_work() {
     add.current_dir(desk.clone_folder());
     let inside = nexus_tests::command::run(add).await.success().json();
     assert_eq!(inside["task"]["board"]["project"], PROJECT);
+    let mut plan = desk.command(&["task", "add", "Coupons", "--plan"]);
+    plan.current_dir(desk.clone_folder());
+    assert_has(&nexus_tests::command::run(plan).await.stderr, "--plan needs an added repository");
 
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
     team.wait_for_stage(&id, "review").await;
