@@ -220,6 +220,22 @@ mod tests {
     }
 
     #[test]
+    fn retry_asks_for_a_new_limit_only_if_the_tokens_are_used_up() {
+        for (tokens, flag) in [(99, ""), (100, " --max-tokens NUMBER")] {
+            let work = serde_json::json!({
+                "stage": "escalated", "criteria": [], "risk": "low", "epoch": 1, "seconds": 0,
+                "tokens": tokens, "max_tokens": 100,
+            });
+            let task = serde_json::json!({
+                "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
+                "updated_at": "", "updated_by": "", "board": work,
+            });
+            let command = retry_command(&serde_json::from_value(task).unwrap());
+            assert_eq!(command, format!("nexus task reassign 7{flag}"));
+        }
+    }
+
+    #[test]
     fn check_text_names_the_outcome_and_the_commit() {
         let text = |exit_code| check_text(&check("1a2b3c4d5e", exit_code));
         assert_eq!(text(Some(0)), "passed on commit 1a2b3c4 in 2.5 s");

@@ -276,7 +276,12 @@ async fn review_flags_a_weakened_check_and_cleanup_keeps_only_what_is_no_cache()
     let script = "mkdir node_modules; echo x | tee node_modules/a.js > orders.db
         rm -r tests; echo true > check.sh; git commit -qam 'tests: drop them' -m 'They are slow.'";
     let id = team.add_task("Make it green", script, &["--on", "desk"]).await;
-    let warnings = team.approve(&id).await.code()["warnings"].to_string();
+    team.wait_for_stage(&id, "review").await;
+    let link = team.available().try_nexus(&["open", "--json"]).await.success().json();
+    let board = Session::sign_in(&process::text(&link["url"])).await.get("/tasks").await.1;
+    let warnings = team.approve(&id).await.code()["warnings"].clone();
+    assert_has(&board, &format!("{} warnings", warnings.as_array().unwrap().len()));
+    let warnings = warnings.to_string();
     assert_has(&warnings, "Deleted test files: tests/cart.py");
     assert_has(&warnings, "settings of the check: check.sh");
 
