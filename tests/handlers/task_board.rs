@@ -46,8 +46,10 @@ async fn one_sentence_is_started_planned_or_saved() {
     assert_shows(&anna, "/tasks?project=shop", ">To-do<").await;
 
     submit(&anna, "/tasks/3", "do=edit&title=Coupons&criteria=valid&priority=urgent").await;
-    assert_eq!(tasks_in(&anna, "column-pending").await, ["3", "1", "2"]);
+    assert_eq!(tasks_in(&anna, "column-pending").await, ["3"]);
     submit(&anna, "/tasks/3", "do=start").await;
+    // The repository has no worker.
+    assert_eq!(tasks_in(&anna, "column-attention").await, ["3", "1", "2"]);
     assert_eq!(task(node, "3").await["board"]["criteria"], json!(["valid"]));
     for invalid in ["mode=later", "priority=soon", "mode=start&every=sometimes"] {
         let form = format!("do=create&title=Coupons&{invalid}");
@@ -101,7 +103,7 @@ async fn tasks_of_an_agent_need_a_person_who_starts_those_shown() {
     let Shop { node, .. } = &Shop::new().await;
     let anna = sign_in(node, "anna").await;
     let args = json!({"title": "A part", "criteria": ["it works"], "project": "shop"});
-    add(node, json!({"project": "shop"})).await;
+    add(node, json!({})).await;
     for _ in 0..2 {
         call(node, &codex("author"), "create_task", args.clone()).await;
     }
@@ -111,8 +113,11 @@ async fn tasks_of_an_agent_need_a_person_who_starts_those_shown() {
     }
     call(node, &codex("author"), "create_task", args).await;
     submit(&anna, "/", "do=start_tasks&approve-2-0=on&approve-3-0=on").await;
-    assert_eq!(tasks_in(&anna, "column-attention").await, ["4"]);
-    assert_eq!(tasks_in(&anna, "column-pending").await, ["1", "2", "3"]);
+    for (id, confirmed) in [("2", json!(true)), ("3", json!(true)), ("4", Value::Null)] {
+        assert_eq!(task(node, id).await["board"]["confirmed"], confirmed, "{id}");
+    }
+    assert_shows(&anna, "/", "Needs approval to start").await;
+    assert_eq!(tasks_in(&anna, "column-pending").await, ["1"]);
     assert_shows(&anna, "/tasks?status=attention", "id=\"task-4\"").await;
 }
 

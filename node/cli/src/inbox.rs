@@ -183,6 +183,10 @@ fn show_task(task: &Task, out: &mut Out) {
         out.line(&format!("Schedule {id} ({}) is {why}", task.display_title()));
         return out.hint(&format!("nexus task resume {id}"));
     }
+    if let Some(work) = task.board.as_ref().filter(|_| task.cannot_start()) {
+        out.line(&format!("Task {id} cannot start: {}", task.display_title()));
+        return work.waiting.iter().for_each(|why| out.line(&format!("  {why}")));
+    }
     out.line(&format!("Task {id} ({}): {}", crate::task::stage_label(task), task.display_title()));
     let warnings = task.board.as_ref().map(crate::task::warning_lines);
     for text in task.code().iter().flat_map(|code| &code.answer).chain(&warnings) {

@@ -240,6 +240,7 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
     let work = task.board.as_ref();
     let (kind, prefix) = match task.stage() {
         Stage::Escalated => (ItemKind::Escalation, "escalation"),
+        Stage::Ready if task.cannot_start() => (ItemKind::Escalation, "stuck"),
         Stage::PendingApproval => (ItemKind::Confirmation, "confirmation"),
         Stage::Waiting | Stage::Ready if work.is_some() => (ItemKind::Confirmation, "confirmation"),
         Stage::Review if task.has_proposal() => (ItemKind::Confirmation, "plan"),

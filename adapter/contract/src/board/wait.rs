@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Stage;
+use crate::tasks::Task;
 
 /// The reason why a task waits. Tasks are given by id, and machines by name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +43,30 @@ pub enum Wait {
     /// A reason from a newer version of nexus.
     #[serde(other)]
     Other,
+}
+
+impl Wait {
+    /// Returns whether a ready task starts only after a person has fixed it or set up a worker. A
+    /// repository's task that is not confirmed asks for its confirmation first.
+    #[must_use]
+    pub fn needs_fix(&self, is_confirmed: bool) -> bool {
+        use WorkerWait::{NoProject, NoWorker, UnknownAgent, UnknownMachine, UnknownProject};
+        let Self::Worker(cause) = self else { return false };
+        matches!(
+            cause,
+            NoProject { .. } | UnknownProject { .. } | UnknownMachine { .. } | UnknownAgent { .. }
+        ) || (is_confirmed && matches!(cause, NoWorker { .. }))
+    }
+}
+
+impl Task {
+    /// Returns whether the task is ready, but no worker can start it until a person acts.
+    #[must_use]
+    pub fn cannot_start(&self) -> bool {
+        self.board.as_ref().is_some_and(|work| {
+            work.waiting_for.as_ref().is_some_and(|wait| wait.needs_fix(work.confirmed))
+        })
+    }
 }
 
 /// The reason why no worker starts a task.

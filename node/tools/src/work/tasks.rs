@@ -16,6 +16,7 @@ mod issues;
 pub mod overview;
 mod plans;
 pub mod reviews;
+mod stuck;
 mod todos;
 pub mod view;
 mod waiting;

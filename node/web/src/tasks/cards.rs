@@ -46,6 +46,8 @@ fn task_style(task: &Task) -> (Tone, Icon, &'static str) {
         (tone, lucide::LuRepeat, if schedule.paused { plans::paused() } else { plans::scheduled() })
     } else if task.board.is_none() && stage == Stage::Ready {
         (Tone::Neutral, lucide::LuCircleDotDashed, plans::to_do())
+    } else if task.cannot_start() {
+        (Tone::Attention, lucide::LuCircleAlert, plans::cannot_start())
     } else if task.has_proposal() {
         (Tone::Attention, lucide::LuListTree, plans::plan_ready())
     } else if stage == Stage::InProgress && phase == Some(PlanPhase::Planning) {

@@ -100,7 +100,9 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
     let start = if has_project { Post("start") } else { Dialog("start") };
     let start = to("running", strings::page::start(), start);
     let may_start = can(Action::Start) && task.schedule.is_none();
+    let edit = plain(strings::edit(), Dialog("edit"));
     let main = [
+        (task.cannot_start(), edit),
         (stage == Stage::PendingApproval || (is_queued && can(Action::Confirm)), confirm),
         (is_refused, to("completed", strings::approve_again(), Post("accept"))),
         (may_retry, to("running", strings::retry(), Post("assign"))),
@@ -124,7 +126,7 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
             to("running", request_changes, Review("#message")),
         ),
         (may_review, to("completed", approve_label(task), Post("accept"))),
-        (is_open, plain(strings::edit(), Dialog("edit"))),
+        (is_open && !task.cannot_start(), edit),
         (can(Action::HandIn) && !has_criteria, plain(strings::add_result(), Dialog("submit"))),
         (can(Action::Release), to("pending", strings::release(), Post("release"))),
         (can(Action::Assign), assign),

@@ -97,6 +97,12 @@ async fn task_gets_the_project_of_its_offered_clone_and_names_abandoned_work() {
     }
     let outside = desk.nexus(&["task", "add", "Outside", "--start"]).await;
     assert_has(&outside, "several (shop, till). Run `nexus task edit 1 --project NAME`");
+    desk.nexus(&["task", "add", "Typo", "--start", "--project", PROJECT, "--on", "deks"]).await;
+    desk.nexus(&["task", "add", "Other", "--start", "--project", PROJECT, "--agent", "qwen"]).await;
+    let inbox = desk.nexus(&["inbox"]).await;
+    for part in ["Task 1 cannot start: Outside", "task edit 2 --on desk", "has the agent qwen"] {
+        assert_has(&inbox, part);
+    }
     let mut add = desk.command(&["task", "add", "Inside", "--start", "--high-risk", "--json"]);
     add.current_dir(desk.clone_folder());
     let inside = nexus_tests::command::run(add).await.success().json();

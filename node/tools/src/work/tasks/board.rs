@@ -14,6 +14,7 @@ use nexus_node_core::{Call, Context, ToolResult, errors, names};
 use nexus_node_repos::PullRequests;
 
 use super::actions::{self, Request};
+use super::stuck::StuckTasks;
 use super::{
     LISTING, checked_metadata, diffs, duplicate_note, edits, issues, parse_task_id, task_with_text,
     to_task, todos, view, waiting,
@@ -299,6 +300,7 @@ pub(crate) fn waiting_for(
     let mut found =
         tasks::failed_schedules(state).take(STAGE_MAX).collect::<Result<Vec<_>, _>>()?;
     found.extend(tasks::stalled_schedules(state, now)?.into_iter().take(STAGE_MAX));
+    let mut stuck = StuckTasks::default();
     for stage in [
         Stage::Escalated,
         Stage::Unconfirmed,
@@ -308,8 +310,16 @@ pub(crate) fn waiting_for(
         Stage::Waiting,
     ] {
         let all = tasks::in_stage(state, stage).take(nexus_domain::limits::TASKS_LIST_MAX);
-        let all = all.collect::<Result<Vec<_>, _>>()?.into_iter();
-        found.extend(all.filter(|task| task.work.as_ref().is_some_and(waits)).take(STAGE_MAX));
+        let end = found.len() + STAGE_MAX;
+        for task in all {
+            let task = task?;
+            if task.work.as_ref().is_some_and(waits) || stuck.contains(state, &task)? {
+                found.push(task);
+            }
+            if found.len() == end {
+                break;
+            }
+        }
     }
     Ok(found)
 }

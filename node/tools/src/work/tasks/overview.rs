@@ -14,6 +14,7 @@ use nexus_domain::{
 use nexus_node_core::caller::participant;
 
 use super::board::{DONE_MAX, LISTED, STAGE_MAX, awaits_pull_request, stage_page};
+use super::stuck::StuckTasks;
 use super::{code, finished, from_metadata, into_status, to_task, view};
 
 /// The number of tasks of each stage among which the board looks for those that match a filter.
@@ -54,7 +55,12 @@ pub struct Filter {
 }
 
 impl Filter {
-    fn matches(&self, state: &dyn Read, row: &tasks::Task) -> Result<bool, Fault> {
+    fn matches(
+        &self,
+        state: &dyn Read,
+        row: &tasks::Task,
+        stuck: &mut StuckTasks,
+    ) -> Result<bool, Fault> {
         let project = row.settings().map_or("", |work| &work.project);
         let is_in_project = |wanted: &String| wanted.to_lowercase() == project.to_lowercase();
         let is_match = (self.stages.is_empty() || self.stages.contains(&view::stage(row.stage())))
@@ -62,7 +68,7 @@ impl Filter {
             && self.text.as_deref().is_none_or(|text| has_text(row, text))
             && match self.kind {
                 None => true,
-                Some(Kind::Blocked) => is_blocked(state, row)?,
+                Some(Kind::Blocked) => is_blocked(state, row, stuck)?,
                 Some(Kind::Schedule) => row.live_schedule().is_some(),
             };
         let Some(wanted) = self.owner.as_ref().filter(|_| is_match) else { return Ok(is_match) };
@@ -76,7 +82,7 @@ impl Filter {
     }
 }
 
-fn is_blocked(state: &dyn Read, row: &tasks::Task) -> Result<bool, Fault> {
+fn is_blocked(state: &dyn Read, row: &tasks::Task, stuck: &mut StuckTasks) -> Result<bool, Fault> {
     use tasks::{PauseCause, Stage};
     let Some(work) = &row.work else {
         let pause = row.live_schedule().and_then(|schedule| schedule.pause.as_ref());
@@ -87,7 +93,8 @@ fn is_blocked(state: &dyn Read, row: &tasks::Task) -> Result<bool, Fault> {
         Stage::Ready | Stage::Waiting => {
             !work.is_confirmed
                 && work.owner.is_none()
-                && repos::by_name(state, &work.project)?.is_some()
+                && repos::by_name(state, &work.project)?.is_some();
+            needs_confirmation || stuck.contains(state, row)?
         }
         Stage::Review => {
             let is_for_person = work.reviewer.as_ref().is_none_or(|it| it.starts_with(PERSON));
@@ -142,7 +149,7 @@ pub struct Board {
 /// # Errors
 /// If the local state cannot be read.
 pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
-    let mut board = Board::default();
+    let (mut board, stuck) = (Board::default(), &mut StuckTasks::default());
     for stage in LISTED {
         let limit = if stage == tasks::Stage::Done { DONE_MAX } else { STAGE_MAX };
         let scanned = if *filter == Filter::default() { limit } else { STAGE_SCAN_MAX };
@@ -150,13 +157,13 @@ pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
         // Tasks with and without criteria have a limit each, so that neither kind hides the other.
         let (mut with_criteria, mut without, mut has_more) = (0..limit, 0..limit, page.more);
         for row in &page.tasks {
-            if !filter.matches(state, row)? {
+            if !filter.matches(state, row, stuck)? {
                 continue;
             }
             let room = if row.work.is_some() { &mut with_criteria } else { &mut without };
             if awaits_pull_request(row) || room.next().is_some() {
                 board.tasks.push(with_check(state, row)?);
-                board.blocked.extend(is_blocked(state, row)?.then(|| row.id.to_string()));
+                board.blocked.extend(is_blocked(state, row, stuck)?.then(|| row.id.to_string()));
             } else {
                 has_more = true;
             }
@@ -165,14 +172,14 @@ pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
     }
     for row in tasks::failed_schedules(state).take(STAGE_MAX) {
         let row = row?;
-        if filter.matches(state, &row)? {
+        if filter.matches(state, &row, stuck)? {
             board.blocked.insert(row.id.to_string());
             board.tasks.push(to_task(state, &row)?);
         }
     }
     for row in tasks::schedules(state) {
         let row = row?;
-        if filter.matches(state, &row)? && !board.blocked.contains(&row.id.to_string()) {
+        if filter.matches(state, &row, stuck)? && !board.blocked.contains(&row.id.to_string()) {
             if board.schedules.len() == SCHEDULES_MAX {
                 board.has_more_schedules = true;
                 break;
@@ -200,8 +207,9 @@ pub fn subtasks(state: &dyn Read, parent: TaskId) -> Result<Vec<Entry>, Fault> {
     let Some(work) = tasks::task(state, parent)?.and_then(|task| task.work) else {
         return Ok(Vec::new());
     };
+    let stuck = &mut StuckTasks::default();
     let entry = |row: &tasks::Task| {
-        Ok(Entry { task: with_check(state, row)?, is_blocked: is_blocked(state, row)? })
+        Ok(Entry { task: with_check(state, row)?, is_blocked: is_blocked(state, row, stuck)? })
     };
     tasks::subtasks(state, &work)?.iter().map(entry).collect()
 }
@@ -230,6 +238,7 @@ pub fn list(
         return list_schedules(state, filter, before, limit);
     }
     let (status, mut found) = (filter.status.map(into_status), Vec::new());
+    let stuck = &mut StuckTasks::default();
     let finished_status = status.filter(|status| status.is_finished());
     let recent = finished_status.map(|status| finished::recent(state, status)).transpose()?;
     let sorted = recent.as_ref().map_or(&[][..], |recent| &recent.tasks);
@@ -239,7 +248,7 @@ pub fn list(
     let mut older_than = before;
     if let Some((recent, start)) = recent.as_ref().zip(start) {
         for row in sorted.iter().skip(start) {
-            if filter.matches(state, row)? {
+            if filter.matches(state, row, stuck)? {
                 if found.len() >= limit {
                     return Ok(Page { tasks: found, next: before });
                 }
@@ -256,7 +265,7 @@ pub fn list(
         let batch = tasks::list(state, status, older_than, BATCH)?;
         older_than = batch.tasks.last().map(|row| row.id);
         for row in batch.tasks.iter().filter(|row| position(row.id).is_none()) {
-            if filter.matches(state, row)? {
+            if filter.matches(state, row, stuck)? {
                 if found.len() >= limit {
                     return Ok(Page { tasks: found, next: before });
                 }
@@ -278,10 +287,10 @@ fn list_schedules(
     before: Option<TaskId>,
     limit: usize,
 ) -> Result<Page, Fault> {
-    let mut rows = Vec::new();
+    let (mut rows, stuck) = (Vec::new(), &mut StuckTasks::default());
     for row in tasks::schedules(state) {
         let row = row?;
-        if before.is_none_or(|before| row.id < before) && filter.matches(state, &row)? {
+        if before.is_none_or(|before| row.id < before) && filter.matches(state, &row, stuck)? {
             rows.push(row);
         }
     }

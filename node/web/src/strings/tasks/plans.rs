@@ -73,6 +73,8 @@ catalogue! {
     confirm_plan = "Confirm and start", "确认并开始";
     review_plan = "Review the plan", "查看计划";
     done_of(done, total) = "{done} of {total} done", "已完成 {done}/{total}";
+    submitted_count(count) = "{count} submitted", "{count} 个已提交";
+    cannot_start = "Cannot start", "无法开始";
     cancelled_count(count) = "{count} cancelled", "{count} 个已取消";
     tokens(count) = "{count} tokens", "{count} 个 token";
     tokens_of(count, limit) = "{count} of {limit} tokens", "{count}/{limit} 个 token";
