@@ -18,8 +18,8 @@ pub use project_file::ProjectFile;
 pub use replica::{
     Changes, Garbage, Incoming, LargeFile, LoggedRefs, Replica, TaskRefs, Wanted, is_object_id,
 };
+pub(crate) use workspace::borrowed_folder;
 pub use workspace::{
     Committed, Isolation, Merged, Message, MissingSubmodule, Moved, Snapshot, Visits, Workspace,
-    workspace_isolation,
+    is_state_folder, is_worktree, state_folder, workspace_isolation,
 };
-pub(crate) use workspace::{borrowed_folder, is_state_folder};

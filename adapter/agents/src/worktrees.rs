@@ -19,6 +19,8 @@ use nexus_git::snapshot::{Differences, Flags, stage_submodules};
 use nexus_git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};
 use nexus_ids::CommitId;
 
+use crate::repos::Visits;
+
 /// The age in seconds at which the index lock of an agent whose turn has ended counts as stale.
 const STALE_LOCK_SECONDS: u64 = 60;
 
@@ -212,6 +214,19 @@ impl Worktree {
         Ok(WorktreeChanges { base, commit, files, diff, nested, notes })
     }
 
+    /// Returns the id of the files' tree, if it differs from what [`Self::collect`] returned last.
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn edits(&self) -> Result<Option<String>, GitError> {
+        let checkout = self.open()?;
+        let private = checkout.git.with_index(Some(&checkout.index_file()))?.0;
+        let files = stage_files(&private)?;
+        let collected = format!("{}^{{tree}}", self.collected());
+        let collected = private.line(&["rev-parse", "--verify", "--quiet", &collected])?;
+        Ok(collected.is_some_and(|tree| tree != files).then_some(files))
+    }
+
     /// Returns whether the commits after `base` contain a secret of this machine.
     ///
     /// # Errors
@@ -253,6 +268,7 @@ impl Worktree {
         }
         notes.extend(self.clear(&checkout)?);
         checkout.git.run(&["update-ref", "-d", &self.collected()])?;
+        Visits::of(&self.folder).remove();
         fs::remove_file(&link).and_then(|()| fs::remove_dir(&self.folder)).map_err(at(&link))?;
         fs::remove_dir_all(&checkout.own).map_err(at(&checkout.own))?;
         Ok(notes)
@@ -339,8 +355,9 @@ impl Worktree {
         let lock = checkout.own.join("index.lock");
         let written = lock.symlink_metadata().ok().and_then(|it| u64::try_from(it.mtime()).ok());
         let is_stale = written.is_some_and(|at| self.now.saturating_sub(at) >= STALE_LOCK_SECONDS);
-        // A moved agent may work in a person's own clone.
-        if is_stale && checkout.own != checkout.common {
+        // A person's git may hold the lock for longer: in a shell, or in their own clone, where a
+        // moved agent may work.
+        if is_stale && checkout.own != checkout.common && !Visits::of(&self.folder).has_shell() {
             // If this fails, git reports the lock.
             fs::remove_file(lock).ok();
         }
@@ -360,8 +377,7 @@ impl Worktree {
         // With a private index, the agent cannot change the entries meanwhile.
         let private = git.with_index(Some(&checkout.index_file()))?.0;
         let staged = private.line(&["write-tree"])?;
-        stage_submodules(&private)?;
-        Differences::find(&private, "HEAD")?.stage(&private, None)?;
+        let files = stage_files(&private)?;
         let after = private.index()?;
         let is_lost = |(path, entry): (&PathBuf, &Entry)| {
             ![head.get(path), after.get(path)].contains(&Some(entry))
@@ -372,7 +388,7 @@ impl Worktree {
             let kept = preserve::keep_commit(git, &commit)?;
             note = Some(format!("Staged versions that were edited again are kept as {kept}."));
         }
-        git.run(&["read-tree", "--reset", &private.text(&["write-tree"])?])?;
+        git.run(&["read-tree", "--reset", &files])?;
         git.try_run(&["update-index", "-q", "--refresh"], &[], u64::MAX)?;
         if private.line(&["diff-index", "--cached", "--quiet", "HEAD", "--"])?.is_none() {
             private.run_with_input(&["commit", "--quiet", "--file=-"], message.as_bytes())?;
@@ -386,6 +402,13 @@ impl Worktree {
         }
         Ok(note)
     }
+}
+
+/// Makes a private index match the files, and returns the id of its tree.
+fn stage_files(private: &Git) -> Result<String, GitError> {
+    stage_submodules(private)?;
+    Differences::find(private, "HEAD")?.stage(private, None)?;
+    private.text(&["write-tree"])
 }
 
 fn refused(folder: &Path, why: &str) -> GitError {

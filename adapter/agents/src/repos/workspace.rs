@@ -204,12 +204,19 @@ pub(crate) fn borrowed_folder(folder: &Path) -> Option<PathBuf> {
 }
 
 /// Returns whether a name is that of a folder with the node's state of a workspace.
-pub(crate) fn is_state_folder(name: &OsStr) -> bool {
+pub fn is_state_folder(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
     name.starts_with('.') && name.ends_with(STATE_SUFFIX)
 }
 
-fn state_folder(folder: &Path) -> PathBuf {
+/// Returns whether a folder is a linked worktree of the owner's clone, rather than a workspace.
+/// An agent can replace a workspace's `.git`, but not the node's state beside the workspace.
+pub fn is_worktree(folder: &Path) -> bool {
+    folder.join(".git").is_file() && !state_folder(folder).exists()
+}
+
+/// Returns the folder with the node's state of a workspace, which is removed together with it.
+pub fn state_folder(folder: &Path) -> PathBuf {
     let mut name = OsString::from(".");
     name.push(folder.file_name().unwrap_or_default());
     name.push(STATE_SUFFIX);

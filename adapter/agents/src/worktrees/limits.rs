@@ -51,12 +51,19 @@ impl Worktree {
         let tips = unmerged.iter().flat_map(|all| all.lines()).filter_map(|it| it.split_once(' '));
         let own = tips.filter(|(tip, _)| visited.contains(&format!("{tip} commit")));
         let branches: Vec<_> = own.map(|(_, name)| name).collect();
-        let stashes = reflog("--format=%gs", "refs/stash")?.unwrap_or_default();
+        let stashes = reflog("--format=%P %gs", "refs/stash")?.unwrap_or_default();
         let mut names = Vec::new();
-        for (at, subject) in stashes.lines().enumerate() {
-            // A subject starts with "WIP on BRANCH:" or "On BRANCH:".
-            let branch = subject.split_once(':').and_then(|(start, _)| start.rsplit(' ').next());
-            if branch.is_some_and(|it| it == self.branch || branches.contains(&it)) {
+        for (at, stash) in stashes.lines().enumerate() {
+            // The commit below it comes first. The subject starts with "WIP on BRANCH:" or "On
+            // BRANCH:", and names a detached HEAD "(no branch)".
+            let start = stash.split(':').next().unwrap_or_default();
+            let below = start.split(' ').next().unwrap_or_default();
+            let branch = start.rsplit(' ').next().unwrap_or_default();
+            let was_checked_out = visited.lines().any(|it| it.starts_with(below))
+                && visited.lines().filter(|it| it.contains(" checkout: moving from ")).any(|it| {
+                    start.ends_with("(no branch)") || it.ends_with(&format!(" to {branch}"))
+                });
+            if branch == self.branch || branches.contains(&branch) || was_checked_out {
                 names.push(format!("stash@{{{at}}}"));
             }
         }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, anyhow};
-use nexus_agents::repos::Visits;
+use nexus_agents::repos::{Visits, is_state_folder, is_worktree};
 use nexus_contract::board::{Stage, Work};
 use serde_json::json;
 
@@ -33,7 +33,7 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let task = super::approve::get(caller, &args.id).await?;
     let id = &task.id;
-    let Some(Work { started_on: Some(machine), code: Some(code), owner, .. }) = &task.board else {
+    let Some(Work { started_on: Some(machine), code, owner, .. }) = &task.board else {
         return Err(anyhow!("task {id} has no workspace, because no worker has started it").into());
     };
     let session = owner.as_ref().and_then(|owner| owner.id.split_once(':')).map(|(_, id)| id);
@@ -45,10 +45,10 @@ pub(super) async fn run(
     if task.plan.is_some() {
         return Err(anyhow!("task {id} only plans: open one of its subtasks instead").into());
     }
-    let folder = find(&caller.local.folder()?.workspaces(), id, &code.repository);
+    let folder = find(&caller.local.folder()?.workspaces(), id);
     let person = caller.person.name();
     if out.is_json() {
-        // The node then watches for edits. The worktree of an offer has no such record.
+        // The node then watches for edits.
         drop(folder.as_deref().map(|folder| Visits::of(folder).open_shell(&person)));
         out.value(&json!({"machine": machine, "workspace": folder, "session": session}));
         return Ok(Exit::Done);
@@ -61,32 +61,25 @@ pub(super) async fn run(
         Some(folder) => Ok(folder),
         None => Err(anyhow!("task {id} is on {machine}: open it there, use --session, or {fetch}")),
     }?;
-    let visit = match Visits::of(&folder).open_shell(&person) {
-        // The worktree of an offer has no such record, and the node does not watch it.
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
-        opened => Some(opened.context("cannot open the workspace")?),
-    };
+    let _open = Visits::of(&folder).open_shell(&person).context("cannot open the workspace")?;
     if task.stage() == Stage::InProgress {
         out.warning("the task is in progress, so its agent may change these files too");
     }
-    if visit.is_none() {
-        out.note(&format!(
-            "Your edits are submitted only with the agent's next turn, which `nexus task \
-             request-changes {id}` starts."
-        ));
-    } else if !args.command.is_empty() {
-        out.note("If this command changes files, nexus checks and submits them.");
+    let effect = match (is_worktree(&folder), task.stage()) {
+        (false, _) => "nexus checks and submits your changes",
+        (true, Stage::Review) if code.is_some() => "nexus submits your changes",
+        (true, _) => "your changes stay here, and are submitted with the agent's next result",
+    };
+    if !args.command.is_empty() {
+        out.note(&format!("If this command changes files, {effect}."));
     }
     let mut words = args.command.into_iter().map(Into::into);
     let program = words.next().unwrap_or_else(|| {
         out.note(&format!(
             "Opening {}\nThis shell has no sandbox, and an agent wrote these files and their git \
-             settings.",
+             settings.\nWhen you exit, {effect}.",
             folder.display()
         ));
-        if visit.is_some() {
-            out.note("When you exit, nexus checks and submits your changes.");
-        }
         std::env::var_os("SHELL").unwrap_or_else(|| "/bin/sh".into())
     });
     let status = Command::new(&program).args(words).current_dir(folder).status();
@@ -95,9 +88,14 @@ pub(super) async fn run(
 }
 
 /// Returns this machine's workspace of a task. An earlier cluster may have left an older one.
-fn find(workspaces: &Path, task: &str, repository: &str) -> Option<PathBuf> {
+fn find(workspaces: &Path, task: &str) -> Option<PathBuf> {
     let (entries, prefix) = (std::fs::read_dir(workspaces).ok()?, format!("task-{task}-"));
     let own = entries.flatten().filter(|it| it.file_name().to_string_lossy().starts_with(&prefix));
     let newest = own.max_by_key(|entry| entry.metadata().and_then(|it| it.modified()).ok())?;
-    newest.path().join(repository).canonicalize().ok()
+    // An offer's folder may have another name than its repository, or no repository at all.
+    let mut folders = std::fs::read_dir(newest.path()).ok()?.flatten().map(|entry| entry.path());
+    folders
+        .find(|it| it.is_dir() && !is_state_folder(it.file_name().unwrap_or_default()))?
+        .canonicalize()
+        .ok()
 }

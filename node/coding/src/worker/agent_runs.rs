@@ -258,6 +258,13 @@ impl AgentRuns {
             .max_by(|one, other| one.started_at.total_cmp(&other.started_at))
     }
 
+    /// Returns the answer of a follow-up that had no run, which keeps the agent's summary.
+    pub(crate) fn answer_by_hand(&self, folder: &Path) -> String {
+        let last = self.latest_in(folder).map(|run| run.output).unwrap_or_default();
+        let summary = prompt::stated_outcome(&last).map_or(last, |(_, words)| words);
+        format!("{summary}\n\nA person continued the work in the task's workspace.").trim().into()
+    }
+
     /// Returns the tokens that a run's session has used in this attempt.
     pub(crate) async fn tokens_used(&self, attempt: &Attempt, run: &Run) -> Option<u64> {
         self.assignments.tokens_used(&attempt.assignment, &agent_id(run)).await

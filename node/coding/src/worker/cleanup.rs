@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_agents::repos::{Visits, Workspace};
+use nexus_agents::repos::{Visits, Workspace, is_worktree};
 use nexus_agents::worktrees::FinalTip;
 use nexus_domain::tasks::{self, Stage, Task, Work};
 use nexus_domain::{CommitId, Event, RepoId, TaskId};
@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use super::assignments::{has_repositories, wait_for_event};
 use super::checkpoints::Checkpoints;
-use super::folders::{Folders, is_worktree};
+use super::folders::Folders;
 use super::offers::export;
 use super::purges::{Purges, purged_at};
 use super::settings::WorkerSettings;
@@ -117,6 +117,9 @@ impl Cleanup {
         let Some(task) = fresh.value.filter(|task| self.is_unneeded(task, folder)) else {
             return Ok(());
         };
+        if Visits::of(folder).has_shell() {
+            return Err(RepoError::Unavailable("a person has the workspace open".to_owned()));
+        }
         let notes = match workspace_repo(&task, folder) {
             Some(repo) => Box::pin(self.remove_workspace(&task, repo, folder)).await?,
             None => {
@@ -148,9 +151,6 @@ impl Cleanup {
         repo: &RepoId,
         folder: &Path,
     ) -> Result<Vec<String>, RepoError> {
-        if Visits::of(folder).has_shell() {
-            return Err(RepoError::Unavailable("a person has the workspace open".to_owned()));
-        }
         let replicas = &self.repos.replicas;
         let (owner, replica) = (replicas.owner_clone(repo).await?, replicas.open(repo).await?);
         let workspace = Workspace::new(folder.to_owned(), replica, owner);

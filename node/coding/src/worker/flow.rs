@@ -19,9 +19,7 @@ pub(super) trait Policy {
     type Prepared;
 
     /// Submits work that a person has done instead of a turn. Returns false if there is none.
-    async fn submit_follow_up(&self, _attempt: &Attempt) -> Result<bool, TaskError> {
-        Ok(false)
-    }
+    async fn submit_follow_up(&self, attempt: &Attempt) -> Result<bool, TaskError>;
 
     /// Creates the task's folder, or resumes it.
     async fn prepare(&self, attempt: &Attempt) -> Result<Self::Prepared, TaskError>;

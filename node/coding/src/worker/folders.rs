@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
+use nexus_agents::repos::Visits;
 use nexus_agents::worktrees::Worktree;
 use nexus_domain::TaskId;
 use nexus_domain::tasks::{self, Task};
@@ -74,24 +75,13 @@ impl Folders {
         let mut found = Vec::new();
         for name in subfolders(&self.root) {
             let Some(task) = task_of(&name) else { continue };
-            let names = subfolders(&self.root.join(name));
+            let mut names = subfolders(&self.root.join(name));
+            names.retain(|name| name != Visits::WORKTREE_RECORDS);
             let projects: BTreeSet<_> = names.iter().map(|name| project_of(name)).collect();
             found.extend(projects.into_iter().map(|project| (task.clone(), project.to_owned())));
         }
         found
     }
-}
-
-/// Returns whether a folder is a linked worktree of the owner's clone, rather than a workspace.
-/// An agent can replace a workspace's `.git`, but not the node's state beside the workspace.
-pub(crate) fn is_worktree(folder: &Path) -> bool {
-    folder.join(".git").is_file() && !state_folder(folder).exists()
-}
-
-/// Returns the folder with the node's state of a workspace, which is removed together with it.
-pub(crate) fn state_folder(folder: &Path) -> PathBuf {
-    let project = folder.file_name().unwrap_or_default().to_string_lossy();
-    folder.with_file_name(format!(".{project}.nexus"))
 }
 
 /// Returns the branch of an offer's task in the owner's clone.
@@ -114,20 +104,4 @@ fn subfolders(folder: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     folders.filter_map(|entry| entry.file_name().into_string().ok()).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_workspace_whose_git_folder_became_a_file_is_not_a_worktree() {
-        let task = tempfile::tempdir().unwrap();
-        let folder = task.path().join("shop");
-        std::fs::create_dir(&folder).unwrap();
-        std::fs::write(folder.join(".git"), "gitdir: ../other.git\n").unwrap();
-        assert!(is_worktree(&folder));
-        std::fs::create_dir(task.path().join(".shop.nexus")).unwrap();
-        assert!(!is_worktree(&folder));
-    }
 }

@@ -1,5 +1,5 @@
-//! Returns a submitted task to In progress when work resumes in its workspace: through a prompt
-//! from anywhere, or in the shell of `nexus task open`.
+//! Returns a submitted task to In progress when work resumes in its workspace or worktree: through
+//! a prompt from anywhere, or in the shell of `nexus task open`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,8 +10,8 @@ use nexus_agents::GitError;
 use nexus_agents::repos::{Visits, Workspace};
 use nexus_agents::runs::Runs;
 use nexus_domain::command::repos::{RepoCommand, Report};
-use nexus_domain::tasks::{Code, Stage, Task};
-use nexus_domain::{CommitId, Event, TaskId};
+use nexus_domain::tasks::{self, Code, Stage, Task, Work};
+use nexus_domain::{CommitId, Event, TaskId, VERSION_OFFER_FOLLOW_UPS, system};
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_node_repos::{RepoError, Repos, blocking, propose};
@@ -19,7 +19,9 @@ use nexus_rt::lock;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::assignments::{POLL_INTERVAL, has_outcomes, wait_for_event};
+use super::attempt::{Attempt, TaskError};
 use super::folders::Folders;
+use super::steps::Steps;
 use crate::components::Components;
 use crate::peers::Peers;
 
@@ -46,7 +48,7 @@ pub struct FollowUps {
     /// The workspaces in which a terminal's agent is in a turn, with the time of its last hook.
     turns: Mutex<BTreeMap<PathBuf, Instant>>,
     /// The last look at each workspace whose shells have ended, and the edits that it found.
-    looks: Mutex<BTreeMap<TaskId, (Instant, Option<CommitId>)>>,
+    looks: Mutex<BTreeMap<TaskId, (Instant, Option<String>)>>,
 }
 
 impl FollowUps {
@@ -79,8 +81,22 @@ impl FollowUps {
         }
     }
 
-    /// Waits until the shells in a workspace have ended, or its files have stopped changing.
-    pub(crate) async fn wait_for_shells(&self, code: &Code, folder: &Path) {
+    /// Waits until the shells in an attempt's folder have ended, or its files stop changing.
+    pub(crate) async fn wait_for_shells(
+        &self,
+        steps: &Steps,
+        attempt: &Attempt,
+    ) -> Result<(), TaskError> {
+        let wait = || async {
+            let why = "a person has its workspace open: exit that shell to submit the changes";
+            steps.show(&attempt.assignment, Some(why.to_owned())).await;
+            let quiet = self.wait_until_quiet(&attempt.assignment.task, &attempt.folder);
+            steps.while_assigned(attempt, quiet).await
+        };
+        steps.run(attempt, wait).await
+    }
+
+    async fn wait_until_quiet(&self, task: &Task, folder: &Path) {
         let (visits, mut known) = (Visits::of(folder), None);
         let closed = || async {
             while visits.has_shell() {
@@ -88,7 +104,7 @@ impl FollowUps {
             }
         };
         loop {
-            let edits = Some(self.edits(code, folder).await.unwrap_or_default());
+            let edits = Some(self.edits(task, folder).await.unwrap_or_default());
             if edits == known || timeout(SHELL_QUIET, closed()).await.is_ok() {
                 return;
             }
@@ -136,10 +152,18 @@ impl FollowUps {
     }
 
     fn waits_here(&self, task: &Task) -> bool {
-        let work = task.work.as_ref().filter(|it| it.repo().is_some() && it.phase().is_none());
-        let node = work.and_then(|work| work.started.as_ref()).map(|started| started.node);
-        node == Some(self.context.cluster.node())
+        let Some(work) = task.work.as_ref().filter(|it| it.phase().is_none()) else { return false };
+        work.started.as_ref().is_some_and(|started| started.node == self.context.cluster.node())
             && matches!(task.stage(), Stage::Review | Stage::Merging | Stage::Escalated)
+            && (work.repo().is_some() || self.offer_takes_follow_ups(work))
+    }
+
+    fn offer_takes_follow_ups(&self, work: &Work) -> bool {
+        let takes = self.context.cluster.read_local(|view| {
+            Ok(system::state_version(view)? >= VERSION_OFFER_FOLLOW_UPS
+                && tasks::moved_to(view, work)?.is_none())
+        });
+        work.code.is_some() && takes.unwrap_or(false)
     }
 
     async fn inspect_all(&self, waiting: &[(Task, String)]) {
@@ -151,16 +175,15 @@ impl FollowUps {
     }
 
     async fn inspect(&self, task: &Task, folder: PathBuf) -> Result<(), RepoError> {
-        let Some((work, code)) = task.work.as_ref().and_then(|it| Some((it, it.code.as_ref()?)))
-        else {
-            return Ok(());
-        };
+        let Some(work) = &task.work else { return Ok(()) };
         let visits = Visits::of(&folder);
         let text = match visits.prompt() {
             Some(prompt) => prompt,
+            // Without checkpoints, a person's edits look like those of an agent that has failed.
+            None if work.repo().is_none() && work.stage != Stage::Review => return Ok(()),
             None if visits.had_shell() => {
                 let was_open = visits.has_shell();
-                if self.edits(code, &folder).await?.is_none() {
+                if self.edits(task, &folder).await?.is_none() {
                     if !was_open {
                         visits.forget_shell();
                     }
@@ -168,7 +191,7 @@ impl FollowUps {
                 }
                 self.edited_text(&visits)
             }
-            None if visits.was_opened() && self.has_late_edits(task, code, &folder).await? => {
+            None if visits.was_opened() && self.has_late_edits(task, &folder).await? => {
                 // The record tells the next attempt that it needs no agent.
                 let opened = visits.open_shell(&visits.person().unwrap_or_default());
                 opened.map_err(|source| GitError::File { path: folder, source })?;
@@ -191,24 +214,35 @@ impl FollowUps {
 
     /// Returns whether an editor that has outlived its shell has finished some edits. After an
     /// approval, any edit counts, because the merge would leave it out.
-    async fn has_late_edits(
-        &self,
-        task: &Task,
-        code: &Code,
-        folder: &Path,
-    ) -> Result<bool, RepoError> {
+    async fn has_late_edits(&self, task: &Task, folder: &Path) -> Result<bool, RepoError> {
         let is_approved = task.stage() == Stage::Merging;
         let (at, known) = lock(&self.looks).get(&task.id).cloned().unzip();
         if !is_approved && at.is_some_and(|at| at.elapsed() < EDITS_QUIET) {
             return Ok(false);
         }
-        let edits = self.edits(code, folder).await?;
+        let edits = self.edits(task, folder).await?;
         lock(&self.looks).insert(task.id, (Instant::now(), edits.clone()));
         Ok(edits.is_some() && (is_approved || known == Some(edits)))
     }
 
+    /// Returns an id of the work in a task's folder, if the task lacks some of it.
+    async fn edits(&self, task: &Task, folder: &Path) -> Result<Option<String>, RepoError> {
+        match task.work.as_ref().and_then(|work| work.code.as_ref()) {
+            Some(code) if code.is_offered => {
+                let tree = self.folders.worktree(task, folder);
+                blocking(&self.context.jobs, move || tree.edits()).await
+            }
+            Some(code) => Ok(self.workspace_edits(code, folder).await?.map(String::from)),
+            None => Ok(None),
+        }
+    }
+
     /// Returns a workspace's snapshot if its files, stashes or branches are not in its checkpoint.
-    async fn edits(&self, code: &Code, folder: &Path) -> Result<Option<CommitId>, RepoError> {
+    async fn workspace_edits(
+        &self,
+        code: &Code,
+        folder: &Path,
+    ) -> Result<Option<CommitId>, RepoError> {
         let Some(base) = code.base.as_ref().map(|base| base.commit.clone()) else {
             return Ok(None);
         };

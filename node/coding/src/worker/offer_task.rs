@@ -9,11 +9,11 @@
 //!
 //! A dependency that does not reach the worktree is named in the prompt and in the submission.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_agents::GitError;
-use nexus_agents::repos::OwnerClone;
+use nexus_agents::repos::{OwnerClone, Visits};
 use nexus_agents::worktrees::{DependencyResult, WorktreeChanges};
 use nexus_contract::agents::Run;
 use nexus_domain::command::board::Observation;
@@ -30,6 +30,7 @@ use super::attempt::{Attempt, TaskError, evidence};
 use super::dependencies::{self, Dependency};
 use super::flow::{Policy, Turn};
 use super::folders::{Folders, offer_branch};
+use super::follow_ups::FollowUps;
 use super::offers::{attach, export};
 use super::steps::Steps;
 use super::{attachments, prompt};
@@ -46,6 +47,7 @@ pub(crate) struct OfferTasks {
     owners: Arc<SessionOwners>,
     assignments: Arc<Assignments>,
     folders: Arc<Folders>,
+    follow_ups: Arc<FollowUps>,
     agents: Arc<AgentRuns>,
     steps: Steps,
 }
@@ -65,6 +67,25 @@ pub(super) struct Prepared {
 
 impl Policy for OfferTasks {
     type Prepared = Prepared;
+
+    async fn submit_follow_up(&self, attempt: &Attempt) -> Result<bool, TaskError> {
+        let (assignment, folder) = (&attempt.assignment, &attempt.folder);
+        let (work, visits) = (&assignment.work, Visits::of(folder));
+        let has_prompt = visits.prompt().is_some();
+        let is_follow_up = work.code.as_ref().is_some_and(|it| it.is_follow_up == Some(true));
+        if !is_follow_up || !(has_prompt || visits.had_shell()) {
+            return Ok(false);
+        }
+        if !has_prompt && visits.has_shell() {
+            self.follow_ups.wait_for_shells(&self.steps, attempt).await?;
+        }
+        let answer = self.steps.run(attempt, || self.follow_up(attempt, folder)).await?;
+        let answer = answer.unwrap_or_else(|| self.agents.answer_by_hand(folder));
+        let prepared = self.prepare(attempt).await?;
+        let owner = work.owner.as_deref().unwrap_or_default();
+        let tokens = self.assignments.tokens_used(assignment, owner).await;
+        Box::pin(self.finish(attempt, prepared, &answer, tokens)).await.map(|()| true)
+    }
 
     async fn prepare(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
         self.steps.run(attempt, || self.prepare_worktree(attempt)).await
@@ -111,23 +132,12 @@ impl Policy for OfferTasks {
     async fn submit_run(
         &self,
         attempt: &Attempt,
-        mut prepared: Prepared,
+        prepared: Prepared,
         run: Run,
     ) -> Result<(), TaskError> {
-        let steps = &self.steps;
+        let later = self.steps.run(attempt, || self.follow_up(attempt, &prepared.folder)).await?;
         let tokens = self.agents.tokens_used(attempt, &run).await;
-        let changes = steps.run(attempt, || self.commit(attempt, &prepared, &run, tokens)).await?;
-        if let Some(repo) = &prepared.repo {
-            let submit = || self.submit(attempt, repo, &prepared, &run, &changes);
-            let result = steps.run(attempt, submit).await;
-            let Err(TaskError::Permanent(why)) = result else { return result };
-            (prepared.repo, prepared.unpublished) = (None, Some(why));
-        }
-        let text = self.describe(attempt, &prepared, &changes);
-        let evidence = evidence(&run.output, &changes.files, changes.diff);
-        let ended = Observation::Ended { text, evidence };
-        Box::pin(self.assignments.finish(&attempt.assignment, tokens, ended)).await;
-        Ok(())
+        Box::pin(self.finish(attempt, prepared, &later.unwrap_or(run.output), tokens)).await
     }
 }
 
@@ -136,6 +146,7 @@ impl OfferTasks {
         components: &Components,
         assignments: &Arc<Assignments>,
         folders: &Arc<Folders>,
+        follow_ups: &Arc<FollowUps>,
         agents: &Arc<AgentRuns>,
     ) -> Self {
         Self {
@@ -145,9 +156,53 @@ impl OfferTasks {
             owners: Arc::clone(&components.owners),
             assignments: Arc::clone(assignments),
             folders: Arc::clone(folders),
+            follow_ups: Arc::clone(follow_ups),
             agents: Arc::clone(agents),
             steps: Steps::new(&components.context.cluster, assignments),
         }
+    }
+
+    /// Waits for the turns that people have started in a worktree, and returns the last answer.
+    async fn follow_up(
+        &self,
+        attempt: &Attempt,
+        folder: &Path,
+    ) -> Result<Option<String>, TaskError> {
+        let visits = Visits::of(folder);
+        if !visits.forget_prompt() {
+            return Ok(None);
+        }
+        // If a restart cuts the turn off, the agent must resume it.
+        visits.forget_shell();
+        if let Some(run) = self.agents.latest_in(folder).filter(|run| run.ended_at.is_none()) {
+            self.agents.follow(attempt, &run.id).await?;
+        }
+        self.steps.while_assigned(attempt, self.follow_ups.wait_until_idle(folder)).await?;
+        Ok(self.agents.latest_in(folder).map(|run| run.output))
+    }
+
+    /// Commits the work, and submits it as a commit, or else as a diff.
+    async fn finish(
+        &self,
+        attempt: &Attempt,
+        mut prepared: Prepared,
+        answer: &str,
+        tokens: Option<u64>,
+    ) -> Result<(), TaskError> {
+        let steps = &self.steps;
+        let changes =
+            steps.run(attempt, || self.commit(attempt, &prepared, answer, tokens)).await?;
+        if let Some(repo) = &prepared.repo {
+            let submit = || self.submit(attempt, repo, &prepared, (answer, tokens), &changes);
+            let result = steps.run(attempt, submit).await;
+            let Err(TaskError::Permanent(why)) = result else { return result };
+            (prepared.repo, prepared.unpublished) = (None, Some(why));
+        }
+        let text = self.describe(attempt, &prepared, &changes);
+        let evidence = evidence(answer, &changes.files, changes.diff);
+        let ended = Observation::Ended { text, evidence };
+        Box::pin(self.assignments.finish(&attempt.assignment, tokens, ended)).await;
+        Ok(())
     }
 
     /// Creates the task's worktree if it is missing, or adopts the folder of a moved agent.
@@ -316,7 +371,7 @@ impl OfferTasks {
         &self,
         attempt: &Attempt,
         prepared: &Prepared,
-        run: &Run,
+        answer: &str,
         tokens: Option<u64>,
     ) -> Result<WorktreeChanges, TaskError> {
         let (jobs, assignment) = (&self.context.jobs, &attempt.assignment);
@@ -345,7 +400,7 @@ impl OfferTasks {
                 changes.base
             )
         };
-        let why = prompt::refusal_with_answer(&why, &run.output);
+        let why = prompt::refusal_with_answer(&why, answer);
         if prepared.repo.is_none() {
             // Without a repository, the log cannot count the tries.
             return Err(TaskError::Permanent(why));
@@ -361,7 +416,7 @@ impl OfferTasks {
         attempt: &Attempt,
         repo: &RepoId,
         prepared: &Prepared,
-        run: &Run,
+        (answer, tokens): (&str, Option<u64>),
         changes: &WorktreeChanges,
     ) -> Result<(), TaskError> {
         let submission = Submission {
@@ -371,9 +426,8 @@ impl OfferTasks {
             remarks: None,
             change: None,
             text: self.describe(attempt, prepared, changes),
-            evidence: evidence(&run.output, &changes.files, changes.diff.clone()),
+            evidence: evidence(answer, &changes.files, changes.diff.clone()),
         };
-        let tokens = self.agents.tokens_used(attempt, run).await;
         let report = Report::Submitted(Box::new(submission));
         Ok(self.assignments.report_code(&attempt.assignment, tokens, report).await?)
     }

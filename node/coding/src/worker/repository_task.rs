@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use nexus_agents::repos::{Isolation, Visits, Workspace};
+use nexus_agents::repos::{Isolation, Visits, Workspace, is_worktree, state_folder};
 use nexus_agents::runs::Fence;
 use nexus_agents::worktrees::FinalTip;
 use nexus_contract::agents::Run;
@@ -34,7 +34,7 @@ use super::assignments::Assignments;
 use super::attempt::{Attempt, TaskError};
 use super::checkpoints::Checkpoints;
 use super::flow::{Policy, Turn};
-use super::folders::{Folders, is_worktree, state_folder};
+use super::folders::Folders;
 use super::follow_ups::FollowUps;
 use super::prompt;
 use super::steps::Steps;
@@ -88,10 +88,10 @@ impl Policy for RepositoryTasks {
             self.code(attempt)?.is_follow_up == Some(true) && (has_prompt || is_by_hand);
         if is_follow_up {
             if is_by_hand && visits.has_shell() {
-                steps.run(attempt, || self.wait_for_shells(attempt)).await?;
+                self.follow_ups.wait_for_shells(steps, attempt).await?;
             }
             let answer = steps.run(attempt, || self.follow_up(attempt, repo)).await?;
-            let answer = answer.unwrap_or_else(|| self.answer_by_hand(attempt));
+            let answer = answer.unwrap_or_else(|| self.agents.answer_by_hand(&attempt.folder));
             Box::pin(self.finish(attempt, repo, &answer)).await?;
         }
         Ok(is_follow_up)
@@ -200,22 +200,6 @@ impl RepositoryTasks {
             agents: Arc::clone(agents),
             steps: Steps::new(&components.context.cluster, assignments),
         }
-    }
-
-    /// Returns the answer of a follow-up that had no run, which keeps the agent's summary.
-    fn answer_by_hand(&self, attempt: &Attempt) -> String {
-        let last = self.agents.latest_in(&attempt.folder).map(|run| run.output).unwrap_or_default();
-        let summary = prompt::stated_outcome(&last).map_or(last, |(_, words)| words);
-        format!("{summary}\n\nA person continued the work in the task's workspace.").trim().into()
-    }
-
-    async fn wait_for_shells(&self, attempt: &Attempt) -> Result<(), TaskError> {
-        let why = "a person has its workspace open: exit that shell to submit the changes";
-        self.report(attempt, None, Report::Blocked { why: Some(why.to_owned()) }).await?;
-        let code = self.code(attempt)?;
-        self.steps
-            .while_assigned(attempt, self.follow_ups.wait_for_shells(&code, &attempt.folder))
-            .await
     }
 
     /// Waits for the work that people have started in the workspace. Returns the answer of its last

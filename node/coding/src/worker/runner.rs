@@ -74,7 +74,7 @@ impl TaskRunner {
                 checkpoints,
                 &agents,
             ),
-            offer_tasks: OfferTasks::new(components, assignments, folders, &agents),
+            offer_tasks: OfferTasks::new(components, assignments, folders, follow_ups, &agents),
             agents,
         }
     }

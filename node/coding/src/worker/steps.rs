@@ -101,7 +101,7 @@ impl Steps {
     }
 
     /// Records the reason for waiting on the task; returns false if the write fails.
-    async fn show(&self, assignment: &Assignment, why: Option<String>) -> bool {
+    pub(crate) async fn show(&self, assignment: &Assignment, why: Option<String>) -> bool {
         self.assignments.report_code(assignment, None, Report::Blocked { why }).await.is_ok()
     }
 

@@ -1,6 +1,9 @@
 //! `nexus task offer`, whose results travel as commits but are never merged.
 
+use nexus_tests::command::Running;
+use nexus_tests::process::TIMEOUT;
 use nexus_tests::repos::{PROJECT, write_file};
+use nexus_tests::wait;
 
 use super::{ADD_CART, DESK, LAP, MINI, assert_has, assert_no_failure, team_with_clones};
 
@@ -62,6 +65,10 @@ async fn result_that_cannot_leave_a_shallow_clone_is_reported_on_both_tasks() {
     }
     let first = team.add_task("Lock versions", "seq 40000 > big.lock", &["--on", "desk"]).await;
     let second = team.add_task("Add a cart", ADD_CART, &["--on", "lap", "--after", &first]).await;
+    team.wait_for_stage(&first, "review").await;
+    let opened = desk.try_nexus(&["task", "open", &first, "--", "sh", "-c", "ls"]).await.success();
+    assert_has(&opened.stdout, "big.lock");
+    assert_has(&opened.stderr, "with the agent's next result");
     assert_has(&team.land(&first).await.0.to_string(), "neither the diff nor the commit");
 
     let note = format!("builds on task {first} (Lock versions), whose changes could not be");
@@ -113,10 +120,49 @@ async fn task_gets_the_project_of_its_offered_clone_and_names_abandoned_work() {
 
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
     team.wait_for_stage(&id, "review").await;
-    desk.nexus(&["task", "open", &id, "--", "sh", "-c", "echo late > late.txt"]).await;
+    write_file(&team.agent.turns(&id)[0].folder.join("late.txt"), "late");
     team.land(&id).await;
     desk.wait_for_cleanup(&id).await;
     let branch = desk.git(&["branch", "--list", "--format=%(refname:short)", "abandoned/*"]).await;
     assert_eq!(desk.git(&["show", &format!("{branch}:late.txt")]).await, "late");
     assert_has(&desk.nexus(&["task", "show", &id]).await, &format!("not reviewed:\n  {branch}"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn edits_and_prompts_in_a_worktree_are_submitted_and_a_shell_delays_its_removal() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    desk.nexus(&["task", "offer", PROJECT]).await;
+    let id = team.add_task("Count", "touch $turn.txt", &[]).await;
+    let submission = async |count: usize| {
+        team.wait_for(&id, "a submission", |task| task.steps("handed in").len() == count).await
+    };
+    submission(1).await;
+    desk.nexus(&["task", "open", &id, "--", "sh", "-c", "touch by-hand.txt"]).await;
+    let second = submission(2).await;
+    assert_eq!(second.0["evidence"]["files"], serde_json::json!(["1.txt", "by-hand.txt"]));
+    assert_has(&second.0["steps"].to_string(), "@desk changed files");
+    assert_eq!(team.agent.turns(&id).len(), 1);
+
+    let prompt = format!("Task {id}: Count\n");
+    let _session =
+        Running::with_stdin(desk.command(&["task", "open", &id, "--session"]), prompt.as_bytes());
+    assert_has(&submission(3).await.0["evidence"]["files"].to_string(), "2.txt");
+
+    let (worktree, home) = (desk.workspace(&id).unwrap(), desk.home());
+    let script = "touch ~/opened; until test -e ~/done; do sleep 0.1; done; touch last.txt";
+    let shell = Running::start(desk.command(&["task", "open", &id, "--", "sh", "-c", script]));
+    wait::file(&home.join("opened"), TIMEOUT).await;
+    team.land(&id).await;
+    // This worker removes the folders of finished tasks in one pass.
+    let other = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.land(&other).await;
+    desk.wait_for_cleanup(&other).await;
+    write_file(&home.join("done"), "");
+    assert!(shell.wait(TIMEOUT).await.status.success());
+    wait::until("the removal of the task's folder", TIMEOUT, async || {
+        if worktree.parent().unwrap().exists() { Err("it exists") } else { Ok(()) }
+    })
+    .await;
+    assert_has(&desk.git(&["log", "--branches=abandoned", "--name-only"]).await, "last.txt");
 }

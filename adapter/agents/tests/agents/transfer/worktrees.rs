@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use nexus_agents::repos::{Visits, is_worktree};
 use nexus_agents::worktrees::{DependencyResult, FinalTip, Worktree};
 use nexus_ids::CommitId;
 
@@ -238,6 +239,9 @@ fn index_lock_is_a_transient_error_until_it_is_stale() {
     fs::File::create(tree.folder.join(lock.trim())).unwrap().set_modified(now).unwrap();
     assert!(tree.collect("work", 999).unwrap_err().is_transient());
     tree.now += 60;
+    let shell = Visits::of(&tree.folder).open_shell("ann").unwrap();
+    assert!(tree.collect("work", 999).unwrap_err().is_transient(), "it may be the person's");
+    drop(shell);
     assert_eq!(tree.collect("work", 999).unwrap().files, ["mine.txt"]);
 }
 
@@ -256,4 +260,49 @@ fn stash_and_branch_of_the_agent_are_named_but_not_those_of_the_owner() {
     }
     let notes = tree.collect("work", 999).unwrap().notes;
     assert_eq!(notes, ["Work that is not in the commit: stash@{1}, the branch side."]);
+}
+
+#[test]
+fn stash_on_a_detached_head_or_a_branch_without_commits_is_named() {
+    for checkout in [&["checkout", "--detach"][..], &["checkout", "-b", "idea"]] {
+        let machines = Machines::new();
+        let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+        tree.prepare(&folder, &[]).unwrap();
+        git(&tree.folder, checkout);
+        for place in [&tree.folder, &folder] {
+            write(&place.join("stashed.txt"), "draft");
+            git(place, &["stash", "--include-untracked"]);
+        }
+        let notes = tree.collect("work", 999).unwrap().notes;
+        assert_eq!(notes, ["Work that is not in the commit: stash@{1}."], "{checkout:?}");
+    }
+}
+
+#[test]
+fn edits_after_a_result_are_found_without_changing_the_worktree() {
+    let machines = Machines::new();
+    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    tree.prepare(&folder, &[]).unwrap();
+    write(&tree.folder.join("cart.txt"), "cart\n");
+    tree.collect("work", 999).unwrap();
+    assert_eq!(tree.edits().unwrap(), None);
+    write(&tree.folder.join("late.txt"), "late\n");
+    let edits = tree.edits().unwrap();
+    assert!(edits.is_some());
+    assert_eq!(git(&tree.folder, &["status", "--short"]).trim(), "?? late.txt");
+    commit(&tree.folder, "by hand");
+    assert_eq!(tree.edits().unwrap(), edits);
+    tree.collect("work", 999).unwrap();
+    assert_eq!(tree.edits().unwrap(), None);
+}
+
+#[test]
+fn a_workspace_whose_git_folder_became_a_file_is_not_a_worktree() {
+    let task = tempfile::tempdir().unwrap();
+    let folder = task.path().join("shop");
+    fs::create_dir(&folder).unwrap();
+    fs::write(folder.join(".git"), "gitdir: ../other.git\n").unwrap();
+    assert!(is_worktree(&folder));
+    fs::create_dir(task.path().join(".shop.nexus")).unwrap();
+    assert!(!is_worktree(&folder));
 }

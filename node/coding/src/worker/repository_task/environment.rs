@@ -3,7 +3,7 @@
 use std::fs;
 
 use nexus_agents::Executor;
-use nexus_agents::repos::{CommandOutput, Isolation, Workspace, run_command};
+use nexus_agents::repos::{CommandOutput, Isolation, Workspace, run_command, state_folder};
 use nexus_agents::runs::Fence;
 use nexus_domain::RepoId;
 use nexus_node_repos::{Commands, blocking, refused_hosts_note, target_of};
@@ -11,7 +11,6 @@ use nexus_node_repos::{Commands, blocking, refused_hosts_note, target_of};
 use super::RepositoryTasks;
 use crate::worker::attachments;
 use crate::worker::attempt::{Attempt, TaskError};
-use crate::worker::folders::state_folder;
 
 /// Maximum characters of a failed setup's output, which has to fit into a note.
 const SETUP_OUTPUT_CHARS_MAX: usize = 1_200;
