@@ -220,13 +220,21 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
         | Content::Message(..) => true,
         Content::Pending(Subject::Consent(_) | Subject::Draft(_) | Subject::Task(_)) => false,
     };
+    let reason = if let Content::Pending(Subject::Task(task)) = content {
+        tasks::detail(task).filter(|_| item.kind == ItemKind::Escalation)
+    } else {
+        None
+    };
     html! {
         li.inbox-item id=(item.key) data-row data-opens {
             details open[is_open] {
                 summary.row {
                     span.toned.(tone.class()) { (ui::icon(symbol)) }
                     span.row-title { (headline(item)) }
-                    span.row-detail.inbox-preview[body_repeats_preview] { (ui::text(&preview)) }
+                    span.row-detail.inbox-preview[body_repeats_preview] {
+                        (ui::text(&preview))
+                        @if let Some(reason) = reason { span.inbox-reason { (reason) } }
+                    }
                     span.row-meta {
                         @if item.is_risky { (ui::badge(Tone::Danger, strings::high_risk())) }
                         @if !item.from_id.is_empty() { (ui::avatar(&item.from_id, &item.from)) }

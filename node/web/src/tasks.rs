@@ -26,7 +26,7 @@ pub(crate) mod remarks;
 mod schedule;
 
 pub(crate) use board::rows_in_project;
-pub(crate) use cards::{inbox_actions, stage_badge};
+pub(crate) use cards::{detail, inbox_actions, stage_badge};
 pub(crate) use moves::{approve_label, epoch, is_allowed};
 use nexus_contract::ApiError;
 use nexus_node_format::time;

@@ -111,7 +111,7 @@ fn origin(task: &Task) -> Markup {
 }
 
 /// Renders the line below a task's title.
-pub(super) fn detail(task: &Task) -> Option<Markup> {
+pub(crate) fn detail(task: &Task) -> Option<Markup> {
     if let Some(schedule) = &task.schedule {
         return Some(schedule::brief(schedule));
     }
