@@ -183,7 +183,7 @@ pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> 
                     }))
                 }
             }
-            (task.plan.as_ref().map_or_else(|| progress(task), plan::progress))
+            @if task.plan.is_some() { (plan::progress(visit, task)) } @else { (progress(task)) }
             @if let Some(why) = detail(task) { p.board-card-why { (why) } }
             div.board-card-foot {
                 div.task-facts { (risk(task)) (place(task)) (origin(task)) (facts(task)) }

@@ -43,9 +43,9 @@ pub(super) fn render(
         section.section #subtasks {
             div.section-head {
                 h2 { (strings::subtasks()) }
-                span.muted.small.push { (totals(task, plan)) }
+                span.muted.small.push { (totals(task, plan, submitted(visit, task))) }
             }
-            (progress(plan))
+            (progress(visit, task))
             (budget_form(task, &path(&task.id)))
             ul.rows.boxed { @for entry in &subtasks { (subtask(entry, task, visit.person)) } }
         }
@@ -110,8 +110,17 @@ fn subtask(entry: &Entry, parent: &Task, person: &str) -> Markup {
     }
 }
 
-fn totals(task: &Task, plan: &Plan) -> String {
+/// Returns the number of subtasks whose results wait for a review or a merge.
+fn submitted(visit: &Visit<'_>, parent: &Task) -> u32 {
+    let Some(id) = parent.id.parse().ok().filter(|_| parent.stage() != Stage::Done) else {
+        return 0;
+    };
+    visit.node().cluster.read_local(|view| overview::submitted_subtasks(view, id)).unwrap_or(0)
+}
+
+fn totals(task: &Task, plan: &Plan, submitted: u32) -> String {
     let mut parts = vec![strings::done_of(plan.done, plan.total)];
+    parts.extend((submitted > 0).then(|| strings::submitted_count(submitted)));
     parts.extend((plan.cancelled > 0).then(|| strings::cancelled_count(plan.cancelled)));
     parts.extend(match task.board.as_ref().and_then(|work| work.max_tokens) {
         Some(limit) => Some(strings::tokens_of(grouped(plan.tokens.unwrap_or(0)), grouped(limit))),
@@ -120,12 +129,17 @@ fn totals(task: &Task, plan: &Plan) -> String {
     parts.join(" · ")
 }
 
-/// Renders the share of subtasks that are done.
-pub(super) fn progress(plan: &Plan) -> Markup {
+/// Renders the share of subtasks that are done, followed by those that are submitted.
+pub(super) fn progress(visit: &Visit<'_>, parent: &Task) -> Markup {
+    let Some(plan) = parent.plan.as_ref().filter(|plan| !plan.subtasks.is_empty()) else {
+        return html! {};
+    };
+    let total = plan.total.saturating_sub(plan.cancelled);
     html! {
-        @if !plan.subtasks.is_empty() {
-            progress.task-progress.task-complete[plan.done == plan.total]
-                max=(plan.total) value=(plan.done)
+        div.plan-progress {
+            progress.task-progress max=(total) value=(plan.done + submitted(visit, parent))
+                aria-hidden="true" {}
+            progress.task-progress.task-complete[plan.done == total] max=(total) value=(plan.done)
                 aria-label=(words::progress()) {}
         }
     }

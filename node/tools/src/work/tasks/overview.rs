@@ -91,7 +91,7 @@ fn is_blocked(state: &dyn Read, row: &tasks::Task, stuck: &mut StuckTasks) -> Re
     Ok(match work.stage {
         Stage::Escalated | Stage::Unconfirmed => true,
         Stage::Ready | Stage::Waiting => {
-            !work.is_confirmed
+            let needs_confirmation = !work.is_confirmed
                 && work.owner.is_none()
                 && repos::by_name(state, &work.project)?.is_some();
             needs_confirmation || stuck.contains(state, row)?
@@ -212,6 +212,31 @@ pub fn subtasks(state: &dyn Read, parent: TaskId) -> Result<Vec<Entry>, Fault> {
         Ok(Entry { task: with_check(state, row)?, is_blocked: is_blocked(state, row, stuck)? })
     };
     tasks::subtasks(state, &work)?.iter().map(entry).collect()
+}
+
+/// Returns the number of a task's subtasks that are in review or in the merge queue.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn submitted_subtasks(state: &dyn Read, parent: TaskId) -> Result<u32, Fault> {
+    let work = tasks::task(state, parent)?.and_then(|task| task.work).unwrap_or_default();
+    let is_submitted = |work: &tasks::Work| {
+        matches!(work.stage, tasks::Stage::Review | tasks::Stage::Merging)
+            && matches!(work.outcome(), tasks::Outcome::Result | tasks::Outcome::Answer)
+    };
+    let all = tasks::subtasks(state, &work)?;
+    Ok(all.iter().map(|task| u32::from(task.work.as_ref().is_some_and(is_submitted))).sum())
+}
+
+/// Returns the name of the machine on which a task was created, if no other one has instructed it.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn author_machine(state: &dyn Read, task: TaskId) -> Result<Option<String>, Fault> {
+    let ledger = tasks::task(state, task)?.and_then(|task| task.settings()?.consent.clone());
+    let authors: Vec<_> = ledger.iter().flat_map(|ledger| ledger.authors()).collect();
+    let [node] = authors.as_slice() else { return Ok(None) };
+    Ok(cluster::member(state, *node)?.map(|member| member.name))
 }
 
 /// One page of a list.
