@@ -31,6 +31,7 @@ mod projects;
 mod rate_limits;
 mod schedules;
 mod search;
+mod stuck_tasks;
 mod suggestions;
 mod task_board;
 mod task_code;

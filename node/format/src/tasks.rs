@@ -142,9 +142,14 @@ pub fn placement_text(Placement { agent, model, machine, profile }: &Placement) 
 
 /// Adds the machine that sent a step to its actor's name, because any machine can use any name.
 pub fn step_author(name: &str, step: &Step) -> String {
-    match &step.machine {
+    name_with_machine(&step.by.id, name, step.machine.as_deref())
+}
+
+/// Adds a machine to the name of the person or agent with this id.
+pub fn name_with_machine(id: &str, name: &str, machine: Option<&str>) -> String {
+    match machine {
         // The name of an agent often has an @ already.
-        Some(machine) if !step.by.id.starts_with(PERSON) => format!("{name} ({machine})"),
+        Some(machine) if !id.starts_with(PERSON) => format!("{name} ({machine})"),
         Some(machine) if !name.ends_with(&format!("@{machine}")) => format!("{name}@{machine}"),
         Some(_) | None => name.to_owned(),
     }

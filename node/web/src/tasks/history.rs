@@ -5,8 +5,9 @@ use nexus_contract::board::{Step, StepDetail};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::Task;
 use nexus_node_core::caller::display_name;
-use nexus_node_format::tasks::{started_agent_name, step_author, step_text};
+use nexus_node_format::tasks::{name_with_machine, started_agent_name, step_author, step_text};
 use nexus_node_format::time::local_text;
+use nexus_node_tools::work::tasks::overview;
 
 use super::{cards, images, review_path};
 use crate::strings::tasks as strings;
@@ -26,22 +27,25 @@ enum Text {
 
 /// Renders the history, oldest first.
 pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
-    let plain = |by: &str, did: &str, at: &str| {
-        let name = display_name(&visit.node().context, by);
+    let plain = |by: &str, machine: Option<&str>, did: &str, at: &str| {
+        let name = name_with_machine(by, &display_name(&visit.node().context, by), machine);
         html! { li { (heading(by, &name, &html! { (did) }, at)) } }
     };
+    let read = |id| visit.node().cluster.read_local(|view| overview::author_machine(view, id)).ok();
+    let machine = task.id.parse().ok().and_then(read).flatten();
+    let machine = machine.as_deref().filter(|_| task.created_by.starts_with(PERSON));
     let of_plan = plan_steps(task, steps);
     html! {
         section.section #history {
             h2 { (strings::history()) }
             ol.task-history {
-                (plain(&task.created_by, strings::step_created(), &task.created_at))
+                (plain(&task.created_by, machine, strings::step_created(), &task.created_at))
                 @for (at, step) in steps.iter().enumerate() {
                     @let is_of_plan = step.detail == Some(StepDetail::Plan);
                     (entry(task, step, is_of_plan || of_plan.contains(&Some(at))))
                 }
                 @if steps.is_empty() && was_updated(task) {
-                    (plain(&task.updated_by, strings::step_changed(), &task.updated_at))
+                    (plain(&task.updated_by, None, strings::step_changed(), &task.updated_at))
                 }
             }
         }

@@ -1,0 +1,49 @@
+//! Tasks that no worker can start reach the Inbox.
+
+use nexus_tests::api::bus::person_call;
+use serde_json::json;
+
+use crate::node::Node;
+use crate::task_code::Shop;
+use crate::task_pages::sign_in;
+
+/// Returns the links of the escalations in the Inbox.
+async fn escalations(node: &Node) -> Vec<String> {
+    let inbox = node.http().get("/api/inbox?by=person:anna").await.unwrap();
+    let items = inbox["items"].as_array().unwrap().iter().filter(|it| it["kind"] == "escalation");
+    let mut links: Vec<_> = items.map(|it| it["link"].as_str().unwrap().to_owned()).collect();
+    links.sort();
+    links
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_is_in_the_inbox_until_it_can_start() {
+    let shop = Shop::new().await;
+    let node = &shop.node;
+    for (title, project) in [("Any", None), ("Typo", Some("shpo")), ("Alone", Some("shop"))] {
+        // The second task of each kind has the same settings as the first.
+        for _ in 0..2 {
+            let mut task = json!({"title": title, "criteria": ["it sums"]});
+            if let Some(project) = project {
+                task["project"] = project.into();
+            }
+            person_call(node, "create_task", task).await;
+        }
+    }
+    assert_eq!(escalations(node).await, ["/tasks/3", "/tasks/4", "/tasks/5", "/tasks/6"]);
+    let anna = sign_in(node, "anna").await;
+    let inbox = anna.get("/").await.1;
+    for part in ["inbox-reason", "did you mean shop?", "No machine starts agents", "/tasks/3#edit"]
+    {
+        assert!(inbox.contains(part), "{part}: {inbox}");
+    }
+    let board = anna.get("/tasks").await.1;
+    let needs_you = board.split("id=\"column-").nth(1).unwrap();
+    assert_eq!(needs_you.matches("Cannot start").count(), 4, "{needs_you}");
+    let page = anna.get("/tasks/3").await.1;
+    assert!(page.split("id=\"history\"").nth(1).unwrap().contains("@desk"), "{page}");
+
+    person_call(node, "board", json!({"action": "edit", "taskId": "3", "project": ""})).await;
+    person_call(node, "board", json!({"action": "cancel", "taskId": "5"})).await;
+    assert_eq!(escalations(node).await, ["/tasks/4", "/tasks/6"]);
+}
