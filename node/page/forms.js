@@ -55,6 +55,21 @@ function reset(form, sent) {
 }
 
 /**
+ * Marks and focuses the field that a response's error is about, until the person changes it.
+ * @param {HTMLFormElement} form
+ * @param {Document} page
+ */
+function markInvalid(form, page) {
+  for (const old of all("[aria-invalid]", form)) old.removeAttribute("aria-invalid");
+  const field = form.elements.namedItem(all("[data-invalid-field]", page)[0]?.dataset.invalidField ?? "");
+  if (!(field instanceof HTMLElement) || field.matches("[type=hidden]")) return;
+  field.setAttribute("aria-invalid", "true");
+  field.addEventListener("input", () => field.removeAttribute("aria-invalid"), { once: true });
+  field.closest("details")?.setAttribute("open", "");
+  field.focus();
+}
+
+/**
  * @param {HTMLFormElement} form
  * @param {HTMLElement | null} button
  */
@@ -69,6 +84,7 @@ async function send(form, button) {
   const next = page.getElementById("live");
   const [toast] = all("#notice .toast", page);
   clearNotice();
+  markInvalid(form, page);
   if (response.ok && next) {
     reset(form, body);
     if (dialog?.matches(":popover-open")) dialog.hidePopover();

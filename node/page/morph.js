@@ -24,6 +24,7 @@ export function typedFields(root) {
 function isLocal(element, name) {
   return (
     name.startsWith("data-local-") ||
+    name === "aria-invalid" ||
     (name === "open" && element.nodeName === "DETAILS") ||
     (name === "tabindex" && element.hasAttribute("data-row"))
   );

@@ -221,7 +221,11 @@ async fn submit(
         }
         Ok(Outcome::Notice(notice)) => (StatusCode::OK, notice),
         Ok(Outcome::Page(view)) => return layout::page(&visit, *view, None).await.into_response(),
-        Err(error) => (status(&error), error::render(&error, &address)),
+        Err(error) => {
+            let field = visit.invalid_field.get().map(String::as_str).or_else(|| error.field());
+            let notice = error::render(&error, &address);
+            (status(&error), maud::html! { (notice) span hidden data-invalid-field=[field] {} })
+        }
     };
     match view(&visit).await {
         Ok(view) => (status, layout::page(&visit, view, Some(notice)).await).into_response(),

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use maud::{Markup, html};
 use nexus_contract::browsers::PERSON;
@@ -39,6 +39,8 @@ pub(crate) struct Visit<'a> {
     shown_items: Mutex<Vec<String>>,
     /// Set if the page lacks data that another machine did not send in time.
     is_incomplete: AtomicBool,
+    /// The name of the form's field that an error is about, if the error names it otherwise.
+    pub(crate) invalid_field: OnceLock<String>,
     inbox: OnceCell<Inbox>,
 }
 
@@ -54,6 +56,7 @@ impl<'a> Visit<'a> {
             follows: Mutex::default(),
             shown_items: Mutex::default(),
             is_incomplete: AtomicBool::new(false),
+            invalid_field: OnceLock::new(),
             inbox: OnceCell::new(),
         }
     }

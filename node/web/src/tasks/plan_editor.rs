@@ -22,6 +22,14 @@ use crate::visit::Visit;
 /// The number of rows. Those beyond the limit of a plan replace removed ones.
 const ROWS: usize = SUBTASKS_MAX + 10;
 
+/// A mistake in the form.
+#[derive(Debug)]
+struct FormError {
+    /// The name of the field that has it; empty if it is about the whole plan.
+    field: String,
+    text: String,
+}
+
 /// Renders the editor. Its id has the revision, so a new proposal replaces an edited form.
 pub(super) fn render(task: &Task, plan: &Plan, summary: &Markup, choices: &Choices) -> Markup {
     let own = task.board.as_ref().and_then(|work| work.project.as_deref()).unwrap_or_default();
@@ -103,28 +111,39 @@ fn row(number: usize, subtask: &Subtask, parent_project: &str, choices: &Choices
 pub(super) async fn confirm(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     let invalid = |text: String| ApiError::new(ErrorCode::BadRequest, text);
     let revision = form.number("revision")?;
+    let subtasks = parse(form).map_err(|FormError { field, text }| {
+        visit.invalid_field.get_or_init(|| field);
+        invalid(text)
+    })?;
     let input = BoardInput {
         action: Action::Confirm,
         task_id: Some(id.to_owned()),
         revision: Some(revision.ok_or_else(|| invalid(strings::outdated_form().to_owned()))?),
-        subtasks: Some(parse(form).map_err(invalid)?),
+        subtasks: Some(subtasks),
         ..BoardInput::default()
     };
     let Err(error) = visit.call::<Board>(form.request_id("confirm"), &input).await else {
         return Ok(());
     };
-    let Some(field) = error.field().and_then(|field| shown_field(form, field)) else {
+    let Some((row, field)) = error.field().and_then(|field| shown_field(form, field)) else {
         return Err(error);
     };
+    let name = match field.split(' ').nth(2) {
+        Some("text") => "text",
+        Some("criterion") => "criteria",
+        Some(_) | None => "title",
+    };
+    visit.invalid_field.get_or_init(|| format!("{name}-{row}"));
     Err(error.with_field(&field))
 }
 
-/// Replaces the position in an error's field, such as "subtask 2, title", with the row's number.
-fn shown_field(form: &Form, field: &str) -> Option<String> {
+/// Returns the row of an error's field, such as "subtask 2, title", and that field with the row's
+/// number in place of the position.
+fn shown_field(form: &Form, field: &str) -> Option<(u32, String)> {
     let number = field.strip_prefix("subtask ")?.split(',').next()?;
     let wanted: u32 = number.parse().ok()?;
     let (row, _) = filled_rows(form).1.into_iter().find(|(_, position)| *position == wanted)?;
-    Some(field.replacen(number, &row.to_string(), 1))
+    Some((row, field.replacen(number, &row.to_string(), 1)))
 }
 
 /// Returns the numbers of the filled rows, and the position in the plan of each that is kept.
@@ -141,11 +160,13 @@ fn filled_rows(form: &Form) -> (BTreeSet<u32>, BTreeMap<u32, u32>) {
 }
 
 /// Returns the subtasks of a form. An error has the numbers that the form shows.
-fn parse(form: &Form) -> Result<Vec<Subtask>, String> {
+fn parse(form: &Form) -> Result<Vec<Subtask>, FormError> {
+    let error = |name: &str, row: u32, text| FormError { field: format!("{name}-{row}"), text };
     let field = |name: &str, row: u32| form.get(&format!("{name}-{row}")).trim();
     let (rows, positions) = filled_rows(form);
     if rows.len() > ROWS || !(1..=SUBTASKS_MAX).contains(&positions.len()) {
-        return Err(strings::subtask_limit(positions.len(), SUBTASKS_MAX));
+        let text = strings::subtask_limit(positions.len(), SUBTASKS_MAX);
+        return Err(FormError { field: String::new(), text });
     }
     let mut edges = BTreeSet::new();
     for &row in &rows {
@@ -153,16 +174,16 @@ fn parse(form: &Form) -> Result<Vec<Subtask>, String> {
             if let Some(other) = word.parse::<u32>().ok().filter(|other| rows.contains(other)) {
                 edges.insert((row, other));
             } else if positions.contains_key(&row) {
-                return Err(strings::unknown_subtask(row, word));
+                return Err(error("after", row, strings::unknown_subtask(row, word)));
             }
         }
     }
     let subtask = |&row: &u32| {
         if field("title", row).is_empty() {
-            return Err(strings::needs_title(row));
+            return Err(error("title", row, strings::needs_title(row)));
         }
         if dependencies(&edges, row, |_| true).contains(&row) {
-            return Err(strings::cycle(row));
+            return Err(error("after", row, strings::cycle(row)));
         }
         // Removing the middle of a chain must not let its end start before its beginning.
         let after = dependencies(&edges, row, |other| !positions.contains_key(&other));
@@ -200,7 +221,7 @@ mod tests {
 
     use super::*;
 
-    fn parsed(body: &str) -> Result<Vec<Subtask>, String> {
+    fn parsed(body: &str) -> Result<Vec<Subtask>, FormError> {
         parse(&Form::parse(body.as_bytes()))
     }
 
@@ -221,16 +242,16 @@ mod tests {
     #[test]
     fn errors_have_the_numbers_of_the_form() {
         let many: Vec<_> = (2..502).map(|row| format!("title-{row}=a")).collect();
-        for (rest, expected) in [
-            ("", "has 0 subtasks"),
-            (many.join("&").as_str(), "has 500 subtasks"),
-            ("title-2=&text-2=words", "subtask 2 has no title"),
-            ("title-2=b&after-2=7", "subtask 2 waits for “7”"),
-            ("title-2=b&after-2=2", "subtask 2 form a cycle"),
-            ("title-2=b&after-2=3&title-3=c&after-3=2", "subtask 2 form a cycle"),
+        for (rest, field, expected) in [
+            ("", "", "has 0 subtasks"),
+            (many.join("&").as_str(), "", "has 500 subtasks"),
+            ("title-2=&text-2=words", "title-2", "subtask 2 has no title"),
+            ("title-2=b&after-2=7", "after-2", "subtask 2 waits for “7”"),
+            ("title-2=b&after-2=2", "after-2", "subtask 2 form a cycle"),
+            ("title-2=b&after-2=3&title-3=c&after-3=2", "after-2", "subtask 2 form a cycle"),
         ] {
             let error = parsed(&format!("title-1=a&remove-1=on&{rest}")).unwrap_err();
-            assert!(error.contains(expected), "{error}");
+            assert!(error.field == field && error.text.contains(expected), "{error:?}");
         }
     }
 

@@ -191,6 +191,7 @@ impl Scenario {
         self.type_into("#plan [name=after-6]", "6");
         self.browser().click("#plan button[value=confirm_plan]");
         self.browser().wait_for_text("#notice", "subtask 6 form a cycle");
+        self.browser().wait_for("document.querySelector('[name=after-6][aria-invalid]:focus')");
         let errors = self.browser().errors();
         assert!(errors.iter().all(|error| error.contains("status of 400")), "{errors:?}");
         self.type_into("#plan [name=after-6]", "2");
