@@ -6,12 +6,21 @@
 
 mod calls;
 
+use std::sync::LazyLock;
+
 use serde_json::{Map, Value, json};
 
 use crate::tool::ToolSpec;
 use crate::{ApiError, ErrorCode, Hint, Listing, Reason, Violation, limits};
 
 pub use calls::{manifest, valid_calls};
+
+/// Returns a tool that has only the schemas which clients see.
+pub fn as_listed(spec: &ToolSpec) -> ToolSpec {
+    let mut output_schema: LazyLock<Map<String, Value>> = LazyLock::new(Map::new);
+    *output_schema = spec.listed_output().unwrap_or_default();
+    ToolSpec { input_schema: spec.listed_input(), output_schema, ..*spec }
+}
 
 /// A place in a tool's arguments, with the schema of its value.
 #[derive(Debug, Clone)]

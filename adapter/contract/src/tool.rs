@@ -1,6 +1,7 @@
 //! The `Tool` trait, and the `ToolSpec` value that is derived from it.
 
 use std::fmt;
+use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -88,7 +89,6 @@ pub trait Tool {
 }
 
 /// One tool, as a value: what the catalogue holds and clients see.
-#[derive(Clone)]
 pub struct ToolSpec {
     /// The stable name.
     pub name: &'static str,
@@ -102,7 +102,9 @@ pub struct ToolSpec {
     /// reads also takes an `offset`, at which a long answer is continued.
     pub input_schema: Map<String, Value>,
     /// The schema against which results are checked. Its root is an object that allows more fields.
-    pub output_schema: Map<String, Value>,
+    /// It is made on first use, because calls do not need it, and all of them together would take
+    /// most of a command's time.
+    pub output_schema: LazyLock<Map<String, Value>>,
     /// True if the result's schema is listed.
     pub publishes_output: bool,
     /// See [`Tool::expand_aliases`].
@@ -124,7 +126,7 @@ impl ToolSpec {
             description: T::DESCRIPTION,
             hints: T::HINTS,
             input_schema,
-            output_schema: schema::output::<T::Output>(),
+            output_schema: LazyLock::new(schema::output::<T::Output>),
             publishes_output: T::PUBLISHES_OUTPUT,
             expand_aliases: T::expand_aliases,
             check_rules: |arguments| validate::parse::<T>(arguments).map(drop),

@@ -62,7 +62,7 @@ fn the_contract_is_as_recorded() {
             json!({
                 "listed": tool.listed(),
                 "arguments": tool.input_schema,
-                "result": tool.output_schema,
+                "result": *tool.output_schema,
             })
         })
         .collect();
@@ -177,7 +177,7 @@ fn catalog_matches_the_table_of_tools() {
 #[test]
 fn every_tool_is_complete() {
     for tool in catalog::all() {
-        for (side, schema) in [("input", &tool.input_schema), ("output", &tool.output_schema)] {
+        for (side, schema) in [("input", &tool.input_schema), ("output", &*tool.output_schema)] {
             assert_eq!(schema["type"], "object", "{} {side}", tool.name);
             assert!(!schema.contains_key("additionalProperties"), "{} {side}", tool.name);
             let text = Value::Object(schema.clone()).to_string();

@@ -42,9 +42,7 @@ fn a_valid_call_is_unchanged_and_fits_the_listed_schema() {
     for (tool, arguments) in testing::valid_calls() {
         let spec = spec(tool);
         assert_eq!(validate::arguments(spec, arguments.clone()).unwrap(), arguments, "{tool}");
-        let mut listed = spec.clone();
-        listed.input_schema = spec.listed_input();
-        validate::arguments(&listed, arguments.clone()).unwrap();
+        validate::arguments(&testing::as_listed(spec), arguments.clone()).unwrap();
     }
 }
 

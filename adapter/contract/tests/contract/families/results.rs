@@ -32,7 +32,7 @@ use nexus_contract::maintenance::{
 use nexus_contract::receipts::Receipts;
 use nexus_contract::search::{Kind, Search, SearchOutput, ToolHit};
 use nexus_contract::tool::Tool;
-use nexus_contract::{ReadMarks, catalog, validate};
+use nexus_contract::{ReadMarks, catalog, testing, validate};
 use serde_json::{Map, Value};
 
 use crate::families::spec;
@@ -61,8 +61,7 @@ impl Coverage {
         T::Output: PartialEq + Debug,
     {
         let spec = spec(T::NAME);
-        let mut listed = spec.clone();
-        listed.output_schema = spec.listed_output().unwrap_or_default();
+        let listed = testing::as_listed(spec);
         let marks = ReadMarks {
             stale: Some(true),
             as_of: Some(TIME.into()),
