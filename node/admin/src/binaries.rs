@@ -14,7 +14,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use nexus_node_format::to_u64;
 use nexus_rt::platform;
-use sha2::{Digest as _, Sha256};
+use ring::digest::{Context, SHA256};
 
 /// The file name of the main binary.
 const MAIN_BINARY: &str = "nexus";
@@ -62,9 +62,9 @@ enum Source {
 
 impl Packed {
     fn new(source: Source) -> io::Result<Self> {
-        let mut hasher = HashWriter(Sha256::new());
+        let mut hasher = HashWriter::new();
         let glibc = source.write_tar(&mut hasher)?;
-        Ok(Self { hash: HEXLOWER.encode(&hasher.0.finalize()), glibc, source })
+        Ok(Self { hash: hasher.finish(), glibc, source })
     }
 
     /// Returns the archive, compressed at a fast level, which suits a LAN.
@@ -152,9 +152,9 @@ pub fn verify_checksum(archive: &Path) -> io::Result<()> {
         Path::new(name.trim_matches([' ', '*'])).file_name() == archive.file_name()
     });
     let Some((expected, _)) = listed else { return Ok(()) };
-    let mut hasher = HashWriter(Sha256::new());
+    let mut hasher = HashWriter::new();
     io::copy(&mut File::open(archive)?, &mut hasher)?;
-    if HEXLOWER.encode(&hasher.0.finalize()).eq_ignore_ascii_case(expected) {
+    if hasher.finish().eq_ignore_ascii_case(expected) {
         return Ok(());
     }
     Err(io::Error::other(format!("the checksum differs from {CHECKSUMS}: download both again")))
@@ -272,8 +272,20 @@ impl Read for FileReader<'_> {
     }
 }
 
-/// A writer that only hashes.
-struct HashWriter(Sha256);
+/// A writer that only hashes. Without SHA instructions, `ring` is twice as fast as `sha2`, and
+/// `nexus invite` waits for this hash.
+struct HashWriter(Context);
+
+impl HashWriter {
+    fn new() -> Self {
+        Self(Context::new(&SHA256))
+    }
+
+    /// Returns the SHA-256 in hexadecimal.
+    fn finish(self) -> String {
+        HEXLOWER.encode(self.0.finish().as_ref())
+    }
+}
 
 impl Write for HashWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -291,6 +303,8 @@ mod tests {
     use std::fs;
     use std::process::Command;
 
+    use ring::digest::digest;
+
     use super::*;
 
     /// Returns the uncompressed archive, after checking its hash.
@@ -298,7 +312,7 @@ mod tests {
         let (compressed, mut tar) = (packed.compress().unwrap(), Vec::new());
         GzDecoder::new(compressed.as_slice()).read_to_end(&mut tar).unwrap();
         assert!(compressed.len() < tar.len());
-        assert_eq!(HEXLOWER.encode(&Sha256::digest(&tar)), packed.hash);
+        assert_eq!(HEXLOWER.encode(digest(&SHA256, &tar).as_ref()), packed.hash);
         tar
     }
 
@@ -335,7 +349,7 @@ mod tests {
         let mut bytes = pack(&binary).unwrap().compress().unwrap();
         fs::write(&archive, &bytes).unwrap();
         verify_checksum(&archive).unwrap();
-        let hash = HEXLOWER.encode(&Sha256::digest(&bytes));
+        let hash = HEXLOWER.encode(digest(&SHA256, &bytes).as_ref());
         fs::write(sums, format!("00  b.tar.gz\n{hash}  a.tar.gz\n")).unwrap();
         verify_checksum(&archive).unwrap();
         download(&pack_archive(&archive).unwrap());
