@@ -46,4 +46,8 @@ async fn task_is_in_the_inbox_until_it_can_start() {
     person_call(node, "board", json!({"action": "edit", "taskId": "3", "project": ""})).await;
     person_call(node, "board", json!({"action": "cancel", "taskId": "5"})).await;
     assert_eq!(escalations(node).await, ["/tasks/4", "/tasks/6"]);
+
+    let schedule = json!({"title": "Tidy", "every": "1h", "project": "shpo"});
+    let message = person_call(node, "create_task", schedule).await["message"].to_string();
+    assert!(message.contains("`nexus task edit 7 --project shop`"), "{message}");
 }

@@ -185,7 +185,11 @@ fn show_task(task: &Task, out: &mut Out) {
     }
     if let Some(work) = task.board.as_ref().filter(|_| task.cannot_start()) {
         out.line(&format!("Task {id} cannot start: {}", task.display_title()));
-        return work.waiting.iter().for_each(|why| out.line(&format!("  {why}")));
+        work.waiting.iter().for_each(|why| out.line(&format!("  {why}")));
+        if let Some(schedule) = &task.scheduled_by {
+            out.hint(&format!("if you edit the task, also edit its schedule {schedule}"));
+        }
+        return;
     }
     out.line(&format!("Task {id} ({}): {}", crate::task::stage_label(task), task.display_title()));
     let warnings = task.board.as_ref().map(crate::task::warning_lines);

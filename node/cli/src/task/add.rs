@@ -157,12 +157,6 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
         }
         created => created?,
     };
-    if let Some(name) = input.project.as_ref().filter(|_| input.every.is_some() && !out.is_json())
-        && names_project
-        && let Some(warning) = Box::pin(project::schedule_warning(&caller.local, name)).await
-    {
-        out.warning(&warning);
-    }
     if let Some(hint) = hint.filter(|_| input.starts() && !out.is_json()) {
         out.hint(&hint);
     }

@@ -33,19 +33,6 @@ pub(super) async fn current_clone(local: &LocalArgs) -> Option<(RepoView, Option
     Some((repo, clone.current_branch().ok().flatten()))
 }
 
-/// Returns a warning if a schedule's project is not an added repository. A typo would otherwise
-/// go unnoticed until the schedule is due.
-pub(super) async fn schedule_warning(local: &LocalArgs, name: &str) -> Option<String> {
-    let list: RepoList = local.node().ok()?.get(PATH_REPOS).await.ok()?;
-    let is_added = list.repositories.iter().any(|repo| repo.name.eq_ignore_ascii_case(name));
-    (!is_added).then(|| {
-        format!(
-            "{name:?} is not an added repository, so the tasks need a worker or an open agent in \
-             a folder of that name; to change it, run `nexus task edit ID --project NAME`"
-        )
-    })
-}
-
 /// Returns a hint if the checked-out branch is not the one on which tasks land by default.
 pub(super) fn branch_hint(repo: &RepoView, current: &str) -> Option<String> {
     (current != repo.branch).then(|| {

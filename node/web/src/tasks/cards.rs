@@ -256,6 +256,9 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
             @else if task.stage() == Stage::PendingApproval {
                 p.small { (strings::waits_for_approval()) }
             }
+            @if let Some(id) = task.scheduled_by.as_ref().filter(|_| task.cannot_start()) {
+                a.small.inbox-link href={ (path(id)) "#edit" } { (plans::edit_schedule_too(id)) }
+            }
             @if let Some(turn) = turn { p.small { (ui::sentence(&turn)) } }
             @if let Some(work) = work.filter(|work| !work.criteria.is_empty()) {
                 @let criteria = reasons::if_generated(&work.criteria.join("; "));

@@ -135,7 +135,7 @@ pub(super) fn describe_new(
     task: &Task,
 ) -> Result<String, Fault> {
     if task.schedule.is_some() {
-        return Ok(view::describe(task));
+        return Ok(view::describe(task) + &waiting::schedule_obstacle(state, row)?);
     }
     let Some(work) = &row.work else { return Ok(format!("Created task {}.", row.id)) };
     let mut message = view::describe(task);

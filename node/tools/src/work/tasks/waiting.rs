@@ -8,6 +8,7 @@ use nexus_domain::command::repos::Pause;
 use nexus_domain::tasks::{self, Hold, Stage, Task, Waiting, Work};
 use nexus_domain::{Epoch, Fault, NodeId, Read, TaskId, agents, cluster, conversations, repos};
 use nexus_node_format::time;
+use nexus_node_format::waiting::describe_wait;
 
 /// Returns why a task waits.
 pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<Wait>, Fault> {
@@ -194,6 +195,18 @@ pub(super) fn next_step(state: &dyn Read, work: &Work) -> Result<String, Fault> 
     } else {
         format!(" {worker} will start an agent, unless an open one is free.")
     })
+}
+
+/// Returns the reason why no worker could start the tasks of a new schedule. A typo would otherwise
+/// go unnoticed until the schedule is due.
+pub(super) fn schedule_obstacle(state: &dyn Read, schedule: &Task) -> Result<String, Fault> {
+    let Some(mut work) = schedule.settings().cloned() else { return Ok(String::new()) };
+    (work.stage, work.is_confirmed) = (Stage::Ready, true);
+    let mut occurrence = schedule.clone();
+    occurrence.work = Some(work.clone());
+    let wait = reason(state, &occurrence, &work)?.filter(|wait| wait.needs_fix(true));
+    let why = wait.map(|wait| describe_wait(&schedule.id.to_string(), &wait));
+    Ok(why.map(|why| format!(" Its tasks cannot start yet. {why}")).unwrap_or_default())
 }
 
 /// Returns a sentence for each dependency of a new task that is already done, which suggests a

@@ -75,6 +75,7 @@ catalogue! {
     done_of(done, total) = "{done} of {total} done", "已完成 {done}/{total}";
     submitted_count(count) = "{count} submitted", "{count} 个已提交";
     cannot_start = "Cannot start", "无法开始";
+    edit_schedule_too(id) = "Also edit its schedule #{id}", "同时修改其定时任务 #{id}";
     cancelled_count(count) = "{count} cancelled", "{count} 个已取消";
     tokens(count) = "{count} tokens", "{count} 个 token";
     tokens_of(count, limit) = "{count} of {limit} tokens", "{count}/{limit} 个 token";
