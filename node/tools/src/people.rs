@@ -32,6 +32,8 @@ use serde_json::{Map, Value};
 use crate::messaging::local_mail::{LocalInbox, answered_id};
 use crate::messaging::mail::message_id;
 use crate::messaging::receipts::{from_state, queued_view, recipient_of};
+use crate::work::tasks::stuck::StuckTasks;
+use crate::work::tasks::{board, to_listed_task};
 
 /// The maximum number of active meetings and pending tasks to scan, newest first.
 const SCANNED_MAX: usize = 500;
@@ -184,8 +186,9 @@ pub(crate) async fn pending_items(
         let pending = tasks::list(view, Some(TaskStatus::Pending), None, SCANNED_MAX)?.tasks;
         let own =
             pending.into_iter().filter(|task| task.work.is_none() && is_assigned_to(task, person));
-        let own = crate::work::tasks::board::waiting_for(view, person, now)?.into_iter().chain(own);
-        let own = own.map(|task| crate::work::tasks::to_task(view, &task));
+        let mut stuck = StuckTasks::default();
+        let own = board::waiting_for(view, person, now, &mut stuck)?.into_iter().chain(own);
+        let own = own.map(|task| to_listed_task(view, &task, &mut stuck));
         Ok((drafts, own.collect::<Result<_, _>>()?))
     };
     Ok(context.read(query).await?.value)

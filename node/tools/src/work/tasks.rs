@@ -16,7 +16,7 @@ mod issues;
 pub mod overview;
 mod plans;
 pub mod reviews;
-mod stuck;
+pub(crate) mod stuck;
 mod todos;
 pub mod view;
 mod waiting;
@@ -38,6 +38,7 @@ use nexus_node_format::time;
 use nexus_node_repos::PullRequests;
 use nexus_raft::Committed;
 use serde_json::{Map, Value};
+use stuck::StuckTasks;
 
 /// The maximum length of a metadata path in an error. Field names may be very long.
 const FIELD_CHARS_MAX: usize = 100;
@@ -334,6 +335,15 @@ fn apply_change(
 /// # Errors
 /// If the local state cannot be read.
 pub fn to_task(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
+    to_listed_task(state, row, &mut StuckTasks::default())
+}
+
+/// Converts one of many tasks, which share the search for stuck ones.
+pub(crate) fn to_listed_task(
+    state: &dyn Read,
+    row: &tasks::Task,
+    stuck: &mut StuckTasks,
+) -> Result<Task, Fault> {
     let metadata = row.metadata.as_deref().map(from_metadata).transpose().map_err(|error| {
         Fault::at(&[], format!("metadata of task {} is not a JSON object: {error}", row.id))
     })?;
@@ -363,7 +373,7 @@ pub fn to_task(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
         key: row.key.clone(),
         schedule: super::schedules::view(row),
         scheduled_by: row.scheduled_by.map(|id| id.to_string()),
-        board: row.work.as_ref().map(|work| view::work(state, row, work)).transpose()?,
+        board: row.work.as_ref().map(|work| view::work(state, row, work, stuck)).transpose()?,
     })
 }
 

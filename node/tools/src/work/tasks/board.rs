@@ -280,6 +280,7 @@ pub(crate) fn waiting_for(
     state: &dyn Read,
     person: &str,
     now: u64,
+    stuck: &mut StuckTasks,
 ) -> Result<Vec<tasks::Task>, Fault> {
     let is_with_first_reviewer =
         |work: &tasks::Work| matches!(tasks::first_review_machine(state, work), Ok(Some(_)));
@@ -300,7 +301,6 @@ pub(crate) fn waiting_for(
     let mut found =
         tasks::failed_schedules(state).take(STAGE_MAX).collect::<Result<Vec<_>, _>>()?;
     found.extend(tasks::stalled_schedules(state, now)?.into_iter().take(STAGE_MAX));
-    let mut stuck = StuckTasks::default();
     for stage in [
         Stage::Escalated,
         Stage::Unconfirmed,

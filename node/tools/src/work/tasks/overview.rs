@@ -15,7 +15,7 @@ use nexus_node_core::caller::participant;
 
 use super::board::{DONE_MAX, LISTED, STAGE_MAX, awaits_pull_request, stage_page};
 use super::stuck::StuckTasks;
-use super::{code, finished, from_metadata, into_status, to_task, view};
+use super::{code, finished, from_metadata, into_status, to_listed_task, to_task, view};
 
 /// The number of tasks of each stage among which the board looks for those that match a filter.
 const STAGE_SCAN_MAX: usize = 250;
@@ -162,7 +162,7 @@ pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
             }
             let room = if row.work.is_some() { &mut with_criteria } else { &mut without };
             if awaits_pull_request(row) || room.next().is_some() {
-                board.tasks.push(with_check(state, row)?);
+                board.tasks.push(with_check(state, row, stuck)?);
                 board.blocked.extend(is_blocked(state, row, stuck)?.then(|| row.id.to_string()));
             } else {
                 has_more = true;
@@ -209,7 +209,10 @@ pub fn subtasks(state: &dyn Read, parent: TaskId) -> Result<Vec<Entry>, Fault> {
     };
     let stuck = &mut StuckTasks::default();
     let entry = |row: &tasks::Task| {
-        Ok(Entry { task: with_check(state, row)?, is_blocked: is_blocked(state, row, stuck)? })
+        Ok(Entry {
+            task: with_check(state, row, stuck)?,
+            is_blocked: is_blocked(state, row, stuck)?,
+        })
     };
     tasks::subtasks(state, &work)?.iter().map(entry).collect()
 }
@@ -277,7 +280,7 @@ pub fn list(
                 if found.len() >= limit {
                     return Ok(Page { tasks: found, next: before });
                 }
-                found.push(with_check(state, row)?);
+                found.push(with_check(state, row, stuck)?);
             }
             before = Some(row.id);
         }
@@ -294,7 +297,7 @@ pub fn list(
                 if found.len() >= limit {
                     return Ok(Page { tasks: found, next: before });
                 }
-                found.push(with_check(state, row)?);
+                found.push(with_check(state, row, stuck)?);
             }
             before = Some(row.id);
         }
@@ -326,8 +329,8 @@ fn list_schedules(
     Ok(Page { tasks, next: rows.last().filter(|_| has_more).map(|row| row.id) })
 }
 
-fn with_check(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
-    let mut task = to_task(state, row)?;
+fn with_check(state: &dyn Read, row: &tasks::Task, stuck: &mut StuckTasks) -> Result<Task, Fault> {
+    let mut task = to_listed_task(state, row, stuck)?;
     let commits = task.board.as_mut().and_then(|work| work.code.as_mut());
     if let Some(commits) = commits.filter(|commits| commits.commit.is_some()) {
         commits.check = last_check(state, row.id)?;

@@ -2,17 +2,37 @@
 
 use nexus_contract::board::Wait;
 use nexus_domain::command::board::Placement;
-use nexus_domain::tasks::{Stage, Task};
-use nexus_domain::{Fault, Read};
+use nexus_domain::tasks::{Stage, Task, Work};
+use nexus_domain::{Epoch, Fault, Read};
 
 use super::waiting;
 
+/// The settings that decide whether a worker can start a new task.
+#[derive(Debug, PartialEq, Eq)]
+struct Settings {
+    project: String,
+    placement: Option<Placement>,
+    is_confirmed: bool,
+}
+
+impl Settings {
+    /// Returns the settings of a task that is ready, and has never been assigned.
+    fn of(work: &Work) -> Option<Self> {
+        let is_new = work.stage == Stage::Ready && work.epoch == Epoch(0) && work.owner.is_none();
+        is_new.then(|| Self {
+            project: work.project.clone(),
+            placement: work.placement.clone(),
+            is_confirmed: work.is_confirmed,
+        })
+    }
+}
+
 /// A search within one read. Every page counts the Inbox, so of many tasks with the same settings,
-/// only the first is matched against the workers.
+/// only the first is matched against the workers and the open agents.
 #[derive(Debug, Default)]
-pub(super) struct StuckTasks {
-    /// The project, the placement and the confirmation of new tasks that were not stuck.
-    startable: Vec<(String, Option<Placement>, bool)>,
+pub(crate) struct StuckTasks {
+    startable: Vec<Settings>,
+    stuck: Vec<(Settings, Wait)>,
 }
 
 impl StuckTasks {
@@ -21,18 +41,35 @@ impl StuckTasks {
         let Some(work) = task.work.as_ref().filter(|work| work.stage == Stage::Ready) else {
             return Ok(false);
         };
-        let is_new = work.epoch.0 == 0 && work.owner.is_none();
-        let settings = (work.project.clone(), work.placement.clone(), work.is_confirmed);
-        if is_new && self.startable.contains(&settings) {
+        if Settings::of(work).is_some_and(|settings| self.startable.contains(&settings)) {
             return Ok(false);
         }
-        let wait = waiting::reason(state, task, work)?;
-        let is_stuck = wait.as_ref().is_some_and(|wait| wait.needs_fix(work.is_confirmed));
-        // Any other reason is the task's own, and hides whether a worker could start it.
-        let is_by_settings = matches!(wait, None | Some(Wait::Worker(_) | Wait::Confirmation));
-        if is_new && is_by_settings && !is_stuck {
-            self.startable.push(settings);
+        Ok(self.reason(state, task, work)?.is_some_and(|wait| wait.needs_fix(work.is_confirmed)))
+    }
+
+    /// Returns why a task waits, whether or not it is stuck.
+    pub(super) fn reason(
+        &mut self,
+        state: &dyn Read,
+        task: &Task,
+        work: &Work,
+    ) -> Result<Option<Wait>, Fault> {
+        let Some(settings) = Settings::of(work) else { return waiting::reason(state, task, work) };
+        let known = self.stuck.iter().find(|(known, _)| *known == settings);
+        // A parent or a schedule may hold a task back for a reason that comes first.
+        let stands_alone = work.parent.is_none() && task.scheduled_by.is_none();
+        if let Some((_, wait)) = known.filter(|_| stands_alone) {
+            return Ok(Some(wait.clone()));
         }
-        Ok(is_stuck)
+        let wait = waiting::reason(state, task, work)?;
+        match &wait {
+            Some(wait) if wait.needs_fix(work.is_confirmed) => {
+                self.stuck.push((settings, wait.clone()));
+            }
+            None | Some(Wait::Worker(_) | Wait::Confirmation) => self.startable.push(settings),
+            // Any other reason is the task's own, and hides whether a worker could start it.
+            Some(_) => {}
+        }
+        Ok(wait)
     }
 }

@@ -9,6 +9,7 @@ use nexus_domain::{Fault, Read, TaskId, VERSION_PLANS, system};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_repos::PullRequests;
 
+use super::stuck::StuckTasks;
 use super::{board, create_without_settings, to_task, view};
 use crate::content::assets::hex;
 use crate::content::uploads::digest;
@@ -65,7 +66,8 @@ pub(super) fn can_start(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
 pub(super) fn draft(state: &dyn Read, task: &Task) -> Result<Option<Box<Work>>, Fault> {
     let Some(row) = &task.draft else { return Ok(None) };
     let stage = view::stage(task.stage());
-    let work = Work { stage, waiting: None, ..view::work(state, task, row)? };
+    let work =
+        Work { stage, waiting: None, ..view::work(state, task, row, &mut StuckTasks::default())? };
     Ok((work != Work { stage, ..Work::default() }).then(|| Box::new(work)))
 }
 

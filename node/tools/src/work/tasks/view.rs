@@ -15,6 +15,7 @@ use nexus_node_format::tasks::{retry_command, short_commit, started_agent_name};
 use nexus_node_format::waiting::describe_wait;
 use nexus_node_format::{time, to_u64};
 
+use super::stuck::StuckTasks;
 use super::{code, waiting};
 use crate::messaging::gates::{QUOTED_MAX, quote};
 
@@ -24,7 +25,12 @@ const DIGEST_CHARS_MAX: usize = 200;
 const FAILURE_CHARS_MAX: usize = 300;
 
 /// Converts the criteria, assignment and review of a task.
-pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> Result<Work, Fault> {
+pub(super) fn work(
+    state: &dyn Read,
+    task: &tasks::Task,
+    row: &tasks::Work,
+    stuck: &mut StuckTasks,
+) -> Result<Work, Fault> {
     let named = |id: &Option<String>| id.as_ref().map(|id| participant(state, id)).transpose();
     let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
     let moment = |tick: u64| {
@@ -32,7 +38,7 @@ pub(crate) fn work(state: &dyn Read, task: &tasks::Task, row: &tasks::Work) -> R
         Ok::<_, Fault>(time::text(now.at.saturating_add(tick.saturating_sub(now.tick))))
     };
     let change = row.change.clone().unwrap_or_default();
-    let wait = waiting::reason(state, task, row)?;
+    let wait = stuck.reason(state, task, row)?;
     Ok(Work {
         stage: stage(row.stage),
         criteria: row.criteria.clone(),
