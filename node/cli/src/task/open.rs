@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use nexus_agents::repos::{Visits, is_state_folder, is_worktree};
 use nexus_contract::board::{Stage, Work};
+use nexus_contract::tasks::Task;
 use serde_json::json;
 
 use crate::attach::{self, AttachArgs};
@@ -13,6 +15,11 @@ use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
+
+/// The interval and the number of polls for the node to notice a shell's edits. It looks every
+/// second.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const POLLS_MAX: u32 = 25;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct OpenArgs {
@@ -33,7 +40,7 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let task = super::approve::get(caller, &args.id).await?;
     let id = &task.id;
-    let Some(Work { started_on: Some(machine), code, owner, .. }) = &task.board else {
+    let Some(Work { started_on: Some(machine), owner, .. }) = &task.board else {
         return Err(anyhow!("task {id} has no workspace, because no worker has started it").into());
     };
     let session = owner.as_ref().and_then(|owner| owner.id.split_once(':')).map(|(_, id)| id);
@@ -46,10 +53,9 @@ pub(super) async fn run(
         return Err(anyhow!("task {id} only plans: open one of its subtasks instead").into());
     }
     let folder = find(&caller.local.folder()?.workspaces(), id);
-    let person = caller.person.name();
     if out.is_json() {
         // The node then watches for edits.
-        drop(folder.as_deref().map(|folder| Visits::of(folder).open_shell(&person)));
+        drop(folder.as_deref().map(|folder| Visits::of(folder).open_shell(&caller.person.name())));
         out.value(&json!({"machine": machine, "workspace": folder, "session": session}));
         return Ok(Exit::Done);
     }
@@ -61,19 +67,32 @@ pub(super) async fn run(
         Some(folder) => Ok(folder),
         None => Err(anyhow!("task {id} is on {machine}: open it there, use --session, or {fetch}")),
     }?;
-    let _open = Visits::of(&folder).open_shell(&person).context("cannot open the workspace")?;
+    Box::pin(open(caller, &task, &folder, args.command, out)).await
+}
+
+/// Runs a command, or else a shell, in a task's folder.
+async fn open(
+    caller: &CallerArgs,
+    task: &Task,
+    folder: &Path,
+    command: Vec<String>,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let (visits, is_offer) = (Visits::of(folder), is_worktree(folder));
+    let shell = visits.open_shell(&caller.person.name()).context("cannot open the workspace")?;
     if task.stage() == Stage::InProgress {
         out.warning("the task is in progress, so its agent may change these files too");
     }
-    let effect = match (is_worktree(&folder), task.stage()) {
+    let is_watched = task.stage() == Stage::Review && task.code().is_some();
+    let effect = match (is_offer, is_watched) {
         (false, _) => "nexus checks and submits your changes",
-        (true, Stage::Review) if code.is_some() => "nexus submits your changes",
-        (true, _) => "your changes stay here, and are submitted with the agent's next result",
+        (true, true) => "nexus submits your changes",
+        (true, false) => "your changes stay here, and are submitted with the agent's next result",
     };
-    if !args.command.is_empty() {
+    if !command.is_empty() {
         out.note(&format!("If this command changes files, {effect}."));
     }
-    let mut words = args.command.into_iter().map(Into::into);
+    let mut words = command.into_iter().map(Into::into);
     let program = words.next().unwrap_or_else(|| {
         out.note(&format!(
             "Opening {}\nThis shell has no sandbox, and an agent wrote these files and their git \
@@ -84,7 +103,33 @@ pub(super) async fn run(
     });
     let status = Command::new(&program).args(words).current_dir(folder).status();
     let status = status.with_context(|| format!("cannot start {}", program.display()))?;
+    drop(shell);
+    if !status.success() {
+        out.note(&format!("{} ended with {status}.", program.display()));
+    }
+    // No merge follows the approval of an offer's task, so the node must see the edits before it.
+    let polls = if is_offer && is_watched { POLLS_MAX } else { 0 };
+    if has_ended(caller, &task.id, &visits, polls).await {
+        let (id, kept) = (&task.id, if is_offer { "abandoned" } else { "rescued" });
+        out.warning(&format!(
+            "task {id} has ended meanwhile, so it lacks any changes that you made. They go to a \
+             branch {kept}/…, which `nexus task show {id}` names within a minute"
+        ));
+    }
     Ok(if status.success() { Exit::Done } else { Exit::Failed })
+}
+
+/// Returns whether a task is finished. While it is in review, this first polls until the node has
+/// looked for the edits of the shell.
+async fn has_ended(caller: &CallerArgs, id: &str, visits: &Visits, polls: u32) -> bool {
+    let stage = async || super::approve::get(caller, id).await.ok().map(|task| task.stage());
+    for _ in 0..polls {
+        if !visits.had_shell() || visits.has_shell() || stage().await != Some(Stage::Review) {
+            break;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    matches!(stage().await, Some(Stage::Done | Stage::Cancelled))
 }
 
 /// Returns this machine's workspace of a task. An earlier cluster may have left an older one.

@@ -88,7 +88,7 @@ impl FollowUps {
         attempt: &Attempt,
     ) -> Result<(), TaskError> {
         let wait = || async {
-            let why = "a person has its workspace open: exit that shell to submit the changes";
+            let why = "a person has changed its files in a shell that is still open";
             steps.show(&attempt.assignment, Some(why.to_owned())).await;
             let quiet = self.wait_until_quiet(&attempt.assignment.task, &attempt.folder);
             steps.while_assigned(attempt, quiet).await

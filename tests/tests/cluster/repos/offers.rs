@@ -159,7 +159,7 @@ async fn edits_and_prompts_in_a_worktree_are_submitted_and_a_shell_delays_its_re
     team.land(&other).await;
     desk.wait_for_cleanup(&other).await;
     write_file(&home.join("done"), "");
-    assert!(shell.wait(TIMEOUT).await.status.success());
+    assert_has(&shell.wait(TIMEOUT).await.success().stderr, "They go to a branch abandoned/");
     wait::until("the removal of the task's folder", TIMEOUT, async || {
         if worktree.parent().unwrap().exists() { Err("it exists") } else { Ok(()) }
     })
