@@ -2,6 +2,7 @@
 
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::repos::{self, Repository, Target};
+use nexus_domain::tasks::Outcome;
 use nexus_domain::{
     Actor, Command, Event, Fault, NodeId, Read, RepoId, TaskId, VERSION_CHANGES, VERSION_CONSENT,
     VERSION_HISTORY, system,
@@ -116,7 +117,12 @@ fn step_of(report: &Report) -> Option<&'static str> {
     Some(match report {
         Report::Checkpoint(_) | Report::Blocked { why: None } => return None,
         Report::Prepared { .. } => "workspace prepared",
-        Report::Submitted(_) => "result submitted",
+        Report::Submitted(submission) => match submission.remarks.as_ref().map(|it| it.outcome) {
+            Some(Outcome::Answer) => "answer submitted",
+            Some(Outcome::Question) => "question asked",
+            Some(Outcome::GaveUp) => "the agent gave up",
+            Some(Outcome::Result) | None => "result submitted",
+        },
         Report::NotCommitted { .. } => "commit refused",
         Report::Blocked { .. } => "blocked",
         Report::Interrupted { .. } => "interrupted",
