@@ -66,7 +66,9 @@ function markInvalid(form, page) {
   field.setAttribute("aria-invalid", "true");
   field.addEventListener("input", () => field.removeAttribute("aria-invalid"), { once: true });
   field.closest("details")?.setAttribute("open", "");
-  field.focus();
+  field.focus({ preventScroll: true });
+  // The notice covers the top or the bottom of the screen.
+  field.scrollIntoView({ block: "center" });
 }
 
 /**

@@ -182,8 +182,9 @@ fn parse(form: &Form) -> Result<Vec<Subtask>, FormError> {
         if field("title", row).is_empty() {
             return Err(error("title", row, strings::needs_title(row)));
         }
-        if dependencies(&edges, row, |_| true).contains(&row) {
-            return Err(error("after", row, strings::cycle(row)));
+        let leads_back = |other: &u32| dependencies(&edges, *other, |_| true).contains(&row);
+        if let Some(other) = dependencies(&edges, row, |_| false).into_iter().find(leads_back) {
+            return Err(error("after", row, strings::cycle(row, other)));
         }
         // Removing the middle of a chain must not let its end start before its beginning.
         let after = dependencies(&edges, row, |other| !positions.contains_key(&other));
@@ -248,7 +249,7 @@ mod tests {
             ("title-2=&text-2=words", "title-2", "subtask 2 has no title"),
             ("title-2=b&after-2=7", "after-2", "subtask 2 waits for “7”"),
             ("title-2=b&after-2=2", "after-2", "subtask 2 form a cycle"),
-            ("title-2=b&after-2=3&title-3=c&after-3=2", "after-2", "subtask 2 form a cycle"),
+            ("title-2=b&after-2=1,3&title-3=c&after-3=2", "after-2", "a cycle: remove 3"),
         ] {
             let error = parsed(&format!("title-1=a&remove-1=on&{rest}")).unwrap_err();
             assert!(error.field == field && error.text.contains(expected), "{error:?}");

@@ -87,8 +87,8 @@ catalogue! {
     unknown_subtask(number, other) = "subtask {number} waits for “{other}”, which is not in the \
         plan: use the numbers of other subtasks",
         "子任务 {number} 等待的“{other}”不在计划中：请使用其他子任务的编号";
-    cycle(number) = "the dependencies of subtask {number} form a cycle: remove one of them",
-        "子任务 {number} 的依赖形成了循环：请移除其中一个依赖";
+    cycle(number, other) = "the dependencies of subtask {number} form a cycle: remove {other}",
+        "子任务 {number} 的依赖形成了循环：请移除 {other}";
     subtask_limit(count, limit) = "the plan has {count} subtasks: keep between 1 and {limit}",
         "计划中有 {count} 个子任务：数量须在 1 到 {limit} 之间";
     outdated_form = "the form does not say which plan it shows: reload the page",
