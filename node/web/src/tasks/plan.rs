@@ -139,7 +139,7 @@ pub(super) fn progress(visit: &Visit<'_>, parent: &Task) -> Markup {
         div.plan-progress {
             progress.task-progress max=(total) value=(plan.done + submitted(visit, parent))
                 aria-hidden="true" {}
-            progress.task-progress.task-complete[plan.done == total] max=(total) value=(plan.done)
+            progress.task-progress max=(total) value=(plan.done)
                 aria-label=(words::progress()) {}
         }
     }
