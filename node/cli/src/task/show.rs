@@ -84,6 +84,7 @@ pub(crate) fn stage_label(task: &Task) -> &'static str {
     match task.outcome() {
         None if task.schedule.is_some() => "scheduled",
         None if task.board.is_none() && task.stage() == Stage::Ready => "to-do",
+        None if task.cannot_start() => "cannot start",
         None if task.awaits_pull_request() => "pull request open",
         None if is_for_pull_request && task.stage() == Stage::Merging => "publishing",
         None => plan_summary::stage_label(task).unwrap_or(task.stage().label()),

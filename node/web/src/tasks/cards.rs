@@ -244,7 +244,8 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     others.retain(|it| {
         let is_alternative = matches!(it.control, Control::Dialog("assign" | "cancel"));
         let is_for_inbox = task.stage() != Stage::Review && (it.column.is_some() || is_alternative);
-        is_for_inbox || (is_blocked && is_alternative)
+        let is_cancel = it.control == Control::Dialog("cancel");
+        if task.cannot_start() { is_cancel } else { is_for_inbox || (is_blocked && is_alternative) }
     });
     // `why` shows only the trouble of a task that has one.
     let troubled = task.board.as_ref().filter(|work| is_blocked && work.trouble.is_some());
