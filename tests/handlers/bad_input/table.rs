@@ -173,8 +173,8 @@ impl Fixture {
     /// Starts the nodes, and registers an instance and a conversation on each.
     pub(crate) async fn new() -> Self {
         let nodes = every_role(["leader", "follower", "other", "learner"]).await;
-        nodes.iter().for_each(Node::ignore_activity);
         let fixture = Self { nodes, content: String::new() };
+        fixture.nodes.iter().for_each(Node::ignore_activity);
         for place in 0..fixture.nodes.len() {
             let (message, note) = (json!({"message": "here"}), json!({"note": "here"}));
             fixture.call_at(place, &node_caller(place, false), "send_message", message).await;
