@@ -1,6 +1,7 @@
 //! Tasks that no worker can start reach the Inbox.
 
 use nexus_tests::api::bus::person_call;
+use nexus_tests::api::{call, codex};
 use serde_json::json;
 
 use crate::node::Node;
@@ -50,4 +51,17 @@ async fn task_is_in_the_inbox_until_it_can_start() {
     let schedule = json!({"title": "Tidy", "every": "1h", "project": "shpo"});
     let message = person_call(node, "create_task", schedule).await["message"].to_string();
     assert!(message.contains("`nexus task edit 7 --project shop`"), "{message}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_stuck_tasks_hide_no_confirmation() {
+    let shop = Shop::new().await;
+    let task = json!({"title": "A part", "criteria": ["it works"], "project": "shop"});
+    for _ in 0..51 {
+        person_call(&shop.node, "create_task", task.clone()).await;
+    }
+    call(&shop.node, &codex("author"), "create_task", task).await;
+    assert_eq!(escalations(&shop.node).await.len(), 50);
+    let inbox = shop.node.http().get("/api/inbox?by=person:anna").await.unwrap();
+    assert!(inbox["items"].to_string().contains("confirmation-52-"), "{inbox}");
 }

@@ -117,6 +117,8 @@ async fn tasks_of_an_agent_need_a_person_who_starts_those_shown() {
         assert_eq!(task(node, id).await["board"]["confirmed"], confirmed, "{id}");
     }
     assert_shows(&anna, "/", "Needs approval to start").await;
+    // The confirmed ones have no worker.
+    assert_eq!(tasks_in(&anna, "column-attention").await, ["2", "3", "4"]);
     assert_eq!(tasks_in(&anna, "column-pending").await, ["1"]);
     assert_shows(&anna, "/tasks?status=attention", "id=\"task-4\"").await;
 }

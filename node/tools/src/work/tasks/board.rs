@@ -310,15 +310,18 @@ pub(crate) fn waiting_for(
         Stage::Waiting,
     ] {
         let all = tasks::in_stage(state, stage).take(nexus_domain::limits::TASKS_LIST_MAX);
-        let end = found.len() + STAGE_MAX;
+        // Stuck tasks have their own limit, so that many of them hide no confirmation.
+        let (mut room, mut room_for_stuck) = (0..STAGE_MAX, 0..STAGE_MAX);
         for task in all {
             let task = task?;
-            if task.work.as_ref().is_some_and(waits) || stuck.contains(state, &task)? {
-                found.push(task);
-            }
-            if found.len() == end {
-                break;
-            }
+            let slot = if task.work.as_ref().is_some_and(waits) {
+                room.next()
+            } else if !room_for_stuck.is_empty() && stuck.contains(state, &task)? {
+                room_for_stuck.next()
+            } else {
+                None
+            };
+            found.extend(slot.map(|_| task));
         }
     }
     Ok(found)
