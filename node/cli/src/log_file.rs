@@ -2,6 +2,8 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use nexus_node_config::Folder;
@@ -28,8 +30,12 @@ pub(crate) fn open(path: &Path) -> io::Result<File> {
 /// `nexus logs` cannot read.
 pub fn attach(folder: &Folder, out: &mut Out) {
     let path = path(folder);
-    console::stderr().limit(path.clone());
-    if !io::stderr().is_terminal() {
+    let is_terminal = io::stderr().is_terminal();
+    // A file of that name which this node does not write may be somebody else's.
+    if is_terminal || is_stderr(&path).unwrap_or(false) {
+        console::stderr().limit(path.clone());
+    }
+    if !is_terminal {
         return;
     }
     match open(&path) {
@@ -39,6 +45,11 @@ pub fn attach(folder: &Folder, out: &mut Out) {
             path.display()
         )),
     }
+}
+
+fn is_stderr(path: &Path) -> io::Result<bool> {
+    let own = File::from(io::stderr().as_fd().try_clone_to_owned()?).metadata()?;
+    path.metadata().map(|file| (file.dev(), file.ino()) == (own.dev(), own.ino()))
 }
 
 #[cfg(test)]
