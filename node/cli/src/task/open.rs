@@ -109,19 +109,30 @@ async fn open(
     }
     // No merge follows the approval of an offer's task, so the node must see the edits before it.
     let polls = if is_offer && is_watched { POLLS_MAX } else { 0 };
-    if has_ended(caller, &task.id, &visits, polls).await {
-        let (id, kept) = (&task.id, if is_offer { "abandoned" } else { "rescued" });
+    let id = &task.id;
+    let branch = match stage_afterwards(caller, id, &visits, polls).await {
+        Some(Stage::Done) if is_offer => Some("abandoned/…".to_owned()),
+        Some(Stage::Cancelled) if is_offer => Some(format!("nexus/task-{id}-…")),
+        Some(Stage::Done | Stage::Cancelled) => Some("rescued/…".to_owned()),
+        Some(_) | None => None,
+    };
+    if let Some(branch) = branch {
         out.warning(&format!(
-            "task {id} has ended meanwhile, so it lacks any changes that you made. They go to a \
-             branch {kept}/…, which `nexus task show {id}` names within a minute"
+            "task {id} has ended meanwhile, so your latest changes were not submitted. They go \
+             to a branch {branch} within a minute"
         ));
     }
     Ok(if status.success() { Exit::Done } else { Exit::Failed })
 }
 
-/// Returns whether a task is finished. While it is in review, this first polls until the node has
+/// Returns the stage of a task. While it is in review, this first polls until the node has
 /// looked for the edits of the shell.
-async fn has_ended(caller: &CallerArgs, id: &str, visits: &Visits, polls: u32) -> bool {
+async fn stage_afterwards(
+    caller: &CallerArgs,
+    id: &str,
+    visits: &Visits,
+    polls: u32,
+) -> Option<Stage> {
     let stage = async || super::approve::get(caller, id).await.ok().map(|task| task.stage());
     for _ in 0..polls {
         if !visits.had_shell() || visits.has_shell() || stage().await != Some(Stage::Review) {
@@ -129,7 +140,7 @@ async fn has_ended(caller: &CallerArgs, id: &str, visits: &Visits, polls: u32) -
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    matches!(stage().await, Some(Stage::Done | Stage::Cancelled))
+    stage().await
 }
 
 /// Returns this machine's workspace of a task. An earlier cluster may have left an older one.
