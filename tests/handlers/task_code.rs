@@ -93,7 +93,7 @@ async fn diff(node: &Node, task: &str) -> (u16, String) {
 async fn task_says_why_it_waits_and_what_to_do() {
     let Shop { node, .. } = &Shop::new().await;
     for (args, expected) in [
-        (json!({"project": "shpo"}), "No machine has shpo; did you mean shop?"),
+        (json!({"project": "shpo"}), "No machine has the project shpo; did you mean shop?"),
         (json!({"project": "shop"}), "No machine starts agents for shop: run `nexus repo add"),
         (json!({"depends_on": ["1"]}), "It waits for task 1"),
         (json!({"risk": "high"}), "`nexus task approve-start 4`"),

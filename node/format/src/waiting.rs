@@ -76,7 +76,10 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
             let run = format!("Run {}", edit_command(id, "project", suggestion.as_deref()));
             let fix = if *editable { run.as_str() } else { "Cancel the task and add it again" };
             let end = alternatives(suggestion.as_deref(), &[]);
-            format!("No machine has {name}{end} {fix}, or run `nexus repo add` in that repository.")
+            format!(
+                "No machine has the project {name}{end} {fix}, or run `nexus repo add` in that \
+                 repository."
+            )
         }
         WorkerWait::UnknownMachine { name, suggestion, known } => format!(
             "No machine is called {name}{} Run {}.",

@@ -58,9 +58,9 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
 async fn add_says_when_nobody_gets_the_task() {
     let node = desk().await;
     let added = anna(&node, &["task", "add", "Cart", "-c", "ok", "--project", "shpo"]).await;
-    assert_has(&added, "No machine has shpo.");
+    assert_has(&added, "No machine has the project shpo.");
     let shown = anna(&node, &["task", "show", "1"]).await;
-    assert_has(&shown, "No machine has shpo.");
+    assert_has(&shown, "No machine has the project shpo.");
     assert_has(&shown, "Project:\n  shpo");
     let no_diff = node.nexus(&["task", "show", "1", "--diff"]).await;
     assert_eq!((no_diff.status.code(), no_diff.stdout.as_str()), (Some(1), ""), "{no_diff}");
