@@ -57,8 +57,14 @@ async fn task_is_in_the_inbox_until_it_can_start() {
 async fn many_stuck_tasks_hide_no_confirmation() {
     let shop = Shop::new().await;
     let task = json!({"title": "A part", "criteria": ["it works"], "project": "shop"});
-    for _ in 0..51 {
-        person_call(&shop.node, "create_task", task.clone()).await;
+    let anna = sign_in(&shop.node, "anna").await;
+    for (count, has_more) in [(50, false), (1, true)] {
+        for _ in 0..count {
+            person_call(&shop.node, "create_task", task.clone()).await;
+        }
+        let inbox = shop.node.http().get("/api/inbox?by=person:anna").await.unwrap();
+        assert_eq!(inbox["moreTasks"] == true, has_more);
+        assert_eq!(anna.get("/").await.1.contains("too many open tasks"), has_more);
     }
     call(&shop.node, &codex("author"), "create_task", task).await;
     assert_eq!(escalations(&shop.node).await.len(), 50);

@@ -26,6 +26,9 @@ pub struct Pending {
     pub drafts: Vec<Meeting>,
     /// Tasks to review, confirm, reassign or do.
     pub tasks: Vec<Task>,
+    /// True if `tasks` has reached a limit, so that further tasks may wait.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more_tasks: bool,
     /// Decisions to vote on or settle.
     pub decisions: Vec<Decision>,
     /// The ids of unread notifications that ask for a review or a person's attention. Their task is

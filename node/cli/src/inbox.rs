@@ -58,6 +58,12 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         if !entries.is_empty() {
             show_pending(&entries, &pending.tasks, out);
         }
+        if pending.more_tasks {
+            out.warning(
+                "there are too many open tasks for the Inbox, so more of them may need you: \
+                 run `nexus task list`",
+            );
+        }
     }
     if read.messages.is_empty() && has_agent_token() {
         out.line("No new messages.");

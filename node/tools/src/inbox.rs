@@ -52,17 +52,13 @@ impl Inbox {
             people::pending_items(context, person),
             people::direct_messages(context, person)
         );
-        let ((drafts, tasks), (mut messages, _marks)) = (work?, messages?);
+        let (work, (mut messages, _marks)) = (work?, messages?);
         messages.retain(|message| message.is_unread() && !message.has_card());
         let pending = Pending {
             approvals: approver.pending_approvals(person)?,
             access_requests: approver.access_requests(),
-            drafts,
-            tasks,
             decisions: decisions::decisions_for(context, person),
             review_notifications: people::review_notifications(context, person)?,
-            items: Vec::new(),
-            summary: None,
             paused_workers: context
                 .cluster
                 .read_local(|view| paused_workers(view))
@@ -75,6 +71,7 @@ impl Inbox {
                 .cluster
                 .read_local(|view| repository_alerts(view))
                 .map_err(errors::read_failed)?,
+            ..work
         };
         let times = context.cluster.read_local(|view| load_times(view, &pending, person));
         let times = times.map_err(errors::read_failed)?;

@@ -8,9 +8,9 @@ pub mod rooms;
 pub mod threads;
 
 use nexus_contract::browsers::PERSON;
+use nexus_contract::inbox::Pending;
 use nexus_contract::mail::Receipt;
-use nexus_contract::meetings::Meeting;
-use nexus_contract::tasks::{ASSIGNEE, Task};
+use nexus_contract::tasks::ASSIGNEE;
 use nexus_contract::{ApiError, ReadMarks};
 use nexus_domain::command::Room;
 use nexus_domain::command::tasks::TaskStatus;
@@ -164,14 +164,11 @@ fn add_local_mail(
     Ok(())
 }
 
-/// Returns the active meetings whose draft waits for a person, and the tasks that do.
+/// Returns the drafts and the tasks that wait for a person. The other lists are empty.
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub(crate) async fn pending_items(
-    context: &Context,
-    person: &str,
-) -> Result<(Vec<Meeting>, Vec<Task>), ApiError> {
+pub(crate) async fn pending_items(context: &Context, person: &str) -> Result<Pending, ApiError> {
     let now = context.cluster.time_millis();
     let query = |view: &View<'_>| {
         let machines = Machines::load(view)?;
@@ -183,13 +180,14 @@ pub(crate) async fn pending_items(
                 drafts.push(crate::messaging::meetings::view::meeting(&found, &machines));
             }
         }
-        let pending = tasks::list(view, Some(TaskStatus::Pending), None, SCANNED_MAX)?.tasks;
-        let own =
-            pending.into_iter().filter(|task| task.work.is_none() && is_assigned_to(task, person));
+        let open = tasks::list(view, Some(TaskStatus::Pending), None, SCANNED_MAX)?;
+        let is_own_todo = |task: &tasks::Task| task.work.is_none() && is_assigned_to(task, person);
         let mut stuck = StuckTasks::default();
-        let own = board::waiting_for(view, person, now, &mut stuck)?.into_iter().chain(own);
-        let own = own.map(|task| to_listed_task(view, &task, &mut stuck));
-        Ok((drafts, own.collect::<Result<_, _>>()?))
+        let started = board::waiting_for(view, person, now, &mut stuck)?;
+        let own = started.tasks.into_iter().chain(open.tasks.into_iter().filter(is_own_todo));
+        let tasks =
+            own.map(|task| to_listed_task(view, &task, &mut stuck)).collect::<Result<_, _>>()?;
+        Ok(Pending { drafts, tasks, more_tasks: started.more || open.more, ..Pending::default() })
     };
     Ok(context.read(query).await?.value)
 }

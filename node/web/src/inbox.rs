@@ -81,8 +81,9 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let reviews = batch::candidates(&pending.tasks, visit.person);
     let body = html! {
         @if let Some(news) = inbox.summary(&visit.node().context)? { (summary::render(&news)) }
-        @if list.is_empty() { (Box::pin(empty::render(visit)).await?) }
-        @else { ul.rows #inbox { @for row in list { (row) } } }
+        @if pending.more_tasks { (more_tasks()) }
+        @if !list.is_empty() { ul.rows #inbox { @for row in list { (row) } } }
+        @else if !pending.more_tasks { (Box::pin(empty::render(visit)).await?) }
         (recently_answered(visit)?)
         @if reviews.len() > 1 { (batch::dialog(&reviews)) }
     };
@@ -101,6 +102,12 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
     };
     Ok(View::new(strings::title(), body).actions(actions).full_width())
+}
+
+fn more_tasks() -> Markup {
+    let board = html! { a href="/tasks" { (crate::strings::more::open_board()) } };
+    let text = html! { (strings::more_tasks()) " " (board) };
+    html! { div.inbox-more { (ui::callout(Tone::Attention, &text)) } }
 }
 
 /// Answers an approval or a request for consent, approves tasks, or marks messages as read.

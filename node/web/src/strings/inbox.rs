@@ -42,6 +42,8 @@ catalogue! {
     mark_read_with_earlier(count) = "Mark this and {count} earlier message as read",
         "Mark this and {count} earlier messages as read", "将这条及之前的 {count} 条消息标为已读";
     mark_all_read = "Mark messages as read", "将消息全部标为已读";
+    more_tasks = "There are too many open tasks for the Inbox, so more of them may need you.",
+        "未完成的任务过多，收件箱无法全部列出，可能还有其他任务需要你处理。";
     enable_alerts = "Turn on notifications", "开启通知";
 
     empty = "Nothing needs you", "没有待办事项";

@@ -281,7 +281,7 @@ pub(crate) fn waiting_for(
     person: &str,
     now: u64,
     stuck: &mut StuckTasks,
-) -> Result<Vec<tasks::Task>, Fault> {
+) -> Result<tasks::Page, Fault> {
     let is_with_first_reviewer =
         |work: &tasks::Work| matches!(tasks::first_review_machine(state, work), Ok(Some(_)));
     let waits = |work: &tasks::Work| {
@@ -298,9 +298,15 @@ pub(crate) fn waiting_for(
             is_own || work.stage != Stage::InProgress
         }
     };
-    let mut found =
-        tasks::failed_schedules(state).take(STAGE_MAX).collect::<Result<Vec<_>, _>>()?;
-    found.extend(tasks::stalled_schedules(state, now)?.into_iter().take(STAGE_MAX));
+    let failed = tasks::failed_schedules(state).take(STAGE_MAX + 1).collect::<Result<_, _>>()?;
+    let (mut found, mut more) = (Vec::new(), false);
+    let mut add = |mut group: Vec<tasks::Task>, is_complete: bool| {
+        more |= group.len() > STAGE_MAX || !is_complete;
+        group.truncate(STAGE_MAX);
+        found.append(&mut group);
+    };
+    add(failed, true);
+    add(tasks::stalled_schedules(state, now)?, true);
     for stage in [
         Stage::Escalated,
         Stage::Unconfirmed,
@@ -309,22 +315,21 @@ pub(crate) fn waiting_for(
         Stage::Ready,
         Stage::Waiting,
     ] {
-        let all = tasks::in_stage(state, stage).take(nexus_domain::limits::TASKS_LIST_MAX);
+        let mut all = tasks::in_stage(state, stage);
         // Stuck tasks have their own limit, so that many of them hide no confirmation.
-        let (mut room, mut room_for_stuck) = (0..STAGE_MAX, 0..STAGE_MAX);
-        for task in all {
+        let (mut waiting, mut stuck_tasks) = (Vec::new(), Vec::new());
+        for task in all.by_ref().take(nexus_domain::limits::TASKS_LIST_MAX) {
             let task = task?;
-            let slot = if task.work.as_ref().is_some_and(waits) {
-                room.next()
-            } else if !room_for_stuck.is_empty() && stuck.contains(state, &task)? {
-                room_for_stuck.next()
-            } else {
-                None
-            };
-            found.extend(slot.map(|_| task));
+            if task.work.as_ref().is_some_and(waits) {
+                waiting.push(task);
+            } else if stuck_tasks.len() <= STAGE_MAX && stuck.contains(state, &task)? {
+                stuck_tasks.push(task);
+            }
         }
+        add(waiting, all.next().is_none());
+        add(stuck_tasks, true);
     }
-    Ok(found)
+    Ok(tasks::Page { tasks: found, more })
 }
 
 /// Returns up to `limit` tasks of a stage. Done tasks with an open pull request come first, and
