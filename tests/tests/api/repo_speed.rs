@@ -98,7 +98,9 @@ async fn add_on_desk(desk: &Machine) {
     let objects = desk.git(&["count-objects", "--verbose", "--human-readable"]).await;
     let size = objects.lines().find_map(|line| line.strip_prefix("size-pack: ")).unwrap();
     eprintln!("\nthe repository: {files} files, {size} of history");
-    run(desk.command(&["repo", "add", PROJECT, "--agent", "claude", "--check", "true"])).await;
+    // The scripted agent needs files outside its workspace.
+    let add = ["repo", "add", PROJECT, "--agent", "claude", "--check", "true", "--sandbox=false"];
+    run(desk.command(&add)).await;
 }
 
 /// Returns the command that makes a machine keep a copy, which transfers the whole history to it.
