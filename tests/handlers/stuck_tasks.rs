@@ -71,3 +71,22 @@ async fn many_stuck_tasks_hide_no_confirmation() {
     let inbox = shop.node.http().get("/api/inbox?by=person:anna").await.unwrap();
     assert!(inbox["items"].to_string().contains("confirmation-52-"), "{inbox}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn listed_tasks_have_their_own_reasons() {
+    let node = Node::bootstrap("desk").await;
+    let free = json!({"title": "A part", "criteria": ["it works"]});
+    let mistyped = json!({"title": "A part", "criteria": ["it works"], "project": "shpo"});
+    for task in [&free, &mistyped, &free, &mistyped] {
+        person_call(&node, "create_task", task.clone()).await;
+    }
+    assert_eq!(escalations(&node).await, ["/tasks/2", "/tasks/4"]);
+    let board = person_call(&node, "board", json!({"action": "list"})).await;
+    let tasks = board["tasks"].as_array().unwrap();
+    assert_eq!(tasks.len(), 4);
+    for task in tasks {
+        let alone = person_call(&node, "get_task", json!({"taskId": task["id"]})).await;
+        assert!(task["board"]["waiting"].is_string(), "{task}");
+        assert_eq!(task["board"]["waiting"], alone["board"]["waiting"]);
+    }
+}

@@ -255,8 +255,8 @@ fn write_tasks(
     let (mut before, mut histories) = (None, Vec::new());
     loop {
         let page = tasks::list(state, None, before, limits::TASKS_LIST_MAX)?;
-        for row in &page.tasks {
-            let mut task = nexus_node_tools::work::tasks::to_task(state, row)?;
+        let converted = nexus_node_tools::work::tasks::to_tasks(state, &page.tasks)?;
+        for (row, mut task) in page.tasks.iter().zip(converted) {
             task.text = tasks::text(state, row.id)?;
             let title = task.title.as_deref().unwrap_or("Untitled");
             let (status, at) = (json_name(&task.status), &task.updated_at);

@@ -182,8 +182,7 @@ pub(crate) async fn list_tasks(
         .read(|view| {
             let tasks::Page { tasks, more } = tasks::list(view, status, before, limit)?;
             let count = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
-            let tasks = tasks.iter().map(|row| to_task(view, row)).collect::<Result<_, _>>()?;
-            Ok(ListTasksOutput { count, tasks, more })
+            Ok(ListTasksOutput { count, tasks: to_tasks(view, &tasks)?, more })
         })
         .await?;
     context.marks(call, &fresh).stamp(&fresh.value)
@@ -336,6 +335,15 @@ fn apply_change(
 /// If the local state cannot be read.
 pub fn to_task(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
     to_listed_task(state, row, &mut StuckTasks::default())
+}
+
+/// Converts many tasks, faster than one by one.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn to_tasks(state: &dyn Read, rows: &[tasks::Task]) -> Result<Vec<Task>, Fault> {
+    let mut stuck = StuckTasks::default();
+    rows.iter().map(|row| to_listed_task(state, row, &mut stuck)).collect()
 }
 
 /// Converts one of many tasks, which share the search for stuck ones.

@@ -17,7 +17,7 @@ use super::actions::{self, Request};
 use super::stuck::StuckTasks;
 use super::{
     LISTING, checked_metadata, diffs, duplicate_note, edits, issues, parse_task_id, task_with_text,
-    to_task, todos, view, waiting,
+    to_task, to_tasks, todos, view, waiting,
 };
 use crate::deadlines::{parse_at, parse_duration};
 use crate::messaging::rooms;
@@ -364,9 +364,7 @@ fn list(state: &dyn Read) -> Result<BoardOutput, Fault> {
     for stage in LISTED {
         let limit = if stage == Stage::Done { DONE_MAX } else { STAGE_MAX };
         let page = stage_page(state, stage, limit)?;
-        for row in &page.tasks {
-            tasks.push(to_task(state, row)?);
-        }
+        tasks.extend(to_tasks(state, &page.tasks)?);
         more_in.extend(page.more.then(|| view::stage(stage)));
     }
     let more = !more_in.is_empty();

@@ -325,7 +325,7 @@ fn list_schedules(
     rows.sort_by_key(|row| std::cmp::Reverse(row.id));
     let has_more = rows.len() > limit;
     rows.truncate(limit);
-    let tasks = rows.iter().map(|row| to_task(state, row)).collect::<Result<_, _>>()?;
+    let tasks = super::to_tasks(state, &rows)?;
     Ok(Page { tasks, next: rows.last().filter(|_| has_more).map(|row| row.id) })
 }
 

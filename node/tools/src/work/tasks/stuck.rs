@@ -1,6 +1,6 @@
 //! Finds the ready tasks that no worker can start, such as those with a mistyped machine.
 
-use nexus_contract::board::Wait;
+use nexus_contract::board::{Wait, WorkerWait};
 use nexus_domain::command::board::Placement;
 use nexus_domain::tasks::{Stage, Task, Work};
 use nexus_domain::{Epoch, Fault, Read};
@@ -13,6 +13,8 @@ struct Settings {
     project: String,
     placement: Option<Placement>,
     is_confirmed: bool,
+    /// Only a worker writes a plan.
+    wants_plan: bool,
 }
 
 impl Settings {
@@ -23,6 +25,7 @@ impl Settings {
             project: work.project.clone(),
             placement: work.placement.clone(),
             is_confirmed: work.is_confirmed,
+            wants_plan: work.breakdown.is_some(),
         })
     }
 }
@@ -32,7 +35,8 @@ impl Settings {
 #[derive(Debug, Default)]
 pub(crate) struct StuckTasks {
     startable: Vec<Settings>,
-    stuck: Vec<(Settings, Wait)>,
+    /// The reasons that depend on nothing but the settings.
+    reasons: Vec<(Settings, Wait)>,
 }
 
 impl StuckTasks {
@@ -55,7 +59,7 @@ impl StuckTasks {
         work: &Work,
     ) -> Result<Option<Wait>, Fault> {
         let Some(settings) = Settings::of(work) else { return waiting::reason(state, task, work) };
-        let known = self.stuck.iter().find(|(known, _)| *known == settings);
+        let known = self.reasons.iter().find(|(known, _)| *known == settings);
         // A parent or a schedule may hold a task back for a reason that comes first.
         let stands_alone = work.parent.is_none() && task.scheduled_by.is_none();
         if let Some((_, wait)) = known.filter(|_| stands_alone) {
@@ -63,8 +67,8 @@ impl StuckTasks {
         }
         let wait = waiting::reason(state, task, work)?;
         match &wait {
-            Some(wait) if wait.needs_fix(work.is_confirmed) => {
-                self.stuck.push((settings, wait.clone()));
+            Some(wait) if wait.needs_fix(work.is_confirmed) || lacks_worker(wait) => {
+                self.reasons.push((settings, wait.clone()));
             }
             None | Some(Wait::Worker(_) | Wait::Confirmation) => self.startable.push(settings),
             // Any other reason is the task's own, and hides whether a worker could start it.
@@ -72,4 +76,9 @@ impl StuckTasks {
         }
         Ok(wait)
     }
+}
+
+/// Returns whether no machine is a worker for a task. Finding that out reads every open agent.
+fn lacks_worker(wait: &Wait) -> bool {
+    matches!(wait, Wait::Worker(WorkerWait::FreeAgent | WorkerWait::NoWorker { .. }))
 }
