@@ -148,6 +148,11 @@ async fn rolling_upgrade_keeps_writes_and_tasks_in_every_stage() {
     }
     wait_upgraded(&team.available().node).await;
     assert_eq!(team.task(&merging).await.stage(), "merging");
+    // The upgrading page asks for this step: a task may now continue on another machine's commits.
+    for machine in &team.machines {
+        wait_upgraded(&machine.node).await;
+        machine.node.trust_all().await;
+    }
     team.agent.signal("upgraded");
 
     assert_no_failure(&team.wait_for_stage(&merging, "done").await);
