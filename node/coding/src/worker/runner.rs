@@ -230,7 +230,8 @@ impl TaskRunner {
         let (assignment, agent) = (&attempt.assignment, attempt.agent());
         let interruptions = self.assignments.interruptions(assignment);
         let problem = if outage.needs_login {
-            self.settings.logins.mark_expired(agent, run.agent);
+            let ran = run.started_at..run.ended_at.unwrap_or(run.started_at);
+            self.settings.logins.record_refusal(agent, run.agent, &ran);
             "is not logged in"
         } else if outage.is_usage_limit {
             "reached a usage limit"
