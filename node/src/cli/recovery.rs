@@ -289,10 +289,11 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     locked.adopt(&staging.data, &made.cluster)?;
     locked.clear()?;
     let up = locked.up(&args.target);
-    if made.has_lost_attachments {
+    let repositories = NewRepository::all(&made, path);
+    if repositories.iter().any(|repository| !repository.has_commits) {
         out.warning(&format!(
-            "the repositories in {} are damaged or were partly removed, so their commits were not \
-             restored. Everything else is intact. If you need the commits, restore another backup",
+            "{} lacks the commits of a repository, which another backup may have. To try one, \
+             restore it into another folder with --data DIR",
             args.file.display()
         ));
     }
@@ -303,7 +304,7 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     out.line(&format!("Restored the backup of {} as a new cluster.", local_time(made.at_millis)));
     let others = made.members.iter().filter(|name| **name != locked.name);
     print_next_steps(out, &up, &others.cloned().collect::<Vec<_>>());
-    print_repositories(out, &NewRepository::all(&made, path));
+    print_repositories(out, &repositories);
     Ok(Exit::Done)
 }
 

@@ -139,9 +139,7 @@ async fn damage_and_truncation_are_told_apart_in_every_file() {
     for Position { name, header, content, end } in layout.into_iter().skip(1) {
         let mut zeroed = whole.clone();
         zeroed[header..content].fill(0);
-        if name != "attachments" {
-            assert_refused(&zeroed, format!("is damaged in {name}:"));
-        }
+        assert_refused(&zeroed, format!("is damaged in {name}:"));
         // In an empty file, the last byte is the header's.
         for position in [header, header + 124, content - 1, content.min(end - 1), end - 1] {
             assert_refused(&whole[..position], format!("is truncated in {name}:"));
@@ -167,19 +165,21 @@ async fn zeroed_attachments_are_told_apart_from_the_end_of_a_backup() {
 
     let list = layout(&whole).into_iter().find(|it| it.name == "attachments").unwrap();
     let (state, attached) = whole.split_at(list.header);
-    let warns = |zeros: usize, rest: &[u8]| {
+    let restore_with = |zeros: usize, rest: &[u8]| {
         fs::write(&file, [state, vec![0; zeros].as_slice(), rest].concat()).unwrap();
         let folder = tempfile::tempdir().unwrap();
         let (to, attachments) = (folder.path().join("state"), folder.path().join("attachments"));
-        unpack(&file, &to, Some(&attachments), &|_, _| {}).unwrap()
+        unpack(&file, &to, Some(&attachments), &|_, _| {})
     };
-    // An interrupted `remove_attachments` leaves 1,024 zeros.
-    for zeros in [512, 1_024, 4_096, attached.len()] {
-        assert!(warns(zeros, &attached[zeros..]), "{zeros} zeros");
+    for zeros in [512, 1_536, 4_096, attached.len()] {
+        let error = restore_with(zeros, &attached[zeros..]).unwrap_err();
+        assert!(error.to_string().contains("is damaged in attachments:"), "{zeros}: {error}");
     }
+    // An interrupted `remove_attachments` leaves this.
+    restore_with(1_024, &attached[1_024..]).unwrap();
     // The end of an archive, and the padding of another tar program.
     for zeros in [512, 1_024, 10_240] {
-        assert!(!warns(zeros, &[]), "{zeros} zeros");
+        restore_with(zeros, &[]).unwrap();
     }
 }
 

@@ -58,7 +58,10 @@ pub enum BackupError {
     )]
     NoSnapshot,
     /// The file is not a backup.
-    #[error("{}: is not a nexus backup", .0.display())]
+    #[error(
+        "{}: is not a nexus backup: use a file from `nexus backup`, and decompress it if needed",
+        .0.display()
+    )]
     NotABackup(PathBuf),
     /// A newer binary made the backup.
     #[error("{}: was made by a newer nexus ({text}): restore it with that version", path.display())]

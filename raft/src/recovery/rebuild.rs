@@ -71,8 +71,6 @@ pub struct Rebuilt {
     pub at_millis: u64,
     /// The repositories of the new cluster. Their objects are not part of the state.
     pub repositories: Vec<Repository>,
-    /// True if the backup's attachments were damaged or partly removed, and were left out.
-    pub has_lost_attachments: bool,
 }
 
 /// The data recovered from a machine that has lost the other members.
@@ -236,11 +234,9 @@ pub async fn restore(
     let attachments = destination.data.join(ATTACHMENTS_FOLDER);
     let work = move || unpack(&path, &to, Some(&attachments), &progress);
     let unpacked = destination.jobs.blocking("unpack backup", work);
-    let has_lost_attachments =
-        unpacked.await.map_err(|error| RebuildError::Refused(error.to_string()))??;
+    unpacked.await.map_err(|error| RebuildError::Refused(error.to_string()))??;
     let state = StateStore::open(&destination.data, &cache())?;
-    let rebuilt = rebuild(destination, state, "cluster.restore").await?;
-    Ok(Rebuilt { has_lost_attachments, ..rebuilt })
+    rebuild(destination, state, "cluster.restore").await
 }
 
 /// Founds a cluster from a member's folder, including its whole log. An unacknowledged entry may
@@ -378,15 +374,7 @@ async fn rebuild(
     save_member(data, &member)?;
     let members = members.into_iter().map(|member| member.name).collect();
     let (cluster, before, index) = (founding.cluster, before.cluster, applied.index);
-    Ok(Rebuilt {
-        cluster,
-        before,
-        members,
-        index,
-        at_millis,
-        repositories,
-        has_lost_attachments: false,
-    })
+    Ok(Rebuilt { cluster, before, members, index, at_millis, repositories })
 }
 
 /// Makes an empty log that begins after an entry.

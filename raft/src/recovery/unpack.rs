@@ -82,8 +82,6 @@ pub fn open_backup(
 /// Unpacks a backup's state into a new folder, checks all of it, and makes it durable. Unpacks its
 /// attachments only if they have a folder too. `progress` receives the bytes read and the total.
 ///
-/// Returns whether attachments were wanted, and have left only unreadable remains.
-///
 /// # Errors
 /// See [`BackupError`]; the folder then holds whatever was unpacked.
 pub(crate) fn unpack(
@@ -91,7 +89,7 @@ pub(crate) fn unpack(
     to: &Path,
     attachments_to: Option<&Path>,
     progress: &dyn Fn(u64, u64),
-) -> Result<bool, BackupError> {
+) -> Result<(), BackupError> {
     let unusable = |path: &Path| {
         let path = path.to_owned();
         move |source| BackupError::Io { path, source }
@@ -111,25 +109,35 @@ pub(crate) fn unpack(
     if let Some(text) = verify(to, &manifest).map_err(unusable(path))? {
         return Err(BackupError::TooNew { path: path.into(), text });
     }
-    let Some(folder) = attachments_to else { return Ok(false) };
+    let Some(folder) = attachments_to else { return Ok(()) };
     let list = unpacking.attachment_list()?;
     if list.is_empty() {
-        return has_remains(archive.into_inner()).map_err(unusable(path));
+        let damaged = unpacking.damaged(ATTACHMENTS);
+        return is_end(archive.into_inner()).map_err(unusable(path))?.then_some(()).ok_or(damaged);
     }
     fs::create_dir_all(folder).map_err(unusable(folder))?;
     for file in &list {
         unpacking.file(file, folder)?;
     }
-    Ok(false)
+    Ok(())
 }
 
-/// Returns whether more than padding follows the block of zeros at which `tar` has stopped.
-///
-/// A zeroed header looks like an interrupted [`remove_attachments`], so this is not an error.
-fn has_remains(rest: impl Read) -> io::Result<bool> {
-    let mut bytes = Vec::new();
-    rest.take(PADDING_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    Ok(length_of(&bytes) > PADDING_BYTES_MAX || bytes.iter().any(|byte| *byte != 0))
+/// Returns whether the block of zeros at which `tar` has stopped is the end of the archive, rather
+/// than a zeroed header. `rest` follows that block.
+fn is_end(mut rest: impl Read) -> io::Result<bool> {
+    let mut has_data = |limit| {
+        let mut bytes = Vec::new();
+        rest.by_ref().take(limit).read_to_end(&mut bytes)?;
+        io::Result::Ok(bytes.iter().any(|byte| *byte != 0))
+    };
+    if has_data(TAR_BLOCK_BYTES)? {
+        return Ok(false);
+    }
+    // An interrupted `remove_attachments` leaves exactly two blocks of zeros, and then data.
+    if has_data(TAR_BLOCK_BYTES)? {
+        return Ok(true);
+    }
+    Ok(!has_data(PADDING_BYTES_MAX)? && rest.read(&mut [0])? == 0)
 }
 
 /// A file that records when a read reaches its end, which the errors of `tar` do not tell.

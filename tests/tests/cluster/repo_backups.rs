@@ -48,6 +48,7 @@ async fn restore_brings_back_the_head_and_task_results() {
 
     let lacking = Node::new("lacking").nexus(&["restore", partial]).await.success();
     assert!(lacking.stderr.contains("lacks the commits of repository shop"), "{lacking:?}");
+    assert!(lacking.stderr.contains("which another backup may have"), "{lacking:?}");
     let mut new = Node::new("new");
     let restored = new.nexus(&["restore", whole, "--json"]).await.success().json();
     assert_eq!(restored["repositories"], json!([{"name": "shop", "hasCommits": true}]));
