@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Rejection, rooms};
+use nexus_domain::{Rejection, RequestId, rooms};
 use nexus_node_format::time::local_times;
 use nexus_raft::{ProposeError, ReadError};
 
@@ -80,11 +80,12 @@ pub fn write_failed(tool: &str, error: ProposeError) -> ApiError {
         )
         .with_retry_after(seconds_rounded_up(retry_after)),
         ProposeError::Unknown { request, missing } => {
-            let missing = missing.map(|text| format!("; {text}"));
-            let text = format!(
-                "no answer came in time, so the call may or may not have been done{}",
-                missing.unwrap_or_default()
-            );
+            let mut text =
+                "no answer came in time, so the call may or may not have been done".to_owned();
+            if matches!(nexus_raft::request_id(&request), RequestId::Node { .. }) {
+                text += "; its request id works only on this node, for an hour or until a restart";
+            }
+            text.extend(missing.map(|missing| format!("; {missing}")));
             ApiError::new(ErrorCode::UnknownOutcome, text)
                 .with_request_id(&request)
                 .with_hint(Hint::Repeat { request_id: request })
@@ -376,6 +377,9 @@ mod tests {
             write_failed("t", ProposeError::Unknown { request: "n1.2.3".into(), missing: None });
         assert_eq!(error.code, ErrorCode::UnknownOutcome);
         assert_eq!(error.request_id.as_deref(), Some("n1.2.3"));
+        assert!(error.to_string().contains("only on this node, for an hour"), "{error}");
+        let own = write_failed("t", ProposeError::Unknown { request: "r".into(), missing: None });
+        assert!(!own.to_string().contains("this node"), "{own}");
         let unknown = ProposeError::Unknown { request: "n1.2.3".into(), missing: None };
         let error = registration_failed("t", Some("mine"), unknown);
         assert_eq!((error.code, error.request_id.as_deref()), (ErrorCode::NoQuorum, Some("mine")));
