@@ -142,7 +142,8 @@ pub async fn fetch(
         let header = |name| download.header(name).map(str::to_owned);
         let (stale, as_of) = (header(HEADER_STALE).map(|_true| true), header(HEADER_AS_OF));
         let bytes = if file == Path::new(STDOUT) {
-            copy_download(download, std::io::stdout().lock(), &sender).await?
+            let failed = || "cannot write the backup".to_owned();
+            copy_download(download, std::io::stdout().lock(), failed, &sender).await?
         } else {
             save(download, file, &sender).await?
         };
@@ -181,7 +182,7 @@ async fn save(
     }
     let failed = || format!("cannot write {}", file.display());
     let part = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
-    let bytes = copy_download(download, part.as_file(), progress_bytes).await?;
+    let bytes = copy_download(download, part.as_file(), failed, progress_bytes).await?;
     part.as_file().sync_all().with_context(failed)?;
     part.persist(file).with_context(failed)?;
     Ok(bytes)
@@ -191,16 +192,17 @@ async fn save(
 async fn copy_download(
     mut download: Download,
     to: impl Write + AsFd,
+    failed: impl Fn() -> String + Copy,
     progress_bytes: &watch::Sender<progress::Bytes>,
 ) -> Result<u64, Failure> {
     let total = download.bytes().unwrap_or(0);
     let mut to = CheckedWriter::new(to, total);
     let mut bytes: u64 = 0;
     while let Some(part) = download.next().await? {
-        to.write_all(&part).context("cannot write the backup")?;
+        to.write_all(&part).with_context(failed)?;
         bytes = bytes.saturating_add(to_u64(part.len()));
         progress_bytes.send_replace((bytes, total));
     }
-    to.flush().context("cannot write the backup")?;
+    to.flush().with_context(failed)?;
     Ok(bytes)
 }
