@@ -38,7 +38,7 @@ request, such as one for a title or a summary, takes no step. Each request is on
 "instructions", "input"},
 where "result" is the newest tool result as the client passed it on.
 
-  scripted_model.py --steps STEPS.json [--log LOG.jsonl] [--port 0] [--seconds 900]
+  scripted_model.py --steps STEPS.json [--log LOG.jsonl] [--port 0] [--seconds 3600]
 
 prints `listening on http://127.0.0.1:PORT`, and `mismatch: ..` when the script is over before its
 end; serves until it is ended or its seconds are over.
@@ -528,7 +528,7 @@ def main():
     parser.add_argument("--steps", required=True, help="file with the list of steps")
     parser.add_argument("--log", help="file to append one line a request to")
     parser.add_argument("--port", type=int, default=0, help="0 takes a free one")
-    parser.add_argument("--seconds", type=float, default=900, help="how long to serve")
+    parser.add_argument("--seconds", type=float, default=3600, help="how long to serve")
     options = parser.parse_args()
     with open(options.steps, encoding="utf-8") as source:
         steps = json.load(source)
