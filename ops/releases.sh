@@ -13,10 +13,11 @@ build_release() (
   mkdir -p "$RELEASES" && source=$(mktemp -d) || return
   trap 'rm -rf "$source"' EXIT
   git archive "$1" | tar -x -m -C "$source" && cd "$source" || return
-  # The binary runs for seconds, so optimising it would not pay. Only the hash of itself, which its
-  # first invite waits for, would take longer than a client waits.
+  # The binary runs for seconds, so optimising it would not pay. But its first invite hashes and
+  # searches the whole binary, which would take longer than a client waits.
   sed -i.orig 's/opt-level = [123]/opt-level = 0/' Cargo.toml
   CARGO_TARGET_DIR="$source/target" CARGO_INCREMENTAL=0 cargo build --locked --bin nexus \
     --config profile.dev.package.sha2.opt-level=2 \
+    --config profile.dev.package.nexus-node-admin.opt-level=2 \
     && strip -o "$RELEASES/$1.new" target/debug/nexus && mv "$RELEASES/$1.new" "$RELEASES/$1"
 )
