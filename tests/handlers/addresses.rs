@@ -39,6 +39,25 @@ async fn agents_with_one_name_are_told_apart_by_machine() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn namesakes_on_one_machine_are_listed_with_an_address_only_in_a_task() {
+    let node = Node::bootstrap("desk").await;
+    let workspace = "/data/task-worktrees/task-1-00ab/app";
+    for (session, cwd, name) in [
+        ("a", "/src/app", "claude@app"),
+        ("b", "/src/app", "claude@app#2"),
+        ("c", workspace, "task-1"),
+        ("d", workspace, "task-1#2"),
+    ] {
+        hook(&node, session, "SessionStart", json!({"source": "startup", "cwd": cwd})).await;
+        wait_for_field(&[&node], session, "name", name).await;
+    }
+    let list = node.http().get("/api/peers").await.unwrap();
+    let peers = list["peers"].as_array().unwrap().iter();
+    let addresses: Vec<_> = peers.filter_map(|peer| peer.get("address")).collect();
+    assert_eq!(addresses, ["task-1#2@desk"], "{list}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn send_to_a_task_that_is_not_running_says_what_to_do() {
     let (node, sender) = (Node::bootstrap("desk").await, codex("sender"));
     let task = json!({"title": "Add a cart", "criteria": ["it sums"]});

@@ -11,7 +11,7 @@ use nexus_contract::coding::SessionList;
 use nexus_contract::conversations::{Profile, Program, Status};
 use nexus_contract::directory::{ListedAgent, State};
 use nexus_domain::TaskId;
-use nexus_domain::conversations::{self, caller_row};
+use nexus_domain::conversations::{CallerRow, caller_row};
 use nexus_domain::tasks::{self, Stage};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors};
@@ -20,7 +20,7 @@ use nexus_node_format::time;
 use nexus_raft::MemberState;
 use nexus_vendors::sessions::text::one_line;
 
-use crate::messaging::conversations::{address, needing_approval, profile};
+use crate::messaging::conversations::{address, addressed_peers, needing_approval, profile};
 
 /// The default number of sessions that are read for a list.
 pub const SESSIONS_DEFAULT: usize = 100;
@@ -175,21 +175,21 @@ impl<'a> Directory<'a> {
     /// Returns the registration of an agent. An unreadable one counts as missing.
     pub fn profile(&self, id: &str) -> Option<Profile> {
         let row = self.context.cluster.read_local(|view| caller_row(view, id));
-        self.profile_of(&row.ok()??)
+        let row = row.ok()??;
+        let address = self.context.cluster.read_local(|view| address(view, &row)).ok()?;
+        self.profile_of(address, &row)
     }
 
-    fn profile_of(&self, row: &conversations::CallerRow) -> Option<Profile> {
-        let address = self.context.cluster.read_local(|view| address(view, row)).ok()?;
+    fn profile_of(&self, address: Option<String>, row: &CallerRow) -> Option<Profile> {
         Some(Profile { address, ..profile(row, &self.machines)? })
     }
 
     /// Returns the registered agents that were online in the last day.
     fn registered(&self) -> Result<Vec<Agent>, ApiError> {
         let since = self.context.clock.wall_millis().saturating_sub(OFFLINE_LISTED_MILLIS);
-        let cluster = &self.context.cluster;
-        let rows = cluster.read_local(|view| conversations::peers(view, Some(since), usize::MAX));
+        let rows = self.context.cluster.read_local(|view| addressed_peers(view, Some(since)));
         let rows = rows.map_err(errors::read_failed)?;
-        let profiles = rows.iter().filter_map(|row| self.profile_of(row));
+        let profiles = rows.into_iter().filter_map(|(address, row)| self.profile_of(address, &row));
         let agents = profiles.filter(|profile| profile.client != Program::Person);
         Ok(agents.map(|profile| self.finish(unknown(&profile.id), Some(&profile), "")).collect())
     }

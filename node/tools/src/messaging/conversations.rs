@@ -1,5 +1,7 @@
 //! Tools for conversations: `peers`, `set_profile` and `listen`.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use nexus_contract::conversations::{
     ListenInput, ListenOutput, NEEDS_APPROVAL, Peers, PeersInput, PeersOutput, Profile, Program,
     SetProfileInput, SetProfileOutput, Status,
@@ -8,7 +10,7 @@ use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::{self, Client, ConversationCommand};
 use nexus_domain::conversations::{self, CallerRow};
-use nexus_domain::{Command, Fault, Read, Reply, agents, clock, limits};
+use nexus_domain::{Command, Fault, NodeId, Read, Reply, agents, clock, limits};
 use nexus_node_core::caller::{Caller, CallerState};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{
@@ -88,10 +90,7 @@ async fn list_peers(
         .read(|view| {
             let since = clock::clock(view)?.at.saturating_sub(OFFLINE_LISTED_MILLIS);
             let since = input.include_offline.then_some(since);
-            let mut all = Vec::new();
-            for row in conversations::peers(view, since, usize::MAX)? {
-                all.push((address(view, &row)?, row));
-            }
+            let all = addressed_peers(view, since)?;
             let own = own.map(|id| OwnConversation::load(context, view, id)).transpose()?;
             Ok((all, own.flatten(), Machines::load(view)?, since))
         })
@@ -284,6 +283,34 @@ pub(crate) fn require_conversation<'a>(call: &'a Call<'_>) -> Result<&'a Caller,
 pub fn address(state: &dyn Read, row: &CallerRow) -> Result<Option<String>, Fault> {
     let shown = conversations::shown_address(state, row)?;
     Ok((shown != row.name).then_some(shown))
+}
+
+/// Returns the rows of [`conversations::peers`], each with its [`address`].
+///
+/// An address takes many reads, so it is looked up only where it can differ from the name: for the
+/// agent of a task, and for namesakes on several machines.
+pub(crate) fn addressed_peers(
+    state: &dyn Read,
+    offline_since: Option<u64>,
+) -> Result<Vec<(Option<String>, CallerRow)>, Fault> {
+    let rows = conversations::peers(state, offline_since, usize::MAX)?;
+    let may_lack_namesakes = rows.len() >= limits::CONVERSATIONS_LIST_MAX;
+    let mut homes = BTreeMap::<String, BTreeSet<NodeId>>::new();
+    for row in rows.iter().filter(|row| row.status != command::Status::Offline) {
+        homes.entry(stem(&row.name).to_owned()).or_default().insert(row.home);
+    }
+    let addressed = rows.into_iter().map(|row| {
+        let may_differ = may_lack_namesakes
+            || conversations::workspace_task(&row).is_some()
+            || homes.get(stem(&row.name)).is_some_and(|homes| homes.len() > 1);
+        Ok((if may_differ { address(state, &row)? } else { None }, row))
+    });
+    addressed.collect()
+}
+
+/// Returns a prefix that all namesakes share: `codex@shop` for `codex@shop#2`.
+fn stem(name: &str) -> &str {
+    name.split('#').next().unwrap_or(name)
 }
 
 /// Returns the profile of a conversation; `None` for an instance, which has none.
