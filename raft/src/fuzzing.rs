@@ -115,7 +115,7 @@ fn file_entry(name: &str, content: &[u8]) -> FileEntry {
 /// Unpacks a backup as [`crate::restore`] does, without creating a cluster.
 ///
 /// # Errors
-/// See [`BackupError`].
+/// Fails on any damage, also in an attachment.
 pub fn unpack_backup(path: &Path, state: &Path, attachments: &Path) -> Result<(), BackupError> {
-    crate::recovery::unpack::unpack(path, state, Some(attachments), &|_, _| {}).map(drop)
+    crate::recovery::unpack::unpack(path, state, Some(attachments), &|_, _| {})?.map_or(Ok(()), Err)
 }

@@ -58,7 +58,7 @@ pub use nexus_transport::{self as transport, identity};
 pub use progress::Hint;
 pub use recovery::backup::{Backup, BackupError, OpenBackup};
 pub use recovery::rebuild::{
-    ATTACHMENTS_FOLDER, FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered,
+    ATTACHMENTS_FOLDER, FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered, Restored,
     Unconfirmed, install_rebuilt, recover, restore, summarize_folder,
 };
 pub use recovery::unpack::{attachment_names, open_backup, remove_attachments};

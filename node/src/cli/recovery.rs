@@ -13,8 +13,9 @@ use nexus_node_format::time::{self, file_timestamp, local_time};
 use nexus_node_repos::backups::{has_replica, link_replicas, restore_replicas};
 use nexus_raft::{
     ATTACHMENTS_FOLDER, Folder as FolderState, FolderSummary, RebuildTarget, Rebuilt, Recovered,
+    Restored,
 };
-use nexus_rt::{Clock as _, Jobs, SystemClock};
+use nexus_rt::{Clock as _, Jobs, SystemClock, error_chain};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -50,6 +51,9 @@ pub(crate) struct RestoreArgs {
     /// Backup file, from `nexus backup`
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    /// Leave out the commits of repositories that are damaged in the backup, and restore the rest
+    #[arg(long)]
+    skip_damaged: bool,
     #[command(flatten)]
     target: FolderArgs,
 }
@@ -279,11 +283,14 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
         sender.send_replace((done, total));
     };
     let work = async {
-        let made = Box::pin(nexus_raft::restore(&staging, &args.file, on_progress)).await?;
-        let (data, repositories) = (staging.data.clone(), made.repositories.clone());
+        let restored = Box::pin(nexus_raft::restore(&staging, &args.file, on_progress)).await?;
+        let (data, repositories) = (staging.data.clone(), restored.cluster.repositories.clone());
         let unpack = move || restore_replicas(&data.join(ATTACHMENTS_FOLDER), &data, &repositories);
         staging.jobs.blocking("restore repositories", unpack).await??;
-        anyhow::Ok(made)
+        if !args.skip_damaged {
+            refuse_lost_commits(&restored, &staging.data)?;
+        }
+        anyhow::Ok(restored.cluster)
     };
     let made = locked.build(out, "restore", &seen, work).await?;
     locked.adopt(&staging.data, &made.cluster)?;
@@ -306,6 +313,20 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     print_next_steps(out, &up, &others.cloned().collect::<Vec<_>>());
     print_repositories(out, &repositories);
     Ok(Exit::Done)
+}
+
+/// Fails if the backup is damaged, and a repository in the folder `data` has no commits.
+fn refuse_lost_commits(restored: &Restored, data: &Path) -> anyhow::Result<()> {
+    let Some(damage) = &restored.damage else { return Ok(()) };
+    let repositories = NewRepository::all(&restored.cluster, data).into_iter();
+    let lost: Vec<_> = repositories.filter(|it| !it.has_commits).map(|it| it.name).collect();
+    anyhow::ensure!(
+        lost.is_empty(),
+        "{}. To restore everything except the commits of {}, add --skip-damaged",
+        error_chain(damage),
+        lost.join(", ")
+    );
+    Ok(())
 }
 
 /// Runs `nexus recover`.

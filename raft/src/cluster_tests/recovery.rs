@@ -14,8 +14,8 @@ use tempfile::TempDir;
 use super::{Node, TIMEOUT, config, wait_for};
 use crate::recovery::unpack::unpack;
 use crate::{
-    ATTACHMENTS_FOLDER, Folder, OpenError, RebuildError, RebuildTarget, Rebuilt, Role, Start,
-    attachment_names, inspect, recover, remove_attachments, restore, summarize_folder,
+    ATTACHMENTS_FOLDER, BackupError, Folder, OpenError, RebuildError, RebuildTarget, Rebuilt, Role,
+    Start, attachment_names, inspect, recover, remove_attachments, restore, summarize_folder,
     wait_until_closed,
 };
 
@@ -37,7 +37,8 @@ async fn backup(node: &Node, file: &Path) {
 }
 
 async fn restored(file: &Path, folder: &TempDir) -> Result<Rebuilt, RebuildError> {
-    restore(&destination(folder.path()), file, |read, of| assert!(read <= of)).await
+    let made = restore(&destination(folder.path()), file, |read, of| assert!(read <= of)).await?;
+    made.damage.map_or(Ok(made.cluster), |damage| Err(damage.into()))
 }
 
 fn messages(node: &Node) -> u64 {
@@ -114,72 +115,95 @@ fn layout(archive: &[u8]) -> Vec<Position> {
     positions.collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn damage_and_truncation_are_told_apart_in_every_file() {
+/// Returns a backup with an attachment of 1,000 bytes for each name.
+async fn backup_with(names: &[&str]) -> Vec<u8> {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let node = Node::found(&folders[0], Arc::new(SystemClock)).await;
-    let (file, objects) = (folders[1].path().join("backup.tar"), folders[1].path().join("objects"));
+    let objects = folders[1].path().join("objects");
     fs::write(&objects, [7; 1_000]).unwrap();
     let mut backup = node.cluster.backup().await.unwrap().value;
-    backup.attach("shop", fs::File::open(&objects).unwrap()).unwrap();
+    for name in names {
+        backup.attach(name, fs::File::open(&objects).unwrap()).unwrap();
+    }
     let mut whole = Vec::new();
     backup.write(&mut whole).unwrap();
     drop(backup);
     node.stop().await;
+    whole
+}
 
-    let assert_refused = |bytes: &[u8], expected: String| {
-        fs::write(&file, bytes).unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        let (state, attachments) = (folder.path().join("state"), folder.path().join("attachments"));
-        let error = unpack(&file, &state, Some(&attachments), &|_, _| {}).unwrap_err();
-        assert!(error.to_string().contains(&expected), "expected {expected:?}, got {error}");
-    };
+/// Unpacks a backup. Returns the damage after its state, and the names of the intact attachments.
+fn unpacked(backup: &[u8]) -> Result<(Option<BackupError>, Vec<String>), BackupError> {
+    let folder = tempfile::tempdir().unwrap();
+    let [file, state, attached] = ["file", "state", "attached"].map(|it| folder.path().join(it));
+    fs::write(&file, backup).unwrap();
+    let damage = unpack(&file, &state, Some(&attached), &|_, _| {})?;
+    let entries = fs::read_dir(attached).into_iter().flatten().map(Result::unwrap);
+    let mut names: Vec<_> = entries.map(|it| it.file_name().into_string().unwrap()).collect();
+    names.sort();
+    Ok((damage, names))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_and_truncation_are_told_apart_in_every_file() {
+    let whole = backup_with(&["shop"]).await;
     let layout = layout(&whole);
     assert_eq!(layout.last().unwrap().name, "shop");
     for Position { name, header, content, end } in layout.into_iter().skip(1) {
+        let assert_reported = |bytes: &[u8], expected: String| {
+            let error = match name.as_str() {
+                "attachments" | "shop" => unpacked(bytes).unwrap().0.unwrap(),
+                _ => unpacked(bytes).unwrap_err(),
+            };
+            assert!(error.to_string().contains(&expected), "expected {expected:?}, got {error}");
+        };
         let mut zeroed = whole.clone();
         zeroed[header..content].fill(0);
-        assert_refused(&zeroed, format!("is damaged in {name}:"));
+        assert_reported(&zeroed, format!("is damaged in {name}:"));
         // In an empty file, the last byte is the header's.
         for position in [header, header + 124, content - 1, content.min(end - 1), end - 1] {
-            assert_refused(&whole[..position], format!("is truncated in {name}:"));
+            assert_reported(&whole[..position], format!("is truncated in {name}:"));
             let mut flipped = whole.clone();
             flipped[position] ^= 1;
-            assert_refused(&flipped, format!("is damaged in {name}:"));
+            assert_reported(&flipped, format!("is damaged in {name}:"));
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn zeroed_attachments_are_told_apart_from_the_end_of_a_backup() {
-    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let node = Node::found(&folders[0], Arc::new(SystemClock)).await;
-    let (file, objects) = (folders[1].path().join("backup.tar"), folders[1].path().join("objects"));
-    fs::write(&objects, vec![7; 1_100_000]).unwrap();
-    let mut backup = node.cluster.backup().await.unwrap().value;
-    backup.attach("shop", fs::File::open(&objects).unwrap()).unwrap();
-    let mut whole = Vec::new();
-    backup.write(&mut whole).unwrap();
-    drop(backup);
-    node.stop().await;
-
+    let whole = backup_with(&["shop"]).await;
     let list = layout(&whole).into_iter().find(|it| it.name == "attachments").unwrap();
     let (state, attached) = whole.split_at(list.header);
-    let restore_with = |zeros: usize, rest: &[u8]| {
-        fs::write(&file, [state, vec![0; zeros].as_slice(), rest].concat()).unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        let (to, attachments) = (folder.path().join("state"), folder.path().join("attachments"));
-        unpack(&file, &to, Some(&attachments), &|_, _| {})
+    let damage_with = |zeros: usize, rest: &[u8]| {
+        unpacked(&[state, vec![0; zeros].as_slice(), rest].concat()).unwrap().0
     };
-    for zeros in [512, 1_536, 4_096, attached.len()] {
-        let error = restore_with(zeros, &attached[zeros..]).unwrap_err();
+    for zeros in (256..=attached.len()).step_by(256) {
+        let error = damage_with(zeros, &attached[zeros..]).unwrap();
         assert!(error.to_string().contains("is damaged in attachments:"), "{zeros}: {error}");
     }
-    // An interrupted `remove_attachments` leaves this.
-    restore_with(1_024, &attached[1_024..]).unwrap();
-    // The end of an archive, and the padding of another tar program.
-    for zeros in [512, 1_024, 10_240] {
-        restore_with(zeros, &[]).unwrap();
+    for zeros in [512, 1_024] {
+        assert!(damage_with(zeros, &[]).is_none(), "{zeros}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn intact_attachments_are_unpacked_beside_a_damaged_one() {
+    let whole = backup_with(&["a", "b", "c"]).await;
+    let middle = layout(&whole).into_iter().find(|it| it.name == "b").unwrap();
+    let flipped = |position: usize| {
+        let mut bytes = whole.clone();
+        bytes[position] ^= 1;
+        bytes
+    };
+    for (bytes, intact) in [
+        (flipped(middle.content), "a c"),
+        (flipped(middle.header), "a"),
+        (whole[..middle.end - 1].to_vec(), "a"),
+    ] {
+        let (damage, names) = unpacked(&bytes).unwrap();
+        assert!(damage.unwrap().to_string().contains(" in b:"));
+        assert_eq!(names.join(" "), intact);
     }
 }
 

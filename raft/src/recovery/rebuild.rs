@@ -73,6 +73,15 @@ pub struct Rebuilt {
     pub repositories: Vec<Repository>,
 }
 
+/// The data restored from a backup.
+#[derive(Debug)]
+pub struct Restored {
+    /// The new cluster.
+    pub cluster: Rebuilt,
+    /// The first damage after the backup's state. Only intact attachments were unpacked.
+    pub damage: Option<BackupError>,
+}
+
 /// The data recovered from a machine that has lost the other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovered {
@@ -229,14 +238,14 @@ pub async fn restore(
     destination: &RebuildTarget,
     backup: &Path,
     progress: impl Fn(u64, u64) + Send + 'static,
-) -> Result<Rebuilt, RebuildError> {
+) -> Result<Restored, RebuildError> {
     let (path, to) = (backup.to_owned(), first_generation(&destination.data));
     let attachments = destination.data.join(ATTACHMENTS_FOLDER);
     let work = move || unpack(&path, &to, Some(&attachments), &progress);
     let unpacked = destination.jobs.blocking("unpack backup", work);
-    unpacked.await.map_err(|error| RebuildError::Refused(error.to_string()))??;
+    let damage = unpacked.await.map_err(|error| RebuildError::Refused(error.to_string()))??;
     let state = StateStore::open(&destination.data, &cache())?;
-    rebuild(destination, state, "cluster.restore").await
+    Ok(Restored { cluster: rebuild(destination, state, "cluster.restore").await?, damage })
 }
 
 /// Founds a cluster from a member's folder, including its whole log. An unacknowledged entry may

@@ -20,8 +20,6 @@ use crate::wire::unseal;
 const READ_BYTES: usize = 1 << 20;
 /// The maximum size of the list of attachments, which is enough for thousands of files.
 const ATTACHMENTS_BYTES_MAX: u64 = 1 << 20;
-/// The maximum number of zeros after an archive. Other tar programs pad it, usually to 10 KiB.
-const PADDING_BYTES_MAX: u64 = 1 << 20;
 
 /// Returns the names of a backup file's attachments, without checking their contents.
 ///
@@ -57,7 +55,7 @@ pub fn remove_attachments(path: &Path) -> Result<u64, BackupError> {
     let end = (&file).stream_position().map_err(unusable)?.next_multiple_of(TAR_BLOCK_BYTES);
     let bytes = end.saturating_add(TAR_END_BYTES);
     if bytes < total {
-        // The zeros that end an archive come first, so that a crash leaves a valid backup.
+        // The zeros come first, so that the next call completes an interrupted removal.
         (&file).seek(SeekFrom::Start(end)).map_err(unusable)?;
         io::copy(&mut io::repeat(0).take(TAR_END_BYTES), &mut &file).map_err(unusable)?;
         file.set_len(bytes).map_err(unusable)?;
@@ -82,6 +80,8 @@ pub fn open_backup(
 /// Unpacks a backup's state into a new folder, checks all of it, and makes it durable. Unpacks its
 /// attachments only if they have a folder too. `progress` receives the bytes read and the total.
 ///
+/// Damaged attachments are left out, and the first such damage is returned.
+///
 /// # Errors
 /// See [`BackupError`]; the folder then holds whatever was unpacked.
 pub(crate) fn unpack(
@@ -89,7 +89,7 @@ pub(crate) fn unpack(
     to: &Path,
     attachments_to: Option<&Path>,
     progress: &dyn Fn(u64, u64),
-) -> Result<(), BackupError> {
+) -> Result<Option<BackupError>, BackupError> {
     let unusable = |path: &Path| {
         let path = path.to_owned();
         move |source| BackupError::Io { path, source }
@@ -109,35 +109,26 @@ pub(crate) fn unpack(
     if let Some(text) = verify(to, &manifest).map_err(unusable(path))? {
         return Err(BackupError::TooNew { path: path.into(), text });
     }
-    let Some(folder) = attachments_to else { return Ok(()) };
-    let list = unpacking.attachment_list()?;
+    let Some(folder) = attachments_to else { return Ok(None) };
+    let list = match unpacking.attachment_list() {
+        Ok(list) => list,
+        Err(damage) => return Ok(Some(damage)),
+    };
     if list.is_empty() {
-        let damaged = unpacking.damaged(ATTACHMENTS);
-        return is_end(archive.into_inner()).map_err(unusable(path))?.then_some(()).ok_or(damaged);
+        let damage = unpacking.damaged(ATTACHMENTS);
+        return Ok((!is_end(archive.into_inner())).then_some(damage));
     }
     fs::create_dir_all(folder).map_err(unusable(folder))?;
-    for file in &list {
-        unpacking.file(file, folder)?;
-    }
-    Ok(())
+    unpacking.intact_files(&list, folder)
 }
 
-/// Returns whether the block of zeros at which `tar` has stopped is the end of the archive, rather
-/// than a zeroed header. `rest` follows that block.
-fn is_end(mut rest: impl Read) -> io::Result<bool> {
-    let mut has_data = |limit| {
-        let mut bytes = Vec::new();
-        rest.by_ref().take(limit).read_to_end(&mut bytes)?;
-        io::Result::Ok(bytes.iter().any(|byte| *byte != 0))
-    };
-    if has_data(TAR_BLOCK_BYTES)? {
-        return Ok(false);
-    }
-    // An interrupted `remove_attachments` leaves exactly two blocks of zeros, and then data.
-    if has_data(TAR_BLOCK_BYTES)? {
-        return Ok(true);
-    }
-    Ok(!has_data(PADDING_BYTES_MAX)? && rest.read(&mut [0])? == 0)
+/// Returns whether the block of zeros at which `tar` has stopped is certainly the end of the
+/// archive. `rest` follows that block. Padding cannot be told apart from zeroed attachments.
+fn is_end(rest: impl Read) -> bool {
+    let mut bytes = Vec::new();
+    rest.take(TAR_END_BYTES).read_to_end(&mut bytes).is_ok()
+        && length_of(&bytes) <= TAR_BLOCK_BYTES
+        && bytes.iter().all(|byte| *byte == 0)
 }
 
 /// A file that records when a read reaches its end, which the errors of `tar` do not tell.
@@ -209,6 +200,30 @@ impl<'a, R: Read> Unpacking<'a, R> {
         let list = unseal::<Vec<FileEntry>>(&bytes).ok();
         list.filter(|list| list.iter().all(|file| manifest::is_plain(&file.name)))
             .ok_or_else(|| self.damaged(ATTACHMENTS))
+    }
+
+    /// Unpacks the files that match their checksums, and returns the first damage. Fails only if
+    /// the folder cannot be written.
+    fn intact_files(
+        &mut self,
+        files: &[FileEntry],
+        to: &Path,
+    ) -> Result<Option<BackupError>, BackupError> {
+        let mut first_damage = None;
+        for file in files {
+            let Err(error) = self.file(file, to) else { continue };
+            let target = to.join(&file.name);
+            if matches!(&error, BackupError::Io { path, .. } if *path == target) {
+                return Err(error);
+            }
+            if let Err(source) = fs::remove_file(&target)
+                && source.kind() != io::ErrorKind::NotFound
+            {
+                return Err(BackupError::Io { path: target, source });
+            }
+            first_damage.get_or_insert(error);
+        }
+        Ok(first_damage)
     }
 
     fn file(&mut self, expected: &FileEntry, to: &Path) -> Result<(), BackupError> {

@@ -57,6 +57,42 @@ async fn restore_brings_back_the_head_and_task_results() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn damaged_repository_is_left_out_only_on_request() {
+    let mut shop = Shop::new(&[]).await;
+    shop.submit("1", "a", "in review").await;
+    let path = shop.home.path().join("backup.tar");
+    let file = path.to_str().unwrap();
+    drop(shop.node.nexus(&["backup", file]).await.success());
+    shop.node.kill();
+    let whole = fs::read(file).unwrap();
+    let list = whole.chunks(512).position(|block| block.starts_with(b"attachments\0")).unwrap();
+    let start = list * 512;
+
+    let mut new = Node::new("new");
+    for zeroed in [start..start + 1_024, start..whole.len(), start + 1_536..start + 2_048] {
+        let mut damaged = whole.clone();
+        damaged[zeroed].fill(0);
+        fs::write(file, damaged).unwrap();
+        let refused = new.nexus(&["restore", file]).await;
+        assert_eq!(refused.code(), 1, "{refused:?}");
+        assert!(refused.stderr.contains("commits of shop, add --skip-damaged"), "{refused:?}");
+    }
+    let restored = new.nexus(&["restore", file, "--skip-damaged", "--json"]).await.success();
+    assert_eq!(restored.json()["repositories"], json!([{"name": "shop", "hasCommits": false}]));
+    new.start(&[]).await;
+    drop(new.nexus(&["task", "show", "1"]).await.success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn padded_backup_of_a_cluster_without_repositories_is_restored() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let backup = include_bytes!("../../golden/backup-1.tar");
+    fs::write(&file, [backup.as_slice(), &[0; 10_240]].concat()).unwrap();
+    let restored = Node::new("new").nexus(&["restore", file.path().to_str().unwrap()]).await;
+    assert!(restored.success().stdout.contains("Restored the backup"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn machine_that_rejoins_a_restored_cluster_brings_its_commits() {
     let mut shop = Shop::new(&[]).await;
     let results = land_and_submit(&shop).await;
