@@ -1,10 +1,9 @@
 //! `nexus backup`: writes all user data to one file.
 
-use std::io::Write;
+use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
 use bytesize::ByteSize;
 use data_encoding::BASE64;
 use nexus_adapter::client::Download;
@@ -142,8 +141,8 @@ pub async fn fetch(
         let header = |name| download.header(name).map(str::to_owned);
         let (stale, as_of) = (header(HEADER_STALE).map(|_true| true), header(HEADER_AS_OF));
         let bytes = if file == Path::new(STDOUT) {
-            let failed = || "cannot write the backup".to_owned();
-            copy_download(download, std::io::stdout().lock(), failed, &sender).await?
+            let failed = |error| anyhow::Error::new(error).context("cannot write the backup");
+            copy_download(download, io::stdout().lock(), failed, &sender).await?
         } else {
             save(download, file, &sender).await?
         };
@@ -180,29 +179,54 @@ async fn save(
         let text = format!("{} is not a folder: create it first", folder.display());
         return Err(Failure::Usage(text));
     }
-    let failed = || format!("cannot write {}", file.display());
-    let part = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
+    let failed = |error| write_error(file, &error);
+    let part = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
     let bytes = copy_download(download, part.as_file(), failed, progress_bytes).await?;
-    part.as_file().sync_all().with_context(failed)?;
-    part.persist(file).with_context(failed)?;
+    part.as_file().sync_all().map_err(failed)?;
+    part.persist(file).map_err(|error| failed(error.error))?;
     Ok(bytes)
+}
+
+/// Describes a failure to write to a path that the user chose, with the fix if one is known.
+pub fn write_error(path: &Path, error: &io::Error) -> anyhow::Error {
+    let (path, kind) = (path.display(), error.kind());
+    if matches!(kind, ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) {
+        anyhow::anyhow!("cannot write {path}: {kind}: choose a folder that you can write to")
+    } else {
+        anyhow::anyhow!("cannot write {path}: {error}")
+    }
 }
 
 /// Writes a download, unless it would fill the disk: the node's log may be on the same one.
 async fn copy_download(
     mut download: Download,
     to: impl Write + AsFd,
-    failed: impl Fn() -> String + Copy,
+    failed: impl Fn(io::Error) -> anyhow::Error + Copy,
     progress_bytes: &watch::Sender<progress::Bytes>,
 ) -> Result<u64, Failure> {
     let total = download.bytes().unwrap_or(0);
     let mut to = CheckedWriter::new(to, total);
     let mut bytes: u64 = 0;
     while let Some(part) = download.next().await? {
-        to.write_all(&part).with_context(failed)?;
+        to.write_all(&part).map_err(failed)?;
         bytes = bytes.saturating_add(to_u64(part.len()));
         progress_bytes.send_replace((bytes, total));
     }
-    to.flush().with_context(failed)?;
+    to.flush().map_err(failed)?;
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn write_error_suggests_another_folder_or_keeps_the_cause() {
+        let text = |error| write_error(Path::new("/out"), &error).to_string();
+        assert_eq!(
+            text(ErrorKind::PermissionDenied.into()),
+            "cannot write /out: permission denied: choose a folder that you can write to"
+        );
+        assert_eq!(text(io::Error::other("bad sector")), "cannot write /out: bad sector");
+    }
 }

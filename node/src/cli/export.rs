@@ -75,23 +75,20 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
         let text = "cannot export to standard output: name a folder, or use `nexus backup -`";
         return Err(Failure::Usage(text.to_owned()));
     }
+    let failed = |error| backup::write_error(folder, &error);
     let has_entries = match std::fs::read_dir(folder) {
         Ok(mut entries) => entries.next().is_some(),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
-        Err(error) => {
-            let text = format!("cannot use {}", folder.display());
-            return Err(anyhow::Error::new(error).context(text).into());
-        }
+        Err(error) => return Err(failed(error).into()),
     };
     if has_entries {
         let text = format!("{} is not empty: choose a new or empty folder", folder.display());
         return Err(Failure::Usage(text));
     }
-    let failed = || format!("cannot write {}", folder.display());
     let _created = NewFolders::record(folder);
-    make_private(folder).with_context(failed)?;
+    make_private(folder).map_err(failed)?;
     // Files stay in a temporary folder on the same disk until the export is complete.
-    let scratch = tempfile::TempDir::with_prefix_in("incomplete-", folder).with_context(failed)?;
+    let scratch = tempfile::TempDir::with_prefix_in("incomplete-", folder).map_err(failed)?;
     let staged = scratch.path().join("export");
     let (file, (stale, as_of)) = match &args.from {
         Some(file) => (file.clone(), (None, None)),
@@ -113,7 +110,7 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
     });
     let exported = progress::follow(out, "export", &seen, work).await?;
     let exported = exported.context("the export was aborted")??;
-    move_contents(&staged, folder).with_context(failed)?;
+    move_contents(&staged, folder).map_err(failed)?;
     if out.is_json() {
         out.value(&ExportResult { folder: folder.clone(), exported, stale, as_of });
         return Ok(Exit::Done);
