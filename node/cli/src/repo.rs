@@ -190,7 +190,9 @@ async fn remove(name: &str, caller: &CallerArgs, out: &mut Out) -> Result<(), Fa
         format!("Removed {name} from this machine. It stays on {}.", join_names(&machines, "and"))
     });
     if let Some(folder) = kept_in {
-        out.line(&format!("Its commits, including those of tasks, are kept in {folder}"));
+        out.line(&format!(
+            "The commits on this machine, including those of tasks, are kept in {folder}"
+        ));
     }
     for note in notes {
         out.warning(&note);

@@ -236,7 +236,9 @@ impl Cleanup {
 
     /// Copies the replica if it has a branch that the cluster may lack, and returns whether it did.
     fn set_aside(&self) -> Result<bool, GitError> {
-        if !self.elsewhere.is_empty() && self.replica.branch_tips()?.is_subset(&self.elsewhere) {
+        // A restore from a backup without the commits leaves an empty replica.
+        let may_be_redundant = !self.elsewhere.is_empty() || self.replica.stored_bytes() == 0;
+        if may_be_redundant && self.replica.branch_tips()?.is_subset(&self.elsewhere) {
             return Ok(false);
         }
         self.replica.copy_for_user(&self.aside).map(|()| true)

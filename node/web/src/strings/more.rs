@@ -336,6 +336,7 @@ catalogue! {
     removed_everywhere(name) = "Removed {name} from the cluster.", "已从集群中移除 {name}。";
     removed_here(name, machines) = "Removed {name} from this machine. It stays on {machines}.",
         "已从本机移除 {name}，它仍保留在 {machines} 上。";
-    commits_kept(folder) = "Its commits, including those of tasks, are kept in {folder}",
-        "它的提交（包括任务的提交）保存在 {folder}";
+    commits_kept(folder) =
+        "The commits on this machine, including those of tasks, are kept in {folder}",
+        "本机上的提交（包括任务的提交）保存在 {folder}";
 }
