@@ -107,7 +107,11 @@ async fn archive(
 ) -> Result<(File, usize), RepoError> {
     // A backup must not make a machine keep a repository that nobody has added there.
     if repo.holder(context.cluster.node()).is_none() && !has_replica(&context.data, &repo.id) {
-        let why = "this machine has no copy, so run `nexus backup` on one that `nexus repo` lists";
+        let why = if repo.holders.is_empty() {
+            "no machine has added it, so run `nexus repo add` in a clone first"
+        } else {
+            "this machine has no copy, so run `nexus backup` on one that `nexus repo` lists"
+        };
         return Err(RepoError::Invalid(why.to_owned()));
     }
     let fetched = replicas.fetch(&repo.id, commits, &[]).await;

@@ -9,6 +9,7 @@ use nexus_node_cli::{Exit, Failure, progress};
 use nexus_node_config::folder::{Lock, REBUILD_FOLDER};
 use nexus_node_config::{Config, Flags, Folder, FolderError, Settings, value};
 use nexus_node_core::outbox;
+use nexus_node_format::join_names;
 use nexus_node_format::time::{self, file_timestamp, local_time};
 use nexus_node_repos::backups::{has_replica, link_replicas, restore_replicas};
 use nexus_raft::{
@@ -299,8 +300,8 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     let repositories = NewRepository::all(&made, path);
     if repositories.iter().any(|repository| !repository.has_commits) {
         out.warning(&format!(
-            "{} lacks the commits of a repository, which another backup may have. To try one, \
-             restore it into another folder with --data DIR",
+            "{} lacks some commits, which another backup may have. To try one, restore it into \
+             another folder with --data DIR",
             args.file.display()
         ));
     }
@@ -309,7 +310,8 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
         return Ok(Exit::Done);
     }
     out.line(&format!("Restored the backup of {} as a new cluster.", local_time(made.at_millis)));
-    let others = made.members.iter().filter(|name| **name != locked.name);
+    // This machine replaces the only machine of a cluster, whatever its name was.
+    let others = made.members.iter().filter(|name| made.members.len() > 1 && **name != locked.name);
     print_next_steps(out, &up, &others.cloned().collect::<Vec<_>>());
     print_repositories(out, &repositories);
     Ok(Exit::Done)
@@ -318,13 +320,14 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
 /// Fails if the backup is damaged, and a repository in the folder `data` has no commits.
 fn refuse_lost_commits(restored: &Restored, data: &Path) -> anyhow::Result<()> {
     let Some(damage) = &restored.damage else { return Ok(()) };
-    let repositories = NewRepository::all(&restored.cluster, data).into_iter();
-    let lost: Vec<_> = repositories.filter(|it| !it.has_commits).map(|it| it.name).collect();
+    let repositories = NewRepository::all(&restored.cluster, data);
+    let lost: Vec<_> =
+        repositories.iter().filter(|it| !it.has_commits).map(|it| &*it.name).collect();
     anyhow::ensure!(
         lost.is_empty(),
-        "{}. To restore everything except the commits of {}, add --skip-damaged",
+        "{}. Add --skip-damaged to restore everything except the commits of {}",
         error_chain(damage),
-        lost.join(", ")
+        join_names(&lost, "and")
     );
     Ok(())
 }
@@ -455,14 +458,15 @@ fn print_repositories(out: &mut Out, repositories: &[NewRepository]) {
     for NewRepository { name, has_commits } in repositories {
         if *has_commits {
             out.hint(&format!(
-                "then run `nexus repo add` in a clone of {name}, to use it again. Repeat any \
-                 --agent, --max-agents and --full that you had set"
+                "then run `nexus repo add` in a clone of {name}, or `nexus repo clone {name}` if \
+                 you have none. Repeat any --agent, --max-agents and --full that you had set"
             ));
         } else {
             out.warning(&format!(
                 "this machine lacks the commits of repository {name}: let a machine that had it \
-                 join again, and run `nexus repo add` there. To start over from a clone instead, \
-                 run `nexus repo remove {name}` first"
+                 join again, and run `nexus repo add` there. If none is left, run it here in an \
+                 up-to-date clone. To start over from an older clone, run `nexus repo remove \
+                 {name}` first"
             ));
         }
     }

@@ -75,12 +75,16 @@ async fn damaged_repository_is_left_out_only_on_request() {
         fs::write(file, damaged).unwrap();
         let refused = new.nexus(&["restore", file]).await;
         assert_eq!(refused.code(), 1, "{refused:?}");
-        assert!(refused.stderr.contains("commits of shop, add --skip-damaged"), "{refused:?}");
+        assert!(refused.stderr.contains("everything except the commits of shop"), "{refused:?}");
     }
     let restored = new.nexus(&["restore", file, "--skip-damaged", "--json"]).await.success();
     assert_eq!(restored.json()["repositories"], json!([{"name": "shop", "hasCommits": false}]));
     new.start(&[]).await;
-    drop(new.nexus(&["task", "show", "1"]).await.success());
+    drop(new.nexus(&["task", "cancel", "1"]).await.success());
+    let made = new.nexus(&["backup", file, "--force"]).await.success();
+    assert!(made.stderr.contains("no machine has added it"), "{made:?}");
+    let removed = new.nexus(&["repo", "remove", "shop"]).await.success();
+    assert!(!removed.stdout.contains("are kept in"), "{removed:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,7 +93,8 @@ async fn padded_backup_of_a_cluster_without_repositories_is_restored() {
     let backup = include_bytes!("../../golden/backup-1.tar");
     fs::write(&file, [backup.as_slice(), &[0; 10_240]].concat()).unwrap();
     let restored = Node::new("new").nexus(&["restore", file.path().to_str().unwrap()]).await;
-    assert!(restored.success().stdout.contains("Restored the backup"));
+    assert!(restored.stdout.contains("Restored the backup"), "{restored}");
+    assert!(!restored.to_string().contains("other machines"), "{restored}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -165,7 +165,11 @@ impl Registry {
 /// Returns the problem of a repository that no permanent machine has.
 fn holders_problem(holders: &[Holder], temporary: &BTreeSet<NodeId>) -> Option<Problem> {
     let (text, fix) = if holders.is_empty() {
-        ("no machine has this repository", "run `nexus repo add` in a clone of it")
+        (
+            "no machine has added this repository",
+            "run `nexus repo add` in a clone of it, or `nexus repo clone` on the machine that \
+             restored its commits",
+        )
     } else if holders.iter().all(|holder| temporary.contains(&holder.node)) {
         (
             "only temporary machines have this repository, so its commits leave with them",
