@@ -59,12 +59,13 @@ pub enum BackupError {
     NoSnapshot,
     /// The file is not a backup.
     #[error(
-        "{}: is not a nexus backup: use a file from `nexus backup`, and decompress it if needed",
+        "{} is not a nexus backup, or its start is damaged: use a file from `nexus backup`, and \
+         decompress it if needed",
         .0.display()
     )]
     NotABackup(PathBuf),
     /// A newer binary made the backup.
-    #[error("{}: was made by a newer nexus ({text}): restore it with that version", path.display())]
+    #[error("{} was made by a newer nexus ({text}): restore it with that version", path.display())]
     TooNew {
         /// The backup file.
         path: PathBuf,
@@ -72,7 +73,7 @@ pub enum BackupError {
         text: String,
     },
     /// The backup is truncated.
-    #[error("{}: is truncated in {name}: copy it again, or use another backup", path.display())]
+    #[error("{} is truncated in {name}: copy it again, or use another backup", path.display())]
     Truncated {
         /// The backup file.
         path: PathBuf,
@@ -80,7 +81,7 @@ pub enum BackupError {
         name: String,
     },
     /// The backup is corrupt.
-    #[error("{}: is damaged in {name}: copy it again, or use another backup", path.display())]
+    #[error("{} is damaged in {name}: copy it again, or use another backup", path.display())]
     Damaged {
         /// The backup file.
         path: PathBuf,
