@@ -10,6 +10,7 @@ mod choices;
 mod container;
 mod environment;
 mod list;
+mod needed;
 mod origin;
 mod proposal;
 mod push;

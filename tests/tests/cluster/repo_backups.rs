@@ -88,6 +88,45 @@ async fn damaged_repository_is_left_out_only_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn clone_brings_back_the_task_results_that_a_backup_lacks() {
+    let mut shop = Shop::new(&[]).await;
+    let landed = shop.submit("1", "a", "landed").await;
+    shop.approve("1", "done").await;
+    git(&shop.clone, &["fetch", "nexus"]).await;
+    git(&shop.clone, &["branch", "--force", "main", &landed]).await;
+    for (source, folder) in [("origin.git", "old"), ("shop", "recent")] {
+        git(shop.home.path(), &["clone", "--no-local", source, folder]).await;
+    }
+    let result = shop.submit("2", "b", "in review").await;
+    let path = shop.home.path().join("backup.tar");
+    let file = path.to_str().unwrap();
+    drop(shop.node.nexus(&["backup", file]).await.success());
+    shop.node.kill();
+    let whole = fs::read(file).unwrap();
+    fs::write(file, &whole[..whole.len() - 2_048]).unwrap();
+    shop.node = Node::with("new", shop.home.setup());
+    drop(shop.node.nexus(&["restore", file, "--skip-damaged"]).await.success());
+    shop.node.start(&[]).await;
+
+    let add = async |folder: &str| {
+        let folder = shop.home.path().join(folder);
+        let flags = ["--max-agents=0", "--sandbox=false", "--as=anna"];
+        shop.node.nexus(&[&["repo", "add", folder.to_str().unwrap()], &flags[..]].concat()).await
+    };
+    let refused = add("old").await;
+    assert_eq!(refused.code(), 1, "{refused}");
+    assert!(refused.stderr.contains("in a clone that has the commit"), "{refused}");
+    let warning = format!("the work of task 2 needs the missing commit {result:.7}");
+    let partial = add("recent").await.success();
+    assert!(partial.to_string().contains(&warning), "{partial}");
+    let complete = add("shop").await.success();
+    assert!(!complete.to_string().contains("missing commit"), "{complete}");
+    git(&shop.home.path().join("recent"), &["fetch", "nexus"]).await;
+    assert_eq!(tip(&shop.home.path().join("recent"), "nexus/task/2").await, result);
+    shop.approve("2", "done").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn padded_backup_of_a_cluster_without_repositories_is_restored() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let backup = include_bytes!("../../golden/backup-1.tar");

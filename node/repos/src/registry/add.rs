@@ -116,13 +116,13 @@ impl Registry {
             propose(cluster, RepoCommand::Unpause { agent: pause.agent.clone() }).await.ok();
         }
 
-        let entry = self.connect(&identity.id, &clone, remote).await;
-        let entry = entry.map_err(|error| remote_not_ready(&error))?;
+        let connected = self.connect(&identity.id, (&clone, &transfer.replica), remote).await;
+        let (entry, lost) = connected.map_err(|error| remote_not_ready(&error))?;
         let land = entry.target.settings.land;
         let switched = target.filter(|before| before.settings.land != land);
         let published = switched.and_then(|before| mode_note(land, &before));
         let reset = choices::reset_note(&request, offer);
-        let notes = moved.into_iter().chain(published).chain(login).chain(reset).collect();
+        let notes = [moved, published, login, reset].into_iter().flatten().chain(lost).collect();
         let added = Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes));
         Ok(Added { updated: holder.is_some(), ..added.await? })
     }
@@ -272,17 +272,20 @@ impl Registry {
         }
     }
 
-    /// Gives the replica its refs and the clone its remote, and returns the repository.
+    /// Gives the replica its refs and the clone its remote. Returns the repository, and warnings
+    /// about missing commits.
     async fn connect(
         &self,
         id: &RepoId,
-        clone: &OwnerClone,
+        (clone, replica): (&OwnerClone, &Replica),
         remote: Remote,
-    ) -> Result<Entry, ApiError> {
-        let clone = clone.clone();
-        blocking(&self.context.jobs, move || remote.add_to(&clone)).await?;
+    ) -> Result<(Entry, Vec<String>), ApiError> {
+        let owned = clone.clone();
+        blocking(&self.context.jobs, move || remote.add_to(&owned)).await?;
         self.replicas.sync(id).await?;
-        self.current_entry(id).await
+        let entry = self.current_entry(id).await?;
+        let warnings = self.import_needed(&entry, clone, replica).await?;
+        Ok((entry, warnings))
     }
 }
 

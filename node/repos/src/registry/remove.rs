@@ -18,6 +18,7 @@ use nexus_node_core::machines::Machines;
 use nexus_node_format::{join_names, time};
 use nexus_rt::boxed;
 
+use super::needed::{Needed, needed_commits};
 use super::{Entry, Registry, check_person};
 use crate::error::{RepoError, blocking};
 use crate::log::repository;
@@ -27,14 +28,6 @@ const KEPT_FOLDER: &str = "removed-repos";
 /// The note on the owner's clone.
 const REMOTE_REMOVED: &str = "the remote `nexus` was removed from your clone: if a branch tracked \
                               it, choose another upstream with `git branch --set-upstream-to`";
-
-/// A commit that the log names.
-struct Needed<'a> {
-    /// Its description in an error.
-    what: String,
-    stored: &'a Stored,
-    session: Option<&'a CommitId>,
-}
 
 impl Registry {
     /// Stops holding a repository on this machine. The last holder removes it from the cluster.
@@ -158,37 +151,6 @@ fn check_none_runs_on(node: NodeId, tasks: &[Task]) -> Result<(), RepoError> {
             task.id
         )))
     })
-}
-
-/// Returns the head, every branch, and what unfinished tasks need to continue.
-fn needed_commits<'a>(entry: &'a Entry, tasks: &'a [Task]) -> Vec<Needed<'a>> {
-    let mut all = Vec::new();
-    for target in &entry.targets {
-        let rescued = target.rescued.iter().flatten().map(|it| (&it.branch, &it.head));
-        for (branch, stored) in std::iter::once((&target.branch, &target.head)).chain(rescued) {
-            all.push(Needed { what: format!("branch {branch}"), stored, session: None });
-        }
-    }
-    for task in tasks {
-        let Some(work) = &task.work else { continue };
-        let Some(code) = &work.code else { continue };
-        let mut add = |stored: &'a Stored, session: Option<&'a CommitId>| {
-            all.push(Needed { what: format!("the work of task {}", task.id), stored, session });
-        };
-        if !task.status.is_finished() {
-            if let Some(checkpoint) = &code.checkpoint {
-                add(&checkpoint.files, checkpoint.session.as_ref());
-            }
-            if let Some(base) = &code.base {
-                add(base, None);
-            }
-        }
-        let tip = work.branch_tip().filter(|tip| Some(*tip) != code.result.as_ref());
-        for stored in code.result.iter().chain(tip).chain(code.rescued.iter().map(|(_, it)| it)) {
-            add(stored, None);
-        }
-    }
-    all
 }
 
 /// The changes on disk after the log has removed this machine from the holders.

@@ -11,8 +11,8 @@ pub(super) const OFFLINE: &str = "it is offline";
 pub(super) fn all_failed(action: &str, failures: &[(&Peer, RepoError)]) -> RepoError {
     if failures.is_empty() {
         return RepoError::Unavailable(format!(
-            "{action}: no other machine with this repository is online; see `nexus status`, and \
-             bring one online"
+            "{action}: no other machine with this repository is online; bring one online, or run \
+             `nexus repo add` in a clone that has the commit"
         ));
     }
     let reasons = failures.iter().map(|(peer, error)| format!("{}: {error}", peer.name));
