@@ -174,7 +174,9 @@ async fn save(
     progress_bytes: &watch::Sender<progress::Bytes>,
 ) -> Result<u64, Failure> {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let folder = folder.unwrap_or_else(|| Path::new("."));
+    // `Path` ignores a trailing slash.
+    let is_folder = file.as_os_str().as_encoded_bytes().ends_with(b"/");
+    let folder = if is_folder { file } else { folder.unwrap_or_else(|| Path::new(".")) };
     if !folder.is_dir() {
         let text = format!("{} is not a folder: create it first", folder.display());
         return Err(Failure::Usage(text));
