@@ -18,11 +18,6 @@ impl NewFolders {
         let certain = missing.rsplit(|path| path.ends_with("..")).next().unwrap_or_default();
         Self(certain.iter().copied().map(Path::to_owned).collect())
     }
-
-    /// Returns whether `path` is one of the new folders.
-    pub(super) fn contains(&self, path: &Path) -> bool {
-        self.0.iter().any(|folder| folder == path)
-    }
 }
 
 impl Drop for NewFolders {

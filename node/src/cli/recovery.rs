@@ -17,6 +17,7 @@ use nexus_raft::{
     Restored,
 };
 use nexus_rt::{Clock as _, Jobs, SystemClock, error_chain};
+use nexus_vendors::install::quoted;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -167,18 +168,18 @@ struct Preview<'a> {
 /// The data folder, locked for this command. A new folder that stays unused is removed again.
 struct LockedFolder {
     folder: Folder,
-    created: NewFolders,
+    _created: NewFolders,
     lock: Lock,
     name: String,
     name_given: bool,
     host: String,
+    /// The argument that selects this folder in a hint, with a leading space; empty by default.
+    data_flag: String,
 }
 
 impl Drop for LockedFolder {
     fn drop(&mut self) {
-        if self.created.contains(self.folder.path()) {
-            self.lock.remove_from_unused_folder();
-        }
+        self.lock.remove_from_unused_folder();
     }
 }
 
@@ -196,8 +197,12 @@ impl LockedFolder {
         })?;
         let flags = Flags { name: target.name.clone(), ..Flags::default() };
         let config = Config::load(folder.clone(), flags).context("invalid settings")?;
-        let name_given = config.name_given;
-        Ok(Self { folder, created, lock, name: config.name, name_given, host: config.host })
+        let Config { name, name_given, host, .. } = config;
+        let data_flag = match target.data {
+            Some(_) => format!(" --data {}", quoted(&folder.path().to_string_lossy())),
+            None => String::new(),
+        };
+        Ok(Self { folder, _created: created, lock, name, name_given, host, data_flag })
     }
 
     /// Creates the staging folder inside the data folder, and returns the parameters of the
@@ -252,14 +257,6 @@ impl LockedFolder {
         Settings::change(&self.folder.settings(), &expected).map_err(anyhow::Error::new)?;
         Ok(())
     }
-
-    /// Returns the command that starts a node in this folder.
-    fn up(&self, target: &FolderArgs) -> String {
-        match &target.data {
-            Some(_) => format!("nexus up --data '{}'", self.folder.path().display()),
-            None => "nexus up".to_owned(),
-        }
-    }
 }
 
 /// Runs `nexus restore`.
@@ -296,7 +293,6 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     let made = locked.build(out, "restore", &seen, work).await?;
     locked.adopt(&staging.data, &made.cluster)?;
     locked.clear()?;
-    let up = locked.up(&args.target);
     let repositories = NewRepository::all(&made, path);
     if repositories.iter().any(|repository| !repository.has_commits) {
         out.warning(&format!(
@@ -312,8 +308,8 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     out.line(&format!("Restored the backup of {} as a new cluster.", local_time(made.at_millis)));
     // This machine replaces the only machine of a cluster, whatever its name was.
     let others = made.members.iter().filter(|name| made.members.len() > 1 && **name != locked.name);
-    print_next_steps(out, &up, &others.cloned().collect::<Vec<_>>());
-    print_repositories(out, &repositories);
+    print_next_steps(out, &locked.data_flag, &others.cloned().collect::<Vec<_>>());
+    print_repositories(out, &locked.data_flag, &repositories);
     Ok(Exit::Done)
 }
 
@@ -337,11 +333,11 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     let mut locked = LockedFolder::open(&args.target, "stop it first with `nexus down`")?;
     let survey =
         nexus_raft::summarize_folder(locked.folder.path()).await.map_err(anyhow::Error::new)?;
-    let up = locked.up(&args.target);
     if survey.is_sole_voter() {
+        let data = &locked.data_flag;
         return Err(Failure::Usage(format!(
             "there is nothing to recover, because this machine can write without the others. Start \
-             it with `{up}`, and remove lost machines with `nexus node remove NAME`"
+             it with `nexus up{data}`, and remove lost machines with `nexus node remove NAME{data}`"
         )));
     }
     if !args.yes {
@@ -391,8 +387,8 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     print_recovered(out, &recovered, (!args.drop_tail).then_some(locked.folder.path()));
     out.line(&format!("The old data folder is kept as {}.", aside.display()));
     let others = made.members.iter().filter(|name| **name != survey.name);
-    print_next_steps(out, &up, &others.cloned().collect::<Vec<_>>());
-    print_repositories(out, &NewRepository::all(made, locked.folder.path()));
+    print_next_steps(out, &locked.data_flag, &others.cloned().collect::<Vec<_>>());
+    print_repositories(out, &locked.data_flag, &NewRepository::all(made, locked.folder.path()));
     Ok(Exit::Done)
 }
 
@@ -454,30 +450,33 @@ fn write_tail(path: &Path, recovered: &Recovered) -> Result<(), Failure> {
     Ok(())
 }
 
-fn print_repositories(out: &mut Out, repositories: &[NewRepository]) {
+fn print_repositories(out: &mut Out, data: &str, repositories: &[NewRepository]) {
     for NewRepository { name, has_commits } in repositories {
+        let word = quoted(name);
         if *has_commits {
             out.hint(&format!(
-                "then run `nexus repo add` in a clone of {name}, or `nexus repo clone {name}` if \
-                 you have none. Repeat any --agent, --max-agents and --full that you had set"
+                "then run `nexus repo add{data}` in a clone of {name}, or `nexus repo clone \
+                 {word}{data}` if you have none. Repeat any --agent, --max-agents and --full that \
+                 you had set"
             ));
         } else {
             out.warning(&format!(
                 "this machine lacks the commits of repository {name}: let a machine that had it \
-                 join again, and run `nexus repo add` there. If none is left, run it here in an \
-                 up-to-date clone. To start over from an older clone, run `nexus repo remove \
-                 {name}` first"
+                 join again, and run `nexus repo add` there. If none is left, run `nexus repo \
+                 add{data}` here in an up-to-date clone. To start over from an older clone, cancel \
+                 its tasks and run `nexus repo remove {word}{data}` first, which also deletes its \
+                 settings"
             ));
         }
     }
 }
 
-fn print_next_steps(out: &mut Out, up: &str, others: &[String]) {
-    out.hint(&format!("start the node with `{up}`"));
+fn print_next_steps(out: &mut Out, data: &str, others: &[String]) {
+    out.hint(&format!("start the node with `nexus up{data}`"));
     if !others.is_empty() {
         out.hint(&format!(
-            "then add the other machines ({}): run `nexus invite` here, and `nexus up --join CODE \
-             --discard` on each of them. For your own machines, add --mine to both commands",
+            "then add the other machines ({}): run `nexus invite{data}` here, and `nexus up --join \
+             CODE --discard` on each of them. For your own machines, add --mine to both commands",
             others.join(", ")
         ));
     }

@@ -127,6 +127,25 @@ async fn clone_brings_back_the_task_results_that_a_backup_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn restore_into_a_chosen_folder_names_it_in_every_hint() {
+    let shop = Shop::new(&[]).await;
+    let [file, data, missing] = ["backup.tar", "new data", "missing/"]
+        .map(|name| shop.home.path().join(name).to_str().unwrap().to_owned());
+    let refused = shop.node.nexus(&["backup", &missing]).await;
+    assert!(refused.stderr.contains("is not a folder: create it first"), "{refused}");
+    fs::write(&file, "no backup").unwrap();
+    fs::create_dir(&data).unwrap();
+    assert_eq!(shop.node.nexus(&["restore", &file, "--data", &data]).await.code(), 1);
+    assert_eq!(fs::read_dir(&data).unwrap().count(), 0);
+
+    drop(shop.node.nexus(&["backup", &file, "--force"]).await.success());
+    let hints = shop.node.nexus(&["restore", &file, "--data", &data]).await.success().to_string();
+    for command in ["up", "repo add", "repo clone shop"] {
+        assert!(hints.contains(&format!("`nexus {command} --data '{data}'`")), "{hints}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn padded_backup_of_a_cluster_without_repositories_is_restored() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let backup = include_bytes!("../../golden/backup-1.tar");
