@@ -5,12 +5,14 @@
 //! on the head. `runner` finds the cause of a failure, with `faults` and its `memory`, and `pauses`
 //! keeps work away from a machine that is the cause. `pool` bounds the workspaces, and `workspace`
 //! works in one of them. `red_bases` resumes tasks once a failing head passes again.
+//! `missing_rules` finds what a trial has missed in the sandbox.
 
 mod baseline;
 mod commands;
 mod faults;
 mod leftovers;
 mod memory;
+mod missing_rules;
 mod pauses;
 mod pool;
 mod red_bases;

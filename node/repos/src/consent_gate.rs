@@ -113,10 +113,16 @@ impl ConsentGate {
         subject.and_then(|subject| require(&self.cluster, &subject, false)).is_ok()
     }
 
-    /// Returns whether the last trial was left unfinished for lack of a consent that exists now.
+    /// Returns whether the last trial was left unfinished for lack of a consent that exists now, or
+    /// has missed something that a new head may not need.
     pub(crate) fn is_trial_due(&self, repo: &RepoId) -> Result<bool, RepoError> {
-        Ok(self.environments.read(repo)?.trial_lacked_consent
-            && self.has_head(repo, &target_of(&self.cluster, repo, None)?.branch))
+        let local = self.environments.read(repo)?;
+        let target = || target_of(&self.cluster, repo, None);
+        let blocked = local.baseline.filter(|(_, it)| !it.missing_rules.is_empty());
+        if let Some(failed) = blocked.and_then(|(_, it)| it.result) {
+            return Ok(failed.commit != target()?.head.commit.0);
+        }
+        Ok(local.trial_lacked_consent && self.has_head(repo, &target()?.branch))
     }
 
     /// Returns whether all of a repository's work runs in a sandbox or a container, and without
@@ -178,10 +184,13 @@ impl Admission<'_> {
     ///
     /// # Errors
     /// [`RepoError::NeedsConsent`], or [`RepoError::Conflict`] if the head was replaced before it
-    /// had consent.
+    /// had consent. [`RepoError::Unavailable`] for the host, if the owner has not chosen it.
     pub fn require(&self, tasks: &[TaskId], executor: &Executor) -> Result<(), RepoError> {
         let is_isolated = match executor {
-            Executor::Host { .. } => false,
+            Executor::Host { .. } => {
+                self.gate.environments.require_place_for_checks(self.repo)?;
+                false
+            }
             Executor::Sandbox(_) => true,
             Executor::Container(_) => !self.gate.containers.rules()?.exposes_credentials(),
         };

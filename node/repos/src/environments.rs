@@ -46,6 +46,9 @@ pub(crate) struct Local {
     /// Present if the repository would have the sandbox, but this machine cannot provide it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fallback: Option<Fallback>,
+    /// The owner's choice of `--host-checks`. Files from before that flag lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host_checks: Option<bool>,
     /// The `PATH` of the shell in which the owner last ran `nexus repo add`.
     pub(crate) path: Option<String>,
     pub(crate) allow: WorkerRules,
@@ -59,7 +62,22 @@ pub(crate) struct Local {
     pub(crate) trial_lacked_consent: bool,
 }
 
-/// The replacement for the sandbox of agents. Setup and check then run on the host.
+impl Local {
+    /// Parses the file. Without a recorded choice, a repository that checks on the host keeps that.
+    fn parse(bytes: &[u8]) -> serde_json::Result<Self> {
+        let mut local: Self = serde_json::from_slice(bytes)?;
+        let has_moved = local.baseline.iter().any(|(_, it)| it.failed_in_sandbox.is_some());
+        local.host_checks.get_or_insert(has_moved || local.fallback.is_some());
+        Ok(local)
+    }
+
+    /// Returns whether setup and check may run on the host in place of the sandbox.
+    pub(crate) fn allows_host(&self) -> bool {
+        self.host_checks == Some(true)
+    }
+}
+
+/// The replacement for the sandbox of agents. Setup and check then need the host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Fallback {
@@ -124,6 +142,21 @@ impl Environments {
     pub(crate) fn fallback(&self, repo: &RepoId) -> Result<Option<Fallback>, RepoError> {
         let applies = self.isolation(repo, None)? == Isolation::Host && !self.is_full(repo)?;
         Ok(if applies { self.read(repo)?.fallback } else { None })
+    }
+
+    /// Returns whether setup and check have no sandbox, and the owner has not allowed the host.
+    pub(crate) fn needs_host_checks(&self, repo: &RepoId) -> Result<bool, RepoError> {
+        Ok(self.fallback(repo)?.is_some() && !self.read(repo)?.allows_host())
+    }
+
+    /// Refuses to run setup or check while [`Self::needs_host_checks`].
+    pub(crate) fn require_place_for_checks(&self, repo: &RepoId) -> Result<(), RepoError> {
+        if !self.needs_host_checks(repo)? {
+            return Ok(());
+        }
+        let why = "this machine has no sandbox for setup and check: see `nexus repo list`, or let \
+                   them run the code of agents as you with `nexus repo add --host-checks`";
+        Err(RepoError::Unavailable(why.to_owned()))
     }
 
     /// Returns whether this machine tries setup and check in the background. It does unless its
@@ -240,6 +273,7 @@ impl Environments {
         let new = Local {
             sandbox: request.sandbox.unwrap_or(old.sandbox),
             fallback: old.fallback,
+            host_checks: Some(request.host_checks.unwrap_or(old.allows_host())),
             path: path.or_else(|| old.path.clone()),
             allow: allow.map_err(RepoError::Invalid)?,
             baseline: old.baseline.clone(),
@@ -252,7 +286,7 @@ impl Environments {
     /// Reads the settings. A damaged file must not turn the sandbox off, so it is an error.
     pub(crate) fn read(&self, repo: &RepoId) -> Result<Local, RepoError> {
         let file = self.folder(repo).join("settings.json");
-        match fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+        match fs::read(&file).and_then(|bytes| Ok(Local::parse(&bytes)?)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Local::default()),
             read => read.map_err(|error| {
                 RepoError::Unavailable(format!(
@@ -345,15 +379,20 @@ impl Environments {
             }
             self.forget_unreachable(repo);
         }
-        let Some((_, Baseline { missing_tool: Some(tool), result, .. })) =
-            self.read(repo)?.baseline
-        else {
-            return Ok(());
-        };
+        let (_, Baseline { missing_tool, missing_rules, result, .. }) =
+            self.read(repo)?.baseline.unwrap_or_default();
+        let Check { command, .. } = result.unwrap_or_default();
+        if !missing_rules.is_empty() {
+            let flags = missing_rules.join(" ");
+            return Err(RepoError::Unavailable(format!(
+                "`{command:.100}` needs more than the sandbox allows: run `nexus repo add \
+                 {flags}`, or see `nexus repo check`"
+            )));
+        }
+        let Some(tool) = missing_tool else { return Ok(()) };
         if self.has_tool(repo, &tool)? {
             return self.update(repo, |local| Ok(Local { baseline: None, ..local? }));
         }
-        let Check { command, .. } = result.unwrap_or_default();
         Err(RepoError::Unavailable(format!(
             "`{command}` needs {tool}, which is not in the PATH: install it, run `nexus repo add` \
              in a shell that has it, or add a --setup command that installs it"
@@ -411,4 +450,23 @@ fn unreachable_text(host: &str) -> String {
 
 pub(crate) fn file_error(path: &Path) -> impl FnOnce(io::Error) -> GitError {
     move |source| GitError::File { path: path.to_owned(), source }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_repository_that_already_checks_on_the_host_needs_no_choice() {
+        let allows_host = |local: &Local| {
+            Local::parse(&serde_json::to_vec(local).unwrap()).unwrap().allows_host()
+        };
+        let outside = Baseline { failed_in_sandbox: Some(Check::default()), ..Baseline::default() };
+        let inside = Local { sandbox: true, ..Local::default() };
+        let without_sandbox = Local { fallback: Some(Fallback::Approvals), ..Local::default() };
+        assert!(!allows_host(&inside));
+        assert!(allows_host(&Local { baseline: Some(([None, None], outside)), ..inside }));
+        assert!(allows_host(&without_sandbox));
+        assert!(!allows_host(&Local { host_checks: Some(false), ..without_sandbox }));
+    }
 }

@@ -33,6 +33,9 @@ pub struct EnvironmentRequest {
     /// True to use the sandbox. A newly added repository does wherever that is possible.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sandbox: Option<bool>,
+    /// True to let setup and check run on the host if the sandbox is missing, or they fail in it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host_checks: Option<bool>,
     /// The caller's `PATH`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
@@ -48,6 +51,10 @@ pub struct EnvironmentView {
     pub sandbox: bool,
     /// True if instead the agent's own sandbox confines its commands, but not setup and check.
     pub agent_sandbox: bool,
+    /// True if the owner lets setup and check leave the sandbox.
+    pub host_checks: bool,
+    /// True if they cannot run until the owner does, because this machine has no sandbox for them.
+    pub needs_host_checks: bool,
     /// The owner's rules.
     pub allow: WorkerRules,
     /// Warnings that stop no task, such as a check that fails on the target branch.
@@ -90,6 +97,10 @@ pub struct Baseline {
     pub failed_in_sandbox: Option<Check>,
     /// The program that the command did not find.
     pub missing_tool: Option<String>,
+    /// The flags of `nexus repo add` that allow what the command has missed in the sandbox.
+    pub missing_rules: Vec<String>,
+    /// True if the command failed in the sandbox, and the owner has not allowed the host.
+    pub kept_in_sandbox: bool,
 }
 
 impl Baseline {

@@ -33,6 +33,8 @@ const SANDBOX_WARNING: &str = "Those commands run in a sandbox, with the task's 
                                toolchains and package registries";
 const HOST_WARNING: &str =
     "Setup, check and commit hooks run code that agents have changed, without a sandbox";
+const NO_PLACE_WARNING: &str = "This machine has no sandbox for setup and check, so it starts no \
+                                task until you run `nexus repo add --host-checks`";
 const CONTAINER_WARNING: &str = "Those commands run in containers, with the logins that you pass";
 
 const AFTER_HELP: &str = "\
@@ -153,6 +155,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         let accepted = AddRequest { by, folder, setup, check, ..AddRequest::default() };
         added.repository = send(&node, &accepted, out).await?.repository;
     }
+    Box::pin(offer_host_checks(&node, &request, &mut added.repository, out)).await?;
     warn_of_missing_submodules(Path::new(&request.folder), out);
     Box::pin(warn_of_acp_agent_in_container(&added.repository, caller, out)).await;
     if out.is_json() {
@@ -168,6 +171,33 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     }
     let may_be_untried = !added.updated || request.container.is_some();
     Box::pin(try_commands(&added.repository, may_be_untried, caller, out)).await;
+    Ok(())
+}
+
+fn needs_host_checks(view: &RepoView) -> bool {
+    view.environment.as_ref().is_some_and(|it| it.needs_host_checks)
+}
+
+/// Asks in a terminal whether setup and check may use the host, if they have no other place.
+async fn offer_host_checks(
+    node: &LocalNode,
+    request: &AddRequest,
+    view: &mut RepoView,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let question = "This machine has no sandbox for setup and check. Let them run as you, with \
+                    code that agents have changed and nobody has reviewed?";
+    let has_chosen = request.environment.as_ref().is_some_and(|it| it.host_checks.is_some());
+    let may_ask = needs_host_checks(view) && !has_chosen && prompt::is_interactive(out);
+    if may_ask && prompt::confirm(question, false, out)? {
+        let choice = AddRequest {
+            by: request.by.clone(),
+            folder: request.folder.clone(),
+            environment: Some(EnvironmentRequest { host_checks: Some(true), ..Default::default() }),
+            ..AddRequest::default()
+        };
+        *view = send(node, &choice, out).await?.repository;
+    }
     Ok(())
 }
 
@@ -300,6 +330,8 @@ pub(super) fn show(added: &Added, out: &mut Out) {
         CONTAINER_WARNING
     } else if is_sandboxed {
         SANDBOX_WARNING
+    } else if needs_host_checks(repository) {
+        NO_PLACE_WARNING
     } else {
         HOST_WARNING
     };

@@ -62,8 +62,17 @@ fn show(found: &Baseline, out: &mut Out) {
             "install it, or run `nexus repo add` in a shell that has it, or with --setup CMD; a \
              container needs it in its image",
         );
+    } else if !found.missing_rules.is_empty() {
+        out.warning("it needs more than the sandbox allows, so this machine starts no task");
+        out.hint(&format!("run `nexus repo add {}`", found.missing_rules.join(" ")));
     } else if !result.passed {
         out.warning("it fails before any agent has worked, so each task has to fix that first");
+    }
+    if found.kept_in_sandbox {
+        out.hint(
+            "it ran only in the sandbox. `nexus repo add` allows more with --allow-host, \
+             --allow-path and --pass-env; with --host-checks, checks run the code of agents as you",
+        );
     }
 }
 

@@ -16,6 +16,11 @@ pub(super) struct SandboxArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]
     sandbox: Option<bool>,
+    /// Let setup and check run the code of agents as you, if they fail in the sandbox or this
+    /// machine has none; --host-checks=false undoes this
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true", hide_possible_values = true)]
+    host_checks: Option<bool>,
     /// Let it reach this host, such as github.com, *.example.com or localhost:5432
     #[arg(long, value_name = "HOST")]
     allow_host: Vec<String>,
@@ -43,13 +48,13 @@ impl SandboxArgs {
             commands: self.allow,
         };
         let path = nexus_node_config::search_path().into_string().ok();
-        Ok(EnvironmentRequest { sandbox: self.sandbox, path, allow })
+        Ok(EnvironmentRequest { sandbox: self.sandbox, host_checks: self.host_checks, path, allow })
     }
 }
 
 /// Returns a line for each kind of rule that is in force.
 pub(super) fn describe_rules(
-    EnvironmentView { sandbox, agent_sandbox, allow, .. }: &EnvironmentView,
+    EnvironmentView { sandbox, agent_sandbox, host_checks, allow, .. }: &EnvironmentView,
 ) -> Vec<String> {
     let kinds = [
         ("hosts", &allow.hosts, *sandbox || *agent_sandbox),
@@ -63,6 +68,8 @@ pub(super) fn describe_rules(
         ),
     ];
     let used = kinds.into_iter().filter(|(_, rules, applies)| *applies && !rules.is_empty());
+    let host = "Setup and check run as you if they pass only outside the sandbox.";
     used.map(|(kind, rules, _)| format!("Allowed {kind}: {}", revealed(&rules.join(", "))))
+        .chain((*sandbox && *host_checks).then(|| host.to_owned()))
         .collect()
 }

@@ -13,7 +13,7 @@ use nexus_node_format::tasks::check_view;
 use nexus_rt::boxed;
 
 use super::workspace::CheckWorkspace;
-use super::{Checks, Commands, faults};
+use super::{Checks, Commands, faults, missing_rules};
 use crate::consent_gate::Admission;
 use crate::environments::{Local, file_error};
 use crate::error::{RepoError, blocking};
@@ -70,6 +70,7 @@ impl Checks {
         let found = found?;
         let baseline = Some(([commands.setup.clone(), commands.check.clone()], found.clone()));
         let trial_lacked_consent = !found.passed()
+            && before.allows_host()
             && !attempt.admission.has_head
             && self.environments.isolation(repo, None)? == Isolation::Sandbox;
         self.environments.update(repo, |now| {
@@ -91,7 +92,8 @@ impl Checks {
     }
 
     /// Returns the place for one of a repository's commands. In a sandboxed repository, that is the
-    /// host if the command passes only there on the target branch. A check includes its setup.
+    /// host if the owner allows it, and the command passes only there on the target branch. A check
+    /// includes its setup.
     ///
     /// # Errors
     /// [`RepoError::Unavailable`] while this machine cannot run the commands.
@@ -183,8 +185,13 @@ impl Attempt<'_> {
             return Ok(Baseline { missing_tool: Some(tool.to_owned()), ..first });
         }
         let Executor::Sandbox(sandbox) = executor else { return Ok(first) };
+        let refused = self.workspace.network_log().refused;
         if has_caches && let Some(passed) = self.retry_with_new_caches(&sandbox).await? {
             return Ok(passed);
+        }
+        if !environments.read(self.repo)?.allows_host() {
+            let missing_rules = missing_rules::find(&failed.output, &refused, &sandbox);
+            return Ok(Baseline { missing_rules, kept_in_sandbox: true, ..first });
         }
         let outside = match self.run_in(environments.host(self.repo)?).await {
             // The commands stay in the sandbox, and the trial is repeated after the consent.
@@ -198,7 +205,7 @@ impl Attempt<'_> {
         if !has_caches && let Some(passed) = self.retry_with_new_caches(&sandbox).await? {
             return Ok(passed);
         }
-        Ok(Baseline { result: outside, failed_in_sandbox: first.result, missing_tool: None })
+        Ok(Baseline { result: outside, failed_in_sandbox: first.result, ..Baseline::default() })
     }
 
     /// Runs the commands with empty caches, which replace the old ones if that helps.

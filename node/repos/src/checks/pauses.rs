@@ -58,9 +58,15 @@ impl Checks {
         Ok(Some(why))
     }
 
-    /// Returns the reason for the pause while it lasts.
+    /// Returns the reason why the commands have no place to run, or that of the pause.
     #[boxed]
     pub async fn setup_problem(&self, repo: &RepoId) -> Option<String> {
+        if let Err(error) = self.environments.require_place_for_checks(repo)
+            && let Ok(commands) = self.commands(repo, None).await
+            && (commands.setup.is_some() || commands.check.is_some())
+        {
+            return Some(error.to_string());
+        }
         let Pause { cause, why, .. } = lock(&self.pauses).get(repo).cloned()?;
         let lasts = cause != Cause::BrokenSetup || self.broken_setup(repo).await.ok()?.is_some();
         lasts.then_some(why)

@@ -120,6 +120,16 @@ impl Registry {
             }
             Some(_) | None => {}
         }
-        Ok(EnvironmentView { sandbox, agent_sandbox, allow: local.allow, warnings })
+        let needs_host_checks = self.environments.needs_host_checks(&repo)?
+            && (view.setup.is_some() || view.check.is_some());
+        let host_checks = local.allows_host();
+        Ok(EnvironmentView {
+            sandbox,
+            agent_sandbox,
+            host_checks,
+            needs_host_checks,
+            allow: local.allow,
+            warnings,
+        })
     }
 }

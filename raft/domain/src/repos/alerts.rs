@@ -175,7 +175,7 @@ fn red_bases(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
         let text = format!(
             "the check fails on {branch} at {commit:.7}, even without the changes of task {id}. \
              Fix {branch} or the check, and waiting tasks resume; `nexus task reassign {id}` \
-             retries now"
+             retries now, and `nexus repo check` shows the failure"
         );
         let alert = Alert::stuck(repo, &format!("red-base:{branch}:{commit:.7}"), text);
         if head.commit == *commit && found.iter().all(|known| known.key != alert.key) {

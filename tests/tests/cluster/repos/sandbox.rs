@@ -83,16 +83,67 @@ async fn trial_tells_a_red_check_from_a_damaged_cache_and_from_the_sandbox() {
     output_of(desk, "test ! -e ~/.npm/damaged", &[]).await;
 
     write_file(&desk.home().join("fixture"), "");
-    let found = try_check(desk, "cat ~/fixture", &[]).await;
+    let found = try_check(desk, "cat ~/fixture", &["--host-checks"]).await;
     assert!(found["result"]["passed"] == true && found["failedInSandbox"].is_object(), "{found}");
     assert_has(&desk.try_nexus(&["repo", "list"]).await.to_string(), "outside the sandbox");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_that_needs_more_stays_in_the_sandbox_and_reaches_the_inbox() {
+    let team = team_with_clones(&[("check", "")]).await;
+    let desk = &team.machines[DESK];
+    let fixture = desk.home().join("fixture").display().to_string();
+    write_file(fixture.as_ref(), "");
+    desk.add_repository(&["--sandbox", "--check", "touch ~/ran; sh check"]).await;
+    assert_has(&desk.nexus(&["repo", "check", PROJECT]).await, "passed");
+    let push = async |check: &str| {
+        desk.commit("Change the check", &[("check", check)]).await;
+        desk.git(&["push", "nexus", "main"]).await;
+    };
+    let flag = format!("nexus repo add --allow-path {fixture}");
+    let break_check = async || {
+        push("cat ~/fixture").await;
+        let failed = desk.try_nexus(&["repo", "check", PROJECT]).await;
+        assert!(failed.code() == 1 && failed.stderr.contains("--host-checks"), "{failed}");
+        wait_for_inbox(desk, &flag, 1).await;
+    };
+    break_check().await;
+    push("true").await;
+    wait_for_inbox(desk, &flag, 0).await;
+    break_check().await;
+    desk.nexus(&["repo", "add", PROJECT, "--allow-path", &fixture]).await;
+    wait_for_inbox(desk, &flag, 0).await;
+    assert_has(&desk.nexus(&["repo", "check", PROJECT]).await, "passed");
+    assert!(!desk.home().join("ran").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn machine_without_a_sandbox_runs_no_command_until_its_owner_chooses_the_host() {
+    let team = team_with_clones(&[]).await;
+    let desk = &team.machines[DESK];
+    write_script(&desk.home().join("bin/bwrap"), "#!/bin/sh\nexit 1");
+    desk.nexus(&["repo", "add", PROJECT, "--setup=touch ~/ran", "--check=touch ~/ran"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.wait_for(&id, "the reason", |task| task.waiting().contains("--host-checks")).await;
+    wait_for_inbox(desk, "cannot start tasks", 1).await;
+    assert_has(&desk.try_nexus(&["repo", "check", PROJECT]).await.stderr, "--host-checks");
+    assert!(!desk.home().join("ran").exists());
+
+    desk.nexus(&["repo", "add", PROJECT, "--host-checks"]).await;
+    assert_no_failure(&team.wait_for_stage(&id, "review").await);
+    assert!(desk.home().join("ran").exists());
+
+    std::fs::remove_file(desk.home().join("ran")).unwrap();
+    desk.nexus(&["repo", "add", PROJECT, "--host-checks=false"]).await;
+    assert_has(&desk.try_nexus(&["repo", "check", PROJECT]).await.stderr, "--host-checks");
+    assert!(!desk.home().join("ran").exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn temporary_fault_does_not_keep_checks_on_the_host() {
     let team = team_with_clones(&[]).await;
     let desk = &team.machines[DESK];
-    let full = try_check(desk, "touch ~/ran; cat README.md > /dev/full", &[]).await;
+    let full = try_check(desk, "touch ~/ran; cat README.md > /dev/full", &["--host-checks"]).await;
     assert_has(&full.to_string(), "the disk is full");
     assert!(!desk.home().join("ran").exists());
 
@@ -135,7 +186,10 @@ async fn shell_with_a_shorter_path_keeps_the_saved_one() {
 /// Adds the repository with the default mode, on a machine whose bubblewrap does not work.
 async fn add_without_bubblewrap(machine: &Machine, options: &[&str]) {
     write_script(&machine.home().join("bin/bwrap"), "#!/bin/sh\necho no namespaces >&2; exit 1");
-    let added = machine.try_nexus(&[&["repo", "add", PROJECT], options].concat()).await.success();
+    let added = machine
+        .try_nexus(&[&["repo", "add", PROJECT, "--host-checks"], options].concat())
+        .await
+        .success();
     assert_has(&added.stderr, "no namespaces");
 }
 
