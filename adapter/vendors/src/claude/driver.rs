@@ -144,9 +144,10 @@ impl StreamJson {
 
     fn answer_callback(&self, line: &Value) -> String {
         let event = line.pointer("/request/input").unwrap_or(&Value::Null);
-        let decision = match &self.policy {
-            Some(policy) => policy.decide(event),
-            None => sandboxed::refusal(event).map(|reason| ("deny", reason)),
+        let decision = match (&self.policy, &self.sandbox) {
+            (Some(policy), _) => policy.decide(event),
+            (None, Some(sandbox)) => sandboxed::refusal(sandbox, event).map(|why| ("deny", why)),
+            (None, None) => None,
         };
         Policy::answer(line, decision)
     }

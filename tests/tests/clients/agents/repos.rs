@@ -9,6 +9,7 @@ mod containers;
 mod failover;
 mod landing;
 mod logins;
+mod managed_settings;
 mod meetings;
 mod night;
 mod plans;

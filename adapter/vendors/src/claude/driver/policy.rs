@@ -70,7 +70,8 @@ impl Policy {
         settings.insert("env".into(), env.into());
         settings.insert("useAutoModeDuringPlan".into(), false.into());
         let settings = Value::from(settings).to_string();
-        all.into_iter().chain(["--settings", &settings]).map(OsString::from).collect()
+        let all = all.into_iter().chain(["--settings", &settings]).map(OsString::from);
+        deny_flags(&self.data_rules()).chain(all).collect()
     }
 
     /// Returns deny rules for the data folder. They also cover searches and `@file` mentions.
@@ -169,6 +170,19 @@ pub(super) fn path_rules(tool: &str, path: &Path) -> [String; 2] {
     [format!("{tool}(/{pattern})"), format!("{tool}(/{pattern}/**)")]
 }
 
+/// Repeats deny rules as flags. Under the managed setting `allowManagedPermissionRulesOnly`, Claude
+/// Code ignores the rules in `--settings`, but still obeys these.
+pub(super) fn deny_flags(rules: &[String]) -> impl Iterator<Item = OsString> {
+    rules.iter().map(|rule| {
+        let rule = match rule.strip_suffix(')').and_then(|rule| rule.split_once('(')) {
+            // In this flag, a parenthesis would end the path, so a wildcard stands for it.
+            Some((tool, path)) => format!("{tool}({})", path.replace(['(', ')'], "*")),
+            None => rule.clone(),
+        };
+        format!("--disallowedTools={rule}").into()
+    })
+}
+
 /// Writes a script that starts bash with an empty data folder. The user namespace also blocks
 /// access to the files and the environment of other processes through `/proc`.
 pub(super) fn write_shell(confinement: &Confinement, data: &Path) -> io::Result<PathBuf> {
@@ -227,6 +241,16 @@ mod tests {
             policy.decide(&event).map(|(decision, _)| decision)
         };
         assert_eq!((write("cart.txt"), write(".git/hooks/pre-commit")), (None, Some("ask")));
+    }
+
+    #[test]
+    fn data_folder_is_also_denied_by_flags() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().join("ann (work), 2");
+        fs::create_dir_all(root.join("data/secrets")).unwrap();
+        let arguments = policy(&root, "shop").arguments();
+        let rule = format!("Read(/{}/ann *work*, 2/data/secrets/**)", folder.path().display());
+        assert!(arguments.contains(&format!("--disallowedTools={rule}").into()), "{arguments:?}");
     }
 
     #[test]

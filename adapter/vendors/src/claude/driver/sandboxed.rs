@@ -1,15 +1,16 @@
 //! Runs Claude Code in a task's sandbox, where nothing asks a person.
 //!
 //! A shell prefix sends commands, hooks and MCP servers to the task's other commands. The file
-//! tools stay in Claude Code's process, so deny rules keep them from the login.
+//! tools stay in Claude Code's process, so deny rules keep them from the login. Those rules also
+//! cover `@file` mentions and linked instructions. The callback checks the paths of tools again.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
 use serde_json::{Map, Value, json};
 
-use super::policy::{HARMLESS, path_rules};
+use super::policy::{HARMLESS, deny_flags, path_rules};
 use super::{logins, shell_hooks};
 use crate::driver::events::text_at;
 use crate::driver::task_sandbox::{AGENT_FILES, ENTER, ENV_MCP_TOKEN, PROXY_SOCKET};
@@ -85,8 +86,8 @@ fn can_overlay(sandbox: &TaskSandbox) -> bool {
     !sandbox.folder.join(SETTINGS).symlink_metadata().is_ok_and(|found| !found.is_dir())
 }
 
-/// Returns the additional command-line arguments.
-pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
+/// Returns the paths that Claude Code needs for itself, and that the model must not read.
+fn secret_paths(sandbox: &TaskSandbox) -> Vec<PathBuf> {
     let TaskSandbox { agent_home, user_home, .. } = sandbox;
     let is_public =
         |path: &PathBuf| INSTRUCTIONS.iter().chain(&SESSION_DATA).any(|name| path.ends_with(name));
@@ -95,8 +96,14 @@ pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
     secrets.extend([".credentials.json", "backups"].map(|name| agent_home.join(name)));
     secrets.extend([user_home.join(".claude.json"), "/proc".into(), "/nexus".into()]);
     secrets.extend(logins::cloud_paths(sandbox));
+    secrets
+}
+
+/// Returns the additional command-line arguments.
+pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
+    let secrets = secret_paths(sandbox);
     let mut deny: Vec<_> = secrets.iter().flat_map(|path| path_rules("Read", path)).collect();
-    deny.extend(path_rules("Edit", agent_home));
+    deny.extend(path_rules("Edit", &sandbox.agent_home));
     deny.extend(["WebFetch", "LSP", "EnterPlanMode", "EnterWorktree"].map(str::to_owned));
     let mut settings = json!({
         "sandbox": {"enabled": false}, "autoMemoryEnabled": false, "useAutoModeDuringPlan": false,
@@ -110,11 +117,11 @@ pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
     let (servers, settings) = (format!("{AGENT_FILES}/mcp.json"), settings.to_string());
     let servers = ["--strict-mcp-config", "--mcp-config", &servers];
     let settings = ["--setting-sources", sources, "--settings", &settings];
-    servers.into_iter().chain(settings).map(OsString::from).collect()
+    deny_flags(&deny).chain(servers.into_iter().chain(settings).map(OsString::from)).collect()
 }
 
 /// Returns the reason to refuse a tool call, whatever the owner's rules allow.
-pub(super) fn refusal(event: &Value) -> Option<&'static str> {
+pub(super) fn refusal(sandbox: &TaskSandbox, event: &Value) -> Option<&'static str> {
     let tool = text_at(event, "/tool_name");
     let is_known = CONFINED.iter().chain(&WRITING).chain(&HARMLESS).any(|known| *known == tool);
     let has = |field: &str| event.pointer(&format!("/tool_input/{field}")).is_some();
@@ -122,9 +129,39 @@ pub(super) fn refusal(event: &Value) -> Option<&'static str> {
         "AskUserQuestion" => Some(UNATTENDED),
         "Agent" | "Task" if has("isolation") => Some("start the subagent without isolation"),
         "Monitor" if !has("command") => Some("only a command can be monitored in this sandbox"),
+        _ if is_known && reaches_secret(sandbox, event) => {
+            Some("a task has no access to the agent's login: use a path in the working directory")
+        }
         _ if is_known || tool.starts_with("mcp__") => None,
         _ => Some("this tool is not available in the task's sandbox: continue without it"),
     }
+}
+
+/// Returns whether a tool call names a secret path, or a folder that contains one.
+fn reaches_secret(sandbox: &TaskSandbox, event: &Value) -> bool {
+    let field = |name: &str| event.get("tool_input")?.get(name)?.as_str();
+    let Some(named) = ["file_path", "notebook_path", "path"].into_iter().find_map(field) else {
+        return false;
+    };
+    let named = Path::new(named.trim());
+    let joined = match named.strip_prefix("~") {
+        Ok(below) => sandbox.user_home.join(below),
+        Err(_) => sandbox.folder.join(text_at(event, "/cwd")).join(named),
+    };
+    // Claude Code removes `..` before it follows links.
+    let mut path = PathBuf::new();
+    for part in joined.components() {
+        if part == Component::ParentDir {
+            path.pop();
+        } else {
+            path.push(part);
+        }
+    }
+    let with_target = |path: PathBuf| path.canonicalize().into_iter().chain([path]);
+    let paths: Vec<_> = with_target(path).collect();
+    secret_paths(sandbox).into_iter().flat_map(with_target).any(|secret| {
+        paths.iter().any(|path| path.starts_with(&secret) || secret.starts_with(path))
+    })
 }
 
 /// Answers a request that would otherwise wait for a person.
@@ -216,8 +253,34 @@ mod tests {
     }
 
     #[test]
+    fn callback_refuses_every_spelling_of_the_login() {
+        let home = tempfile::tempdir().unwrap();
+        let sandbox = TaskSandbox {
+            folder: home.path().join("shop"),
+            user_home: home.path().to_owned(),
+            agent_home: home.path().join(".claude"),
+            ..TaskSandbox::default()
+        };
+        let login = sandbox.agent_home.join(".credentials.json");
+        fs::create_dir_all(sandbox.agent_home.join("skills")).unwrap();
+        fs::create_dir(&sandbox.folder).unwrap();
+        fs::write(&login, "{}").unwrap();
+        std::os::unix::fs::symlink(&login, sandbox.folder.join("link")).unwrap();
+        let is_refused = |path: &str| {
+            refusal(&sandbox, &json!({"tool_name": "Grep", "tool_input": {"path": path}})).is_some()
+        };
+        for path in [login.to_str().unwrap(), " ~/.claude.json", "a/../../.claude", "link", "/"] {
+            assert!(is_refused(path), "{path}");
+        }
+        for path in [".", "a/../b", "~/.claude/skills/a.md", "/usr/include"] {
+            assert!(!is_refused(path), "{path}");
+        }
+    }
+
+    #[test]
     fn unknown_tools_are_refused() {
-        let is_refused = |tool: &str| refusal(&json!({"tool_name": tool})).is_some();
+        let is_refused =
+            |tool: &str| refusal(&TaskSandbox::default(), &json!({"tool_name": tool})).is_some();
         assert!(is_refused("WebFetch") && is_refused("NextYearsTool"));
         assert!(!is_refused("Bash") && !is_refused("mcp__n2n-nexus__send"));
     }
