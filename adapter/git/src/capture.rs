@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, wa
 const ERRORS_BYTES_MAX: u64 = 4_000;
 
 /// The output and the exit code of a command.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct GitOutput {
     /// The standard output.
     pub output: Vec<u8>,

@@ -16,6 +16,10 @@ use crate::{Git, GitError, at, path, records, scratch_folder};
 const SHARED: [&str; 8] =
     ["objects", "refs", "packed-refs", "reftable", "logs", "info", "shallow", "worktrees"];
 
+/// Prints the top of the work tree, its git directory, and the common directory.
+const LOCATE: [&str; 4] =
+    ["rev-parse", "--show-toplevel", "--absolute-git-dir", "--git-common-dir"];
+
 /// A work tree and its repository.
 #[derive(Debug)]
 pub struct Checkout {
@@ -39,7 +43,7 @@ impl Checkout {
     pub fn find(folder: &Path) -> Result<Option<Self>, GitError> {
         let git = Git::unconfined(folder);
         let refuse = |why: String| Err(GitError::Refused { folder: folder.to_owned(), why });
-        let top = git.try_run(&["rev-parse", "--show-toplevel"], &[], u64::MAX)?;
+        let top = git.try_run(&LOCATE, &[], u64::MAX)?;
         match top.code {
             Some(0) => {}
             _ if top.errors.contains("not a git repository") => return Ok(None),
@@ -48,9 +52,8 @@ impl Checkout {
             _ => return Err(git.failure("rev-parse", top.errors)),
         }
         let real = |path: &Path| path.canonicalize().map_err(at(path));
-        let rev_parse = |option| real(&folder.join(path(git.run(&["rev-parse", option])?)));
-        let (root, own) = (real(&path(top.output))?, rev_parse("--absolute-git-dir")?);
-        let (common, start) = (rev_parse("--git-common-dir")?, real(folder)?);
+        let [root, own, common] = located(&git, &top.output)?.map(|it| real(&folder.join(it)));
+        let (root, own, common, start) = (root?, own?, common?, real(folder)?);
         if start.starts_with(&own) || !start.starts_with(&root) || !root.join(".git").exists() {
             let why = "it is a bare repository, or its core.worktree is another folder: use a \
                        normal checkout";
@@ -117,6 +120,16 @@ pub fn top_folder(folder: &Path) -> Option<PathBuf> {
     let folder = folder.canonicalize().ok()?;
     let has_git = |folder: &&Path| folder.join(".git").symlink_metadata().is_ok();
     folder.ancestors().find(has_git).map(Path::to_owned)
+}
+
+/// Returns the paths in the output of [`LOCATE`]. If one has a newline, git is asked for each.
+fn located(git: &Git, output: &[u8]) -> Result<[PathBuf; 3], GitError> {
+    let lines = output.split_inclusive(|byte| *byte == b'\n').map(|line| path(line.to_vec()));
+    Vec::from_iter(lines).try_into().or_else(|_| {
+        let [command, root, own, common] = LOCATE;
+        let ask = |option| git.run(&[command, option]).map(path);
+        Ok([ask(root)?, ask(own)?, ask(common)?])
+    })
 }
 
 fn confined(root: &Path, own: &Path, common: &Path, config: &Config) -> Result<Git, GitError> {

@@ -82,6 +82,11 @@ impl Config {
         self.0.get(name).map(|setting| setting.value.as_str())
     }
 
+    /// Returns whether a file includes another, or would under some condition.
+    pub fn has_includes(&self) -> bool {
+        self.0.keys().any(|name| name.starts_with("include.") || name.starts_with("includeif."))
+    }
+
     /// Returns the subsection and the value of each `section.SUBSECTION.key`.
     pub fn each<'a>(
         &'a self,

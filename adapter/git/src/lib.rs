@@ -22,6 +22,7 @@ mod secrets;
 pub mod snapshot;
 mod stream;
 mod trust;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -31,7 +32,6 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -40,6 +40,7 @@ pub use checkout::{Checkout, top_folder};
 pub use config::Config;
 pub use stream::{STREAM_TIMEOUT, copy_output};
 use tempfile::TempDir;
+pub use version::version;
 
 /// Timeout for one git command. Packing a long history takes minutes.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -399,12 +400,7 @@ impl Git {
         input: &[u8],
         bytes_max: u64,
     ) -> Result<GitOutput, GitError> {
-        static IS_SUPPORTED: AtomicBool = AtomicBool::new(false);
-        if !IS_SUPPORTED.load(Ordering::Relaxed) {
-            let version = Self::unconfined(Path::new("/")).start(&["version"], &[], u64::MAX)?;
-            check_version(String::from_utf8_lossy(&version.output).trim())?;
-            IS_SUPPORTED.store(true, Ordering::Relaxed);
-        }
+        version()?;
         self.start(arguments, input, bytes_max)
     }
 
@@ -550,31 +546,4 @@ fn entries(list: &[u8], id_field: usize) -> Entries {
         Some((OsStr::from_bytes(parts.next()?).into(), Entry { mode, id }))
     };
     records(list).filter_map(entry).collect()
-}
-
-/// Checks the output of `git version`.
-fn check_version(output: &str) -> Result<(), GitError> {
-    let version = output.strip_prefix("git version ").unwrap_or_default();
-    let mut numbers = version.split(['.', ' ']).map(|number| number.parse::<u32>().ok());
-    match numbers.next().flatten().zip(numbers.next().flatten()) {
-        Some(version) if version >= VERSION_MIN => Ok(()),
-        Some(_) => Err(GitError::TooOld(output.to_owned())),
-        // Without its developer tools, macOS has a `git` that only offers to install them.
-        None => Err(GitError::Missing),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn old_git_is_refused_with_the_minimum_version() {
-        for version in ["2.32.0", "2.39.5 (Apple Git-154)", "2.47.1.windows.1", "3.0.0"] {
-            check_version(&format!("git version {version}")).unwrap();
-        }
-        let error = check_version("git version 2.9.5").unwrap_err().to_string();
-        assert_eq!(error, "git version 2.9.5 is too old: install git 2.32 or newer");
-        assert!(matches!(check_version(""), Err(GitError::Missing)));
-    }
 }

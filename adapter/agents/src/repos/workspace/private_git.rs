@@ -116,7 +116,7 @@ impl PrivateGit {
             files::link(&std::path::absolute(target).map_err(at(target))?, &directory.join(name))?;
         }
         let mut config = owner.settings()?.to_config(|_| true) + OVERRIDES + format_config(commit);
-        let version = Git::unconfined(directory).text(&["version"])?;
+        let version = nexus_git::version()?;
         if WITHOUT_FSYNC.iter().any(|old| version.starts_with(&format!("git version {old}."))) {
             config.push_str("[core]\n\tfsyncObjectFiles = true\n");
         }
