@@ -68,6 +68,8 @@ pub struct Replicas {
     /// The machines that did not accept the last stream. They are tried last.
     unresponsive: Mutex<BTreeSet<NodeId>>,
     locks: Mutex<BTreeMap<RepoId, Locks>>,
+    /// The owner's clones as they were last opened. Opening one starts git three times.
+    clones: Mutex<BTreeMap<RepoId, OwnerClone>>,
     /// Held while a replica is repacked.
     maintenance: AsyncMutex<()>,
     check_requests: CheckRequests,
@@ -101,6 +103,7 @@ impl Replicas {
             diffs: Arc::new(Semaphore::new(DIFFS_MAX)),
             unresponsive: Mutex::default(),
             locks: Mutex::default(),
+            clones: Mutex::default(),
             maintenance: AsyncMutex::default(),
             check_requests: CheckRequests::new(),
             has_relayed: Notify::new(),
@@ -144,14 +147,21 @@ impl Replicas {
             RepoError::Invalid(format!("this machine does not have {}: {fix}", row.name))
         })?;
         let (folder, root) = (holder.folder.clone(), repo.to_owned());
+        let known = lock(&self.clones).get(repo).cloned();
         let open = move || {
+            if known.as_ref().is_some_and(|it| it.root() == Path::new(&folder) && it.is_unchanged())
+            {
+                return Ok(known);
+            }
             let clone = OwnerClone::open(Path::new(&folder))?;
             Ok(clone.has_commit(&CommitId(root.0))?.then_some(clone))
         };
-        blocking(&self.context.jobs, open).await?.ok_or_else(|| {
+        let clone = blocking(&self.context.jobs, open).await?.ok_or_else(|| {
             let (folder, name) = (&holder.folder, &row.name);
             RepoError::Invalid(format!("{folder} has another history than {name}: {fix}"))
-        })
+        })?;
+        lock(&self.clones).insert(repo.clone(), clone.clone());
+        Ok(clone)
     }
 
     /// Brings commits into this machine's replica, unless they are there. It asks the machines in

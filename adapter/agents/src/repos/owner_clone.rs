@@ -6,15 +6,17 @@
 mod origin;
 mod published;
 mod settings;
+mod stamp;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use nexus_git::{Checkout, Git, GitError};
 use nexus_ids::{CommitId, RepoId};
 pub use origin::PushOutcome;
 use settings::Settings;
+use stamp::Stamp;
 
 /// The name of the remote that leads to the replica.
 const REMOTE: &str = "nexus";
@@ -25,6 +27,10 @@ const MAIN_BRANCHES: [&str; 3] = ["main", "master", "trunk"];
 #[derive(Debug, Clone)]
 pub struct OwnerClone {
     checkout: Arc<Checkout>,
+    /// Absent if the config has sources that a stamp does not cover.
+    stamp: Option<Arc<Stamp>>,
+    /// The settings at the time of the stamp, once they were needed.
+    settings: Arc<OnceLock<Arc<Settings>>>,
 }
 
 impl OwnerClone {
@@ -40,10 +46,19 @@ impl OwnerClone {
                 "the folder was deleted or moved: run `nexus repo add` in another clone",
             ));
         }
+        let stamp = Stamp::take(folder);
         let checkout = Checkout::find(folder)?.ok_or_else(|| {
             refused("it is not a git repository: run `nexus repo add` in a clone")
         })?;
-        Ok(Self { checkout: Arc::new(checkout) })
+        let is_covered = !checkout.config.has_includes()
+            && folder.join(".git").canonicalize().is_ok_and(|it| it == checkout.common);
+        let stamp = is_covered.then(|| Arc::new(stamp));
+        Ok(Self { checkout: Arc::new(checkout), stamp, settings: Arc::default() })
+    }
+
+    /// Returns whether the clone's place and config are known to be as they were at [`Self::open`].
+    pub fn is_unchanged(&self) -> bool {
+        self.stamp.as_ref().is_some_and(|stamp| stamp.is_current())
     }
 
     /// Returns the top of the work tree, with symbolic links resolved.
@@ -198,7 +213,7 @@ impl OwnerClone {
                 "the submodule's git directory is outside .git: run `git submodule absorbgitdirs`",
             ));
         }
-        Ok(Self { checkout: Arc::new(checkout) })
+        Ok(Self { checkout: Arc::new(checkout), stamp: None, settings: Arc::default() })
     }
 
     pub(super) fn checkout(&self) -> &Checkout {
@@ -240,8 +255,15 @@ impl OwnerClone {
     }
 
     /// Reads the current settings.
-    pub(super) fn settings(&self) -> Result<Settings, GitError> {
-        Settings::read(&self.git(), self.root())
+    pub(super) fn settings(&self) -> Result<Arc<Settings>, GitError> {
+        if let Some(known) = self.settings.get().filter(|_| self.is_unchanged()) {
+            return Ok(Arc::clone(known));
+        }
+        let settings = Arc::new(Settings::read(&self.git(), self.root())?);
+        if self.is_unchanged() {
+            self.settings.get_or_init(|| Arc::clone(&settings));
+        }
+        Ok(settings)
     }
 
     fn hooks(&self) -> Result<PathBuf, GitError> {
@@ -255,8 +277,16 @@ impl OwnerClone {
             && self.remote_setting(REMOTE, "receivepack")?.is_some())
     }
 
-    fn remote_setting(&self, remote: &str, key: &str) -> Result<Option<String>, GitError> {
-        self.git().line(&["config", "--get", &format!("remote.{remote}.{key}")])
+    pub(super) fn remote_setting(
+        &self,
+        remote: &str,
+        key: &str,
+    ) -> Result<Option<String>, GitError> {
+        let name = format!("remote.{remote}.{key}");
+        if self.is_unchanged() {
+            return Ok(self.checkout.config.get(&name).map(str::to_owned));
+        }
+        self.git().line(&["config", "--get", &name])
     }
 
     fn reference(&self, name: &str) -> Result<Option<CommitId>, GitError> {

@@ -359,7 +359,7 @@ fn mode_note(land: LandMode, Target { branch, head, .. }: &Target) -> Option<Str
 
 /// Returns a warning if `.nexus.toml` names another branch than the repository's.
 fn ignored_branch(clone: &OwnerClone, Target { branch, .. }: &Target) -> Option<String> {
-    let commits = clone.tip(branch).ok()?.into_iter().chain(clone.current_commit().ok()?);
+    let commits = with_current_commit(clone, clone.tip(branch).ok()?).ok()?.into_iter();
     let files = commits.filter_map(|commit| clone.project_file_at(&commit).ok()?);
     let mut names = files.filter_map(|bytes| ProjectFile::parse(&bytes).ok()?.branch);
     let named = names.find(|named| named != branch)?;
@@ -441,12 +441,21 @@ fn joining(known: &Entry, request: &AddRequest) -> Result<Identity, RepoError> {
     Ok(Identity { id, name, branch, head: head.commit, known: Some(known.clone()) })
 }
 
+/// Returns the tip of a branch, and then the current commit if that is another one.
+fn with_current_commit(
+    clone: &OwnerClone,
+    tip: Option<CommitId>,
+) -> Result<Vec<CommitId>, RepoError> {
+    let current = clone.current_commit()?.filter(|commit| Some(commit) != tip.as_ref());
+    Ok(tip.into_iter().chain(current).collect())
+}
+
 /// Returns the branch that `.nexus.toml` names, or else the default branch. The file is read from
 /// the default branch, or from the current commit if that branch has none.
 fn configured_branch(clone: &OwnerClone) -> Result<String, RepoError> {
     let default = clone.default_branch();
     let default_tip = default.as_ref().map_or(Ok(None), |branch| clone.tip(branch))?;
-    for commit in default_tip.into_iter().chain(clone.current_commit()?) {
+    for commit in with_current_commit(clone, default_tip)? {
         let Some(bytes) = clone.project_file_at(&commit)? else { continue };
         let file = ProjectFile::parse(&bytes).map_err(|why| {
             RepoError::Invalid(format!("{} is invalid ({why}): commit a fix", ProjectFile::NAME))

@@ -24,7 +24,7 @@ impl OwnerClone {
     /// # Errors
     /// If git cannot be run.
     pub fn remote_url(&self) -> Result<Option<String>, GitError> {
-        Git::unconfined(self.root()).line(&["config", "--get", "remote.nexus.url"])
+        self.remote_setting("nexus", "url")
     }
 
     /// Returns whether a commit has another one in its history. False if the clone lacks either.

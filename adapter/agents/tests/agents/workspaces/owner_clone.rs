@@ -129,3 +129,20 @@ fn push_uploads_lfs_objects() {
     shop.owner().push_origin(&shop.replica, &result, "main", expected, || PUSH_TIMEOUT).unwrap();
     assert_eq!(fs::read_dir(origin.join("lfs/objects")).unwrap().count(), 1);
 }
+
+#[test]
+fn open_clone_notices_a_new_setting_and_a_move() {
+    let shop = Shop::new();
+    let before = shop.owner();
+    assert!(!before.has_origin().unwrap());
+    add_origin(&shop);
+    assert!(!before.is_unchanged() && before.has_origin().unwrap());
+
+    let before = shop.owner();
+    let moved = shop.root.join("two\nlines");
+    fs::rename(&shop.clone, &moved).unwrap();
+    assert!(!before.is_unchanged());
+    git(&moved, &["config", "include.path", "later"]);
+    let with_include = OwnerClone::open(&moved).unwrap();
+    assert!(with_include.root() == moved && !with_include.is_unchanged());
+}
