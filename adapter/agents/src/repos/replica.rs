@@ -7,7 +7,9 @@
 //! `incoming` receives them, `checkouts` does both for repositories on this machine, and
 //! `large_files` handles Git LFS. `maintenance` repacks and collects garbage, `archive` makes
 //! backups, `copies` makes ordinary bare repositories for users, and `changes` identifies changes.
+//! `ref_files` and `answers` save most starts of git.
 
+mod answers;
 mod archive;
 mod changes;
 mod checkouts;
@@ -18,6 +20,7 @@ mod large_files;
 mod log_refs;
 mod maintenance;
 mod packs;
+mod ref_files;
 mod refs;
 mod resolution;
 mod reverts;
@@ -172,7 +175,8 @@ impl Replica {
     /// # Errors
     /// If one of the commits is not here.
     pub fn is_ancestor(&self, ancestor: &CommitId, of: &CommitId) -> Result<bool, GitError> {
-        Ok(self.ask_merge_base(&["--is-ancestor", check_id(ancestor)?, check_id(of)?])?.is_some())
+        let question = ["merge-base", "--is-ancestor", check_id(ancestor)?, check_id(of)?];
+        Ok(self.ask(&[ancestor, of], &question, &[])?.code == Some(0))
     }
 
     /// Returns the best common ancestor of two commits; `None` if their histories are unrelated.
@@ -180,16 +184,8 @@ impl Replica {
     /// # Errors
     /// If one of the commits is not here.
     pub fn merge_base(&self, a: &CommitId, b: &CommitId) -> Result<Option<CommitId>, GitError> {
-        self.ask_merge_base(&[check_id(a)?, check_id(b)?])
-    }
-
-    fn ask_merge_base(&self, arguments: &[&str]) -> Result<Option<CommitId>, GitError> {
-        let result = self.git().try_run(&[&["merge-base"], arguments].concat(), &[], u64::MAX)?;
-        match result.code {
-            Some(0) => Ok(Some(String::from_utf8_lossy(&result.output).trim().into())),
-            Some(1) => Ok(None),
-            _ => Err(GitError::Failed { command: "merge-base".to_owned(), stderr: result.errors }),
-        }
+        let found = self.ask(&[a, b], &["merge-base", check_id(a)?, check_id(b)?], &[])?;
+        Ok((found.code == Some(0)).then(|| String::from_utf8_lossy(&found.output).trim().into()))
     }
 
     /// Returns the content of a file in a commit; `None` if the commit has no such file.
@@ -202,8 +198,9 @@ impl Replica {
         path: &str,
         bytes_max: u64,
     ) -> Result<Option<Vec<u8>>, GitError> {
-        let git = self.git().env("GIT_LITERAL_PATHSPECS", "1");
-        let entry = git.text(&["ls-tree", "--long", check_id(commit)?, "--", path])?;
+        let entry =
+            self.ask(&[commit], &["ls-tree", "--long", check_id(commit)?, "--", path], &[])?;
+        let entry = String::from_utf8_lossy(&entry.output);
         let fields: Vec<_> = entry.split_ascii_whitespace().take(4).collect();
         let [_mode, "blob", id, bytes] = *fields.as_slice() else { return Ok(None) };
         if bytes.parse::<u64>().is_ok_and(|bytes| bytes > bytes_max) {
@@ -211,7 +208,7 @@ impl Replica {
                 "{path} has {bytes} bytes, which is over the limit of {bytes_max}: make it smaller"
             )));
         }
-        git.run(&["cat-file", "blob", id]).map(Some)
+        Ok(Some(self.ask(&[commit], &["cat-file", "blob", id], &[])?.output))
     }
 
     /// Returns the paths of a commit's files that are at or below one of these paths.
@@ -254,10 +251,10 @@ impl Replica {
         commit: &CommitId,
         diff_bytes_max: usize,
     ) -> Result<Changes, GitError> {
-        let (git, base, commit) = (self.git(), check_id(base)?, check_id(commit)?);
-        let names = git.run(&["diff-tree", "-r", "--name-only", "-z", base, commit])?;
+        let list = ["diff-tree", "-r", "--name-only", "-z", check_id(base)?, check_id(commit)?];
+        let names = self.ask(&[base, commit], &list, &[])?.output;
         let files = records(&names).map(|name| String::from_utf8_lossy(name).into()).collect();
-        Ok(Changes { files, diff: git.text_diff(base, commit, diff_bytes_max)? })
+        Ok(Changes { files, diff: self.git().text_diff(base, commit, diff_bytes_max)? })
     }
 
     /// Returns the files that a commit has deleted rather than renamed.

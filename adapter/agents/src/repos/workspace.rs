@@ -158,7 +158,7 @@ impl Workspace {
                 tracing::warn!(%error, "a workspace lacks the tags of the owner's clone");
             }
         }
-        if let Some((target, tip)) = self.target()? {
+        if let Some((target, tip)) = self.replica.target()? {
             agent.write(&format!("refs/heads/{target}"), &tip)?;
             agent.write(&format!("refs/remotes/origin/{target}"), &tip)?;
         }
@@ -168,19 +168,13 @@ impl Workspace {
         self.private.write(Record::Saved, commit.as_bytes())
     }
 
-    /// Returns the name and the commit of the target branch, as far as the replica knows them.
-    fn target(&self) -> Result<Option<(String, CommitId)>, GitError> {
-        let git = self.replica.git();
-        let name = git.line(&["symbolic-ref", "--quiet", "HEAD"])?.unwrap_or_default();
-        let tip = git.line(&["rev-parse", "--verify", "--quiet", "HEAD"])?;
-        Ok(name.strip_prefix("refs/heads/").map(str::to_owned).zip(tip.map(CommitId)))
-    }
-
     /// Checks that the replica has a commit, and that it is named by its full id.
     fn check_commit(&self, commit: &CommitId) -> Result<(), GitError> {
         let name = format!("{commit}^{{commit}}");
         let resolve = ["rev-parse", "--verify", "--quiet", "--end-of-options", &name];
-        if self.replica.git().line(&resolve)?.as_deref() == Some(commit) {
+        if self.replica.are_tips(&[commit])?
+            || self.replica.git().line(&resolve)?.as_deref() == Some(commit)
+        {
             return Ok(());
         }
         Err(self.refused(&format!("this machine lacks the commit {commit:?}")))

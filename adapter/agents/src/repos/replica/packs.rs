@@ -13,7 +13,7 @@ use nexus_ids::CommitId;
 use serde::{Deserialize, Serialize};
 
 use super::log_refs::{is_target_branch, task_of};
-use super::refs::{RECENT, Refs, existing_commits};
+use super::refs::{LOOK_UP, RECENT, Refs, commits_in, existing_commits};
 use super::{Replica, check_id, lines};
 
 /// The maximum number of commits that a receiver lists. The sender reads the trees of each.
@@ -47,8 +47,11 @@ impl Replica {
         let haves = haves(&refs);
         let branch = refs.iter().find(|(name, _)| is_target_branch(name));
         let head = branch.map(|(_, head)| head).or(haves.first());
-        let ancestors = head.map(|head| ANCESTOR_DISTANCES.map(|steps| format!("{head}~{steps}")));
-        let ancestors = existing_commits(&self.git(), &ancestors.map_or(Vec::new(), Vec::from))?;
+        let mut ancestors = Vec::new();
+        if let Some(head) = head {
+            let revisions = ANCESTOR_DISTANCES.map(|steps| format!("{head}~{steps}"));
+            ancestors = commits_in(&self.ask(&[head], &LOOK_UP, &lines(&revisions))?.output);
+        }
         Ok(Wanted { commits, haves, ancestors })
     }
 

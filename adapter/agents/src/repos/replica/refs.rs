@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::Deref;
 
-use nexus_git::{Git, GitError};
+use nexus_git::{Git, GitError, at};
 use nexus_ids::CommitId;
 use nexus_rt::{Clock as _, SystemClock};
 
@@ -19,6 +19,9 @@ pub(super) const RECENT: &str = "refs/nexus/recent/";
 const RECENT_MAX: usize = 32;
 /// The age at which a lock file counts as left by a crash. git holds one for milliseconds.
 const STALE_LOCK_SECONDS: u64 = 60;
+
+/// Prints the id and the type of each revision in its input.
+pub(super) const LOOK_UP: [&str; 2] = ["cat-file", "--batch-check=%(objectname) %(objecttype)"];
 
 /// Commits by the full name of their ref.
 pub(super) type Refs = BTreeMap<String, CommitId>;
@@ -48,6 +51,26 @@ impl Replica {
 
     /// Returns all refs.
     pub(super) fn refs(&self) -> Result<Refs, GitError> {
+        super::ref_files::read(&self.folder).map_or_else(|| self.refs_from_git(), Ok)
+    }
+
+    /// Returns whether a ref names each of these commits, which are then complete.
+    pub(crate) fn are_tips(&self, commits: &[&CommitId]) -> Result<bool, GitError> {
+        let refs = self.refs()?;
+        Ok(commits.iter().all(|commit| refs.values().any(|tip| tip == *commit)))
+    }
+
+    /// Returns the name and the commit of the target branch, as far as the replica knows them.
+    pub(crate) fn target(&self) -> Result<Option<(String, CommitId)>, GitError> {
+        let file = self.folder.join("HEAD");
+        let head = fs::read_to_string(&file).map_err(at(&file))?;
+        let Some(branch) = head.trim_end().strip_prefix("ref: refs/heads/") else {
+            return Ok(None);
+        };
+        Ok(self.refs()?.remove(&format!("refs/heads/{branch}")).map(|tip| (branch.to_owned(), tip)))
+    }
+
+    pub(super) fn refs_from_git(&self) -> Result<Refs, GitError> {
         let command = "for-each-ref";
         let list = [command, "--format=%(refname) %(objectname)"];
         let result = self.git().try_run(&list, &[], u64::MAX)?;
@@ -157,8 +180,11 @@ pub(super) fn existing_commits(
     if revisions.is_empty() {
         return Ok(Vec::new());
     }
-    let check = ["cat-file", "--batch-check=%(objectname) %(objecttype)"];
-    let found = git.run_with_input(&check, &lines(revisions))?;
-    let found = String::from_utf8_lossy(&found);
-    Ok(found.lines().filter_map(|line| line.strip_suffix(" commit")).map(Into::into).collect())
+    Ok(commits_in(&git.run_with_input(&LOOK_UP, &lines(revisions))?))
+}
+
+/// Returns the commits in the output of [`LOOK_UP`].
+pub(super) fn commits_in(output: &[u8]) -> Vec<CommitId> {
+    let found = String::from_utf8_lossy(output);
+    found.lines().filter_map(|line| line.strip_suffix(" commit")).map(Into::into).collect()
 }

@@ -1,6 +1,7 @@
 //! Tests of replicas, with real git in temporary folders.
 
 mod rewrites;
+mod shortcuts;
 
 use std::io::Read as _;
 

@@ -63,7 +63,7 @@ impl Workspace {
     ///
     /// The workspace's own commit has no say, because an agent may have written it.
     fn find_included(&self) -> Result<BTreeSet<PathBuf>, GitError> {
-        let tip = self.target()?.map(|(_, tip)| tip);
+        let tip = self.replica.target()?.map(|(_, tip)| tip);
         let shared = match &tip {
             Some(tip) => self.replica.read_file(tip, PATTERNS, PATTERNS_BYTES_MAX)?,
             None => None,

@@ -152,7 +152,7 @@ impl Workspace {
         let (git, base) = (self.private.git(), self.private.commit(Record::Base)?);
         let mut needed = vec![self.private.required(Record::Saved)?];
         needed.push(git.text(&["rev-parse", "--verify", "HEAD"])?);
-        needed.extend(self.target()?.map(|(_, tip)| tip.0));
+        needed.extend(self.replica.target()?.map(|(_, tip)| tip.0));
         // The agent could name any commit, but a session shares no history with the code.
         let is_code =
             |id: &CommitId| self.replica.merge_base(id, &base).is_ok_and(|it| it.is_some());

@@ -44,7 +44,7 @@ impl Workspace {
         }
         let branches =
             git.line(&["for-each-ref", "--format=%(objectname) %(refname)", BRANCHES])?;
-        let target = self.target()?;
+        let target = self.replica.target()?;
         for found in branches.unwrap_or_default().lines().filter_map(parse) {
             let is_target = target.as_ref().is_some_and(|(name, tip)| {
                 // After a rewrite, the tip lacks the commit that the node gave to the agent.
@@ -142,7 +142,7 @@ impl Workspace {
     ) -> Result<(), GitError> {
         let Some(git) = &history.git else { return Ok(()) };
         let own = self.private.required(Record::Branch)?;
-        let target = self.target()?.map(|(name, _)| name);
+        let target = self.replica.target()?.map(|(name, _)| name);
         for Ref { commit, name } in self.agent_refs(git)? {
             let Some(branch) = name.strip_prefix(BRANCHES) else { continue };
             if history.tips().iter().any(|tip| **tip == commit || contains(git, tip, &commit)) {

@@ -155,7 +155,7 @@ impl Workspace {
         for (path, submodule) in submodules::checked_out(&self.private)?.iter().rev() {
             self.clear(submodule, None, &mut SetAside::new(&aside.folder().join(path)))?;
         }
-        let target = self.target()?.map(|(_, tip)| tip);
+        let target = self.replica.target()?.map(|(_, tip)| tip);
         self.clear(&self.private, target.as_deref(), &mut aside)?;
         fs::remove_dir(self.folder()).map_err(at(self.folder()))?;
         let note =

@@ -35,7 +35,7 @@ impl Workspace {
     pub fn snapshot(&self, logged: &CommitId) -> Result<Snapshot, GitError> {
         let _lock = self.open()?;
         let (history, own) = self.history_and_base(logged)?;
-        let target = if history.tips() == [&own] { None } else { self.target()? };
+        let target = if history.tips() == [&own] { None } else { self.replica.target()? };
         let base = match target {
             Some((_, tip)) => self.merged_base(&history, &own, &tip)?,
             None => own.clone(),

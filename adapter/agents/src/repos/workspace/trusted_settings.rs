@@ -22,7 +22,7 @@ impl Workspace {
     pub fn trusted_settings(&self) -> Result<TempDir, GitError> {
         let _lock = self.open()?;
         let base = self.private.commit(Record::Base)?;
-        let commit = self.target()?.map_or(base, |(_, tip)| tip);
+        let commit = self.replica.target()?.map_or(base, |(_, tip)| tip);
         let copy = scratch_folder()?;
         for name in FOLDERS {
             let folder = copy.path().join(name);
