@@ -118,6 +118,16 @@ def from_google(request):
     }
 
 
+def lacks_items(schema: object) -> bool:
+    """Returns True if a schema has an array without `items`, which Gemini's API refuses."""
+    if isinstance(schema, list):
+        return any(lacks_items(part) for part in schema)
+    if not isinstance(schema, dict):
+        return False
+    is_bare = schema.get("type") in ("array", "ARRAY") and "items" not in schema
+    return is_bare or lacks_items(list(schema.values()))
+
+
 def example_of(schema):
     """A value that fits a JSON schema. Where there is a choice, it lets the user speak next."""
     kind = str(schema.get("type")).lower()
@@ -501,6 +511,11 @@ class Handler(BaseHTTPRequestHandler):
             request = from_google(request)
         elif not path.endswith(("/messages", "/responses", "/v2/chat/completions")):
             self.reply(200, {})
+            return
+        tools = [it.get("function", it) for it in request.get("tools") or []]
+        if lacks_items([it for it in tools if "nexus" in it.get("name", "")]):
+            error = {"type": "invalid_request_error", "message": "an array lacks items"}
+            self.reply(400, {"type": "error", "error": error})
             return
         step = self.script.answer(path, dict(request, key=self.headers.get("Authorization")))
         if "error" in step:

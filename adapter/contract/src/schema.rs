@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 
 use crate::limits;
 
-/// Marks a part of which clients see only the type, description and default.
+/// Marks a part of which clients see only the types, the description and the default.
 const BRIEF: &str = "x-brief";
 
 /// Marks a schema as [`BRIEF`], to be used as `transform`.
@@ -179,20 +179,29 @@ pub(crate) fn listed_input(schema: &Map<String, Value>) -> Map<String, Value> {
 
 /// Returns the part of a result schema that clients see.
 pub(crate) fn listed_output(schema: &Map<String, Value>) -> Map<String, Value> {
-    let mut fields = Map::new();
-    for (name, schema) in schema.get("properties").and_then(Value::as_object).into_iter().flatten()
-    {
-        // An enum has no type of its own.
-        let values = schema.get("enum").and_then(Value::as_array);
-        let is_nullable = values.is_some_and(|values| values.contains(&Value::Null));
-        let enum_type = if is_nullable { json!(["string", "null"]) } else { json!("string") };
-        let field_type = schema.get("type").cloned().unwrap_or(enum_type);
-        fields.insert(name.clone(), json!({"type": field_type}));
-    }
+    let properties = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
+    let fields = properties.map(|(name, schema)| (name.clone(), only_types(schema))).collect();
     let mut listed = Map::new();
     listed.insert("type".into(), "object".into());
     listed.insert("properties".into(), Value::Object(fields));
     listed
+}
+
+/// Returns a schema with only its type, and that of its items. Gemini's API refuses the whole
+/// request if one array lacks `items`.
+fn only_types(schema: &Value) -> Value {
+    // An enum has no type of its own.
+    let values = schema.get("enum").and_then(Value::as_array);
+    let is_nullable = values.is_some_and(|values| values.contains(&Value::Null));
+    let enum_type = if is_nullable { json!(["string", "null"]) } else { json!("string") };
+    let own_type = schema.get("type").cloned().unwrap_or(enum_type);
+    match schema.get("items") {
+        Some(items) if items.get("type").or(items.get("enum")).is_some() => {
+            json!({"type": own_type, "items": only_types(items)})
+        }
+        Some(_) => json!({"type": own_type, "items": {}}),
+        None => json!({"type": own_type}),
+    }
 }
 
 /// Removes what clients need not see.
@@ -205,7 +214,11 @@ fn shorten(fields: &mut Map<String, Value>) {
         }
     }
     if fields.remove(BRIEF).is_some() {
-        fields.retain(|key, _| matches!(key.as_str(), "type" | "description" | "default"));
+        fields
+            .retain(|key, _| matches!(key.as_str(), "type" | "items" | "description" | "default"));
+        if let Some(items) = fields.get_mut("items") {
+            *items = only_types(items);
+        }
         return;
     }
     // Clients need no warning against negative numbers, empty texts or lists of thousands, and they

@@ -10,7 +10,7 @@ use nexus_contract::{CONTRACT_VERSION, ErrorCode};
 use serde_json::{Map, Value, json};
 
 /// The maximum size of the response to `tools/list` with all tools.
-const ALL_BYTES_MAX: usize = 27_000;
+const ALL_BYTES_MAX: usize = 27_500;
 /// The maximum size with the set `core`: about 3,000 tokens.
 const CORE_BYTES_MAX: usize = 9_000;
 
@@ -280,4 +280,29 @@ fn lists_are_small_and_stable() {
         println!("tools/list, {}: {} of {bytes_max} bytes", set.as_str(), text.len());
         assert!(text.len() <= bytes_max, "{} takes {} bytes", set.as_str(), text.len());
     }
+}
+
+/// Returns the paths of the arrays in a schema, and for each whether it has `items`.
+fn arrays(schema: &Value, path: &str) -> Vec<(String, bool)> {
+    let mut found = Vec::new();
+    let types = schema.get("type").unwrap_or(&Value::Null);
+    if types == "array" || types.as_array().is_some_and(|all| all.contains(&json!("array"))) {
+        found.push((path.to_owned(), schema.get("items").is_some_and(Value::is_object)));
+    }
+    for (key, part) in schema.as_object().into_iter().flatten() {
+        found.extend(arrays(part, &format!("{path}.{key}")));
+    }
+    found.extend(schema.as_array().into_iter().flatten().flat_map(|part| arrays(part, path)));
+    found
+}
+
+#[test]
+fn every_array_has_items() {
+    let mut found = Vec::new();
+    for tool in ToolSet::All.tools() {
+        found.extend(arrays(&json!([tool.listed(), tool.input_schema]), tool.name));
+    }
+    assert!(found.iter().any(|(path, _)| path == "start_meeting.inputSchema.properties.with"));
+    found.retain(|(_, has_items)| !has_items);
+    assert_eq!(found, []);
 }
