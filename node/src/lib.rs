@@ -17,12 +17,16 @@ mod telemetry;
 pub use app::in_memory::InMemoryNode;
 pub use cli::main;
 
-/// Runs `nexus` with the conformance suite's fixtures at `/mcp`, and with a clock that tests can
-/// set forward.
+/// Runs `nexus` with its test hooks: the conformance suite's fixtures at `/mcp`, a clock that tests
+/// can set forward, and shorter timers.
+///
+/// The quick build has the feature `testing`, and users install it. So only this function may turn
+/// a hook on, never a flag, a variable, a file or a request alone.
 #[cfg(feature = "testing")]
 #[must_use]
 pub fn conformance_main() -> std::process::ExitCode {
     nexus_adapter::fixtures::turn_on();
     app::shifted_clock::turn_on();
+    nexus_rt::Timings::apply_test_speed();
     main()
 }

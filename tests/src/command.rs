@@ -30,7 +30,7 @@ pub fn binary() -> PathBuf {
     binary
 }
 
-/// Returns the binary with the conformance suite's fixtures, beside the one under test.
+/// Returns the binary with the test hooks, beside the one under test.
 ///
 /// # Errors
 /// When the binary is missing, with the command that builds it.
@@ -63,7 +63,7 @@ pub fn clients() -> PathBuf {
     Path::new(&package).join("clients")
 }
 
-/// Returns the folder in which `ops/test --clients` installs third-party tools: the value of
+/// Returns the folder in which `ops/test --install` installs third-party tools: the value of
 /// `variable`, or else `name` in the cache.
 ///
 /// # Errors

@@ -3,17 +3,21 @@
 //! Each node has its own data folder and ports. A node that still runs when its test ends is
 //! killed. If the test fails, the node's log is printed and its folder is kept.
 
+mod clusters;
+
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+pub use clusters::{converge, every_role, start_voters, three_voters, wait_upgraded};
+use nexus_rt::Timings;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::api::{self, Endpoint};
-use crate::call::{Caller, Http};
+use crate::api::Endpoint;
+use crate::call::Http;
 use crate::command::{self, Output};
 use crate::{network, wait};
 
@@ -375,7 +379,15 @@ impl Node {
 
     /// Returns a `nexus` command for this node, without running it.
     pub fn command(&self, arguments: &[&str]) -> Command {
-        let binary = self.setup.binary.clone().unwrap_or_else(command::binary);
+        let has_speed = self.setup.variables.iter().any(|it| it.0 == Timings::SPEED_VARIABLE);
+        let binary = match &self.setup.binary {
+            Some(binary) => binary.clone(),
+            // The binary that users get ignores that variable.
+            None if has_speed && std::env::var_os("NEXUS_BIN").is_none() => {
+                command::conformance_binary().unwrap_or_else(|why| panic!("{why}"))
+            }
+            None => command::binary(),
+        };
         self.command_of(&binary, arguments)
     }
 
@@ -513,88 +525,4 @@ impl Node {
 /// When the value is not a string.
 pub fn text(value: &Value) -> String {
     value.as_str().unwrap_or_else(|| panic!("{value} is no text")).to_owned()
-}
-
-/// Waits until all nodes have the same digests, and returns the content digest.
-///
-/// # Panics
-/// On timeout, with each node's digests.
-pub async fn converge(nodes: &[&Node], limit: Duration) -> String {
-    let endpoints: Vec<&Endpoint> = nodes.iter().map(|node| &node.endpoint).collect();
-    api::converge(&endpoints, limit).await
-}
-
-/// Starts a leader, two followers and a learner, in that order.
-///
-/// # Panics
-/// On timeout, with the last status.
-pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
-    let [first, second, third, learner] = names;
-    let [first, second, third] = three_voters([first, second, third]).await;
-    let learner = Node::join(learner, &first, &["--learner"]).await;
-    wait::until("a learner that has everything", TIMEOUT, async || {
-        let status = learner.status().await;
-        let members = status["members"].as_array().into_iter().flatten();
-        let mut own = members.filter(|member| member["name"] == learner.name());
-        let own = own.next().map(|own| (own["role"] == "learner", own["state"] == "up"));
-        if own == Some((true, true)) { Ok(()) } else { Err(format!("{status:#}")) }
-    })
-    .await;
-    wait_upgraded(&first).await;
-    converge(&[&first, &second, &third, &learner], TIMEOUT).await;
-    [first, second, third, learner]
-}
-
-/// Waits until a new cluster has the newest state version, which takes a few entries.
-/// `NEXUS_TEST_STATE_VERSION` names that version if `NEXUS_BIN` is an earlier release.
-///
-/// # Panics
-/// On timeout, with the upgrade events so far.
-pub async fn wait_upgraded(node: &Node) {
-    let given = std::env::var_os("NEXUS_TEST_STATE_VERSION").map(|it| it.display().to_string());
-    let version = given.unwrap_or_else(|| nexus_domain::SUPPORTED.to_string());
-    wait::until("the newest state version", TIMEOUT, async || {
-        let asked = serde_json::json!({"action": "cluster.upgrade"});
-        let found = if node.http.is_reachable {
-            let found = node.http.call_as(&Caller::Anonymous, "list_events", asked, None).await;
-            found.unwrap_or_default().to_string()
-        } else {
-            node.nexus(&["call", "list_events", &asked.to_string()]).await.stdout
-        };
-        found.contains(&format!(" to {version}")).then_some(()).ok_or(found)
-    })
-    .await;
-}
-
-/// Starts three nodes that become three voters; the first one leads.
-///
-/// # Panics
-/// On timeout, with the last status.
-pub async fn three_voters(names: [&str; 3]) -> [Node; 3] {
-    start_voters(names.map(Node::new)).await
-}
-
-/// As [`three_voters`], with nodes that were made before.
-///
-/// # Panics
-/// On timeout, with the last status.
-pub async fn start_voters(nodes: [Node; 3]) -> [Node; 3] {
-    let [mut first, mut second, mut third] = nodes;
-    first.start(&[]).await;
-    second.join_via(&first, &["--voter"]).await;
-    third.join_via(&first, &["--voter"]).await;
-    for node in [&first, &second, &third] {
-        wait::until("three voters, led by the first", TIMEOUT, async || {
-            let status = node.status().await;
-            let members = status["members"].as_array().into_iter().flatten();
-            let voters = members.filter(|member| member["role"] == "voter").count();
-            if voters == 3 && status["leader"] == first.name() {
-                Ok(())
-            } else {
-                Err(format!("{status:#}"))
-            }
-        })
-        .await;
-    }
-    [first, second, third]
 }

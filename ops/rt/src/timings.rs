@@ -1,8 +1,11 @@
 //! The timers that decide how soon work continues on another machine, or raises an alert.
 
 use std::num::NonZeroU32;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 use std::time::Duration;
+
+/// The number by which a test binary divides the timers.
+static TEST_SPEED: OnceLock<NonZeroU32> = OnceLock::new();
 
 /// Timers that depend on each other, and that tests shorten together.
 #[derive(Clone, Copy, Debug)]
@@ -24,26 +27,30 @@ pub struct Timings {
 }
 
 impl Timings {
-    /// The variable with the whole number by which a test build divides the timers.
+    /// The variable with the whole number by which a test binary divides the timers.
     pub const SPEED_VARIABLE: &str = "NEXUS_TEST_SPEED";
+
+    /// Applies [`Self::SPEED_VARIABLE`] to this process. Only the `main` of a test binary may call
+    /// this: with timers that differ between machines, a task could run in two places.
+    #[cfg(feature = "testing")]
+    pub fn apply_test_speed() {
+        let variable = std::env::var_os(Self::SPEED_VARIABLE);
+        if let Some(speed) = variable.and_then(|speed| speed.to_str()?.parse().ok()) {
+            TEST_SPEED.get_or_init(|| speed);
+        }
+    }
 
     /// Returns the timers of this process.
     pub fn get() -> Self {
-        let seconds = |count| Duration::from_secs(count) / test_speed().unwrap_or(1);
+        let test_speed = TEST_SPEED.get().map(|speed| speed.get());
+        let seconds = |count| Duration::from_secs(count) / test_speed.unwrap_or(1);
         Self {
             down_after: seconds(10),
             lease: seconds(7),
             lease_renewal: seconds(1),
             checkpoint_interval: seconds(30),
-            forge_poll: seconds(if test_speed().is_some() { 1 } else { 30 }),
+            forge_poll: seconds(if test_speed.is_some() { 1 } else { 30 }),
             stuck_transfer: seconds(60),
         }
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "only tests set this variable")]
-fn test_speed() -> Option<u32> {
-    static SPEED: LazyLock<Option<NonZeroU32>> =
-        LazyLock::new(|| std::env::var(Timings::SPEED_VARIABLE).ok()?.parse().ok());
-    SPEED.filter(|_| cfg!(feature = "testing")).map(NonZeroU32::get)
 }
