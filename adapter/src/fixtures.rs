@@ -539,7 +539,7 @@ impl<H: ServerHandler> ServerHandler for WithFixtures<H> {
 fn tools() -> Vec<Tool> {
     let names = fixed_results().into_iter().map(|(name, _)| name).chain(TOOLS_WITH_INPUT_ROUNDS);
     let tools = names.map(|name| {
-        debug_assert!(ToolSet::All.find(name).is_none(), "{name} is a tool of nexus");
+        assert!(ToolSet::All.find(name).is_none(), "{name} is a tool of nexus");
         let schema = input_schema(name).as_object().cloned().unwrap_or_default();
         Tool::new(name, "a fixture of the conformance suite", schema)
     });

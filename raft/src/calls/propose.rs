@@ -260,7 +260,7 @@ impl Core {
             not_after: last_tick,
             command: request.command,
         };
-        debug_assert!(proposal.version <= SUPPORTED);
+        assert!(proposal.version <= SUPPORTED);
         let bytes: Bytes = codec::encode_proposal(&proposal).into();
         if let Err(error) = codec::decode_proposal(&bytes) {
             return Err(ProposeError::TooLarge { text: error.to_string() });

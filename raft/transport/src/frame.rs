@@ -218,7 +218,7 @@ impl Decoder {
 
     /// Adds bytes that have arrived; all frames must have been taken before.
     pub(crate) fn push(&mut self, bytes: Bytes) {
-        debug_assert!(self.pending.is_empty(), "frames are taken before bytes are added");
+        assert!(self.pending.is_empty(), "frames are taken before bytes are added");
         self.pending = bytes;
     }
 
