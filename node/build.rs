@@ -69,7 +69,7 @@ fn link_runtime_statically() {
 }
 
 fn find_library(name: &str) -> Option<PathBuf> {
-    let output = Command::new("clang++").arg(format!("-print-file-name={name}")).output().ok()?;
+    let output = Command::new("cc").arg(format!("-print-file-name={name}")).output().ok()?;
     let path = PathBuf::from(String::from_utf8(output.stdout).ok()?.trim());
     (path.is_absolute() && path.is_file()).then_some(path)
 }

@@ -72,8 +72,7 @@ readonly DENY_VERSION=0.19.0 DENY_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/
 install_cargo_deny() {
   say "Installing cargo-deny $DENY_VERSION into $DENY_FOLDER"
   # A prebuilt binary saves minutes of compiling.
-  if command -v micromamba >/dev/null 2>&1 && timeout 300 micromamba create --yes --quiet \
-    --prefix "$DENY_FOLDER" --channel conda-forge "cargo-deny=$DENY_VERSION" >&2; then
+  if [[ -n "$(conda_client)" ]] && conda_create "$DENY_FOLDER" "cargo-deny=$DENY_VERSION"; then
     return 0
   fi
   env -u CARGO_TARGET_DIR cargo install --locked --root "$DENY_FOLDER" "cargo-deny@$DENY_VERSION"

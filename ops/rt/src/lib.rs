@@ -1,7 +1,7 @@
 //! The runtime foundation of nexus: clocks, jobs, backoff, files, and platform-specific code.
 //!
 //! Only this crate asks the operating system for the time, and starts tasks on the runtime, so that
-//! a test can control both. It depends on no other crate of ours.
+//! a test can control both. It depends on no other crate of ours, apart from its macro.
 //!
 //! - [`Clock`]: wall time for people, boot time for durations. [`SystemClock`] in a node,
 //!   [`ManualClock`] in a test.
@@ -9,6 +9,7 @@
 //!   them did not end in time.
 //! - [`macro@boxed`]: an attribute for the async functions that other crates call.
 //! - [`Timings`]: the timers of a failover, which tests shorten.
+//! - [`QUICK_BUILD_NOTICE`]: names a build that is mostly unoptimised.
 //! - [`Backoff`]: exponential backoff with jitter.
 //! - [`next_aligned_tick`]: a deadline for periodic work, shared so that jobs wake together.
 //! - [`unique_bytes`]: randomness without a seed.
@@ -31,6 +32,9 @@
 mod aligned_ticks;
 mod atomic_file;
 mod backoff;
+#[cfg(test)]
+mod boxed_tests;
+mod build_kind;
 mod clock;
 pub mod console;
 #[cfg(unix)]
@@ -62,18 +66,19 @@ mod timings;
 
 pub use aligned_ticks::{init_aligned_ticks, next_aligned_tick};
 
-/// Makes an `async fn` return a boxed future, so that it is compiled once, in its own crate.
-///
-/// Otherwise each crate that awaits it compiles it again, with everything that it awaits.
-pub use async_recursion::async_recursion as boxed;
 pub use atomic_file::{StagedFile, write_atomic};
 pub use backoff::Backoff;
+pub use build_kind::QUICK_BUILD_NOTICE;
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use error::error_chain;
 pub use jobs::{JobError, Jobs};
 pub use json_file::JsonFile;
 pub use known_bug::KnownBug;
 pub use mutex::lock;
+/// Makes an `async fn` return a boxed future, so that it is compiled once, in its own crate.
+///
+/// Otherwise each crate that awaits it compiles it again, with everything that it awaits.
+pub use nexus_macros::boxed;
 pub use random::unique_bytes;
 pub use timings::Timings;
 pub use tokio_util::sync::CancellationToken;

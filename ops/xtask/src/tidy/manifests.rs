@@ -10,7 +10,9 @@ use crate::{Finding, Tree};
 const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-ids", &[]),
     ("nexus-domain", &["nexus-domain", "nexus-ids"]),
-    ("nexus-rt", &[]),
+    ("bindgen", &[]),
+    ("nexus-macros", &[]),
+    ("nexus-rt", &["nexus-macros"]),
     ("nexus-transport", &["nexus-transport", "nexus-ids", "nexus-rt"]),
     ("nexus-raft", &["nexus-transport", "nexus-domain", "nexus-rt"]),
     ("nexus-discovery", &["nexus-rt"]),
