@@ -70,13 +70,35 @@ pub struct Summary {
     pub tokens: u64,
     /// The total duration of the assignments that ended.
     pub duration_ms: u64,
+    /// The latest moves of tasks away from absent machines, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failovers: Vec<Failover>,
+    /// True if the period may have more of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more_failovers: bool,
+}
+
+/// A task that continued on another machine, because its own was offline or asleep.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Failover {
+    /// The task's id.
+    pub task: String,
+    /// The time at which it continued (RFC 3339).
+    pub at: String,
+    /// The absent machine.
+    pub from: String,
+    /// True if that machine had announced a sleep.
+    pub was_asleep: bool,
+    /// The machine that took over.
+    pub to: String,
 }
 
 impl Summary {
-    /// Returns whether any task has ended or used tokens.
+    /// Returns whether any task has ended, moved or used tokens.
     #[must_use]
     pub fn has_news(&self) -> bool {
-        self.finished > 0 || self.failed > 0 || self.tokens > 0
+        self.finished > 0 || self.failed > 0 || self.tokens > 0 || !self.failovers.is_empty()
     }
 
     /// Returns the number of finished tasks that `tasks` leaves out.

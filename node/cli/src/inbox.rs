@@ -3,7 +3,7 @@
 use nexus_adapter::environment::has_agent_token;
 use nexus_contract::board::{Action, Outcome, Stage};
 use nexus_contract::decisions::State;
-use nexus_contract::inbox::{Item, PATH_INBOX, Pending, Summary};
+use nexus_contract::inbox::{Failover, Item, PATH_INBOX, Pending, Summary};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
@@ -120,6 +120,13 @@ fn summary_lines(summary: &Summary, waiting: usize) -> Vec<String> {
     lines.extend(tasks.iter().map(|task| format!("  Finished #{} {}", task.id, task.title)));
     if summary.unlisted() > 0 && !tasks.is_empty() {
         lines.push(format!("  and {} more", summary.unlisted()));
+    }
+    for Failover { task, from, was_asleep, to, .. } in &summary.failovers {
+        let absence = if *was_asleep { "went to sleep" } else { "went offline" };
+        lines.push(format!("  {from} {absence}; task {task} continued on {to}"));
+    }
+    if summary.more_failovers {
+        lines.push("  Activity in the web UI has the earlier interruptions".to_owned());
     }
     lines
 }

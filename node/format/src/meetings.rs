@@ -32,6 +32,18 @@ pub fn is_task_for(meeting: &Meeting, task: &Task) -> bool {
     task.metadata.as_ref().and_then(|fields| fields.get(DECISION)) == Some(&decision_id(meeting))
 }
 
+/// As [`is_task_for`], for the stored metadata of a task.
+pub fn is_metadata_for(meeting: &Meeting, metadata: &str) -> bool {
+    let fields = serde_json::from_str::<Value>(metadata).unwrap_or_default();
+    fields.get(DECISION) == Some(&decision_id(meeting))
+}
+
+/// Returns the id of a meeting, if this field of a task's metadata names its decision.
+pub fn deciding_meeting<'a>(key: &str, value: &'a str) -> Option<&'a str> {
+    let (meeting, draft) = value.split_once('#').filter(|_| key == DECISION)?;
+    (draft.parse::<u64>().is_ok() && !meeting.contains(' ')).then_some(meeting)
+}
+
 /// Identifies a decision by its draft, because a reopened meeting can decide again.
 fn decision_id(meeting: &Meeting) -> Value {
     let draft = meeting.proposal.as_ref().map_or(0, |draft| draft.message_id);

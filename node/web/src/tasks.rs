@@ -5,7 +5,7 @@
 //! renders commits, checks and reports, also for the review. `conversation` has the transcript and
 //! the message box, and `images` its attachments.
 //! `new_task` creates tasks, with a `preview`. `plan`, `plan_editor` and `schedule` are sections of
-//! a task's page.
+//! a task's page, as is `failovers`, which the Inbox also shows.
 
 mod board;
 mod cards;
@@ -13,6 +13,7 @@ pub(crate) mod code;
 mod conversation;
 mod details;
 mod dialogs;
+pub(crate) mod failovers;
 mod filters;
 mod forms;
 mod history;

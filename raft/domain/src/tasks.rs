@@ -30,6 +30,7 @@
 //! `change` has the state of a change on its way to the branch, `landing` the outcomes of a merge,
 //! `stacks` and `holds` the reasons to wait, `pull_requests` the forge's news, and `undo` reverts
 //! and purges. `routing` keeps a task away from the machines that do not consent to it.
+//! `whereabouts` reads where tasks run, and how they have moved.
 //!
 //! `breakdown` has the parent task of a plan, `plan_checks` validates its proposal, and `subtasks`
 //! keeps the parent and its subtasks in step.
@@ -83,6 +84,7 @@ mod todos;
 mod transitions;
 mod undo;
 mod waiting;
+mod whereabouts;
 mod workers;
 
 use alloc::boxed::Box;
@@ -158,6 +160,7 @@ pub use crate::tasks::subtasks::subtasks;
 pub use crate::tasks::todos::is_awaited_to_do;
 pub(crate) use crate::tasks::undo::{mark_dropped, purge, revert};
 pub use crate::tasks::waiting::{Waiting, waiting_for};
+pub use crate::tasks::whereabouts::{Failover, failovers, on_workers};
 pub use crate::tasks::workers::{WorkerConfig, worker_configs};
 pub(crate) use crate::tasks::workers::{
     forget_member, pause, replace_offer, set_other_agents, unpause, withdraw_offer_in,

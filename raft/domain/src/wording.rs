@@ -18,7 +18,7 @@ use alloc::string::String;
 use crate::VERSION_REPOSITORIES;
 pub(crate) use crate::wording::changes::ChangeText;
 use crate::wording::legacy::Legacy;
-pub(crate) use crate::wording::repos::{Absence, RepoText};
+pub(crate) use crate::wording::repos::{Absence, RepoText, absent_machine, assigned_machine};
 pub(crate) use crate::wording::rooms::{
     ApproverChange, Named, Refusal, RoomText, SeatNews, VoteText,
 };

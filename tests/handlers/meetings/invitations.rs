@@ -138,5 +138,7 @@ async fn web_ui_starts_a_meeting_and_turns_its_decision_into_a_task() {
     draft(&node, &codex("a"), &id, "Use REST.").await;
     assert!(session.get("/").await.1.contains("Create a task from the decision"));
     session.post(&path, "do=task").await;
-    assert!(session.get("/tasks/1").await.1.contains("Use REST."));
+    let (_, task) = session.get("/tasks/1").await;
+    assert!(task.contains("Use REST.") && task.contains(&path), "{task}");
+    assert!(session.get(&path).await.1.contains("Open task 1"));
 }

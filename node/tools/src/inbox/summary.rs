@@ -7,6 +7,7 @@ use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 
 use super::Inbox;
+use crate::work::tasks::failovers;
 
 impl Inbox {
     /// Returns the work since the person last looked; `None` before state version 17.
@@ -20,6 +21,8 @@ impl Inbox {
         });
         let (version, visits::Summary { since, work, tasks }) =
             read.map_err(errors::read_failed)?;
+        let recent = context.cluster.read_local(|view| failovers::since(view, since.unwrap_or(0)));
+        let recent = recent.map_err(errors::read_failed)?;
         let tasks = tasks.into_iter().map(|task| FinishedTask {
             id: task.id.to_string(),
             title: task.title.unwrap_or_default(),
@@ -32,6 +35,8 @@ impl Inbox {
             waiting: self.count(),
             tokens: work.tokens,
             duration_ms: work.worked_ticks,
+            failovers: recent.failovers,
+            more_failovers: recent.has_more,
         }))
     }
 }

@@ -10,6 +10,7 @@ pub(crate) mod board;
 mod code;
 pub mod diffs;
 mod edits;
+pub mod failovers;
 mod finished;
 pub mod history;
 mod issues;

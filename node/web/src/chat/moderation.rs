@@ -9,8 +9,9 @@ use nexus_contract::meetings::{
 };
 use nexus_contract::tasks::CreateTask;
 use nexus_domain::chat::CLUSTER;
+use nexus_domain::tasks;
 use nexus_node_core::errors;
-use nexus_node_format::meetings::task_for;
+use nexus_node_format::meetings::{is_metadata_for, task_for};
 use nexus_node_tools::messaging::meetings;
 use nexus_node_tools::people::DirectMessageView;
 use nexus_node_tools::work::tasks::overview;
@@ -26,6 +27,8 @@ use crate::visit::Visit;
 
 /// The number of invitees that have a checkbox. Others are typed.
 const OFFERED_MAX: usize = 12;
+/// The number of newest tasks among which those of a decision are looked for.
+const RECENT_TASKS: usize = 50;
 /// The start of such a checkbox's name, which the invitee's id follows.
 const INVITEE: &str = "with-";
 
@@ -126,12 +129,22 @@ pub(super) fn task_form(visit: &Visit<'_>, meeting: &Meeting) -> Result<Markup, 
     let choices = visit.node().cluster.read_local(|view| overview::choices(view));
     let projects = choices.map_err(errors::read_failed)?.projects;
     let projects: Vec<_> = projects.iter().map(|name| (name.as_str(), name.as_str())).collect();
+    let recent =
+        visit.node().cluster.read_local(|view| tasks::list(view, None, None, RECENT_TASKS));
+    let created = recent.map_err(errors::read_failed)?.tasks.into_iter().find(|task| {
+        task.metadata.as_ref().is_some_and(|metadata| is_metadata_for(meeting, metadata))
+    });
     Ok(html! {
         form.chat-card.chat-invite method="post" action=(room_path(&meeting.id)) {
             @if !projects.is_empty() {
                 (ui::select_field("project", strings::repository(), "", &projects))
             }
-            button.primary name="do" value="task" { (strings::create_task()) }
+            @if let Some(id) = created.map(|task| task.id.to_string()) {
+                button name="do" value="task" { (strings::create_another_task()) }
+                a.button.primary href=(link(&["tasks", &id])) { (strings::open_task(&id)) }
+            } @else {
+                button.primary name="do" value="task" { (strings::create_task()) }
+            }
         }
     })
 }

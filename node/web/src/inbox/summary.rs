@@ -1,4 +1,4 @@
-//! The top of the Inbox: the tasks that finished since the person last looked, and their usage.
+//! The top of the Inbox: the tasks that finished or moved since the person last looked.
 
 use maud::{Markup, html};
 use nexus_contract::inbox::Summary;
@@ -29,6 +29,8 @@ pub(super) fn render(summary: &Summary) -> Markup {
                 @if summary.tokens > 0 { (figure(strings::tokens(), grouped(summary.tokens))) }
                 @if seconds > 0 { (figure(strings::work_time(), duration(seconds))) }
             }
+            (crate::tasks::failovers::render(&summary.failovers))
+            @if summary.more_failovers { a href="/activity" { (strings::more_failovers()) } }
             @if !summary.tasks.is_empty() {
                 ul {
                     @for task in &summary.tasks {

@@ -9,6 +9,7 @@ catalogue! {
     waiting = "Waiting", "待处理";
     tokens = "Tokens", "Token 用量";
     work_time = "Work time", "工作时长";
+    more_failovers = "See the earlier interruptions", "查看更早的中断";
     more_finished(count) = "and {count} more", "另有 {count} 个";
     approval(name) = "{name} needs approval", "{name} 请求审批";
     question(name) = "{name} has a question", "{name} 有一个问题";

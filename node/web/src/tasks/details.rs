@@ -6,6 +6,7 @@ use nexus_contract::board::{Action, Board, BoardInput, Code, Evidence, Risk, Sta
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task, TaskStatus};
 use nexus_domain::{Fault, Read, profiles, repos, rooms};
 use nexus_node_core::errors::read_failed;
+use nexus_node_format::meetings::deciding_meeting;
 use nexus_node_format::tasks::short_commit;
 use nexus_node_tools::work::tasks::overview;
 
@@ -60,6 +61,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
                 (related)
                 h2.task-title.task-title-short[is_short] { (ui::text(&title)) }
                 @if task.plan.is_none() { (cards::progress(&task)) }
+                (super::failovers::of_task(visit, &task.id)?)
                 div.stack #task-state { (state(visit, &task, &work, has_review)) }
                 @if let Some(description) = description { div #description { (description) } }
                 @if work.criteria != [task.display_title()] { (code::criteria(&work.criteria)) }
@@ -290,7 +292,12 @@ fn properties(task: &Task, work: &Work, container: Option<&str>) -> Markup {
                 }
                 @for (key, value) in task.metadata.iter().flatten() {
                     @let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                    dt { (ui::text(key)) } dd { (ui::text(&value)) }
+                    @if let Some(id) = deciding_meeting(key, &value) {
+                        dt { (strings::page::decided_in()) }
+                        dd { a href=(link(&["chat", "meetings", id])) { (strings::meeting()) } }
+                    } @else {
+                        dt { (ui::text(key)) } dd { (ui::text(&value)) }
+                    }
                 }
             }
         }

@@ -17,8 +17,8 @@ use crate::conversations::node_state;
 use crate::due::Due;
 use crate::limits::team;
 use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read};
-use crate::tables::{IN_PROGRESS, TASKS, WORKER_CONFIGS};
+use crate::store::{Fault, Read};
+use crate::tables::WORKER_CONFIGS;
 use crate::wording::{Absence, RepoText};
 use crate::{NodeId, TaskId, VERSION_CONSENT, agents, cluster, consent, repos, tally};
 
@@ -80,8 +80,8 @@ pub(crate) fn fail_over(context: &mut Context<'_>, due: &Due) -> Result<Reply, C
 /// Returns the tasks whose worker is absent, and those whose merger has to change.
 pub(crate) fn stranded(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
     let mut stranded = queue::needing_merger(state)?;
-    for key in IN_PROGRESS.keys(state, IN_PROGRESS.text_prefix_range("node/"), Direction::Forward) {
-        let task = TASKS.require(state, key?.1)?;
+    for task in super::on_workers(state) {
+        let task = task?;
         if let Some(work) = &task.work
             && absence(state, work)?.is_some()
         {

@@ -17,6 +17,20 @@ pub(crate) enum Absence {
     NoWorker,
 }
 
+/// Returns the machine in a stored [`RepoText::Absent`], if it was asleep or offline.
+pub(crate) fn absent_machine(text: &str) -> Option<(&str, Absence)> {
+    [Absence::Asleep, Absence::Offline].into_iter().find_map(|absence| {
+        let machine = text.strip_suffix(&RepoText::Absent { machine: "", absence }.current())?;
+        Some((machine, absence))
+    })
+}
+
+/// Returns the machine in the stored text of an assignment to a worker.
+pub(crate) fn assigned_machine(text: &str) -> Option<&str> {
+    let resumed = || text.strip_prefix("to ")?.strip_suffix(", which resumes it");
+    text.strip_prefix("to a new agent on ").or_else(resumed)
+}
+
 /// A text about a task of a repository. Machines are given by name.
 pub(crate) enum RepoText<'a> {
     Prepared { base: &'a str, notes: &'a [String] },

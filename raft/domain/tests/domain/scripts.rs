@@ -1,6 +1,6 @@
 //! Golden scripts: commands in; answers, events and state out; one situation in each file.
 //!
-//! `UPDATE_GOLDENFILES=1 cargo nextest run -p nexus-domain scripts` writes the output; its
+//! `UPDATE_GOLDENFILES=1 ops/test domain::scripts` writes the output; its
 //! diff is reviewed like code. The scripts are in `tests/scripts/`, one folder for each family, and
 //! `order` for the fixed order of checks. Their language is described at [`script::Runner`].
 

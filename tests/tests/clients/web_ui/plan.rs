@@ -231,6 +231,11 @@ impl Scenario {
         }
         self.read_diff("date");
         self.shows("08-failover", "#history", &format!("{} went offline", first.machine));
+        let moved = format!("task {} continued on {}", CODES.id, second.machine);
+        self.browser().wait_for_text("#failovers", &moved);
+        self.follow("#parent-task", "1");
+        self.browser().wait_for_text("#failovers", &moved);
+        self.follow(&format!("#failovers a[href$='/tasks/{}']", CODES.id), CODES.id);
     }
 
     async fn merge_all(&mut self) {

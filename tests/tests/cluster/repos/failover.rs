@@ -60,6 +60,8 @@ async fn task_survives(link: Link, fault: Fault) {
     assert_has(&task.steps("interrupted").concat(), cause);
     assert_eq!(team.agent.turns(&id).len(), 2);
     let (back, other) = (&team.machines[at], &team.machines[Team::position(&second.machine)]);
+    let sentence = format!("{} {cause}; task {id} continued on {}", first.machine, second.machine);
+    assert_has(&other.nexus(&["inbox"]).await, &sentence);
     assert_eq!(back.pull().await, task.commit());
     assert_eq!(back.read("saved.txt").unwrap(), "first\nsecond\n");
     assert_eq!(count_commits(back, "Outlive the machine").await, 1);

@@ -19,5 +19,7 @@ catalogue! {
     failed = "Failed", "失败";
     no_decision = "No decision", "未达成决定";
     repository = "Repository", "仓库";
+    create_another_task = "Create another task", "再创建一个任务";
+    open_task(id) = "Open task {id}", "打开任务 {id}";
     create_task = "Create a task from the decision", "根据决定创建任务";
 }

@@ -5,6 +5,11 @@ catalogue! {
     part_of = "Part of", "所属任务";
     scheduled_by = "Scheduled by", "来自定时任务";
     next_for_you = "Next for you", "下一个待你处理";
+    continued_after_outage(from, task, to) = "{from} went offline; task {task} continued on {to}",
+        "{from} 已离线；任务 {task} 已在 {to} 上继续";
+    continued_after_sleep(from, task, to) = "{from} went to sleep; task {task} continued on {to}",
+        "{from} 已休眠；任务 {task} 已在 {to} 上继续";
+    decided_in = "Decided in", "决定来源";
     priority = "Priority", "优先级";
     key = "Key", "唯一键";
     pull_hint = "To update your clone, run:", "要更新你的克隆，请运行：";
