@@ -83,7 +83,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if let Some(news) = inbox.summary(&visit.node().context)? { (summary::render(&news)) }
         @if pending.more_tasks { (more_tasks()) }
         @if !list.is_empty() { ul.rows #inbox { @for row in list { (row) } } }
-        @else if !pending.more_tasks { (Box::pin(empty::render(visit)).await?) }
+        @else if !pending.more_tasks { (empty::render(visit)?) }
         (recently_answered(visit)?)
         @if reviews.len() > 1 { (batch::dialog(&reviews)) }
     };

@@ -20,6 +20,7 @@ mod inbox;
 mod layout;
 mod live;
 mod logins;
+mod machine_list;
 mod markdown;
 mod more;
 mod navigation;

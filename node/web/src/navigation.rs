@@ -3,7 +3,7 @@
 use icondata_core::Icon;
 use maud::{Markup, html};
 
-use crate::strings::{inbox, layout as strings, ui as words};
+use crate::strings::{chat, inbox, layout as strings, more, ui as words};
 use crate::ui::{self, lucide};
 use crate::visit::Visit;
 
@@ -89,6 +89,7 @@ pub(crate) fn sidebar(visit: &Visit<'_>, inbox_count: usize) -> Markup {
                     }
                 }
             }
+            (crate::machine_list::sidebar(visit))
             div.me {
                 (ui::avatar(visit.person, visit.name()))
                 span {
@@ -108,6 +109,8 @@ pub(crate) fn palette() -> Markup {
         Entry::new("tasks#new-task", words::new_task(), lucide::LuPlus),
         Entry::new("agents#start", words::start_agent(), lucide::LuPlus),
         Entry::new("repositories#add", words::add_repository(), lucide::LuPlus),
+        Entry::new("chat#new-meeting", chat::start_meeting(), lucide::LuPlus),
+        Entry::new("machines#invite", more::add_machine(), lucide::LuPlus),
     ];
     let pages = sections().map(|(entry, _)| entry).into_iter().chain(more());
     let search = Entry::new("search", strings::search_everything(), lucide::LuSearch);

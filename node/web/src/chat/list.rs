@@ -62,6 +62,13 @@ impl ChatList {
         Ok(Self { rooms, peers, messages, profiles, threads })
     }
 
+    /// Returns the machine of an agent.
+    pub(super) fn machine_of(&self, id: &str) -> Option<&str> {
+        let agent =
+            self.peers.iter().find(|peer| peer.id == id && !nexus_domain::people::is_person(id));
+        agent.map(|agent| agent.node.as_str())
+    }
+
     /// Returns the agents that are online, and all people.
     pub(super) fn reachable(&self) -> impl Iterator<Item = &Profile> {
         self.peers.iter().filter(|it| it.status != Status::Offline || it.client == Program::Person)

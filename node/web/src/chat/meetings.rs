@@ -140,6 +140,9 @@ pub(super) fn members_dialog(meeting: &Meeting, list: &ChatList) -> Markup {
                             (ui::avatar(&member.id, name))
                             span.row-title { (ui::name(&member.id, name)) }
                             span.row-meta {
+                                @if let Some(machine) = list.machine_of(&member.id) {
+                                    (ui::chip(lucide::LuServer, machine))
+                                }
                                 @if meeting.seat.as_ref() == Some(&member.id) {
                                     (ui::badge(Tone::Active, strings::seat()))
                                 } @else if member.approver == Approver::Required {
@@ -167,6 +170,22 @@ pub(super) fn members_dialog(meeting: &Meeting, list: &ChatList) -> Markup {
         }
     };
     ui::dialog("members", strings::members(), &body)
+}
+
+/// Renders the agents of a meeting with their machines, if it has any.
+pub(super) fn machines(meeting: &Meeting, list: &ChatList) -> Option<Markup> {
+    let members = meeting.members.iter();
+    let placed: Vec<_> = members.filter_map(|it| Some((it, list.machine_of(&it.id)?))).collect();
+    (!placed.is_empty()).then(|| {
+        html! {
+            @for (member, machine) in placed {
+                span.muted.small.desktop-only {
+                    (ui::text(member.name.as_deref().unwrap_or(&member.id))) " "
+                    (crate::strings::layout::on_machine(ui::isolated(machine)))
+                }
+            }
+        }
+    })
 }
 
 /// Renders the line that names the holder of the user's seat.

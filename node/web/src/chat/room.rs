@@ -66,7 +66,8 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let view = View::new(title(&page), body)
         .symbol(ui::icon(symbol(&page)))
         .actions(actions(visit, &page, has_newer));
-    let view = View { status: meeting.map(meetings::badge), ..view };
+    let toolbar = meeting.and_then(|meeting| meetings::machines(meeting, &list));
+    let view = View { status: meeting.map(meetings::badge), toolbar, ..view };
     Ok(list.beside(visit, &path, view))
 }
 

@@ -6,13 +6,17 @@ use nexus_contract::ApiError;
 use nexus_contract::http::{
     ClusterView, InviteRequest, InviteState, InviteView, MemberState, MemberView, NewInvite, Role,
 };
+use nexus_domain::conversations;
+use nexus_domain::people::is_person;
 use nexus_node_admin::{invites, status};
 use nexus_node_core::agent_tokens;
+use nexus_node_core::errors::read_failed;
 use nexus_node_format::health::{HealthLevel, other_warnings, summary};
 use nexus_node_format::versions;
 
 use super::{listed, phone, tokens};
 use crate::address::Form;
+use crate::machine_list::{self, Machine};
 use crate::pages::{self, Outcome};
 use crate::reasons;
 use crate::strings::{layout, more as strings};
@@ -48,6 +52,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
         }
         ul.rows.boxed #machines { @for member in &cluster.members { (row(member, &cluster)) } }
+        (work(visit)?)
         @if !invites.is_empty() {
             section.section #invites {
                 h2 { (strings::open_invites()) }
@@ -75,6 +80,37 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
     };
     Ok(View::new(layout::machines(), body).actions(actions))
+}
+
+/// Renders the tasks and the open agents of each machine that has any.
+fn work(visit: &Visit<'_>) -> Result<Markup, ApiError> {
+    let peers =
+        visit.node().cluster.read_local(|view| conversations::peers(view, None, usize::MAX));
+    let mut agents = peers.map_err(read_failed)?;
+    agents.retain(|row| !is_person(&row.id));
+    agents.sort_by(|one, other| one.name.cmp(&other.name));
+    let mut rows = Vec::new();
+    for Machine { member, tasks } in machine_list::load(visit) {
+        let is_up = member.state == nexus_raft::MemberState::Up;
+        let own: Vec<_> = agents.iter().filter(|row| is_up && row.home == member.id).collect();
+        if !own.is_empty() || !tasks.is_empty() {
+            rows.push(html! {
+                dt { (ui::text(&member.name)) }
+                dd {
+                    @for task in &tasks { (machine_list::task_link(task)) }
+                    @for agent in own { (ui::name(&agent.id, &agent.name)) }
+                }
+            });
+        }
+    }
+    Ok(html! {
+        @if !rows.is_empty() {
+            section.section #machine-work {
+                h2 { (strings::machine_work()) }
+                dl.facts { @for row in rows { (row) } }
+            }
+        }
+    })
 }
 
 /// Renders the effects of blocked writes. It translates [`ClusterView::outage`].

@@ -58,7 +58,14 @@ catalogue! {
         "在任意机器上向 Claude Code 或 Codex 发出指令，并查看其工作过程。";
     add_repository_text = "Let agents work on tasks in your repository. You review and merge.",
         "让智能体在你的仓库中完成任务，由你评审并合并。";
-    setup_text = "To connect the agents in your terminals, run:", "要连接终端中的智能体，请运行：";
+    add_machine_text = "Add a second machine, so that tasks continue while this one sleeps.",
+        "添加第二台机器，本机休眠时任务仍可继续。";
+    start_meeting_text = "Ask several agents a question, and get one decision.",
+        "向多个智能体提出问题，得到一个决定。";
+    new_task_text = "Describe a change, and review the result.", "描述一项改动，然后评审结果。";
+    step_done = "Done", "已完成";
+    demo_text = "To watch a meeting and a failover with scripted agents, run:",
+        "要观看脚本智能体演示会议和故障转移，请运行：";
     recently_answered = "Recently answered", "最近处理的请求";
 
     consent(from) = "{from} asks for consent:", "{from} 请求你同意：";

@@ -11,6 +11,7 @@ catalogue! {
     projects = "Projects", "项目";
     repositories = "Repositories", "仓库";
     machines = "Machines", "机器";
+    more_machines(count) = "and {count} more", "另有 {count} 台";
     permissions = "Permissions", "权限";
     usage = "Usage", "用量";
     notifications = "Notifications", "通知";

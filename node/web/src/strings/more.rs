@@ -103,6 +103,7 @@ catalogue! {
     about_removing_machine =
         "The machine leaves the cluster permanently. Its data stays on its disk.",
         "该机器将永久离开集群，其数据仍保留在它的磁盘上。";
+    machine_work = "Tasks and agents", "任务和智能体";
     add_machine = "Add a machine", "添加机器";
     about_invites = "Create an invite, then run its command on the new machine. The new machine \
         gets a copy of all shared data.",

@@ -18,7 +18,22 @@ async fn pages_are_named_after_what_they_list() {
     assert_has(&session.get("/agents").await.1, "<h1><bdi>Agents</bdi></h1>");
     let inbox = session.get("/").await.1;
     let (_, welcome) = inbox.split_once("id=\"welcome\"").unwrap();
-    assert_has(welcome.split_once("nexus setup").unwrap().0, "href=\"/agents#start\"");
+    assert_has(welcome.split_once("nexus demo").unwrap().0, "href=\"/agents#start\"");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn welcome_page_stops_offering_the_steps_that_are_done() {
+    let node = desk().await;
+    let session = sign_in(&node).await;
+    let offered = async || {
+        let page = session.get("/").await.1;
+        let steps = page.split_once("welcome-steps").unwrap().1.split_once("</ol>").unwrap().0;
+        ["#new-meeting", "#invite", "#add"].map(|link| steps.contains(link))
+    };
+    assert_eq!(offered().await, [true, true, true]);
+    let _started = node.nexus(&["meeting", "start", "Cart API"]).await.success();
+    let _lap = Node::join("lap", &node, &[]).await;
+    assert_eq!(offered().await, [false, false, true]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,0 +1,92 @@
+//! The machines with their state and their work, for the sidebar and the Machines page.
+
+use maud::{Markup, html};
+use nexus_domain::command::presence::NodeState;
+use nexus_domain::{Fault, Read, conversations, tasks};
+use nexus_raft::{MemberState, MemberStatus};
+
+use crate::address::link;
+use crate::reasons::stored_title;
+use crate::strings::{layout, more as strings};
+use crate::ui::{self, Tone};
+use crate::visit::Visit;
+
+/// The number of machines in the sidebar. A link leads to the others.
+const SIDEBAR_MACHINES_MAX: usize = 8;
+
+/// A machine, and the tasks that it works on.
+pub(crate) struct Machine {
+    pub(crate) member: MemberStatus,
+    pub(crate) tasks: Vec<tasks::Task>,
+}
+
+/// Loads the machines without asking the leader, because every page shows them. A read error leaves
+/// the list empty, since the page's own reads report the error.
+pub(crate) fn load(visit: &Visit<'_>) -> Vec<Machine> {
+    let cluster = &visit.node().cluster;
+    let members = cluster.local_status().members;
+    cluster.read_local(|view| with_work(view, &members)).unwrap_or_default()
+}
+
+fn with_work(state: &dyn Read, members: &[MemberStatus]) -> Result<Vec<Machine>, Fault> {
+    let mut machines = Vec::new();
+    for mut member in members.iter().cloned() {
+        // Only the leader watches the others. A follower learns of an outage from the log.
+        if conversations::node_state(state, member.id)? == NodeState::Down {
+            member.state = MemberState::Down;
+        }
+        machines.push(Machine { member, tasks: Vec::new() });
+    }
+    for task in tasks::on_workers(state) {
+        let task = task?;
+        let node = task.work.as_ref().and_then(|work| Some(work.started.as_ref()?.node));
+        if let Some(machine) = machines.iter_mut().find(|it| Some(it.member.id) == node) {
+            machine.tasks.push(task);
+        }
+    }
+    Ok(machines)
+}
+
+/// Renders the sidebar's list.
+pub(crate) fn sidebar(visit: &Visit<'_>) -> Markup {
+    let machines = load(visit);
+    let unlisted = machines.len().saturating_sub(SIDEBAR_MACHINES_MAX);
+    html! {
+        nav.desktop-only #machine-list aria-label=(layout::machines()) {
+            a.machine-heading href="/machines" { (layout::machines()) }
+            @for machine in machines.iter().take(SIDEBAR_MACHINES_MAX) { (entry(machine)) }
+            @if unlisted > 0 { a href="/machines" { (layout::more_machines(unlisted)) } }
+            @if machines.len() == 1 && visit.check_may_grant().is_ok() {
+                a href="/machines#invite" { (strings::add_machine()) }
+            }
+        }
+    }
+}
+
+fn entry(Machine { member, tasks }: &Machine) -> Markup {
+    let (tone, state) = match member.state {
+        MemberState::Up => (Tone::Success, strings::online()),
+        MemberState::Asleep => (Tone::Neutral, strings::asleep()),
+        MemberState::Down => (Tone::Danger, strings::offline()),
+        MemberState::Joining => (Tone::Active, strings::joining()),
+    };
+    html! {
+        div id={ "sidebar-machine-" (member.name) } {
+            a href="/machines" {
+                span.dot.(tone.class()) {}
+                b.truncate { (ui::text(&member.name)) } " " span.machine-state { (state) }
+            }
+            @for task in tasks { (task_link(task)) }
+        }
+    }
+}
+
+/// Renders a link to a machine's task.
+pub(crate) fn task_link(task: &tasks::Task) -> Markup {
+    let title = stored_title(task.title.as_deref().unwrap_or_default());
+    html! {
+        a.machine-task href=(link(&["tasks", &task.id.to_string()])) {
+            span.truncate { "#" (task.id) " " (ui::text(&title)) }
+        }
+    }
+}
