@@ -3,6 +3,7 @@
 //! Client commands are in `nexus_node_cli`. The modules here open a data folder.
 
 mod bench;
+mod demo;
 mod export;
 mod help;
 mod new_folders;
@@ -44,6 +45,8 @@ struct Cli {
 enum Verb {
     /// Start nexus, connect your agents, and open the web UI
     Setup(setup::SetupArgs),
+    /// Watch a meeting and a failover, with scripted agents
+    Demo(demo::DemoArgs),
     /// Start nexus on this machine, or join a cluster
     Up(up::UpArgs),
     /// Stop nexus on this machine
@@ -282,6 +285,7 @@ fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
 async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
     match verb {
         Verb::Setup(args) => setup::run(&args, out).await,
+        Verb::Demo(args) => Box::pin(demo::run(args, out)).await,
         Verb::Up(args) => Box::pin(up::run(args, out)).await,
         Verb::Down(args) => down::run(args, out).await,
         Verb::Restart(args) => restart::run(args, out).await,
@@ -361,6 +365,7 @@ impl Verb {
                 | Self::Install(_)
                 | Self::Uninstall(_)
                 | Self::Doctor(_)
+                | Self::Demo(_)
                 | Self::GitService(_)
                 | Self::Version(_)
                 | Self::Completions(_)
@@ -378,6 +383,7 @@ impl Verb {
             | Self::GitService(_) => false,
             Self::Logs(args) => args.json(),
             Self::Setup(args) => args.json,
+            Self::Demo(args) => args.json,
             Self::Down(args) => args.json,
             Self::Restart(args) => args.json,
             Self::Upgrade(args) => args.json,

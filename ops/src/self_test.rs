@@ -2,20 +2,25 @@
 //!
 //! Node one starts a task and is killed, node two finishes the task, and node three observes.
 
-mod cluster;
-mod home;
-mod task;
+pub(crate) mod cluster;
+pub(crate) mod home;
+pub(crate) mod task;
 
 use std::fs::File;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use cluster::{Cluster, ONE, THREE, TWO};
-use home::{Home, output, text_at, wait_for};
+use cluster::Cluster;
+pub use home::Home;
+use home::{output, text_at, wait_for};
 use nexus_rt::boxed;
 use serde_json::json;
 
-/// The settings of a self-test.
+const ONE: &str = "one";
+const TWO: &str = "two";
+const THREE: &str = "three";
+
+/// The settings of a self-test or a demo.
 #[derive(Debug)]
 pub struct Options {
     /// The absolute path of the nexus binary.
@@ -47,7 +52,7 @@ pub enum Step {
 /// The first step that fails, with the nodes' last errors. The text is not redacted.
 #[boxed]
 pub async fn run(options: &Options, report: &mut (dyn FnMut(Step) + Send)) -> anyhow::Result<()> {
-    let home = Home::create(&options.agent_binaries)?;
+    let home = Home::create("tester", &options.agent_binaries)?;
     let result = Box::pin(run_steps(&home, options, report)).await;
     let result = result.map_err(|error| home.with_log(&error));
     result.and(home.remove().await)
@@ -58,7 +63,8 @@ async fn run_steps(
     options: &Options,
     report: &mut (dyn FnMut(Step) + Send),
 ) -> anyhow::Result<()> {
-    let mut cluster = Cluster::start(home, options).await.context("cannot form a cluster")?;
+    let cluster = Cluster::start(home, options, [ONE, TWO, THREE]).await;
+    let mut cluster = cluster.context("cannot form a cluster")?;
     report(Step::Passed("three temporary nodes formed a cluster"));
     if cfg!(target_arch = "x86_64") {
         report(checksums(home)?);

@@ -18,7 +18,7 @@ struct Group {
 const GROUPS: [Group; 6] = [
     Group {
         heading: "Get started",
-        everyday: &["setup", "open", "status", "doctor"],
+        everyday: &["demo", "setup", "open", "status", "doctor"],
         rare: &["install", "uninstall"],
     },
     Group {

@@ -61,7 +61,7 @@ pub(crate) async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure
     Ok(if works { Exit::Done } else { Exit::Failed })
 }
 
-fn options(peer: Option<&Path>) -> Result<Options, Failure> {
+pub(super) fn options(peer: Option<&Path>) -> Result<Options, Failure> {
     if let Some(peer) = peer.filter(|peer| !peer.is_file()) {
         let peer = peer.display();
         return Err(Failure::Usage(format!("--peer: {peer} is not a file: name a nexus binary")));

@@ -110,7 +110,7 @@ pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
     html! {
         (navigation::sidebar(visit, inbox_count))
         main #main tabindex="-1" data-title=(escaped(&view.title).as_ref()) {
-            (header(view))
+            (header(visit, view))
             div #warnings { (warnings(visit)) }
             div #content.page-body.(width) { (view.body) }
         }
@@ -119,9 +119,10 @@ pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
 }
 
 /// Renders the header, which stays at the top of the screen.
-fn header(view: &View) -> Markup {
+fn header(visit: &Visit<'_>, view: &View) -> Markup {
     html! {
         div #page-head {
+            (crate::demo::render(visit))
             div.page-title {
                 @if let Some((title, path)) = &view.parent {
                     a.parent href=(path) {

@@ -12,6 +12,7 @@
 mod address;
 mod agents;
 mod chat;
+pub mod demo;
 mod documents;
 mod error;
 mod files;

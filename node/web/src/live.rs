@@ -29,7 +29,7 @@ use crate::address::Address;
 use crate::sessions::Browser;
 use crate::strings::Language;
 use crate::visit::Visit;
-use crate::{WebUi, files, inbox, layout};
+use crate::{WebUi, demo, files, inbox, layout};
 
 /// The poll interval for changes that are not in the log, such as which members are reachable.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -99,6 +99,7 @@ struct LocalStatus {
     read_upto: Option<u64>,
     /// The number of messages that the person has read from the outbox.
     read_locally: usize,
+    demo: Option<demo::Shown>,
 }
 
 /// Streams the Inbox and the pages of a browser's tabs.
@@ -322,6 +323,7 @@ impl LocalStatus {
             access_requests: node.agents.approver.access_requests().len(),
             read_upto: next.ok().map(|next| next.again.after),
             read_locally: local.iter().filter(|message| message.was_read()).count(),
+            demo: demo::Guide::of(&node.context.data).shown(),
         }
     }
 }

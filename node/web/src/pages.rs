@@ -8,7 +8,7 @@ use crate::address::{Address, Form, link};
 use crate::strings::errors as strings;
 use crate::view::View;
 use crate::visit::Visit;
-use crate::{agents, chat, documents, inbox, more, notifications, review, search, tasks, ui};
+use crate::{agents, chat, demo, documents, inbox, more, notifications, review, search, tasks, ui};
 
 /// The first path segments of all pages. Up to two more segments may follow.
 pub(crate) const SECTIONS: [&str; 17] = [
@@ -60,6 +60,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
 /// Performs the action of a form.
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     match visit.address.parts().as_slice() {
+        [] if form.get("do") == demo::ACTION => Box::pin(demo::submit(visit, form)).await,
         [] => Box::pin(inbox::submit(visit, form)).await,
         ["agents", rest @ ..] => Box::pin(agents::submit(visit, form, rest)).await,
         ["tasks", id, "review"] => Box::pin(review::submit(visit, form, id)).await,

@@ -61,6 +61,7 @@ pub(crate) mod agents;
 
 pub(crate) mod chat;
 
+pub(crate) mod demo;
 pub(crate) mod errors;
 pub(crate) mod inbox;
 pub(crate) mod layout;

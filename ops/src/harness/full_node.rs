@@ -292,7 +292,17 @@ impl Caller {
         tool: &str,
         args: &Value,
     ) -> anyhow::Result<Value> {
-        let bytes = self.send(&body(Identity::Instance(instance), tool, args)).await?;
+        self.tool_as(Identity::Instance(instance), tool, args).await
+    }
+
+    /// As [`Self::tool`], for any caller.
+    pub(crate) async fn tool_as(
+        &self,
+        identity: Identity<'_>,
+        tool: &str,
+        args: &Value,
+    ) -> anyhow::Result<Value> {
+        let bytes = self.send(&body(identity, tool, args)).await?;
         let mut answer: Value = serde_json::from_slice(&bytes)?;
         Ok(answer.get_mut("result").map(Value::take).unwrap_or_default())
     }
@@ -305,12 +315,15 @@ pub(crate) enum Identity<'a> {
     Instance(&'a str),
     /// A conversation of Codex.
     Codex(&'a str),
+    /// A person, or an agent of another kind, by its full id.
+    Other(&'a str),
 }
 
 /// Returns the body of a call of a tool.
 pub(crate) fn body(identity: Identity<'_>, tool: &str, args: &Value) -> Bytes {
     let call = match identity {
         Identity::Instance(id) => json!({"tool": tool, "args": args, "instanceId": id}),
+        Identity::Other(id) => json!({"tool": tool, "args": args, "conversation": id}),
         Identity::Codex(id) => {
             let caller = json!({"client": "codex", "sessionId": id});
             json!({"tool": tool, "args": args, "caller": caller})

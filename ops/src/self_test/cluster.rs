@@ -1,4 +1,4 @@
-//! The self-test's three nodes.
+//! The three nodes of the self-test and of the demo.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,17 +9,16 @@ use tokio::process::Command;
 
 use super::Options;
 use super::home::{Home, TIMEOUT, output, poll, text_at, wait_for};
-use crate::harness::full_node::FullNode;
+use crate::harness::full_node::{Caller, FullNode};
 use crate::harness::members::join_arguments;
 
-pub(super) const ONE: &str = "one";
-pub(super) const TWO: &str = "two";
-pub(super) const THREE: &str = "three";
-
 /// The running nodes. Each has a data folder of its name in the home.
-pub(super) struct Cluster<'a> {
-    pub(super) home: &'a Home,
-    pub(super) options: &'a Options,
+#[derive(Debug)]
+pub(crate) struct Cluster<'a> {
+    pub(crate) home: &'a Home,
+    pub(crate) options: &'a Options,
+    /// The founder, the node that may run another binary, and the one that is asked for the status.
+    names: [&'static str; 3],
     nodes: BTreeMap<&'static str, FullNode>,
     /// The titles of the acknowledged writes, which a restarted node must have.
     writes: Vec<String>,
@@ -27,16 +26,21 @@ pub(super) struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     /// Starts the nodes, and waits until all of them vote.
-    pub(super) async fn start(home: &'a Home, options: &'a Options) -> anyhow::Result<Self> {
+    pub(crate) async fn start(
+        home: &'a Home,
+        options: &'a Options,
+        names: [&'static str; 3],
+    ) -> anyhow::Result<Self> {
         // On a laptop, the nodes would be portable, and avoid voting.
         let settings = json!({"mdns": false, "portable": false}).to_string();
-        for name in [ONE, TWO, THREE] {
+        for name in names {
             std::fs::create_dir(home.path(name))?;
             std::fs::write(home.path(name).join("settings.json"), &settings)?;
         }
-        let mut cluster = Self { home, options, nodes: BTreeMap::new(), writes: Vec::new() };
-        let founder = cluster.start_node(ONE, &[]).await?.caller(&home.path(ONE))?;
-        for name in [TWO, THREE] {
+        let mut cluster = Self { home, options, names, nodes: BTreeMap::new(), writes: Vec::new() };
+        let [first, others @ ..] = names;
+        let founder = cluster.start_node(first, &[]).await?.caller(&home.path(first))?;
+        for name in others {
             let arguments = join_arguments(&founder).await?;
             cluster.start_node(name, &arguments).await?;
         }
@@ -45,30 +49,41 @@ impl<'a> Cluster<'a> {
     }
 
     /// Returns a nexus command for a node. Spaces separate the arguments.
-    pub(super) fn nexus(&self, name: &str, arguments: &str) -> Command {
+    pub(crate) fn nexus(&self, name: &str, arguments: &str) -> Command {
         let mut command = self.home.command(self.binary(name));
         command.args(arguments.split(' ')).env("NEXUS_ROOT", self.home.path(name));
         command
     }
 
     /// Waits until the cluster can lose a node, and returns its leader.
-    pub(super) async fn leader(&self) -> anyhow::Result<&'static str> {
+    pub(crate) async fn leader(&self) -> anyhow::Result<&'static str> {
         self.wait_for_voters().await?;
-        let mut status = self.nexus(THREE, "status --json");
+        let mut status = self.nexus(self.names[2], "status --json");
         let leader = poll(&mut status, |text| text_at(text, "/leader").ok()).await?;
         self.nodes.keys().copied().find(|name| *name == leader).context("the leader is not running")
     }
 
     /// Kills a node, with a write on another node before and after.
-    pub(super) async fn crash(&mut self, name: &str) -> anyhow::Result<()> {
-        let survivor = if name == THREE { TWO } else { THREE };
+    pub(crate) async fn crash(&mut self, name: &str) -> anyhow::Result<()> {
+        let [_, second, third] = self.names;
+        let survivor = if name == third { second } else { third };
         self.write(survivor).await?;
-        self.nodes.remove(name).context("the node is not running")?.kill().await?;
+        self.kill(name).await?;
         self.write(survivor).await
     }
 
+    /// Kills a node.
+    pub(crate) async fn kill(&mut self, name: &str) -> anyhow::Result<()> {
+        self.nodes.remove(name).context("the node is not running")?.kill().await
+    }
+
+    /// Returns an HTTP client of a node.
+    pub(crate) fn caller(&self, name: &str) -> anyhow::Result<Caller> {
+        self.nodes.get(name).context("the node is not running")?.caller(&self.home.path(name))
+    }
+
     /// Starts a killed node, and waits until it has every acknowledged write.
-    pub(super) async fn restart(&mut self, name: &'static str) -> anyhow::Result<()> {
+    pub(crate) async fn restart(&mut self, name: &'static str) -> anyhow::Result<()> {
         self.start_node(name, &[]).await?;
         for title in &self.writes {
             wait_for(&mut self.nexus(name, "task list --json"), title).await?;
@@ -77,7 +92,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Stops the nodes, each of which must exit successfully.
-    pub(super) async fn stop(mut self) -> anyhow::Result<()> {
+    pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
         while let Some((name, mut node)) = self.nodes.pop_first() {
             let mut down = self.nexus(name, "down");
             let exit = tokio::time::timeout(TIMEOUT, node.child.wait());
@@ -90,7 +105,11 @@ impl<'a> Cluster<'a> {
     }
 
     fn binary(&self, name: &str) -> &Path {
-        self.options.peer.as_deref().filter(|_| name == TWO).unwrap_or(&self.options.program)
+        self.options
+            .peer
+            .as_deref()
+            .filter(|_| name == self.names[1])
+            .unwrap_or(&self.options.program)
     }
 
     async fn start_node(
@@ -107,7 +126,7 @@ impl<'a> Cluster<'a> {
 
     async fn wait_for_voters(&self) -> anyhow::Result<()> {
         let all_vote = |text: &str| (text.matches(r#""role": "voter""#).count() == 3).then_some(());
-        poll(&mut self.nexus(THREE, "status --json"), all_vote).await
+        poll(&mut self.nexus(self.names[2], "status --json"), all_vote).await
     }
 
     /// Adds a to-do. Unlike a message, that succeeds only with a majority.

@@ -1,4 +1,4 @@
-//! The self-test's private home folder, and the commands that run in it.
+//! The private home folder of the self-test and of the demo, and the commands that run in it.
 //!
 //! All commands share a process group, whose leader kills the group when its standard input closes.
 //! A second shell then removes the folder. Neither depends on how this process ends.
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::harness::full_node::Program;
 
 /// The timeout for one command or wait. It allows for an emulated processor.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(120);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause before a command is repeated.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The longest temporary folder in which a node's socket stays within the 103 bytes of macOS.
@@ -29,7 +29,8 @@ const LOG_LINES_MAX: usize = 5;
 const LOADER_VARIABLES: [&str; 2] = ["LD_LIBRARY_PATH", "QEMU_LD_PREFIX"];
 
 /// A temporary folder, and the environment that hides the user's own.
-pub(super) struct Home {
+#[derive(Debug)]
+pub struct Home {
     root: PathBuf,
     environment: Vec<(&'static str, OsString)>,
     group: i32,
@@ -39,7 +40,10 @@ pub(super) struct Home {
 
 impl Home {
     /// Creates the folder and the process group.
-    pub(super) fn create(agent_binaries: &[&str]) -> anyhow::Result<Self> {
+    ///
+    /// # Errors
+    /// If there is no shell, or no temporary folder.
+    pub fn create(user: &str, agent_binaries: &[&str]) -> anyhow::Result<Self> {
         let (reader, writer) = std::io::pipe()?;
         let watchdog = shell("read -r _; kill -s KILL 0")
             .stdin(Stdio::piped())
@@ -54,7 +58,7 @@ impl Home {
         let mut environment = vec![
             ("PATH", path_without(agent_binaries, &root)?),
             ("TMPDIR", root.join("tmp").into()),
-            ("USER", "tester".into()),
+            ("USER", user.into()),
             ("GIT_CONFIG_NOSYSTEM", "1".into()),
             // The temporary nodes must not register with logind.
             ("DBUS_SYSTEM_BUS_ADDRESS", "unix:path=/dev/null".into()),
@@ -66,25 +70,25 @@ impl Home {
     }
 
     /// Returns the path of a file or folder in the home.
-    pub(super) fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.root.join(name)
     }
 
     /// Returns a program with the private environment and process group.
-    pub(super) fn program(&self, path: &Path, arguments: Vec<String>) -> Program {
+    pub(crate) fn program(&self, path: &Path, arguments: Vec<String>) -> Program {
         let environment = self.environment.clone();
         Program { path: path.to_owned(), arguments, group: Some(self.group), environment }
     }
 
     /// Returns a command that runs in the home.
-    pub(super) fn command(&self, path: &Path) -> Command {
+    pub(crate) fn command(&self, path: &Path) -> Command {
         let mut command = self.program(path, Vec::new()).isolated(&self.root);
         command.current_dir(&self.root);
         command
     }
 
     /// Appends the nodes' last warnings and errors, because their log is about to be removed.
-    pub(super) fn with_log(&self, error: &anyhow::Error) -> anyhow::Error {
+    pub fn with_log(&self, error: &anyhow::Error) -> anyhow::Error {
         let log = fs::read_to_string(self.path("log")).unwrap_or_default();
         let problems = log.lines().rev().filter(|line| !line.contains(" INFO "));
         let mut lines: Vec<_> =
@@ -95,7 +99,10 @@ impl Home {
     }
 
     /// Kills the remaining processes, and waits until the folder is gone.
-    pub(super) async fn remove(mut self) -> anyhow::Result<()> {
+    ///
+    /// # Errors
+    /// If the folder remains.
+    pub async fn remove(mut self) -> anyhow::Result<()> {
         // `wait` closes the shell's standard input first.
         self.watchdog.wait().await?;
         let status = self.remover.wait().await?;
@@ -144,7 +151,7 @@ fn path_without(hidden: &[&str], root: &Path) -> anyhow::Result<OsString> {
 }
 
 /// Runs a command that must succeed, and returns its standard output.
-pub(super) async fn output(command: &mut Command) -> anyhow::Result<String> {
+pub(crate) async fn output(command: &mut Command) -> anyhow::Result<String> {
     let name = describe(command);
     let ended = Box::pin(tokio::time::timeout(TIMEOUT, command.output())).await;
     let ended = ended.with_context(|| format!("{name} timed out"))?;
@@ -157,12 +164,12 @@ pub(super) async fn output(command: &mut Command) -> anyhow::Result<String> {
 }
 
 /// Repeats a command until it succeeds and prints the expected text.
-pub(super) async fn wait_for(command: &mut Command, expected: &str) -> anyhow::Result<()> {
+pub(crate) async fn wait_for(command: &mut Command, expected: &str) -> anyhow::Result<()> {
     poll(command, |text| text.contains(expected).then_some(())).await
 }
 
 /// Repeats a command until it succeeds and `find` returns a value for its output.
-pub(super) async fn poll<T>(
+pub(crate) async fn poll<T>(
     command: &mut Command,
     find: impl Fn(&str) -> Option<T>,
 ) -> anyhow::Result<T> {
@@ -183,7 +190,7 @@ pub(super) async fn poll<T>(
 }
 
 /// Returns the string at a JSON pointer in a command's output.
-pub(super) fn text_at(json: &str, pointer: &str) -> anyhow::Result<String> {
+pub(crate) fn text_at(json: &str, pointer: &str) -> anyhow::Result<String> {
     let value: Value = serde_json::from_str(json).context("the output is not JSON")?;
     let text = value.pointer(pointer).and_then(Value::as_str);
     text.map(str::to_owned).with_context(|| format!("the output has no {pointer}"))

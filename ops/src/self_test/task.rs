@@ -5,8 +5,9 @@ use std::path::Path;
 use anyhow::Context as _;
 use tokio::process::Command;
 
-use super::cluster::{Cluster, ONE, TWO};
+use super::cluster::Cluster;
 use super::home::{Home, output, text_at, wait_for};
+use super::{ONE, TWO};
 
 /// The oldest version of git that nexus supports.
 const GIT_VERSION_MIN: (u32, u32) = (2, 32);
@@ -17,7 +18,7 @@ const DRAFT: &str = "written before the failover";
 const CHECK: &str = "test ! -e draft.txt || test -s result.txt";
 
 /// Returns whether a supported version of git is installed.
-pub(super) async fn has_git(home: &Home) -> bool {
+pub(crate) async fn has_git(home: &Home) -> bool {
     let version = output(&mut git(home, "--version")).await;
     version.is_ok_and(|text| git_version(&text) >= Some(GIT_VERSION_MIN))
 }
@@ -45,7 +46,7 @@ pub(super) async fn start(cluster: &Cluster<'_>) -> anyhow::Result<String> {
     let add = "task add Finish --criterion done --project demo --json";
     let added = output(&mut cluster.nexus(TWO, add)).await?;
     let id = text_at(&added, "/task_id")?;
-    if let Err(error) = wait_for_file(home, TWO, &format!("task/{id}"), "draft.txt").await {
+    if let Err(error) = wait_for_file(home, TWO, &format!("task/{id}"), "draft.txt", DRAFT).await {
         // The task's history has the cause, such as an agent that did not start.
         let history = output(cluster.nexus(TWO, "task show").arg(&id)).await;
         return Err(error.context(history.unwrap_or_default()));
@@ -64,17 +65,25 @@ pub(super) async fn finish(cluster: &Cluster<'_>, id: &str) -> anyhow::Result<()
 
 /// Waits until a node's target branch has the work of both agents.
 pub(super) async fn wait_for_merge(home: &Home, node: &str) -> anyhow::Result<()> {
-    wait_for_file(home, node, "main", "result.txt").await
+    wait_for_file(home, node, "main", "result.txt", DRAFT).await
 }
 
-async fn wait_for_file(home: &Home, node: &str, branch: &str, file: &str) -> anyhow::Result<()> {
+/// Waits until a file on a branch has a text, as seen from the clone of a node.
+pub(crate) async fn wait_for_file(
+    home: &Home,
+    node: &str,
+    branch: &str,
+    file: &str,
+    text: &str,
+) -> anyhow::Result<()> {
     let script = r#"cd "clone-$1" && git fetch --quiet nexus "$2" && git show "FETCH_HEAD:$3""#;
     let mut shell = home.command(Path::new("/bin/sh"));
-    let found = wait_for(shell.args(["-c", script, "sh", node, branch, file]), DRAFT).await;
+    let found = wait_for(shell.args(["-c", script, "sh", node, branch, file]), text).await;
     found.with_context(|| format!("node {node} has no {file} on the branch {branch}"))
 }
 
-fn git(home: &Home, arguments: &str) -> Command {
+/// Returns a git command. Spaces separate the arguments.
+pub(crate) fn git(home: &Home, arguments: &str) -> Command {
     let mut git = home.command(Path::new("git"));
     git.args(arguments.split(' '));
     git

@@ -9,6 +9,7 @@ mod crawl;
 mod day;
 mod demo;
 mod drafts;
+mod guided_demo;
 mod hostile;
 mod inspector;
 mod keys;

@@ -1,5 +1,7 @@
 //! `nexus doctor --self-test` passes, reports failures, and leaves nothing behind.
 
+mod demo;
+
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -44,10 +46,13 @@ impl User {
         if let Some(namespace) = namespace {
             command.args(["netns", "exec", namespace]).arg(binary());
         }
+        command.args(["doctor", "--self-test"]).args(namespace.is_none().then_some("--no-mdns"));
+        self.at_home(command)
+    }
+
+    fn at_home(&self, mut command: Command) -> Command {
         let path = std::env::var_os("PATH").unwrap();
         command
-            .args(["doctor", "--self-test"])
-            .args(namespace.is_none().then_some("--no-mdns"))
             .env_clear()
             .env("PATH", format!("{}:{}", self.path("bin").display(), path.display()))
             .env("HOME", self.0.path())
@@ -95,8 +100,7 @@ async fn self_test_merges_a_task_through_a_failover_without_user_data() {
     ] {
         assert!(output.stdout.contains(text), "no {text:?} in {}", output.stdout);
     }
-    // The prebuilt RocksDB of the everyday tests does not have our compiler flags.
-    if cfg!(target_arch = "x86_64") && std::env::var_os("ROCKSDB_LIB_DIR").is_none() {
+    if cfg!(target_arch = "x86_64") {
         assert!(output.stdout.contains("hardware checksums"), "{output}");
     }
     user.assert_clean().await;
