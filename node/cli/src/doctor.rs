@@ -84,6 +84,7 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     };
     // A folder that is gone is no project.
     let project = std::env::current_dir().unwrap_or_default();
+    let mut has_agent = false;
     for client in nexus_vendors::all() {
         let is_selected = match args.client {
             Some(agent) => agent == client.kind(),
@@ -95,6 +96,12 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
         if is_selected {
             found.extend(clients::check(client, &setup, &project));
         }
+        has_agent |= is_selected;
+    }
+    if !has_agent {
+        let fix = "install one, such as Claude Code or Codex, and run `nexus setup`; `nexus demo` \
+                   needs none";
+        found.push(Finding::warning("no coding agent is installed on this machine", fix));
     }
     if let Ok(status) = node.get::<HookStatus>(PATH_HOOK).await {
         let peers = node.get::<PeersOutput>(&format!("{PATH_PEERS}?includeOffline=true")).await;

@@ -49,6 +49,9 @@ Try this first:
   3. Run `nexus peers` to see both, or `nexus open` for the web UI.
 To add another machine of yours, run `nexus invite --mine`.";
 
+const DEMO_HINT: &str = "
+To watch a meeting and a failover without an agent or a login, run `nexus demo`.";
+
 /// Arguments of `nexus setup`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
@@ -128,7 +131,10 @@ pub async fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
     } else if args.dry_run {
         out.note("This was a dry run. Nothing was changed.");
     } else if ok && is_usable {
-        out.line(FIRST_STEPS);
+        if !agents::installed(&setup.home).is_empty() {
+            out.line(FIRST_STEPS);
+        }
+        out.line(DEMO_HINT);
     } else {
         out.line("\nSetup is not complete. To continue, run `nexus setup` again.");
     }

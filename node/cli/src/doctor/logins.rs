@@ -1,4 +1,4 @@
-//! Checks for logins that work in the user's terminal, but not in the node's process.
+//! Checks for logins that are missing, or that work only in the user's terminal.
 
 use nexus_adapter::LocalNode;
 use nexus_adapter::doctor::Finding;
@@ -30,7 +30,16 @@ fn finding(
             format!("nexus secret set {key}"),
         ));
     }
-    let key = keys.last().filter(|_| report.is_keychain_readable == Some(false))?;
+    let key = keys.last()?;
+    if report.is_keychain_readable.is_none() {
+        return Some(Finding::warning(
+            format!("the node finds no login for {agent}, which its runs and tasks need"),
+            format!("start `{}` and log in, or run `nexus secret set {key}`", vendor.info().binary),
+        ));
+    }
+    if report.is_keychain_readable == Some(true) {
+        return None;
+    }
     Some(Finding::warning(
         format!(
             "the node cannot read the keychain, and finds no other login for {agent}. macOS locks \
@@ -48,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_login_warns_if_the_shell_or_a_locked_keychain_may_have_it() {
+    fn missing_login_warns_unless_a_readable_keychain_may_have_it() {
         let claude = nexus_vendors::of(AgentKind::Claude).unwrap();
         let fix = |missing: &str, is_keychain_readable: Option<bool>, in_shell: &str| {
             let report = LoginReport { missing: vec![missing.to_owned()], is_keychain_readable };
@@ -58,7 +67,7 @@ mod tests {
         assert_eq!(fix("claude", None, key).unwrap(), "nexus secret set ANTHROPIC_API_KEY");
         assert!(fix("claude", Some(false), "").unwrap().contains("CLAUDE_CODE_OAUTH_TOKEN"));
         assert_eq!(fix("claude", Some(true), ""), None);
-        assert_eq!(fix("claude", None, ""), None);
+        assert!(fix("claude", None, "").unwrap().starts_with("start `claude` and log in"));
         assert_eq!(fix("codex", Some(false), key), None);
     }
 }

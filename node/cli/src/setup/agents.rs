@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use nexus_contract::catalog::ToolSet;
 use nexus_vendors::VendorRef;
 use nexus_vendors::install::{self, InstallError, Outcome, Plan, Setup};
 
@@ -20,7 +19,7 @@ struct Offer {
     done: String,
 }
 
-/// Connects each agent that is installed, and offers the tool set and the tool permission.
+/// Connects each agent that is installed, and offers the tool permission.
 pub(super) fn connect(wizard: &mut Wizard<'_>, setup: &Setup) -> Result<(), Failure> {
     let found = installed(&setup.home);
     wizard.say("");
@@ -31,26 +30,16 @@ pub(super) fn connect(wizard: &mut Wizard<'_>, setup: &Setup) -> Result<(), Fail
         wizard.report("connect", StepOutcome::Skipped, text);
         return Ok(());
     }
-    let is_new = |agent: VendorRef, folder: &Path| {
-        install::uninstall(agent, folder, &setup.home).is_ok_and(|plan| plan.steps.is_empty())
-    };
-    let mut tools = setup.tools;
-    if tools.is_none() && found.iter().any(|(agent, folder)| is_new(*agent, folder)) {
-        tools = choose_tools(wizard)?;
-    }
     for (agent, folder) in &found {
-        // An agent that is connected keeps its tool set, unless the command line names one.
-        let tools = if is_new(*agent, folder) { tools } else { setup.tools };
-        let setup = Setup { tools, ..setup.clone() };
-        if connect_one(wizard, *agent, folder, &setup)? && !wizard.args.no_allow_tools {
-            allow_tools(wizard, *agent, folder, &setup)?;
+        if connect_one(wizard, *agent, folder, setup)? && !wizard.args.no_allow_tools {
+            allow_tools(wizard, *agent, folder, setup)?;
         }
     }
     Ok(())
 }
 
 /// Returns the installed agents, each with its configuration folder.
-fn installed(home: &Path) -> Vec<(VendorRef, PathBuf)> {
+pub(super) fn installed(home: &Path) -> Vec<(VendorRef, PathBuf)> {
     let path = nexus_node_config::search_path();
     let with_folder = |agent: VendorRef| {
         let chosen = nexus_node_config::client_folder(agent);
@@ -61,18 +50,6 @@ fn installed(home: &Path) -> Vec<(VendorRef, PathBuf)> {
         Some((agent, folder))
     };
     nexus_vendors::all().filter_map(with_folder).collect()
-}
-
-/// Offers the core tool set. `None` leaves the default of `nexus mcp` in force.
-fn choose_tools(wizard: &mut Wizard<'_>) -> Result<Option<ToolSet>, Failure> {
-    let [core, all] = [ToolSet::Core, ToolSet::All].map(|set| set.tools().count());
-    wizard.say(&format!(
-        "Agents get all {all} tools of nexus, unless you choose the core set: {core} tools for \
-         messages and tasks. It uses fewer tokens, but cannot start meetings, edit documents or \
-         control other agents. If you are unsure, answer no. You can switch later with `nexus \
-         install --tools core`."
-    ));
-    Ok(wizard.ask("Give the agents only the core set?", false)?.then_some(ToolSet::Core))
 }
 
 /// Returns whether the agent is connected afterwards, or would be.

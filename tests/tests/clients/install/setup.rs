@@ -85,12 +85,12 @@ async fn setup_works_in_an_empty_home_and_is_safe_to_repeat() {
     let first = user.nexus(&["setup", "--yes", "--no-open"]).await.success();
     for words in [
         "Started the node in the background.",
-        "only the core set? no (default)",
         "Connected Claude Code.",
         " of the 46 tools of nexus to permissions.allow",
         "Connected Codex.",
         "next     start codex, and choose \"Trust all and continue\"",
         "Try this first",
+        "run `nexus demo`",
     ] {
         assert!(first.stdout.contains(words), "{words}: {first}");
     }
@@ -160,7 +160,6 @@ async fn plain_nexus_offers_setup_which_asks_before_each_change() {
     for (question, answer, unwritten) in [
         ("Set it up now?", "y", "data/token"),
         ("Start the node in the background", "y", "data/token"),
-        ("only the core set?", "y", "home/.claude/skills"),
         ("want to connect Claude Code", "y", "home/.claude/skills"),
         ("want to let Claude Code", "n", "home/.claude/settings.json"),
         ("want to connect Codex", "n", "home/.codex/config.toml"),
@@ -171,7 +170,7 @@ async fn plain_nexus_offers_setup_which_asks_before_each_change() {
         terminal.press(&[answer, "Enter"]);
     }
     terminal.shows("ended 0").await;
-    assert!(user.read("home/.claude/skills/nexus/.mcp.json").contains("\"core\""));
+    assert!(!user.read("home/.claude/skills/nexus/.mcp.json").contains("\"core\""));
     assert!(!user.path("home/.claude/settings.json").exists());
     let _running = user.nexus(&["status"]).await.success();
 }
