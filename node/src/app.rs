@@ -158,6 +158,7 @@ impl Prepared {
         stop: CancellationToken,
     ) -> Result<App, StartError> {
         let Self { listener, bus, url, token, config, jobs, clock, started_at } = self;
+        tracing::debug!(timings = ?nexus_rt::Timings::get(), "timers of a failover");
         config.folder.make_contents_private();
         let data = config.folder.path();
         let name = node::initial_name(&cluster, data).await.map_err(StartError::Read)?;

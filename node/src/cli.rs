@@ -35,7 +35,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Let AI agents and people work together across machines
 #[derive(Debug, Parser)]
-#[command(name = "nexus", version, max_term_width = 100)]
+#[command(name = "nexus", version = version::with_build(), max_term_width = 100)]
 struct Cli {
     #[command(subcommand)]
     verb: Verb,

@@ -71,6 +71,8 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
         found.extend(repos::check(&node).await);
         found.extend(logins::check(&node, args.client).await);
     }
+    let quick = nexus_rt::QUICK_BUILD_NOTICE;
+    found.extend(quick.map(|notice| Finding::good(format!("this is the {notice}"))));
     let running = std::env::current_exe()
         .map_err(|error| anyhow::Error::new(error).context("cannot find the nexus binary"))?;
     let path = nexus_node_config::search_path();

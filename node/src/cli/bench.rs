@@ -161,6 +161,9 @@ pub(crate) async fn run(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure>
 }
 
 async fn measure(args: BenchArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if let Some(notice) = nexus_rt::QUICK_BUILD_NOTICE {
+        out.warning(&format!("this measures the slower {notice}"));
+    }
     out.note("This takes a minute or more. Other load on this machine distorts the results.");
     match args.benchmark {
         Some(Benchmark::Scale(args)) => return scale(args, out).await,

@@ -13,6 +13,7 @@ use nexus_node_cli::out::Out;
 use nexus_node_cli::{Exit, Failure};
 use nexus_node_config::VERSION;
 use nexus_ops::self_test::{self, Options, Step};
+use nexus_rt::QUICK_BUILD_NOTICE;
 
 /// The length from which a word may be a token or an invite code.
 const SECRET_BYTES_MIN: usize = 24;
@@ -38,6 +39,7 @@ pub(crate) async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure
         found.push(finding);
     };
     report(Finding::good(format!("nexus {VERSION} runs on {OS} {ARCH}")));
+    QUICK_BUILD_NOTICE.inspect(|notice| report(Finding::good(format!("this is the {notice}"))));
     report(probes::disk(data).await);
     report(probes::sandbox().await);
     if !args.no_mdns {

@@ -19,6 +19,7 @@ mod packages;
 mod phones;
 mod port_takeover;
 mod presence;
+mod quick_build;
 mod recovery;
 mod release_installer;
 mod repo_backups;
