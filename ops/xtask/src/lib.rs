@@ -7,12 +7,14 @@
 //! - [`Tree`] is the text of a checkout, read from a folder or made by a test.
 //! - [`tidy::check`] is pure: a tree in, findings out.
 //! - [`wrap`] breaks comment lines that rustfmt leaves too wide.
-//! - The binary has two subcommands: `verify` never writes, `fix` does.
+//! - [`runner`] runs the tests for `ops/test`.
+//! - The binary has three subcommands: `verify` never writes, `fix` does, and `test` is the runner.
 //!
 //! A new rule is a function over [`Tree`] in a file of [`tidy`], a line in [`tidy::check`], and a
 //! fixture under `fixtures/` that shows one case it refuses and one that it lets pass.
 
 mod finding;
+pub mod runner;
 pub mod tidy;
 mod tree;
 pub mod wrap;

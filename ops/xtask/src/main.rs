@@ -1,14 +1,14 @@
-//! `cargo run -p nexus-xtask -- verify|fix`: checks the style rules, or applies automatic fixes.
+//! `cargo run -p nexus-xtask -- verify|fix|test`: checks the style rules, fixes, or runs tests.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "its output is what it is for")]
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use anyhow::{Context as _, bail};
-use nexus_xtask::{Tree, tidy, wrap};
+use nexus_xtask::{Tree, runner, tidy, wrap};
 
-/// The crates that keep goldens, each rewritten by its own tests.
-const GOLDEN_CRATES: [&str; 3] = ["nexus-contract", "nexus-domain", "nexus-xtask"];
+/// The test binaries that keep goldens, and rewrite them.
+const GOLDEN_TESTS: [&str; 3] = ["contract", "domain", "tidy"];
 
 /// The variable that makes golden tests write instead of compare.
 const UPDATE: &str = "UPDATE_GOLDENFILES";
@@ -16,13 +16,15 @@ const UPDATE: &str = "UPDATE_GOLDENFILES";
 const USAGE: &str = "\
 usage: cargo run -p nexus-xtask -- VERB
   verify   check the style rules, the format and the goldens; writes nothing
-  fix      break wide comments, format the code, rewrite the goldens; review the diff like code";
+  fix      break wide comments, format the code, rewrite the goldens; review the diff like code
+  test     build and run tests; ops/test gives the arguments";
 
 fn main() -> ExitCode {
     let verb = std::env::args().nth(1).unwrap_or_default();
     let result = match verb.as_str() {
         "verify" => verify(),
         "fix" => fix(),
+        "test" => runner::main(&root(), std::env::args().skip(2)),
         _ => {
             eprintln!("{USAGE}");
             return ExitCode::from(2);
@@ -68,8 +70,8 @@ fn fix() -> anyhow::Result<()> {
 fn golden_tests(update: bool) -> anyhow::Result<()> {
     // Naming the package would build its dependencies a second time, with fewer features.
     cargo(&["test", "--locked", "--no-default-features", "--lib", "reference::"], update)?;
-    let mut args = vec!["test", "--locked"];
-    args.extend(GOLDEN_CRATES.iter().flat_map(|name| ["-p", name]));
+    let mut args = vec!["test", "--locked", "--no-default-features"];
+    args.extend(GOLDEN_TESTS.iter().flat_map(|name| ["--test", name]));
     cargo(&args, update)
 }
 
