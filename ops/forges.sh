@@ -15,12 +15,11 @@ has_forges() {
 
 need_forges() {
   has_forges && return 0
-  if ! command -v micromamba >/dev/null 2>&1; then
-    missing "pull requests" "micromamba is not installed"
+  if [[ -z "$(conda_client)" ]]; then
+    missing "pull requests" "install micromamba, mamba or conda"
     return 0
   fi
   say "Installing into $NEXUS_TEST_FORGES: ${FORGE_PACKAGES[*]}"
-  timeout 600 micromamba create --quiet --yes --override-channels --channel conda-forge \
-    --prefix "$NEXUS_TEST_FORGES" "${FORGE_PACKAGES[@]}" >&2 \
-    || missing "pull requests" "micromamba could not install Gitea, gh and glab"
+  conda_create "$NEXUS_TEST_FORGES" "${FORGE_PACKAGES[@]}" \
+    || missing "pull requests" "conda could not install Gitea, gh and glab"
 }

@@ -53,3 +53,24 @@ install_binaries() {
     fi
   done
 }
+
+# Succeeds if the folder $1 has an optimised nexus. Every build without a notice is one.
+has_optimised_build() {
+  local version
+  LC_ALL=C grep -qsF NEXUS_ROOT "$1/nexus" && version=$("$1/nexus" --version 2>/dev/null) \
+    && [[ "$version" != *"quick build"* ]]
+}
+
+# Prints `quick` or `release`: the choice $2 if there is one, which is then remembered. Otherwise an
+# optimised nexus in the folder $1 is kept, and then the last choice counts.
+choose_build() {
+  local record="${XDG_STATE_HOME:-$HOME/.local/state}/nexus/build"
+  if [[ -n "$2" ]]; then
+    { mkdir -p "${record%/*}" && echo "$2" >"$record"; } || say "Cannot remember --$2."
+    echo "$2"
+  elif has_optimised_build "$1" || grep -qsx release "$record"; then
+    echo release
+  else
+    echo quick
+  fi
+}

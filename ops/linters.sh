@@ -1,9 +1,9 @@
 # shellcheck shell=bash
-# The linters besides clippy. Sourced by ops/test, which defines `step`, `missing` and `$clients`.
+# The linters besides clippy. Sourced by ops/test, which defines `step` and `missing`.
 
 # Counts a linter that is not installed as a skipped test. In CI that ends the run.
 skip_linter() {
-  missing "$1" "not installed; ops/test --clients installs it"
+  missing "$1" "it could not be installed"
   printf '%s\t%s\t%s: not installed\n' $$ "$1" "$1" >>"$NEXUS_TEST_SKIPS"
   passed=$((passed + 1)) # closing_line moves it to the skipped count
 }
@@ -17,7 +17,7 @@ readonly LINTERS_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/linters"
 check_javascript() {
   local modules="$LINTERS_FOLDER/node_modules"
   if [[ ! -e "$modules/.bin/tsc" || ! -d "$modules/@types/node" ]]; then
-    if [[ -z "${clients:-}" ]] || ! timeout 600 npm install --prefix "$LINTERS_FOLDER" --no-audit \
+    if ! timeout 600 npm install --prefix "$LINTERS_FOLDER" --no-audit \
       --no-fund --loglevel=error "${LINTERS[@]}" >&2; then
       skip_linter "ESLint and TypeScript"
       return 0
@@ -40,10 +40,12 @@ readonly SHELL_SCRIPTS=(ops/containers.sh ops/cross.sh ops/install.sh ops/linter
   node/repos/src/containers/devcontainer/build_steps.sh
   ops/src/self_test/agent.sh ops/src/self_test/remove.sh
   adapter/agents/src/containers/entry.sh ops/benchmark ops/fuzz ops/prove .ci/restore-mtimes
-  ops/forges.sh ops/releases.sh ops/rocksdb.sh ops/test-runner ops/windows/smoke-test)
+  ops/forges.sh ops/releases.sh ops/rocksdb.sh ops/test-runner ops/windows/smoke-test
+  .ci/run ops/build.sh ops/prerequisites.sh ops/rocksdb/generate-bindings ops/src/demo/agent.sh
+  ops/test ops/up)
 check_shell_scripts() {
   if ! command -v shellcheck >/dev/null 2>&1; then
-    if [[ -z "${clients:-}" ]] || ! command -v apt-get >/dev/null 2>&1 \
+    if ! command -v apt-get >/dev/null 2>&1 \
       || ! (apt_install shellcheck); then
       skip_linter ShellCheck
       return 0
@@ -59,7 +61,7 @@ readonly PYTHON_SCRIPTS=(node/page/icons/render.py tests/clients/forward.py
 check_python_scripts() {
   local folder="$LINTERS_FOLDER/python"
   if [[ ! -x "$folder/bin/ruff" ]]; then
-    if [[ -z "${clients:-}" ]] || ! python3 -m venv "$folder" >&2 \
+    if ! python3 -m venv "$folder" >&2 \
       || ! timeout 300 "$folder/bin/pip" install --quiet "$RUFF" >&2; then
       skip_linter ruff
       return 0
@@ -81,7 +83,7 @@ install_cargo_deny() {
 # Advisories are left out: they need the network, and change without a commit.
 check_dependencies() {
   local deny="$DENY_FOLDER/bin/cargo-deny"
-  if [[ ! -x "$deny" ]] && { [[ -z "${clients:-}" ]] || ! install_cargo_deny; }; then
+  if [[ ! -x "$deny" ]] && ! install_cargo_deny; then
     skip_linter cargo-deny
     return 0
   fi

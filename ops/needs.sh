@@ -7,9 +7,6 @@ CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/nexus/targ
 [[ "$CARGO_TARGET_DIR" == /* ]] || CARGO_TARGET_DIR="$PWD/$CARGO_TARGET_DIR"
 export CARGO_TARGET_DIR
 
-# Roughly how many C++ files RocksDB has; only used to show progress.
-readonly ROCKSDB_FILES=340
-
 say() { printf '%s\n' "$*" >&2; }
 
 die() {
@@ -51,25 +48,29 @@ names the toolchain, and rustup installs it with: rustup toolchain install"
   fi
 }
 
-has_libclang() {
-  [[ -n "${LIBCLANG_PATH:-}" ]] && return 0
-  local place
-  for place in /usr/lib/llvm*/lib /usr/lib64/llvm*/lib /usr/lib /usr/lib64 /usr/lib/*-linux-gnu* \
-    /usr/local/lib /opt/homebrew/opt/llvm/lib /usr/local/opt/llvm/lib \
-    /Library/Developer/CommandLineTools/usr/lib \
-    /Applications/Xcode.app/Contents/Developer/Toolchains/XcodeDefault.xctoolchain/usr/lib; do
-    compgen -G "$place/libclang.so*" >/dev/null && return 0
-    compgen -G "$place/libclang-*.so*" >/dev/null && return 0
-    [[ -e "$place/libclang.dylib" ]] && return 0
+# Prints the conda client of this machine, if it has one.
+conda_client() {
+  local client
+  for client in micromamba "${MAMBA_EXE:-mamba}" "${CONDA_EXE:-conda}"; do
+    command -v "$client" 2>/dev/null && break
   done
-  return 1
+  return 0
 }
+
+# Installs packages from conda-forge into the folder $1.
+conda_create() {
+  timeout 600 "$(conda_client)" create --quiet --yes --override-channels --channel conda-forge \
+    --prefix "$@" >&2
+}
+
+# Prints the compiler that ops/cxx runs.
+cxx_compiler() { command -v clang++ 2>/dev/null || echo g++; }
 
 # Whether a C++ program compiles: the compiler alone is not enough, since some systems have its
 # headers in a package of their own.
 has_cxx() {
-  command -v clang >/dev/null 2>&1 && command -v clang++ >/dev/null 2>&1 || return 1
-  printf '#include <string>\nstd::string s;\n' | clang++ -x c++ -fsyntax-only - 2>/dev/null
+  printf '#include <string>\n#include <concepts>\nstd::string s;\n' \
+    | "$(cxx_compiler)" -std=c++20 -x c++ -fsyntax-only - 2>/dev/null
 }
 
 # Succeeds if protoc runs and finds the standard types, which Debian packages separately.
@@ -94,75 +95,30 @@ apt_install() {
   "${install[@]}" "$@" >&2 || die "apt-get could not install: $*"
 }
 
-# Makes sure that the compilers are there: on Debian it installs the packages, elsewhere it prints
-# the exact command.
+# Makes sure that a C++ compiler, a linker and the programs $@ are there. On Debian it installs
+# them, unless `may_install` is empty. Otherwise it prints the exact command.
 need_compilers() {
-  local packages=()
+  local program packages=()
   has_cxx || packages+=(clang)
-  has_libclang || packages+=(libclang-dev)
-  command -v cc >/dev/null 2>&1 || packages+=(gcc libc6-dev)
-  command -v make >/dev/null 2>&1 || packages+=(make)
+  command -v cc >/dev/null 2>&1 || packages+=(gcc)
+  for program in "$@"; do
+    command -v "$program" >/dev/null 2>&1 || packages+=("$program")
+  done
   ((${#packages[@]} == 0)) && return 0
+  local advice="The build needs ${packages[*]}. Run this, and then try again:"
   if command -v apt-get >/dev/null 2>&1; then
-    apt_install "${packages[@]}"
+    [[ -n "${may_install-yes}" ]] || die "$advice sudo apt-get install ${packages[*]}"
+    apt_install "${packages[@]}" libc6-dev
   elif [[ "$(uname -s)" == Darwin ]]; then
-    die "RocksDB needs clang and libclang. Install them, then run this again:
-  xcode-select --install
-  brew install llvm    # only if libclang is still missing after that"
+    die "$advice xcode-select --install"
   elif command -v dnf >/dev/null 2>&1; then
-    die "RocksDB needs clang and libclang. Install them, then run this again:
-  sudo dnf install clang clang-devel gcc make"
+    die "$advice sudo dnf install ${packages[*]}"
   else
-    die "RocksDB needs clang, clang++ and libclang; Rust needs a linker (cc); jemalloc needs make.
-Install them with your system's package manager (Arch: pacman -S clang gcc make; Alpine: apk add
-clang clang-dev g++ make; openSUSE: zypper install clang clang-devel gcc make), then try again."
+    die "The build needs ${packages[*]}: use your system's package manager, then try again."
   fi
   has_cxx || die "clang++ still cannot compile a C++ program. To see why:
   echo '#include <string>' | clang++ -x c++ -fsyntax-only -"
-  has_libclang || die "libclang is still not found: set LIBCLANG_PATH to the folder that holds it"
 }
 
-# The output of the profile that is being built.
-build_folder="$CARGO_TARGET_DIR/debug"
-
-rocksdb_is_built() {
-  [[ -z "${ROCKSDB_LIB_DIR:-}" ]] || return 0
-  compgen -G "$build_folder/build/librocksdb-sys-*/out/librocksdb.a" >/dev/null
-}
-
-# Says why the first build takes long, and from then on shows progress every half minute. Sets
-# `progress_pid`, or leaves it empty if RocksDB is already built.
-progress_pid=""
-progress_told=""
-start_progress() {
-  rocksdb_is_built && return 0
-  if [[ -z "$progress_told" ]]; then
-    say "
-The first build takes 25 to 45 minutes on two cores: RocksDB, a C++ library of about $ROCKSDB_FILES
-files, is compiled once. Later builds take seconds. It all goes to
-$CARGO_TARGET_DIR (about 5 GB; delete it to get the space back).
-"
-    progress_told=yes
-  fi
-  local start=$SECONDS
-  (
-    trap 'kill $! 2>/dev/null; exit 0' TERM
-    while ! rocksdb_is_built; do
-      sleep 30 &
-      wait $!
-      count=$(find "$build_folder"/build/librocksdb-sys-*/out -name '*.o' 2>/dev/null \
-        | wc -l)
-      elapsed_since "$start"
-      ((count == 0)) || say "  RocksDB: $count of about $ROCKSDB_FILES files compiled, $elapsed"
-    done
-  ) &
-  progress_pid=$!
-}
-
-stop_progress() {
-  [[ -z "$progress_pid" ]] && return 0
-  # It may have ended by itself, and waiting for a job that was killed is not a failure.
-  kill "$progress_pid" 2>/dev/null || true
-  wait "$progress_pid" 2>/dev/null || true
-  progress_pid=""
-}
+# Succeeds if RocksDB was compiled from the source in the profile's folder $1.
+has_compiled_rocksdb() { compgen -G "$1/build/librocksdb-sys-*/out/librocksdb.a" >/dev/null; }

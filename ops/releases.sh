@@ -10,6 +10,9 @@ readonly RELEASES="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/releases"
 # Builds the binary of the commit $1 as $RELEASES/$1, unless it exists.
 build_release() (
   [[ ! -x "$RELEASES/$1" ]] || return 0
+  # These releases generate RocksDB's bindings.
+  need_compilers make clang
+  ! command -v dpkg >/dev/null || dpkg -s libclang-dev >/dev/null 2>&1 || apt_install libclang-dev
   mkdir -p "$RELEASES" && source=$(mktemp -d) || return
   trap 'rm -rf "$source"' EXIT
   git archive "$1" | tar -x -m -C "$source" && cd "$source" || return

@@ -18,7 +18,7 @@ env:
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
         with:
@@ -27,33 +27,28 @@ jobs:
           fetch-depth: 0
       - run: rustup toolchain install
       - uses: Swatinem/rust-cache@v2
-      - uses: taiki-e/install-action@v2
-        with:
-          tool: cargo-nextest
+      # For the prebuilt RocksDB, Gitea, gh and glab.
+      - uses: mamba-org/setup-micromamba@v2
       - name: Allow user namespaces, for the agents' sandboxes and the network tests
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - name: Free disk space for the build, the real agents and the container images
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - name: Test as root, because CI skips no test of containers or network namespaces
-        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ops/test --full
       - name: Return the build to the user who saves the cache
         if: always()
         run: sudo chown -R "$USER" "$CARGO_TARGET_DIR" ~/.cargo
 
   macos:
     runs-on: macos-15
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - run: rustup toolchain install
       - uses: Swatinem/rust-cache@v2
-      - uses: taiki-e/install-action@v2
-        with:
-          tool: cargo-nextest
       - run: cargo clippy --locked --all-targets -- -D warnings
-      - run: cargo build --locked --all-targets
       # Without CI, tests that need Linux tools or the real clients skip themselves.
       # The default temporary folder is behind a symlink, and too long for Unix sockets.
-      - run: env -u CI TMPDIR=/private/tmp cargo nextest run --locked --profile ci --no-fail-fast
+      - run: env -u CI TMPDIR=/private/tmp sh -c 'ops/test && ops/test --shards 180'

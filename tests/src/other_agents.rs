@@ -88,7 +88,7 @@ impl OtherAgents {
         let binaries = OtherAgent::ALL.map(|agent| found.binary(agent));
         match binaries.into_iter().chain([found.node.join("node")]).find(|file| !file.is_file()) {
             Some(file) => {
-                Err(format!("{} is missing; `ops/test --clients` installs it", file.display()))
+                Err(format!("{} is missing; `ops/test --install` installs it", file.display()))
             }
             None => Ok(found),
         }

@@ -33,7 +33,7 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Finds the clients in `NEXUS_TEST_CLIENTS`, or where `ops/test --clients` installs them.
+    /// Finds the clients in `NEXUS_TEST_CLIENTS`, or where `ops/test --install` installs them.
     ///
     /// # Errors
     /// If something is missing, with the command that installs it.
@@ -44,7 +44,7 @@ impl Clients {
         let codex = find_file(&modules.join("@openai"), "codex");
         let missing = |what: &str| {
             format!(
-                "{what} is not in {}; `ops/test --clients` installs the clients",
+                "{what} is not in {}; `ops/test --install` installs the clients",
                 folder.display()
             )
         };

@@ -25,7 +25,7 @@ pub enum Sdk {
 }
 
 impl Sdks {
-    /// Finds the SDKs in `NEXUS_TEST_SDKS`, or where `ops/test --clients` installs them.
+    /// Finds the SDKs in `NEXUS_TEST_SDKS`, or where `ops/test --install` installs them.
     ///
     /// # Errors
     /// If something is missing, with the command that installs it.
@@ -37,7 +37,7 @@ impl Sdks {
         for file in [&client, &found.node(), &found.python] {
             if !file.exists() {
                 return Err(format!(
-                    "{} is missing; `ops/test --clients` installs the SDKs",
+                    "{} is missing; `ops/test --install` installs the SDKs",
                     file.display()
                 ));
             }

@@ -21,7 +21,7 @@ pub fn skip(what: &str, why: impl Display) {
     );
     eprintln!("skipped: {reason}");
     if let Some(path) = std::env::var_os("NEXUS_TEST_SKIPS") {
-        // The process and the thread tell tests apart under both nextest and `cargo test`.
+        // The process and the thread tell tests apart under both `ops/test` and `cargo test`.
         let thread = std::thread::current();
         let line = format!("{}\t{}\t{reason}\n", std::process::id(), thread.name().unwrap_or(""));
         File::options()

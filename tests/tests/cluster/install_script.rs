@@ -56,3 +56,30 @@ async fn copies_are_signed_on_macos() {
     let plist = fs::read_to_string("../node/Info.plist").unwrap();
     assert!(plist.contains("<string>lan.nexus.node</string>"), "{plist}");
 }
+
+#[tokio::test]
+async fn optimised_build_is_remembered_and_kept() {
+    let home = tempfile::tempdir_in(scratch()).unwrap();
+    let choose = async |flag: &str| {
+        let mut bash = Command::new("bash");
+        bash.args(["-c", r#". ../ops/needs.sh; . ../ops/install.sh; choose_build ~ "$0""#, flag]);
+        bash.env("HOME", home.path());
+        run(bash).await.success().stdout.trim().to_owned()
+    };
+    for (flag, build) in
+        [("", "quick"), ("release", "release"), ("", "release"), ("quick", "quick")]
+    {
+        assert_eq!(choose(flag).await, build, "{flag}");
+    }
+    for (script, build) in [
+        ("echo nexus 3.0", "quick"),
+        ("echo 'nexus 0.19.0 (quick build)' # NEXUS_ROOT", "quick"),
+        ("echo nexus 0.19.0 # NEXUS_ROOT", "release"),
+    ] {
+        nexus_tests::repos::write_script(
+            &home.path().join("nexus"),
+            &format!("#!/bin/sh\n{script}"),
+        );
+        assert_eq!(choose("").await, build, "{script}");
+    }
+}

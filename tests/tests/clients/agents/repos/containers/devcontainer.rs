@@ -107,7 +107,7 @@ async fn devcontainer_gets_features_variables_and_root_steps_but_nothing_of_the_
     let Some(engine) = required("containers", Engine::find()) else { return };
     let cli = command::installed("NEXUS_TEST_CLIENTS", "clients").and_then(|folder| {
         let cli = folder.join("node_modules/.bin/devcontainer").canonicalize();
-        cli.map_err(|error| format!("{error}; `ops/test --clients` installs it"))
+        cli.map_err(|error| format!("{error}; `ops/test --install` installs it"))
     });
     let Some(cli) = required("the devcontainer CLI", cli) else { return };
     let team = Box::pin(start(&engine)).await;
