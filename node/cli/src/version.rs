@@ -33,7 +33,11 @@ pub fn run(args: &VersionArgs, out: &mut Out) -> Exit {
             "name": "nexus", "version": VERSION, "contractVersion": contract, "build": build,
         }));
     } else {
-        out.line(&format!("nexus {}", with_build()));
+        // `nexus upgrade` of every release compares this whole line.
+        out.line(&format!("nexus {VERSION}"));
+        if let Some(notice) = QUICK_BUILD_NOTICE {
+            out.note(notice);
+        }
     }
     Exit::Done
 }
