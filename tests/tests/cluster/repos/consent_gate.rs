@@ -43,7 +43,7 @@ async fn head_from_own_origin_needs_no_answer_and_deny_stops_a_running_agent() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn colleagues_head_leaves_the_sandbox_or_reaches_origin_only_with_consent() {
-    let team = team_with_worker(&["--sandbox"]).await;
+    let team = team_with_worker(&["--sandbox", "--host-checks"]).await;
     let (desk, lap, published) = (&team.machines[DESK], &team.machines[LAP], head(&team).await);
     let marker = lap.home().join("ran");
     write_file(&lap.home().join(".ssh/id"), "key");

@@ -21,6 +21,7 @@ async fn run_task(real: &RealTeam, at: usize) -> String {
     let file = machine.node.data().join(format!("coding/environments/{repo}/settings.json"));
     let mut settings: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
     settings["fallback"] = json!("builtIn");
+    settings["hostChecks"] = json!(true);
     write_file(&file, &settings.to_string());
     let id = real.team.add_plain_task("Look around", &[]).await;
     real.wait_for_review(&id, "Looked.").await;
