@@ -50,6 +50,9 @@ const NAME_CHARS_MAX: u32 = 120;
 pub struct LoginReport {
     /// The ids of the installed agents that have no login in a file, a variable or a setting.
     pub missing: Vec<String>,
+    /// The ids of the agents whose program the node does not find.
+    #[serde(default)]
+    pub not_found: Vec<String>,
     /// True if the node can read the keychain of macOS; `None` on other systems.
     pub is_keychain_readable: Option<bool>,
 }

@@ -33,7 +33,9 @@ impl Programs {
             lacks_login(homes, *vendor, &environment::on_host(homes, vendor.kind()))
         });
         let missing = missing.map(|vendor| vendor.id().to_owned()).collect();
-        LoginReport { missing, is_keychain_readable }
+        let not_found = homes.vendors().filter(|vendor| self.cli(vendor.kind()).is_none());
+        let not_found = not_found.map(|vendor| vendor.id().to_owned()).collect();
+        LoginReport { missing, not_found, is_keychain_readable }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Checks for logins that are missing, or that work only in the user's terminal.
+//! Checks for logins that are missing, and for logins and agents that work only in the user's terminal.
 
 use nexus_adapter::LocalNode;
 use nexus_adapter::doctor::Finding;
@@ -11,10 +11,30 @@ use nexus_vendors::VendorRef;
 pub(super) async fn check(node: &LocalNode, only: Option<AgentKind>) -> Vec<Finding> {
     // An older node has no such route.
     let report = node.get::<LoginReport>(PATH_LOGINS).await.unwrap_or_default();
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let is_in_path = |name: &str| std::env::split_paths(&path).any(|it| it.join(name).is_file());
     nexus_vendors::all()
         .filter(|vendor| only.is_none_or(|agent| agent == vendor.kind()))
-        .filter_map(|vendor| finding(vendor, &report, |name| variable(name).is_some()))
+        .filter_map(|vendor| {
+            only_in_shell(vendor, &report, is_in_path)
+                .or_else(|| finding(vendor, &report, |name| variable(name).is_some()))
+        })
         .collect()
+}
+
+fn only_in_shell(
+    vendor: VendorRef,
+    report: &LoginReport,
+    shell_has: impl Fn(&str) -> bool,
+) -> Option<Finding> {
+    let binary = vendor.info().binary;
+    let is_missed = vendor.login().is_some() && report.not_found.iter().any(|id| id == vendor.id());
+    (is_missed && shell_has(binary)).then(|| {
+        Finding::warning(
+            format!("this shell has `{binary}`, but the node does not find it, and cannot run it"),
+            "run `nexus down`, and then `nexus up` or `nexus service install` in this shell",
+        )
+    })
 }
 
 fn finding(
@@ -57,10 +77,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn agent_that_only_the_shell_finds_is_a_warning() {
+        let claude = nexus_vendors::of(AgentKind::Claude).unwrap();
+        let report = LoginReport { not_found: vec!["claude".into()], ..LoginReport::default() };
+        assert!(only_in_shell(claude, &report, |name| name == "claude").is_some());
+        assert!(only_in_shell(claude, &report, |_| false).is_none());
+        assert!(only_in_shell(claude, &LoginReport::default(), |_| true).is_none());
+    }
+
+    #[test]
     fn missing_login_warns_unless_a_readable_keychain_may_have_it() {
         let claude = nexus_vendors::of(AgentKind::Claude).unwrap();
         let fix = |missing: &str, is_keychain_readable: Option<bool>, in_shell: &str| {
-            let report = LoginReport { missing: vec![missing.to_owned()], is_keychain_readable };
+            let report = LoginReport {
+                missing: vec![missing.to_owned()],
+                not_found: Vec::new(),
+                is_keychain_readable,
+            };
             finding(claude, &report, |name| name == in_shell).and_then(|found| found.fix)
         };
         let key = "ANTHROPIC_API_KEY";
