@@ -12,7 +12,7 @@ use anyhow::{Context as _, ensure};
 pub use meeting::{Meeting, QUESTION};
 use nexus_rt::boxed;
 use serde_json::Value;
-pub use task::Task;
+pub use task::{Task, TaskChanged};
 
 use crate::self_test::cluster::Cluster;
 use crate::self_test::home::{output, text_at};

@@ -6,7 +6,7 @@ use anyhow::{Context as _, anyhow};
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{Exit, Failure};
 use nexus_node_web::demo::{Guide, Scene};
-use nexus_ops::demo::{Demo, Meeting, QUESTION, Task, VIEWER};
+use nexus_ops::demo::{Demo, Meeting, QUESTION, Task, TaskChanged, VIEWER};
 use nexus_ops::self_test::{Home, Options};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -45,7 +45,10 @@ pub(crate) async fn run(args: DemoArgs, out: &mut Out) -> Result<Exit, Failure> 
         _ = interrupt.recv() => stopped,
         _ = terminate.recv() => stopped,
         played = Box::pin(play(&home, &options, &mut viewer)) => {
-            played.map_err(|error| home.with_log(&error))
+            played.map_err(|error| match error.downcast::<TaskChanged>() {
+                Ok(changed) => anyhow!(changed),
+                Err(error) => home.with_log(&error),
+            })
         }
     };
     let steps = viewer.into_steps();

@@ -1,7 +1,7 @@
 //! The demo's repository, and the task that `agent.sh` starts on one node and finishes on another.
 
-use std::fs;
 use std::time::Duration;
+use std::{fmt, fs};
 
 use anyhow::{Context as _, bail, ensure};
 use nexus_rt::boxed;
@@ -31,6 +31,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub struct Task {
     /// Its id.
     pub id: String,
+}
+
+/// The error after the viewer has cancelled or moved the task. The nodes are not at fault.
+#[derive(Debug)]
+pub struct TaskChanged(String);
+
+impl fmt::Display for TaskChanged {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}, so the demo ends here: run `nexus demo` to start again", self.0)
+    }
 }
 
 impl Demo<'_> {
@@ -87,7 +97,7 @@ impl Demo<'_> {
         let work = self.work(task).await?;
         let is_there =
             text(&work, "/stage") == "in_progress" && text(&work, "/started_on") == LAPTOP;
-        ensure!(is_there, "{LAPTOP} no longer works on task {}", task.id);
+        ensure!(is_there, TaskChanged(format!("{LAPTOP} no longer works on task {}", task.id)));
         self.cluster.kill(LAPTOP).await
     }
 
@@ -164,7 +174,7 @@ impl Demo<'_> {
             let work = self.work(task).await?;
             match text(&work, "/stage") {
                 stage if stages.contains(&stage) => return Ok(work),
-                "cancelled" => bail!("task {} was cancelled", task.id),
+                "cancelled" => bail!(TaskChanged(format!("task {} was cancelled", task.id))),
                 "escalated" | "failed" => {
                     bail!("task {} has stopped: {}", task.id, text(&work, "/trouble"));
                 }
