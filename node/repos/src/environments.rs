@@ -3,7 +3,7 @@
 //! A container comes from the log. Everything else is the choice of this machine's owner, and so is
 //! kept in a local file that no other machine can change. `rules` validates those choices.
 
-mod rules;
+pub(crate) mod rules;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -154,9 +154,27 @@ impl Environments {
         if !self.needs_host_checks(repo)? {
             return Ok(());
         }
-        let why = "this machine has no sandbox for setup and check: see `nexus repo list`, or let \
-                   them run the code of agents as you with `nexus repo add --host-checks`";
-        Err(RepoError::Unavailable(why.to_owned()))
+        Err(RepoError::Unavailable(format!(
+            "this machine has no sandbox for setup and check: see `nexus repo list`, or let them \
+             run the code of agents as you with `nexus repo add {}`",
+            self.with_clone(repo, "--host-checks")?
+        )))
+    }
+
+    /// Returns the owner's clone on this machine.
+    fn clone_folder(&self, repo: &RepoId) -> Result<Option<String>, RepoError> {
+        let cluster = &self.context.cluster;
+        let row = repository(cluster, repo)?;
+        let folder = row.holder(cluster.node()).map(|holder| holder.folder.clone());
+        Ok(folder.filter(|folder| !folder.is_empty()))
+    }
+
+    /// Puts the clone before flags of `nexus repo add`, which may be pasted in another repository.
+    fn with_clone(&self, repo: &RepoId, flags: &str) -> Result<String, RepoError> {
+        Ok(match self.clone_folder(repo)? {
+            Some(folder) => format!("{} {flags}", nexus_vendors::install::quoted(&folder)),
+            None => flags.to_owned(),
+        })
     }
 
     /// Returns whether this machine tries setup and check in the background. It does unless its
@@ -251,10 +269,8 @@ impl Environments {
     /// # Errors
     /// If the settings cannot be read.
     pub fn path(&self, repo: &RepoId) -> Result<OsString, RepoError> {
-        let cluster = &self.context.cluster;
-        let row = repository(cluster, repo)?;
-        let clone = row.holder(cluster.node()).map(|holder| Path::new(&holder.folder));
-        let clone = clone.filter(|folder| !folder.as_os_str().is_empty());
+        let folder = self.clone_folder(repo)?;
+        let clone = folder.as_deref().map(Path::new);
         let given = self.read(repo)?.path.unwrap_or_default();
         Ok(rules::search_path([given.into(), nexus_node_config::search_path()], clone))
     }
@@ -383,7 +399,7 @@ impl Environments {
             self.read(repo)?.baseline.unwrap_or_default();
         let Check { command, .. } = result.unwrap_or_default();
         if !missing_rules.is_empty() {
-            let flags = missing_rules.join(" ");
+            let flags = self.with_clone(repo, &missing_rules.join(" "))?;
             return Err(RepoError::Unavailable(format!(
                 "`{command:.100}` needs more than the sandbox allows: run `nexus repo add \
                  {flags}`, or see `nexus repo check`"

@@ -24,7 +24,7 @@ const MORE_CACHES: [&str; 7] = [
     "Library/pnpm/store",
 ];
 /// The usual places of keys and logins in the home.
-const SECRETS: [&str; 17] = [
+pub const SECRETS: [&str; 17] = [
     ".aws",
     ".azure",
     ".cargo/credentials",

@@ -7,6 +7,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use nexus_agents::sandbox::Sandbox;
+use nexus_vendors::install::quoted;
+
+use crate::environments::rules::exposes_logins;
 
 /// The number of flags in one Inbox item. The trial after them finds the next ones.
 const FLAGS_MAX: usize = 3;
@@ -17,7 +20,7 @@ const LOOPBACK: [&str; 2] = ["localhost", "127.0.0.1"];
 /// The start of the note that nexus puts before the output, which names every refused host.
 const REFUSED_HOSTS_NOTE: &str = "The sandbox refused";
 
-/// Returns the flags of `nexus repo add` that allow them. They need no quotes in a shell.
+/// Returns the flags of `nexus repo add` that allow them. They are quoted for a shell.
 pub(super) fn find(output: &str, refused: &BTreeSet<String>, sandbox: &Sandbox) -> Vec<String> {
     let mut flags = BTreeSet::new();
     for line in output.lines().filter(|line| !line.starts_with(REFUSED_HOSTS_NOTE)) {
@@ -35,8 +38,12 @@ pub(super) fn find(output: &str, refused: &BTreeSet<String>, sandbox: &Sandbox) 
             flags.insert(format!("--allow-host localhost:{port}"));
         }
         if has_any(&MISSING) {
-            let hidden = words.iter().filter(|word| is_hidden(Path::new(word), sandbox));
-            flags.extend(hidden.map(|path| format!("--allow-path {path}")));
+            let fields = line.split(['\'', '"', ':']).map(str::trim);
+            let mut paths = fields.filter(|it| it.chars().all(|it| is_plain(it) || it == ' '));
+            let is_missed = |path: &&str| is_hidden(Path::new(path), sandbox);
+            // The first word of a path with spaces may be another path.
+            let path = paths.find(is_missed).or_else(|| words.iter().copied().find(is_missed));
+            flags.extend(path.map(|path| format!("--allow-path {}", quoted(path))));
         }
     }
     flags.into_iter().take(FLAGS_MAX).collect()
@@ -59,7 +66,8 @@ fn loopback_port(words: &[&str]) -> Option<u16> {
     port.filter(|_| words.iter().any(|word| is_loopback(word)))
 }
 
-/// Returns whether a path exists in the owner's home, and is neither allowed nor a tool.
+/// Returns whether a path exists in the owner's home, and is neither allowed, a tool nor a login.
+/// The repository writes the output, so it must not make nexus recommend a key.
 fn is_hidden(path: &Path, sandbox: &Sandbox) -> bool {
     let is_allowed = |rule: &String| path.starts_with(rule.trim_end_matches(":rw"));
     // An error often starts with the path of the program that prints it.
@@ -68,6 +76,7 @@ fn is_hidden(path: &Path, sandbox: &Sandbox) -> bool {
         && !path.starts_with(&sandbox.data)
         && !sandbox.rules.paths.iter().any(is_allowed)
         && !is_tool
+        && !exposes_logins(path, &sandbox.home)
         && path.exists()
 }
 
@@ -98,7 +107,16 @@ mod tests {
         }
         assert_eq!(flags("fatal: unable to access 'https://git.test/a'"), "--allow-host git.test");
         assert_eq!(flags(&format!("No such file: '{file}'")), format!("--allow-path {file}"));
+        let [spaced, login] = ["my prices", ".netrc"].map(|name| {
+            std::fs::write(home.path().join(name), "").unwrap();
+            home.path().join(name).display().to_string()
+        });
+        assert_eq!(
+            flags(&format!("cat: {spaced}: No such file")),
+            format!("--allow-path '{spaced}'")
+        );
         for output in [
+            format!("cat: {login}: No such file or directory").as_str(),
             "The sandbox refused git.test.\nexpected 1, got 2",
             "listening on localhost:5432",
             "connect ECONNREFUSED 127.0.0.1:6379",

@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 
 use nexus_agents::containers::is_variable_name;
 use nexus_agents::runs::command_rules::simple_commands;
+use nexus_agents::sandbox::built_in::SECRETS;
 use nexus_agents::sandbox::{node_folders, parse_host};
 use nexus_contract::repos::WorkerRules;
 
 /// The limits of each list of rules.
 const RULES_MAX: usize = 100;
 const RULE_CHARS_MAX: usize = 1_000;
-/// The usual places of keys and logins in a home.
-const LOGINS: [&str; 7] = [".aws", ".claude", ".codex", ".config/gh", ".docker", ".gnupg", ".ssh"];
 
 /// Adds rules. An empty one removes the earlier rules of its list.
 pub(super) fn extended(
@@ -72,14 +71,21 @@ fn parse_path(text: &str, data: &Path) -> Result<String, String> {
     Ok(format!("{}{suffix}", path.display()))
 }
 
+/// Returns whether a path, or the target of its links, is in or above a usual place of logins.
+pub(crate) fn exposes_logins(path: &Path, home: &Path) -> bool {
+    let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let overlap = |one: &Path, other: &Path| one.starts_with(other) || other.starts_with(one);
+    let mut places = SECRETS.iter().chain(&[".npmrc"]).map(|name| home.join(name));
+    places.any(|place| overlap(path, &place) || overlap(&real(path), &real(&place)))
+}
+
 /// Returns a warning for each rule that exposes logins.
 pub(super) fn warnings(rules: &WorkerRules, home: &Path) -> Vec<String> {
-    let exposes_logins = |rule: &&String| {
-        let path = Path::new(rule.strip_suffix(":rw").unwrap_or(rule));
-        LOGINS.iter().any(|name| home.join(name).starts_with(path))
-    };
-    let paths = rules.paths.iter().filter(exposes_logins).map(|path| {
-        format!("--allow-path {path} gives every task your keys or logins: allow a smaller folder")
+    let is_risky = |rule: &&String| exposes_logins(Path::new(rule.trim_end_matches(":rw")), home);
+    let paths = rules.paths.iter().filter(is_risky).map(|path| {
+        format!(
+            "--allow-path {path} gives every task your keys or logins: allow only what tasks need"
+        )
     });
     paths.collect()
 }
@@ -123,6 +129,18 @@ mod tests {
         let values = ["/shop/.venv/bin:/new::.:/usr/bin", "/usr/bin:/shop/bin:/shopping"];
         let path = search_path(values.map(OsString::from), Some(Path::new("/shop")));
         assert_eq!(path, "/new:/usr/bin:/shopping");
+    }
+
+    #[test]
+    fn logins_are_exposed_by_their_files_their_parents_and_links() {
+        let folder = tempfile::tempdir().unwrap();
+        let home = folder.path();
+        std::fs::create_dir(home.join(".ssh")).unwrap();
+        std::os::unix::fs::symlink(".ssh", home.join("keys")).unwrap();
+        for name in ["", ".ssh", ".ssh/id_ed25519", ".config", ".netrc", ".claude", "keys"] {
+            assert!(exposes_logins(&home.join(name), home), "{name}");
+        }
+        assert!(!exposes_logins(&home.join(".config/shop"), home));
     }
 
     #[test]

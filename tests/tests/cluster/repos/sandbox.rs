@@ -100,7 +100,7 @@ async fn check_that_needs_more_stays_in_the_sandbox_and_reaches_the_inbox() {
         desk.commit("Change the check", &[("check", check)]).await;
         desk.git(&["push", "nexus", "main"]).await;
     };
-    let flag = format!("nexus repo add --allow-path {fixture}");
+    let flag = format!("nexus repo add {} --allow-path {fixture}", desk.clone_folder().display());
     let break_check = async || {
         push("cat ~/fixture").await;
         let failed = desk.try_nexus(&["repo", "check", PROJECT]).await;
