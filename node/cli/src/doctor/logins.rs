@@ -1,4 +1,4 @@
-//! Checks for logins that are missing, and for logins and agents that work only in the user's terminal.
+//! Checks for missing logins, and for logins and agents that work only in the terminal.
 
 use nexus_adapter::LocalNode;
 use nexus_adapter::doctor::Finding;
