@@ -148,8 +148,8 @@ pub struct Peers;
 
 impl Tool for Peers {
     const NAME: &'static str = "peers";
-    const TITLE: &'static str = "List Peers";
-    const DESCRIPTION: &'static str = "Lists all machines' agents, including you.";
+    const TITLE: &'static str = "Peers";
+    const DESCRIPTION: &'static str = "Lists all agents, including you.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = PeersInput;
@@ -160,7 +160,7 @@ impl Tool for Peers {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SetProfileInput {
-    /// Unique among online agents.
+    /// Must be unique.
     #[schemars(
         length(min = 1, max = crate::limits::NAME_CHARS_MAX),
         regex(pattern = crate::limits::NAME_PATTERN)
@@ -171,7 +171,7 @@ pub struct SetProfileInput {
     #[schemars(length(max = crate::limits::NOTE_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// Shown by your name; "" resets it.
+    /// "" resets it.
     #[schemars(length(max = crate::limits::TITLE_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,

@@ -47,7 +47,7 @@ pub struct DecideInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
     pub option: Option<String>,
-    /// Criterion, reason, or new evidence.
+    /// Criterion, reason or evidence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::REMARK_CHARS_MAX), transform = brief)]
     pub text: Option<String>,

@@ -54,7 +54,7 @@ pub struct UpdateGlobalStrategyInput {
     #[schemars(length(max = limits::DOCUMENT_BYTES_MAX), transform = brief)]
     #[schemars(transform = no_description)]
     pub content: String,
-    /// Fail if lastUpdated differs.
+    /// Must equal lastUpdated.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -166,7 +166,7 @@ pub struct ListGlobalDocs;
 impl Tool for ListGlobalDocs {
     const NAME: &'static str = "list_global_docs";
     const TITLE: &'static str = "List Documents";
-    const DESCRIPTION: &'static str = "Lists shared docs, last changed first.";
+    const DESCRIPTION: &'static str = "Lists docs, last changed first.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ListGlobalDocsInput;
@@ -200,7 +200,7 @@ pub struct GetGlobalDoc;
 impl Tool for GetGlobalDoc {
     const NAME: &'static str = "get_global_doc";
     const TITLE: &'static str = "Get Document";
-    const DESCRIPTION: &'static str = "Returns a shared document.";
+    const DESCRIPTION: &'static str = "Returns a shared doc.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetGlobalDocInput;
@@ -225,7 +225,7 @@ pub struct SyncGlobalDocInput {
     #[schemars(length(max = limits::DOCUMENT_BYTES_MAX), transform = brief)]
     #[schemars(transform = no_description)]
     pub content: String,
-    /// Fail if lastUpdated differs.
+    /// Must equal lastUpdated.
     #[schemars(with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -251,7 +251,7 @@ pub struct SyncGlobalDoc;
 impl Tool for SyncGlobalDoc {
     const NAME: &'static str = "sync_global_doc";
     const TITLE: &'static str = "Sync Document";
-    const DESCRIPTION: &'static str = "Adds or replaces a shared document.";
+    const DESCRIPTION: &'static str = "Adds or replaces a shared doc.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SyncGlobalDocInput;

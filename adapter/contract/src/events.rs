@@ -71,7 +71,7 @@ pub struct ListEvents;
 impl Tool for ListEvents {
     const NAME: &'static str = "list_events";
     const TITLE: &'static str = "List Events";
-    const DESCRIPTION: &'static str = "Lists cluster events, newest first.";
+    const DESCRIPTION: &'static str = "Lists events, newest first.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ListEventsInput;

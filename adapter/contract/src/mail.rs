@@ -32,7 +32,7 @@ pub struct SendInput {
     /// The text.
     #[schemars(transform = no_description, length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
     pub text: String,
-    /// Notify you when its turn ends.
+    /// Notify when its turn ends.
     #[serde(default)]
     pub notify_when_idle: bool,
     /// True if the sender wants an answer.
@@ -126,7 +126,7 @@ pub struct Send;
 impl Tool for Send {
     const NAME: &'static str = "send";
     const TITLE: &'static str = "Send Direct Message";
-    const DESCRIPTION: &'static str = "Messages an agent or person, even if offline.";
+    const DESCRIPTION: &'static str = "Messages an agent or person, even offline.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SendInput;

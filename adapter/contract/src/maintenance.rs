@@ -125,7 +125,7 @@ impl Tool for HostMaintenance {
     const NAME: &'static str = "host_maintenance";
     const TITLE: &'static str = "Maintain Chat";
     const DESCRIPTION: &'static str =
-        "Prunes or clears global chat, deletes expired data or exports a meeting.";
+        "Prunes or clears global chat, drops expired data, exports a meeting.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = HostMaintenanceInput;

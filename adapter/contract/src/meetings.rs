@@ -404,7 +404,7 @@ pub struct ReopenMeeting;
 impl Tool for ReopenMeeting {
     const NAME: &'static str = "reopen_meeting";
     const TITLE: &'static str = "Reopen Meeting";
-    const DESCRIPTION: &'static str = "Reopens a meeting and drops its draft.";
+    const DESCRIPTION: &'static str = "Reopens a meeting; drops its draft.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = MeetingInput;
@@ -510,7 +510,7 @@ pub struct JoinMeeting;
 impl Tool for JoinMeeting {
     const NAME: &'static str = "join_meeting";
     const TITLE: &'static str = "Join Meeting";
-    const DESCRIPTION: &'static str = "Joins a meeting, or sets your role.";
+    const DESCRIPTION: &'static str = "Joins a meeting or sets your role.";
     const HINTS: Hints = Hints::ADDS_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = JoinMeetingInput;

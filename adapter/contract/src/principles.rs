@@ -93,7 +93,7 @@ impl Tool for Principles {
     const NAME: &'static str = "principles";
     const TITLE: &'static str = "Principles";
     const DESCRIPTION: &'static str =
-        "Records an approved task's lesson. New agents see it once two tasks have it.";
+        "Records an approved task's lesson. New agents see repeated ones.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = PrinciplesInput;

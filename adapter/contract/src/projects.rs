@@ -32,13 +32,13 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SyncProjectAssetsInput {
-    /// Id: `PREFIX_NAME`, as in `web_shop`.
+    /// Id: `PREFIX_NAME` (`web_shop`).
     pub manifest: Manifest,
     /// Markdown.
     #[schemars(length(max = limits::DOCUMENT_BYTES_MAX), transform = brief)]
     #[schemars(transform = no_description)]
     pub internal_docs: String,
-    /// Fail if lastUpdated differs.
+    /// Must equal lastUpdated.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -91,7 +91,7 @@ pub struct UploadProjectAssetInput {
     #[schemars(length(min = 1, max = limits::ASSET_NAME_BYTES_MAX), transform = brief)]
     #[schemars(transform = no_description)]
     pub file_name: String,
-    /// Up to 3 MiB of data.
+    /// Up to 3 MiB.
     #[schemars(
         length(max = limits::BASE64_CHARS_MAX),
         transform = brief,
@@ -99,7 +99,7 @@ pub struct UploadProjectAssetInput {
         transform = suggest_streaming
     )]
     pub base64_content: String,
-    /// Fail if lastUpdated differs.
+    /// Must equal lastUpdated.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -182,7 +182,7 @@ pub struct UpdateProjectInput {
     #[schemars(transform = brief)]
     #[schemars(transform = no_description)]
     pub patch: ManifestPatch,
-    /// Fail if lastUpdated differs.
+    /// Must equal lastUpdated.
     #[schemars(transform = no_description, with = "Option<ReadAt>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
@@ -195,7 +195,7 @@ pub struct UpdateProject;
 impl Tool for UpdateProject {
     const NAME: &'static str = "update_project";
     const TITLE: &'static str = "Update Project";
-    const DESCRIPTION: &'static str = "Updates a project's manifest fields except id.";
+    const DESCRIPTION: &'static str = "Updates manifest fields except id.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = UpdateProjectInput;
@@ -241,7 +241,7 @@ pub struct RenameProject;
 impl Tool for RenameProject {
     const NAME: &'static str = "rename_project";
     const TITLE: &'static str = "Rename Project";
-    const DESCRIPTION: &'static str = "Changes a project's id and references.";
+    const DESCRIPTION: &'static str = "Changes a project's id everywhere.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RenameProjectInput;
@@ -309,7 +309,7 @@ pub struct SearchProjects;
 impl Tool for SearchProjects {
     const NAME: &'static str = "search_projects";
     const TITLE: &'static str = "Search Projects";
-    const DESCRIPTION: &'static str = "Finds projects by id, name or description.";
+    const DESCRIPTION: &'static str = "Finds projects by keyword.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = SearchProjectsInput;
@@ -409,7 +409,7 @@ pub struct GetGlobalTopology;
 impl Tool for GetGlobalTopology {
     const NAME: &'static str = "get_global_topology";
     const TITLE: &'static str = "Get Topology";
-    const DESCRIPTION: &'static str = "Lists projects, or one with its dependencies.";
+    const DESCRIPTION: &'static str = "Lists projects or one with dependencies.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetGlobalTopologyInput;
@@ -496,7 +496,7 @@ pub struct HostDeleteProject;
 impl Tool for HostDeleteProject {
     const NAME: &'static str = "host_delete_project";
     const TITLE: &'static str = "Delete Project";
-    const DESCRIPTION: &'static str = "Permanently deletes a project.";
+    const DESCRIPTION: &'static str = "Deletes a project for good.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = HostDeleteProjectInput;

@@ -41,8 +41,8 @@ pub struct Receipts;
 
 impl Tool for Receipts {
     const NAME: &'static str = "receipts";
-    const TITLE: &'static str = "List Receipts";
-    const DESCRIPTION: &'static str = "Shows delivery of your sent direct messages.";
+    const TITLE: &'static str = "Receipts";
+    const DESCRIPTION: &'static str = "Shows delivery of sent direct messages.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = ReceiptsInput;

@@ -180,7 +180,12 @@ pub(crate) fn listed_input(schema: &Map<String, Value>) -> Map<String, Value> {
 /// Returns the part of a result schema that clients see.
 pub(crate) fn listed_output(schema: &Map<String, Value>) -> Map<String, Value> {
     let properties = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
-    let fields = properties.map(|(name, schema)| (name.clone(), only_types(schema))).collect();
+    let mut fields: Map<_, _> =
+        properties.map(|(name, schema)| (name.clone(), only_types(schema))).collect();
+    // A result shows the type of its items by itself.
+    for items in fields.values_mut().filter_map(|field| field.get_mut("items")) {
+        *items = json!({});
+    }
     let mut listed = Map::new();
     listed.insert("type".into(), "object".into());
     listed.insert("properties".into(), Value::Object(fields));

@@ -368,7 +368,7 @@ pub struct UpdateTask;
 impl Tool for UpdateTask {
     const NAME: &'static str = "update_task";
     const TITLE: &'static str = "Update Task";
-    const DESCRIPTION: &'static str = "Updates or atomically claims a task.";
+    const DESCRIPTION: &'static str = "Updates or claims a task.";
     const HINTS: Hints = Hints::ADDS_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = UpdateTaskInput;
@@ -425,7 +425,7 @@ pub struct CancelTask;
 impl Tool for CancelTask {
     const NAME: &'static str = "cancel_task";
     const TITLE: &'static str = "Cancel Task";
-    const DESCRIPTION: &'static str = "Cancels an unfinished task.";
+    const DESCRIPTION: &'static str = "Cancels an open task.";
     const HINTS: Hints = Hints::REPLACES;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = CancelTaskInput;

@@ -150,7 +150,7 @@ pub struct Invite;
 impl Tool for Invite {
     const NAME: &'static str = "invite_to_meeting";
     const TITLE: &'static str = "Invite";
-    const DESCRIPTION: &'static str = "Invites or removes members.";
+    const DESCRIPTION: &'static str = "Adds or removes members.";
     // An agent can remove only its own invitees, whose messages stay.
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;

@@ -74,7 +74,7 @@ pub struct Stance;
 
 impl Tool for Stance {
     const NAME: &'static str = "stance";
-    const TITLE: &'static str = "Take Stance";
+    const TITLE: &'static str = "Stance";
     const DESCRIPTION: &'static str =
         "Endorses or objects to a proposal. Drafts need all required approvers, author included.";
     // Like a vote, a stance changes only the caller's own answer. Clients ask their user before a

@@ -199,7 +199,7 @@ pub struct CreateTask;
 impl Tool for CreateTask {
     const NAME: &'static str = "create_task";
     const TITLE: &'static str = "Create Task";
-    const DESCRIPTION: &'static str = "Creates a task anyone can claim.";
+    const DESCRIPTION: &'static str = "Creates a claimable task.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = CreateTaskInput;

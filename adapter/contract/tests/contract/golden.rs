@@ -10,7 +10,7 @@ use nexus_contract::{CONTRACT_VERSION, ErrorCode};
 use serde_json::{Map, Value, json};
 
 /// The maximum size of the response to `tools/list` with all tools.
-const ALL_BYTES_MAX: usize = 27_500;
+const ALL_BYTES_MAX: usize = 27_000;
 /// The maximum size with the set `core`: about 3,000 tokens.
 const CORE_BYTES_MAX: usize = 9_000;
 
@@ -106,7 +106,7 @@ const TABLE: [(&str, &str, [bool; 3], bool); 46] = {
     const REPLACES: [bool; 3] = [false, true, false];
     const REPLACES_ONCE: [bool; 3] = [false, true, true];
     [
-        ("peers", "List Peers", READS, true),
+        ("peers", "Peers", READS, true),
         ("set_profile", "Set Profile", REPLACES_ONCE, true),
         ("send", "Send Direct Message", ADDS, false),
         ("read", "Read Direct Messages", ADDS, true),
@@ -122,7 +122,7 @@ const TABLE: [(&str, &str, [bool; 3], bool); 46] = {
         ("reopen_meeting", "Reopen Meeting", REPLACES, false),
         ("join_meeting", "Join Meeting", ADDS_ONCE, false),
         ("leave_meeting", "Leave Meeting", REPLACES, false),
-        ("stance", "Take Stance", ADDS, true),
+        ("stance", "Stance", ADDS, true),
         ("invite_to_meeting", "Invite", ADDS, false),
         ("create_task", "Create Task", ADDS, false),
         ("get_task", "Get Task", READS, true),
@@ -144,7 +144,7 @@ const TABLE: [(&str, &str, [bool; 3], bool); 46] = {
         ("sync_global_doc", "Sync Document", REPLACES_ONCE, false),
         ("list_events", "List Events", READS, true),
         ("host_maintenance", "Maintain Chat", REPLACES, false),
-        ("receipts", "List Receipts", READS, false),
+        ("receipts", "Receipts", READS, false),
         ("coding_agents", "Coding Agents", REPLACES, false),
         ("board", "Task Board", ADDS, false),
         ("room", "Rooms", ADDS, false),
