@@ -40,7 +40,7 @@ mod steps;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use assignments::{Assignment, Assignments, POLL_INTERVAL, wait_for_event};
+use assignments::{Assignment, Assignments, POLL_INTERVAL};
 use checkpoints::Checkpoints;
 use cleanup::Cleanup;
 use first_reviews::FirstReviews;
@@ -193,9 +193,16 @@ impl Worker {
             // A task's owner may have moved to this machine.
             let is_relevant =
                 |event: &Event| matches!(event, Event::Task { .. } | Event::Conversation { .. });
+            // A new task starts at once, but a burst of events causes few reads.
+            let next_read = tokio::time::sleep(POLL_INTERVAL);
+            let changed = async {
+                nexus_node_repos::wait_for_event(&mut hints, is_relevant).await;
+                next_read.await;
+                hints = hints.resubscribe();
+            };
             tokio::select! {
                 Some(key) = followed.next() => drop(known.remove(&key)),
-                () = wait_for_event(&mut hints, is_relevant) => {}
+                () = changed => {}
             }
         }
     }

@@ -192,6 +192,7 @@ impl AgentRuns {
         let assignment = &attempt.assignment;
         let (mut owner, mut reported) = (assignment.work.owner.clone(), (0, Instant::now()));
         let mut waiting_since = None;
+        let mut changes = self.runs.changes();
         while self.assignments.is_current(assignment) {
             let run = self.runs.get(id).ok_or(TaskError::Abandoned)?;
             if let Err(refusal) = self.require_consent_to_continue(attempt) {
@@ -230,7 +231,7 @@ impl AgentRuns {
                     self.assignments.report(assignment, tokens, Observation::Progress).await;
                 reported = (written.map_or(reported.0, |()| run.seq), Instant::now());
             }
-            sleep(POLL_INTERVAL).await;
+            timeout(POLL_INTERVAL, changes.changed()).await.ok();
         }
         Box::pin(self.stop(&attempt.by, id)).await;
         Err(TaskError::Abandoned)
