@@ -108,6 +108,8 @@ async fn no_output_is_lost_when_a_full_pipe_drains() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_stops_on_sighup_unless_it_is_ignored() {
+    // Under `nohup`, children would inherit an ignored signal. A handled one gets its default.
+    let _handled = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
     let node = Node::new("hangup");
     let (_reader, writer) = full_pipe();
     let plain = up(&node, writer.try_clone().unwrap());
