@@ -17,9 +17,9 @@ use openraft::{EntryPayload, OptionalSend};
 use crate::peers::second_copy::SecondCopy;
 use crate::progress::{Applied, Hint, Progress};
 use crate::snapshot::{Builder, SnapshotFolder, Snapshots};
-use crate::store::StoreError;
 use crate::store::log::LogStore;
 use crate::store::state::{Generation, StateStore};
+use crate::store::{StoreError, checksums};
 use crate::types::{LogEntry, LogId, Outcome, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// A write batch ends at multiples of this index, where digests are taken.
@@ -143,8 +143,10 @@ pub(crate) fn write_entries<'a>(
 ) -> io::Result<Vec<Outcome>> {
     let mut overlay = Overlay::new(generation);
     let mut outcomes = Vec::new();
+    let mut sums = Vec::new();
     let mut last = None;
     for entry in entries {
+        sums.push((entry.log_id.index, checksums::of(entry)));
         last = Some(entry.log_id);
         let outcome = match &entry.payload {
             EntryPayload::Blank => Outcome::Nothing,
@@ -168,7 +170,10 @@ pub(crate) fn write_entries<'a>(
     let Some(last) = last else { return Ok(outcomes) };
     nexus_domain::digest::seal(&mut overlay, last.index)
         .map_err(|fault| fault_error(generation, &fault))?;
-    generation.write(overlay.into_changes(), last, membership)?;
+    let mut changes = overlay.into_changes();
+    checksums::record(generation, &sums, &mut changes)
+        .map_err(|fault| fault_error(generation, &fault))?;
+    generation.write(changes, last, membership)?;
     Ok(outcomes)
 }
 

@@ -21,6 +21,7 @@
 //! spread or overwrite. The price is two write-ahead logs that must stay in order (decision 15).
 
 mod budget;
+pub(crate) mod checksums;
 pub(crate) mod database_guard;
 pub(crate) mod failpoint;
 pub(crate) mod flush;
