@@ -3,6 +3,7 @@
 //! `readiness` reports whether a leader has a quorum, and `lag` the slowest member's progress.
 //! `leaving` has the steps before a sleep.
 
+mod former_state;
 pub(crate) mod invites;
 pub(crate) mod lag;
 mod leaving;
@@ -25,7 +26,7 @@ use crate::calls::propose::{Committed, ProposeError, Request};
 use crate::calls::read::{Fresh, ReadError};
 use crate::core::ask_handler::{AskError, AskHandler};
 use crate::core::{CertificateStatus, Core, LeaveStage};
-use crate::jobs::{duties, renewal, upkeep};
+use crate::jobs::{conflicts, duties, renewal, upkeep};
 use crate::leader::{campaigns, catch_up, compare, leadership, ticks, timing};
 use crate::membership::{runner, signers};
 use crate::messages::Call;
@@ -494,6 +495,8 @@ pub(crate) fn spawn_jobs(
     jobs.spawn_core("timers", until_stopped(core, duties::run_leader_duties(core.clone())));
     jobs.spawn_core("forward", until_stopped(core, forward::run(core.clone())));
     jobs.spawn_core("seek", until_stopped(core, duties::seek(core.clone())));
+    jobs.spawn_core("conflicts", until_stopped(core, conflicts::run(core.clone())));
+    jobs.spawn_core("publish conflicts", until_stopped(core, conflicts::publish(core.clone())));
     jobs.spawn_core("campaigns", until_stopped(core, campaigns::run(core.clone())));
     jobs.spawn_core("ticks", until_stopped(core, ticks::run(core.clone())));
     jobs.spawn_core("timing", until_stopped(core, timing::run(core.clone())));

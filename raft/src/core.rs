@@ -24,6 +24,7 @@ use crate::identity::Authority;
 use crate::machine::Raft;
 use crate::messages::status::Difference;
 use crate::network::commit_notice::Notices;
+use crate::peers::conflicts::Conflicts;
 use crate::peers::directory::PeerDirectory;
 use crate::peers::freshness::Freshness;
 use crate::peers::links::Links;
@@ -185,12 +186,23 @@ pub(crate) struct Liveness {
     /// The time at which the member entered this state.
     pub(crate) since_wall_millis: u64,
     pub(crate) since: Instant,
+    /// The end of the member's log.
+    pub(crate) matched: Option<u64>,
+    /// The time at which that log last grew, or was complete.
+    pub(crate) advanced: Instant,
+    /// True if that was long ago.
+    pub(crate) is_stuck: bool,
 }
 
 impl Core {
     /// Returns the Raft instance.
     pub(crate) fn raft(&self) -> &Raft {
         &self.raft
+    }
+
+    /// Returns the members whose history conflicts with this node's.
+    pub(crate) fn conflicts(&self) -> &Conflicts {
+        &self.peers.history.conflicts
     }
 
     /// Returns the current timing profile.

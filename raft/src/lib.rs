@@ -52,7 +52,7 @@ pub use cluster::{Cluster, DigestAt, DigestReport, Storage};
 pub use core::CertificateStatus;
 pub use core::ask_handler::{AskError, AskHandler, StreamHandler};
 pub use identity::{InviteCode, InviteError, InviteRole};
-pub use messages::status::{Difference, MemberRole, MemberState, MemberStatus, Status};
+pub use messages::status::{Conflict, Difference, MemberRole, MemberState, MemberStatus, Status};
 pub use nexus_domain::command::{Role, Timing};
 pub use nexus_transport::{self as transport, identity};
 pub use progress::Hint;

@@ -128,14 +128,15 @@ pub(crate) enum Call {
 /// The answer to a [`Call`].
 #[derive(Debug, Encode, Decode)]
 pub(crate) enum Answer {
-    /// The answer to an append request, with the follower's suspend-aware and wall clocks, and
-    /// whether its machine is portable.
+    /// The answer to an append request, with the follower's suspend-aware and wall clocks, whether
+    /// its machine is portable, and its conflicts if it has any.
     #[n(0)]
     Append(
         #[n(0)] WireAppendAnswer,
         #[n(1)] Option<ClockReading>,
         #[n(2)] Option<u64>,
         #[n(3)] Option<bool>,
+        #[n(4)] Option<Vec<status::Conflict>>,
     ),
     /// The answer to a vote or pre-vote.
     #[n(1)]

@@ -32,6 +32,7 @@ use crate::messages::{Answer, Call, KIND_APPEND, WireAppend};
 use crate::network::append_stream::{ANSWER_TIMEOUT, AppendStream};
 use crate::network::commit_notice::Notices;
 use crate::peers::clocks::Clocks;
+use crate::peers::conflicts::Conflicts;
 use crate::peers::freshness::Freshness;
 use crate::peers::links::Links;
 use crate::peers::portables::Portables;
@@ -57,6 +58,7 @@ pub(crate) struct Factory {
     pub(crate) portables: Arc<Portables>,
     pub(crate) links: Arc<Links>,
     pub(crate) reconnects: Arc<Reconnects>,
+    pub(crate) conflicts: Arc<Conflicts>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Factory {
@@ -89,6 +91,9 @@ impl Network {
     async fn call(&self, call: &Call, kind: RPCTypes, timeout: Duration) -> Result<Answer, Rpc> {
         let request = encode(call);
         let answer = self.factory.transport.call(self.target, self.lane, request, timeout).await;
+        if let Err(CallError::Refused { code, sent: true, .. }) = &answer {
+            self.factory.conflicts.record_refusal(self.target, *code);
+        }
         let bytes = answer.map_err(|error| self.rpc_error(&error, kind, timeout))?;
         let answer = decode(&bytes).map_err(|text| network_error(format!("answer: {text}")))?;
         if let Answer::Failed { text, .. } = answer {
@@ -157,7 +162,7 @@ impl Network {
         }
         let answer = answer?;
         self.factory.reconnects.record_contact(self.target);
-        let Answer::Append(result, moment, wall_millis, portable) = answer else {
+        let Answer::Append(result, moment, wall_millis, portable, conflicts) = answer else {
             return Err(unexpected(&answer));
         };
         if let Some(moment) = moment {
@@ -166,6 +171,7 @@ impl Network {
         if let Some(wall_millis) = wall_millis {
             self.factory.clocks.record(self.target, wall_millis);
         }
+        self.factory.conflicts.record_relayed(self.target, conflicts);
         if let Some(portable) = portable {
             self.factory.portables.record(self.target, portable);
         }

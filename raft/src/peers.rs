@@ -4,10 +4,13 @@
 //! answering members and the leader. `links` tracks heartbeat quality, `clocks` wall clocks,
 //! `portables` laptops, and `reconnects` reconnected members. `freshness` tracks how current the
 //! local state is, and `second_copy` waits for a second disk. `raft_view` exposes Raft's metrics.
+//! `history` refuses a peer whose log has forked or gone backwards, and `conflicts` records that.
 
 pub(crate) mod clocks;
+pub(crate) mod conflicts;
 pub(crate) mod directory;
 pub(crate) mod freshness;
+pub(crate) mod history;
 pub(crate) mod links;
 pub(crate) mod portables;
 pub(crate) mod raft_view;

@@ -18,6 +18,7 @@ use crate::messages::{
     Answer, Call, JoinAnswer, JoinRequest, KIND_APPEND, KIND_APPLICATION, WireAppend,
     WireStreamAnswer, failed, failed_permanently,
 };
+use crate::peers::history::Sender;
 use crate::snapshot::SnapshotFolder;
 use crate::snapshot::manifest::Manifest;
 use crate::snapshot::receive::Install;
@@ -43,12 +44,13 @@ impl Handler for Server {
         lane: Lane,
         request: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, Refusal>> {
-        let (core, from) = (self.core.clone(), from.node);
+        let (core, sender, from) = (self.core.clone(), Sender::from(&from.hello), from.node);
         Box::pin(async move {
+            core.peers.check_connection(sender)?;
             let call: Call = decode(&request).map_err(|text| malformed(&text))?;
             check_sender(&call, from)?;
             let answer = match lane {
-                Lane::Log | Lane::Heartbeat => core.raft_call(from, call).await,
+                Lane::Log | Lane::Heartbeat => core.raft_call(sender, call).await,
                 Lane::Snapshot => core.snapshot_call(call).await,
                 Lane::Rpc => core.member_call(from, call).await,
                 // The streams of this lane are served before they get here.
@@ -59,10 +61,12 @@ impl Handler for Server {
     }
 
     fn stream(&self, from: &Peer, lane: Lane, kind: u8, duplex: Duplex) -> BoxFuture<'static, ()> {
-        let (core, from) = (self.core.clone(), from.node);
+        let (core, sender, from) = (self.core.clone(), Sender::from(&from.hello), from.node);
         Box::pin(async move {
-            if kind == KIND_APPEND && lane == Lane::Log {
-                serve_append(&core, from, duplex).await;
+            if let Err(refusal) = core.peers.check_connection(sender) {
+                tracing::debug!(from = from.0, "stream: {refusal}");
+            } else if kind == KIND_APPEND && lane == Lane::Log {
+                serve_append(&core, sender, duplex).await;
             } else if kind == KIND_APPLICATION && lane == Lane::Snapshot {
                 core.serve_stream(from, duplex).await;
             } else {
@@ -126,15 +130,11 @@ impl Core {
         clippy::wildcard_enum_match_arm,
         reason = "each lane has its own calls; any other is a protocol error"
     )]
-    async fn raft_call(&self, from: NodeId, call: Call) -> Answer {
+    async fn raft_call(&self, sender: Sender, call: Call) -> Answer {
         let raft = self.raft();
         match call {
             Call::Append(append) => {
-                self.reach.record_append(from);
-                if let Some(report) = append.quorum {
-                    self.freshness.take_report(report);
-                }
-                let request = match append.into_request() {
+                let request = match self.accept_append(sender, append) {
                     Ok(request) => request,
                     Err(text) => return failed(text),
                 };
@@ -142,7 +142,14 @@ impl Core {
                     Ok(answer) => {
                         let shown = (self.freshness.clock_reading(), self.clock.wall_millis());
                         let portable = self.portables.has(self.node);
-                        Answer::Append(answer.into(), Some(shown.0), Some(shown.1), Some(portable))
+                        let conflicts = Some(self.conflicts().reported(self.node));
+                        Answer::Append(
+                            answer.into(),
+                            Some(shown.0),
+                            Some(shown.1),
+                            Some(portable),
+                            conflicts.filter(|all| !all.is_empty()),
+                        )
                     }
                     Err(error) => failed(error),
                 }
@@ -174,6 +181,25 @@ impl Core {
             }
             other => unexpected(&other),
         }
+    }
+
+    /// Checks an append request against this node's history, and records that its leader is alive.
+    fn accept_append(
+        &self,
+        leader: Sender,
+        append: WireAppend,
+    ) -> Result<AppendEntriesRequest<TypeConfig>, String> {
+        let report = append.quorum;
+        let request = append.into_request()?;
+        let applied = self.progress.applied.borrow().id;
+        if let Some(applied) = applied {
+            self.peers.history.check_append(leader, &request, applied).map_err(|it| it.text)?;
+        }
+        self.reach.record_append(leader.node);
+        if let Some(report) = report {
+            self.freshness.take_report(report);
+        }
+        Ok(request)
     }
 
     /// Answers the calls of a snapshot transfer.
@@ -364,27 +390,23 @@ fn unexpected(call: &Call) -> Answer {
 }
 
 /// Serves the append stream of a leader: requests in, answers out, in order.
-async fn serve_append(core: &Arc<Core>, from: NodeId, duplex: Duplex) {
+async fn serve_append(core: &Arc<Core>, leader: Sender, duplex: Duplex) {
     let Duplex { sender, receiver } = duplex;
     let heard = core.clone();
     let requests = futures::stream::unfold(receiver, move |receiver| {
         let core = heard.clone();
-        async move {
-            let next = next_append(from, receiver).await;
-            if next.is_some() {
-                core.reach.record_append(from);
-            }
-            next
-        }
+        async move { next_append(&core, leader, receiver).await }
     });
     let answers = core.raft().stream_append(requests);
-    answer_appends(answers, sender, from).await;
+    answer_appends(answers, sender, leader.node).await;
 }
 
 async fn next_append(
-    from: NodeId,
+    core: &Core,
+    leader: Sender,
     mut receiver: FrameReceiver,
 ) -> Option<(AppendEntriesRequest<TypeConfig>, FrameReceiver)> {
+    let from = leader.node;
     let frame = match receiver.recv().await? {
         Ok(frame) => frame,
         Err(error) => {
@@ -394,7 +416,8 @@ async fn next_append(
     };
     let request = decode::<WireAppend>(&frame).and_then(|append| {
         check_vote(append.vote, from).map_err(|refusal| refusal.text)?;
-        append.into_request()
+        core.peers.check_connection(leader).map_err(|refusal| refusal.text)?;
+        core.accept_append(leader, append)
     });
     match request {
         Ok(request) => Some((request, receiver)),

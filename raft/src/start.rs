@@ -21,6 +21,7 @@ use crate::network::Factory;
 use crate::peers::clocks::Clocks;
 use crate::peers::directory::{PeerDirectory, ThisNode};
 use crate::peers::freshness::Freshness;
+use crate::peers::history::History;
 use crate::peers::portables::Portables;
 use crate::peers::raft_view::RaftView;
 use crate::peers::reachability::Reachability;
@@ -87,7 +88,8 @@ pub(crate) async fn open_folder(config: &Config, member: &MemberFile) -> Result<
         Freshness::new(member.node, boot, clock.clone(), progress.clone(), raft.clone());
     freshness.restore(&local);
     let clocks = Arc::new(Clocks::new(clock.clone()));
-    let peers = Arc::new(PeerDirectory::new(this_node, log.clone(), clocks, local, &member.known));
+    let history = History::new(member.node, log.clone(), state.clone(), raft.clone());
+    let peers = Arc::new(PeerDirectory::new(this_node, history, clocks, local, &member.known));
     let generation = state.current();
     let fault = |fault| StoreError::fault(generation.path(), &fault);
     peers.refresh(&state).map_err(fault)?;
@@ -155,6 +157,7 @@ fn build_network(
         portables: Arc::new(portables),
         links: Arc::default(),
         reconnects: Arc::default(),
+        conflicts: peers.history.conflicts.clone(),
     }
 }
 
@@ -233,6 +236,9 @@ pub(crate) async fn build_core(
 
 /// Runs Raft, and writes the first membership if this node founded the cluster.
 pub(crate) async fn run_raft(core: &Core, member: &MemberFile) -> Result<(), OpenError> {
+    crate::jobs::conflicts::restore(core);
+    // `leader/campaigns.rs` enables elections once the other members have been called.
+    core.raft().runtime_config().elect(core.peers.others().is_empty());
     core.raft().run();
     let initialized = core.raft().is_initialized().await.map_err(|error| raft_failed(&error))?;
     if member.founder && !initialized {

@@ -90,9 +90,10 @@ impl Scenario {
             KnownBug::SnapshotWithoutRequests => &[Fault::Snapshot],
             KnownBug::ReusedNodeId => &[Fault::Remove, Fault::Join],
             KnownBug::RefBeforeObjects => &[Fault::Kill, Fault::Remove],
+            KnownBug::UncomparedHistories => &[Fault::Transfer],
         };
         self.faults = faults.iter().map(|fault| (*fault, 1)).collect();
-        self.machines = 3;
+        self.machines = if bug == KnownBug::UncomparedHistories { 2 } else { 3 };
         self.client_pause_millis_max = 300;
         self.has_tasks = bug == KnownBug::RefBeforeObjects;
         (self.has_receipts, self.has_outbox) = (false, false);

@@ -21,17 +21,20 @@ pub enum KnownBug {
     ReusedNodeId,
     /// A ref moves before a second machine has its objects.
     RefBeforeObjects,
+    /// Members accept each other without comparing their histories.
+    UncomparedHistories,
 }
 
 impl KnownBug {
     /// All known bugs.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::AnswerBeforeSync,
         Self::ReadWithoutQuorum,
         Self::RetryWithNewId,
         Self::SnapshotWithoutRequests,
         Self::ReusedNodeId,
         Self::RefBeforeObjects,
+        Self::UncomparedHistories,
     ];
 
     /// Returns whether a test has put this bug back.

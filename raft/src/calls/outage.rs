@@ -1,8 +1,11 @@
 //! Explanations of a lost quorum, with instructions for restoring it.
 
-use nexus_domain::cluster;
+use std::collections::BTreeSet;
+
+use nexus_domain::{NodeId, cluster};
 
 use crate::core::Core;
+use crate::messages::status::{Conflict, Status};
 
 impl Core {
     /// Returns why there is no leader with a quorum, and what to do about it.
@@ -11,6 +14,9 @@ impl Core {
             return "the disk of this node's data folder is not responding: check the disk, or use \
                     another node"
                 .to_owned();
+        }
+        if let Some(conflict) = self.local_status().describe_conflicts().pop() {
+            return conflict;
         }
         if let Some(refusal) = self.refused() {
             return format!("another member refuses this node: {}", refusal.text);
@@ -47,6 +53,43 @@ impl Core {
             "no majority of the machines is reachable: wake the others ({}) or check the network",
             others.join(", ")
         )
+    }
+}
+
+impl Status {
+    /// Returns the name of a member.
+    #[must_use]
+    pub fn name_of(&self, id: NodeId) -> String {
+        let member = self.members.iter().find(|member| member.id == id);
+        member.map_or_else(|| format!("node {id}"), |member| member.name.clone())
+    }
+
+    /// Describes each fork and each outdated folder once, with the steps that end it.
+    #[must_use]
+    pub fn describe_conflicts(&self) -> Vec<String> {
+        let describe = |conflict: &Conflict| {
+            let (member, other) = (self.name_of(conflict.member), self.name_of(conflict.other));
+            if conflict.is_fork {
+                return format!(
+                    "{member} and {other} have different histories, because a data folder was \
+                     copied or restored. Both are kept until you choose one. If a machine runs \
+                     twice, stop its copy. Otherwise, on the side to keep, remove the other side \
+                     with `nexus node remove NAME` (without a majority: `nexus recover`), and run \
+                     `nexus invite`. On the other side, `nexus up --join CODE --discard` then \
+                     exports what only it has"
+                );
+            }
+            format!(
+                "{member} runs from an old or copied data folder, so {other} refuses it. To keep \
+                 the cluster's data, run `nexus invite` on {other} (if it cannot write either: \
+                 first `nexus recover`). With the refused folder, `nexus up --join CODE --discard` \
+                 then exports what only it has. If a machine runs twice, the refused folder is the \
+                 one that cannot write"
+            )
+        };
+        let mut seen = BTreeSet::new();
+        let is_new = |it: &&Conflict| seen.insert((it.member, it.is_fork.then_some(it.other)));
+        self.conflicts.iter().filter(is_new).map(describe).collect()
     }
 }
 

@@ -448,16 +448,25 @@ impl Core {
         if from != self.node && proposal.command.origin() == Origin::Leader {
             return Attempt::Refused("command: only the leader itself may propose it".to_owned());
         }
+        if self.leads() {
+            self.conflicts().checked().await;
+        }
+        // Removing the other side's members is the way to end a conflict.
+        if removed_member(&proposal.command).is_none() && self.conflicts().blocks_writes() {
+            return Attempt::NotLeader(self.leader().filter(|leader| *leader != self.node));
+        }
         let (tick, at) = self.stamp();
         let stamp = Stamp { tick, at, node: from };
         let data = match codec::stamp_proposal(&stamp, bytes) {
             Ok(entry) => LogData(entry.into()),
             Err(error) => return Attempt::Refused(error.to_string()),
         };
-        match removed_member(&proposal.command) {
-            Some(node) => self.write_removal(node, data).await,
-            None => attempt_from_write(self.raft().client_write(data).await),
+        if let Some(node) = removed_member(&proposal.command) {
+            return self.write_removal(node, data).await;
         }
+        let attempt = attempt_from_write(self.raft().client_write(data).await);
+        // The member that was to keep the second copy may have refused it.
+        if self.conflicts().blocks_writes() { Attempt::MaybeWritten } else { attempt }
     }
 
     /// Writes the removal of a member, if the others keep a quorum without it.

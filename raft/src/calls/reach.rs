@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::core::Core;
 use crate::messages::{Answer, Call, failed};
-use crate::peers::directory::OLD_FOLDER;
+use crate::peers::conflicts::Finding;
 use crate::peers::reachability::{Leader, Search};
 use crate::transport::{CallError, Lane, Refusal, code};
 use crate::wire::{decode, encode};
@@ -74,13 +74,17 @@ impl Core {
             Ok(_) => {
                 self.reach.answered(node);
                 *lock(&self.refused) = None;
-                self.reach.set_refusing(node, false);
+                self.conflicts().clear(node, Finding::OutdatedHere);
             }
             Err(CallError::Refused { code: code::MOVED_ON, .. }) => self.reach.set_moved_on(node),
             Err(CallError::Refused { text, code, sent, .. }) if !sent || *code >= code::OWNER => {
-                *lock(&self.refused) = Some((Refusal::new(*code, text.as_str()), Instant::now()));
-                if *code == OLD_FOLDER {
-                    self.reach.set_refusing(node, true);
+                if *sent {
+                    self.conflicts().record_refusal(node, *code);
+                }
+                // A dial also fails with this node's own refusal of the other's history.
+                if Finding::of_refusal(*code).is_none() || self.conflicts().is_outdated() {
+                    let refusal = Refusal::new(*code, text.as_str());
+                    *lock(&self.refused) = Some((refusal, Instant::now()));
                 }
             }
             Err(_) => {}

@@ -97,6 +97,9 @@ impl Core {
         if KnownBug::ReadWithoutQuorum.is_on() {
             return Ok(self.applied());
         }
+        if self.conflicts().blocks_writes() {
+            return Err("another member has writes that this node lacks".to_owned());
+        }
         if let Some(index) = self.read_index_from_votes().await {
             return Ok(index);
         }
@@ -111,7 +114,7 @@ impl Core {
         from: NodeId,
         vote: Option<WireVote>,
     ) -> Answer {
-        if !self.leads() {
+        if !self.leads() || self.conflicts().blocks_writes() {
             return failed("this node is not the leader");
         }
         let index = match self.read_index_from_vote(from, vote).await {

@@ -9,7 +9,7 @@ use nexus_rt::lock;
 use openraft::async_runtime::WatchReceiver as _;
 
 use crate::core::Core;
-use crate::messages::status::{MemberRole, MemberState, MemberStatus, Status};
+use crate::messages::status::{Conflict, MemberRole, MemberState, MemberStatus, Status};
 use crate::messages::{Answer, Call};
 use crate::peers::directory::is_not_a_member;
 
@@ -31,7 +31,8 @@ impl Core {
         } else {
             let timeout = self.profile().round_timeout();
             let asked = tokio::time::timeout(timeout, self.ask_leader(&Call::Status, timeout));
-            if let Ok(Ok(Answer::Status(status))) = asked.await {
+            if let Ok(Ok(Answer::Status(mut status))) = asked.await {
+                status.conflicts.extend(self.reported_conflicts());
                 return Status { node: self.node, ..self.mark_self_up(status) };
             }
         }
@@ -61,7 +62,7 @@ impl Core {
 
     /// Returns whether this node leads, and a quorum has acknowledged it recently.
     pub(crate) fn leads_quorum(&self) -> bool {
-        if !self.leads() {
+        if !self.leads() || self.conflicts().blocks_writes() {
             return false;
         }
         let metrics = self.raft().metrics();
@@ -131,9 +132,34 @@ impl Core {
             differs: lock(&self.difference).clone(),
             single_copy: self.copies.is_missing().then_some(true),
             moved_on: self.reach.moved_on(),
+            conflicts: self.reported_conflicts(),
+            stuck: if leads { self.stuck_members() } else { Vec::new() },
             refused: None,
             is_removed: false,
         }
+    }
+
+    /// Returns the conflicts of this node and of its followers.
+    fn reported_conflicts(&self) -> Vec<Conflict> {
+        let mut conflicts = self.conflicts().reported(self.node);
+        conflicts.extend(self.conflicts().relayed());
+        // If the voters have all lost entries, they refuse no one, but none of them campaigns.
+        let answers = |node: &NodeId| self.reach.has_answered(*node, LIVENESS_TTL);
+        if let Some(other) = self.peers.history.member_ahead()
+            && self.conflicts().is_settled_for(LIVENESS_TTL)
+            && self.reach.leader_silent_for() > LIVENESS_TTL
+            && self.peers.others().iter().all(answers)
+        {
+            conflicts.push(Conflict { member: self.node, other, is_fork: false });
+        }
+        conflicts
+    }
+
+    /// Returns the members that answer this leader, but do not store its entries.
+    fn stuck_members(&self) -> Vec<NodeId> {
+        let liveness = lock(&self.liveness);
+        let stuck = liveness.iter().filter(|(_, it)| it.up && it.is_stuck);
+        stuck.map(|(node, _)| *node).collect()
     }
 
     /// Returns by how many milliseconds a member's wall clock is ahead of ours. Only a leader

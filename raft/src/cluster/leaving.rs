@@ -72,6 +72,10 @@ impl Cluster {
         let core = &self.core;
         core.end_leaving();
         core.peers.others().into_iter().for_each(|node| core.transport.redial(node));
+        // No majority would stop the only voter, if a copy of it has run during the sleep.
+        if core.voters() == [core.node] {
+            core.conflicts().begin_check(core.peers.others());
+        }
         core.probe_leader();
     }
 

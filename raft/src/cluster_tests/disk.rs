@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver as _;
 
 use super::wait_for;
 use super::world::{Node, World};
+use crate::MemberState;
 use crate::calls::propose::ProposeError;
 use crate::store::failpoint::DiskFault;
 
@@ -73,4 +74,21 @@ async fn skipped_snapshot_is_acknowledged_only_after_the_log_is_synced() {
     two.core.log.flusher().set_fault(DiskFault::None);
     assert!(early.is_err(), "acknowledged while the disk hangs");
     accepted.await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_whose_disk_hangs_is_not_reported_as_sound() {
+    let (world, two, _three) = World::of_three().await;
+    let one = &world.one;
+    one.register("mcp-one").await.unwrap();
+    let is_sound = || {
+        let status = one.core.local_status();
+        status.stuck.is_empty() && status.members.iter().all(|it| it.state == MemberState::Up)
+    };
+    wait_for("three sound members", is_sound, |it| *it).await;
+    two.core.log.flusher().set_fault(DiskFault::Hangs);
+    one.post("mcp-one", "committed without the second disk").await.unwrap();
+    wait_for("a stuck member", || one.core.local_status().stuck, |it| *it == [two.id()]).await;
+    two.core.log.flusher().set_fault(DiskFault::None);
+    wait_for("three sound members", is_sound, |it| *it).await;
 }

@@ -3,7 +3,8 @@
 //! openraft uses the election timeouts of the shortest profile, and cannot change them while it
 //! runs. For a longer profile, elections stay disabled until the leader has been silent for long
 //! enough. A node whose folder is refused never campaigns: an old folder may lack votes and entries
-//! that it has acknowledged (decision 60).
+//! that it has acknowledged (decision 60). Nor does a node that lacks entries which a member has
+//! applied: only voters that have lost them too would elect it.
 //!
 //! A leader that has handed the only vote to this node is succeeded at once. openraft would wait
 //! for the end of its lease, which its heartbeats keep renewing.
@@ -13,11 +14,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
+use tokio::time::Instant;
 
 use crate::core::Core;
 
 /// The interval between checks whether the leader is back, once this node may campaign.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The time after a start for which the only voter waits to hear that its folder is outdated. Its
+/// first entry as leader would fork the log.
+const START_DELAY_MAX: Duration = Duration::from_millis(300);
+/// The interval between checks whether this node's log has caught up.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A node's permission to campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,28 +42,30 @@ enum Campaigns {
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
     let mut timing = core.timing.changes();
-    let mut refusals = core.reach.refusals();
+    let mut conflicts = core.conflicts().changes();
     let mut raft = core.raft().server_metrics();
-    let mut allowed = true;
+    let started = Instant::now();
+    let mut was_allowed = None;
     let mut chance = random();
     loop {
         timing.mark_unchanged();
-        refusals.mark_unchanged();
+        conflicts.mark_unchanged();
         // The set of voters is part of the metrics.
         drop(raft.borrow_and_update());
-        let campaigns = core.campaigns(&core.profile().quiet_millis, chance);
+        let campaigns = core.campaigns(&core.profile().quiet_millis, chance, started);
         if campaigns == Campaigns::Now {
             chance = random();
         }
-        let now_allowed = matches!(campaigns, Campaigns::Always | Campaigns::Now);
-        if now_allowed != allowed {
-            allowed = now_allowed;
+        let allowed = matches!(campaigns, Campaigns::Always | Campaigns::Now);
+        let has_waited = was_allowed == Some(false);
+        if was_allowed.replace(allowed) != Some(allowed) {
             tracing::debug!(allowed, "leadership: elections enabled or disabled");
             core.raft().runtime_config().elect(allowed);
         }
         let with_pre_vote = false;
+        let is_overdue = has_waited && core.voters() == [core.node] && !core.leads();
         if allowed
-            && core.succeeds_leader()
+            && (is_overdue || core.succeeds_leader())
             && core.raft().trigger().elect(with_pre_vote).await.is_err()
         {
             return;
@@ -71,7 +80,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         tokio::select! {
             () = again => {}
             Ok(()) = timing.changed() => {}
-            Ok(()) = refusals.changed() => {}
+            Ok(()) = conflicts.changed() => {}
             changed = raft.changed() => if changed.is_err() { return },
         }
     }
@@ -83,9 +92,16 @@ impl Core {
         self.voters() == [self.node] && self.leader().is_some_and(|leader| leader != self.node)
     }
 
-    fn campaigns(&self, quiet: &Range<u64>, chance: u64) -> Campaigns {
-        if self.reach.folder_is_refused() {
+    fn campaigns(&self, quiet: &Range<u64>, chance: u64, started: Instant) -> Campaigns {
+        if self.conflicts().is_outdated() {
             return Campaigns::Never;
+        }
+        if self.peers.history.member_ahead().is_some() {
+            return Campaigns::After(CATCH_UP_INTERVAL);
+        }
+        let delay = START_DELAY_MAX.saturating_sub(started.elapsed());
+        if !delay.is_zero() && !self.conflicts().unchecked().is_empty() {
+            return Campaigns::After(delay);
         }
         if quiet.is_empty() || self.voters().iter().all(|voter| *voter == self.node) {
             return Campaigns::Always;

@@ -28,7 +28,10 @@ pub(crate) async fn replace_if_crashed(core: Arc<Core>, leader: NodeId) {
     tracing::info!(leader = leader.0, "the leader's port is closed");
     for pause in [delay, RETRY_DELAY] {
         tokio::time::sleep(pause).await;
-        if core.leader() != Some(leader) || core.reach.folder_is_refused() {
+        if core.leader() != Some(leader)
+            || core.conflicts().is_outdated()
+            || core.peers.history.member_ahead().is_some()
+        {
             return;
         }
         let with_pre_vote = true;

@@ -18,6 +18,8 @@ use crate::calls::propose::Request;
 use crate::calls::reach::Intent;
 use crate::core::{Core, Liveness};
 
+/// The time without a new entry after which a member that lags counts as stuck.
+const STUCK_TIME: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
 /// The interval between planner runs while no member changes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout of one change, after which the runner plans again.
@@ -141,11 +143,24 @@ impl Core {
         let wall = self.clock.wall_millis();
         let mut liveness = lock(&self.liveness);
         for (node, up) in heard {
-            let first = Liveness { up, heard: up, since_wall_millis: wall, since: now };
+            let matched = self.matched(node);
+            let first = Liveness {
+                up,
+                heard: up,
+                since_wall_millis: wall,
+                since: now,
+                matched,
+                advanced: now,
+                is_stuck: false,
+            };
             let entry = liveness.entry(node).or_insert(first);
             if entry.up != up {
                 *entry = Liveness { heard: true, ..first };
+            } else if entry.matched != matched || self.lag(node).is_none_or(|lag| lag == 0) {
+                entry.matched = matched;
+                entry.advanced = now;
             }
+            entry.is_stuck = now - entry.advanced > STUCK_TIME;
         }
     }
 

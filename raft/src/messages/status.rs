@@ -45,6 +45,12 @@ pub struct Status {
     /// The members that have founded another cluster since, as the node that answered was told.
     #[cbor(n(12), default)]
     pub moved_on: Vec<NodeId>,
+    /// The members that refuse each other's histories, as far as the leader and this node know.
+    #[cbor(n(13), default)]
+    pub conflicts: Vec<Conflict>,
+    /// The members that answer the leader, but do not store its entries.
+    #[cbor(n(14), default)]
+    pub stuck: Vec<NodeId>,
     /// The reason why another member rejects the answering node, and the fix. Never sent by the
     /// leader.
     #[cbor(skip)]
@@ -130,4 +136,18 @@ pub struct Difference {
     /// compared.
     #[n(2)]
     pub members: Vec<NodeId>,
+}
+
+/// Two members that refuse each other, because a data folder was copied or restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Conflict {
+    /// The member whose folder is outdated, or one side of a fork.
+    #[n(0)]
+    pub member: NodeId,
+    /// The member that knows better, or the other side.
+    #[n(1)]
+    pub other: NodeId,
+    /// True if each is known to have entries that the other lacks.
+    #[n(2)]
+    pub is_fork: bool,
 }

@@ -19,14 +19,12 @@ use rustls::pki_types::CertificateDer;
 
 use crate::messages::{KnownMember, MemberAddresses, legacy};
 use crate::peers::clocks::Clocks;
+use crate::peers::history::{History, Sender};
 use crate::snapshot::manifest;
 use crate::store::local::{Local, PeerRecord, PeerRecords};
-use crate::store::log::LogStore;
 use crate::store::state::StateStore;
 use crate::transport::{Directory, Hello, Lane, PROTOCOL, Refusal, code};
 
-/// Refusal code: the data folder is an old copy, or is in use twice.
-pub(crate) const OLD_FOLDER: u32 = code::OWNER + 1;
 /// Refusal code: there is no such member. Older nodes send `code::OWNER` for this and the next.
 const NOT_A_MEMBER: u32 = code::OWNER + 2;
 /// Refusal code: the key is not the one recorded for this member.
@@ -54,7 +52,7 @@ pub(crate) struct ThisNode {
 #[derive(Debug)]
 pub(crate) struct PeerDirectory {
     this_node: ThisNode,
-    log: LogStore,
+    pub(crate) history: History,
     clocks: Arc<Clocks>,
     local: Local,
     /// The highest applied index seen: a node with a greater id may have been admitted since.
@@ -99,7 +97,7 @@ impl PeerDirectory {
     /// Creates the directory from the stored records and the members that a join reported.
     pub(crate) fn new(
         this_node: ThisNode,
-        log: LogStore,
+        history: History,
         clocks: Arc<Clocks>,
         local: Local,
         known: &[KnownMember],
@@ -118,7 +116,7 @@ impl PeerDirectory {
         }
         Self {
             this_node,
-            log,
+            history,
             clocks,
             local,
             applied: AtomicU64::new(0),
@@ -233,6 +231,18 @@ impl PeerDirectory {
         }
     }
 
+    /// Checks that a connection may still be used: a copy of its node may have started since.
+    ///
+    /// # Errors
+    /// Returns the refusal that a new connection would get.
+    pub(crate) fn check_connection(&self, peer: Sender) -> Result<(), Refusal> {
+        let nonce = lock(&self.tables).records.nodes.get(&peer.node).map(|seen| seen.nonce);
+        if nonce.is_some_and(|nonce| nonce != peer.nonce) {
+            return Err(self.history.refuse_old_folder(peer, "it has started again elsewhere"));
+        }
+        self.history.check_not_forked(peer)
+    }
+
     /// Saves the peer records if they changed. Blocks on the disk.
     pub(crate) fn save(&self) {
         let peers = {
@@ -309,12 +319,12 @@ impl Directory for PeerDirectory {
             node: self.this_node.node,
             boot: self.this_node.boot,
             nonce: self.this_node.nonce,
-            last_log: self.log.flusher().highest_on_disk().map(|id| (id.leader_id.term, id.index)),
             snapshot_format: manifest::FORMAT,
             state_version: SUPPORTED,
             software: self.this_node.software.clone(),
             wall_millis: self.clocks.wall_millis(),
             starts: self.this_node.starts.clone(),
+            ..self.history.hello()
         }
     }
 
@@ -351,22 +361,26 @@ impl Directory for PeerDirectory {
         let seen = tables.records.nodes.entry(peer.node).or_default();
         let checks = recorded.iter().chain(std::iter::once(&*seen));
         for known in checks {
-            if let Err(what) = check_record(known, peer) {
-                let text = format!(
-                    "node {}: this folder is older than what this machine told the cluster, or is \
-                     in use twice ({what}): remove the node and join again",
-                    peer.node
-                );
-                return Err(Refusal::new(OLD_FOLDER, text));
-            }
+            check_record(known, peer)
+                .map_err(|why| self.history.refuse_old_folder(peer.into(), &why))?;
         }
-        if (seen.boot, seen.nonce) != (peer.boot, peer.nonce) {
+        let is_new_start = (seen.boot, seen.nonce) != (peer.boot, peer.nonce);
+        drop(tables);
+        // Before the start is recorded, so that a refused copy does not displace the original.
+        self.history.check_hello(peer, is_new_start)?;
+        let mut tables = lock(&self.tables);
+        let seen = tables.records.nodes.entry(peer.node).or_default();
+        if seen.boot < peer.boot {
             (seen.boot, seen.nonce) = (peer.boot, peer.nonce);
             tables.dirty = true;
         }
         drop(tables);
         self.clocks.record(peer.node, peer.wall_millis);
         Ok(())
+    }
+
+    fn refused_by(&self, node: NodeId, refusal: &Refusal) {
+        self.history.conflicts.record_refusal(node, refusal.code);
     }
 
     fn members(&self) -> Vec<NodeId> {
@@ -419,7 +433,10 @@ mod tests {
     use nexus_rt::SystemClock;
 
     use super::*;
+    use crate::peers::conflicts::OLD_FOLDER;
+    use crate::peers::raft_view::RaftView;
     use crate::store::folder::copy_all;
+    use crate::store::log::LogStore;
     use crate::store::rocks;
 
     fn open(data: &Path) -> PeerDirectory {
@@ -453,7 +470,9 @@ mod tests {
             name: format!("m-{node}"),
         });
         let clocks = Arc::new(Clocks::new(Arc::new(SystemClock)));
-        PeerDirectory::new(this_node, log, clocks, Local::open(data).unwrap(), &known)
+        let state = Arc::new(StateStore::open(data, &rocks::cache()).unwrap());
+        let history = History::new(this_node.node, log, state, RaftView::default());
+        PeerDirectory::new(this_node, history, clocks, Local::open(data).unwrap(), &known)
     }
 
     #[tokio::test]

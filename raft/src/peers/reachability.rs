@@ -1,5 +1,4 @@
-//! Tracks which members answer, which one leads, and which ones reject this node. `calls/reach.rs`
-//! collects the data.
+//! Tracks which members answer, and which one leads. `calls/reach.rs` collects the data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -20,8 +19,6 @@ pub(crate) struct Reachability {
     contacts: Mutex<Contacts>,
     /// The starting position of the next search for the leader.
     pub(crate) next_asked: AtomicUsize,
-    /// Signals when a member begins or ceases to refuse this node's folder.
-    refusals: watch::Sender<()>,
     /// Signals an append that ends a gap of at least [`IDLE_GAP`].
     idle_append: Notify,
     since: Instant,
@@ -39,8 +36,6 @@ struct Contacts {
     pinging: BTreeSet<NodeId>,
     /// The result of the search for a leader that is under way.
     search: Option<watch::Receiver<Option<Option<Leader>>>>,
-    /// Members that refuse this node's folder as an old copy, or as one in use twice.
-    refusing: BTreeSet<NodeId>,
     /// Members that have founded another cluster since.
     moved_on: BTreeSet<NodeId>,
 }
@@ -70,7 +65,6 @@ impl Reachability {
         Self {
             contacts: Mutex::default(),
             next_asked: AtomicUsize::new(0),
-            refusals: watch::Sender::new(()),
             idle_append: Notify::new(),
             since: Instant::now(),
         }
@@ -121,25 +115,6 @@ impl Reachability {
         if contacts.lost_leader.is_some_and(|lost| lost != leader) {
             contacts.lost_leader = None;
         }
-    }
-
-    /// Records whether a member refuses this node's folder.
-    pub(crate) fn set_refusing(&self, node: NodeId, refuses: bool) {
-        let refusing = &mut lock(&self.contacts).refusing;
-        let is_new = if refuses { refusing.insert(node) } else { refusing.remove(&node) };
-        if is_new {
-            self.refusals.send_replace(());
-        }
-    }
-
-    /// Returns a channel that signals when a member begins or ceases to refuse this node's folder.
-    pub(crate) fn refusals(&self) -> watch::Receiver<()> {
-        self.refusals.subscribe()
-    }
-
-    /// Returns whether any member refuses this node's folder.
-    pub(crate) fn folder_is_refused(&self) -> bool {
-        !lock(&self.contacts).refusing.is_empty()
     }
 
     /// Records that a member has founded another cluster.
@@ -205,11 +180,6 @@ impl Reachability {
         contacts.answered.retain(|node, _| !gone.contains(node));
         contacts.heard.retain(|node, _| !gone.contains(node));
         contacts.moved_on.retain(|node| !gone.contains(node));
-        let before = contacts.refusing.len();
-        contacts.refusing.retain(|node| !gone.contains(node));
-        if contacts.refusing.len() != before {
-            self.refusals.send_replace(());
-        }
     }
 }
 

@@ -223,7 +223,12 @@ impl Core {
 pub struct OpenBackup(rocksdb::DB);
 
 impl OpenBackup {
-    pub(super) fn open(folder: &Path) -> Result<Self, BackupError> {
+    /// Returns the index of the last applied entry.
+    pub(crate) fn applied(&self) -> io::Result<u64> {
+        Ok(crate::store::state::position(&self.0)?.0.map_or(0, |id| id.index))
+    }
+
+    pub(crate) fn open(folder: &Path) -> Result<Self, BackupError> {
         let opened = rocksdb::DB::open_for_read_only(&rocksdb::Options::default(), folder, false);
         let unusable = |error| BackupError::Io { path: folder.into(), source: io_error(error) };
         opened.map(Self).map_err(unusable)

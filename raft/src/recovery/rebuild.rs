@@ -19,6 +19,7 @@ use openraft::storage::{RaftLogStorage as _, RaftSnapshotBuilder as _};
 use openraft::{EmptyNode, EntryPayload, RaftLogReader as _};
 
 use crate::identity::NodeIdentity;
+use crate::jobs::conflicts;
 use crate::machine::{BATCH_ENTRIES, write_entries};
 use crate::peers::freshness::saved_complete_time;
 use crate::recovery::backup::BackupError;
@@ -121,6 +122,8 @@ pub struct FolderSummary {
     pub at_millis: u64,
     /// The time up to which this machine is known to have every write, if it was stopped cleanly.
     pub complete_until: Option<u64>,
+    /// True if another member has a newer or different history, which blocks this one's writes.
+    pub has_conflict: bool,
 }
 
 impl FolderSummary {
@@ -182,6 +185,7 @@ fn summarize(data: &Path) -> Result<FolderSummary, RebuildError> {
         voters: voting.map(|row| row.name.clone()).collect(),
         at_millis: nexus_domain::clock::clock(&*generation).map_err(fault)?.at,
         complete_until: saved_complete_time(&Local::open(data)?),
+        has_conflict: !conflicts::saved(&Local::open(data)?).is_empty(),
         members: members.into_iter().map(|row| row.name).collect(),
     })
 }
@@ -285,7 +289,8 @@ pub async fn recover(
         Err(error) => tracing::warn!("{MISSING_IDENTITY_EFFECT}: {}", error_chain(&error)),
     }
     Ok(Recovered {
-        is_complete: voters == BTreeSet::from([member.node]),
+        is_complete: voters == BTreeSet::from([member.node])
+            && conflicts::saved(&Local::open(old)?).is_empty(),
         complete_until: saved_complete_time(&Local::open(old)?),
         cluster: rebuild(destination, state, "cluster.recover").await?,
         unconfirmed,

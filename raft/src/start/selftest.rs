@@ -89,6 +89,7 @@ pub(crate) async fn pre_vote_can_be_refused() -> Result<(), String> {
         portables: Arc::default(),
         links: Arc::default(),
         reconnects: Arc::default(),
+        conflicts: Arc::default(),
     };
     let mut network = factory.new_client(NodeId(2), &EmptyNode::new()).await;
     let request = VoteRequest::new(Vote::new(8, NodeId(1)), Some(log_id(7, NodeId(2), 1)));

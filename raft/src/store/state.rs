@@ -209,6 +209,16 @@ pub(crate) fn first_generation(data: &Path) -> PathBuf {
     data.join("state").join(name(FIRST_GENERATION))
 }
 
+/// Returns the folder of the generation that a data folder uses.
+///
+/// # Errors
+/// Fails if the file that names it is damaged.
+pub(crate) fn current_generation(data: &Path) -> Result<PathBuf, StoreError> {
+    let root = data.join("state");
+    let number = named_generation(&root, &root.join(CURRENT))?;
+    Ok(root.join(name(number.unwrap_or(FIRST_GENERATION))))
+}
+
 fn number_of(name: &str) -> Option<u64> {
     name.strip_prefix("g-")?.parse().ok()
 }

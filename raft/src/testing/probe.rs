@@ -7,6 +7,7 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 
 use crate::cluster::Cluster;
+use crate::messages::status::Conflict;
 use crate::types::{LeaderId, LogId};
 use crate::wire::{WireEntry, encode};
 
@@ -83,6 +84,12 @@ impl Cluster {
     #[must_use]
     pub fn second_copies(&self) -> Vec<NodeId> {
         self.core.copies.keeping_up()
+    }
+
+    /// Returns the conflicts that this node has recorded.
+    #[must_use]
+    pub fn conflicts(&self) -> Vec<Conflict> {
+        self.core.conflicts().reported(self.core.node)
     }
 
     /// Returns the id and the checksum of a log entry; `None` if it cannot be read.

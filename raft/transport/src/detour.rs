@@ -540,6 +540,10 @@ impl Directory for TunnelDirectory {
         self.directory.check_hello(peer)
     }
 
+    fn refused_by(&self, node: NodeId, refusal: &Refusal) {
+        self.directory.refused_by(node, refusal);
+    }
+
     fn members(&self) -> Vec<NodeId> {
         self.directory.members()
     }

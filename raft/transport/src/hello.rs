@@ -54,6 +54,18 @@ pub struct Hello {
     #[n(10)]
     #[cbor(default)]
     pub starts: Vec<(u64, u64)>,
+    /// The index of the last entry that the sender has applied.
+    #[n(11)]
+    #[cbor(default)]
+    pub applied: u64,
+    /// The checksums of that entry and of some before it, newest first; 0 if unknown.
+    #[n(12)]
+    #[cbor(default)]
+    pub checksums: Vec<u32>,
+    /// True if the sender is the only voter, so that no member can have applied more than its log.
+    #[n(13)]
+    #[cbor(default)]
+    pub is_sole_voter: bool,
 }
 
 impl Hello {

@@ -360,6 +360,9 @@ pub trait Directory: Send + Sync + 'static {
     /// A [`Refusal`] that the peer is shown.
     fn check_hello(&self, peer: &Hello) -> Result<(), Refusal>;
 
+    /// Reports that a node has refused this node's hello. The dial may still try other addresses.
+    fn refused_by(&self, _node: NodeId, _refusal: &Refusal) {}
+
     /// Returns the other members.
     fn members(&self) -> Vec<NodeId>;
 

@@ -318,7 +318,7 @@ impl MemoryTransport {
         ours.directory.admit(to, &theirs.key, lane)?;
         hello::check(&answer, &hello, self.node)?;
         theirs.directory.admit(self.node, &ours.key, lane)?;
-        theirs.directory.check_hello(&hello)?;
+        theirs.directory.check_hello(&hello).inspect_err(|it| ours.directory.refused_by(to, it))?;
         hello::check(&hello, &answer, to)?;
         ours.directory.check_hello(&answer)?;
         ours.directory.reached(to, self.net.address(to));

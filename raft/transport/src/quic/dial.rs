@@ -239,10 +239,14 @@ async fn greet(
         Ok(frame) => frame,
         // The reason why the connection was closed says more than the stream's error.
         Err(error) => {
-            return Err(match connection.close_reason() {
+            let error = match connection.close_reason() {
                 Some(reason) => DialError::from_connection(&reason),
                 None => DialError::Failed(error.to_string()),
-            });
+            };
+            if let DialError::Refused(refusal) = &error {
+                shared.directory.refused_by(node, refusal);
+            }
+            return Err(error);
         }
     };
     let theirs = hello::decode_hello(&frame).map_err(DialError::Refused)?;

@@ -1,0 +1,230 @@
+//! The members whose history conflicts with this node's (decision 60).
+//!
+//! `history` finds a conflict, and refuses the connection. This table decides whether the node may
+//! still campaign and write, and what `status` reports. `jobs/conflicts.rs` keeps it current.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use minicbor::{Decode, Encode};
+use nexus_domain::NodeId;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::messages::status::Conflict;
+use crate::transport::code;
+
+/// Refusal code: the refused node's data folder is an old copy, or is in use twice.
+pub(crate) const OLD_FOLDER: u32 = code::OWNER + 1;
+/// Refusal code: the two nodes have applied different entries.
+pub(crate) const FORKED: u32 = code::OWNER + 4;
+/// Refusal code: the refusing node's own data folder is an old copy.
+pub(crate) const OWN_OLD_FOLDER: u32 = code::OWNER + 5;
+
+/// The time without a further refusal after which the other node may have stopped. A node with a
+/// conflict calls every member each second.
+const QUIET_TIME: Duration = Duration::from_secs(8);
+/// The time for which another node must be refused before that is reported. A hello that was
+/// overtaken by newer messages is refused once.
+const REPORT_DELAY: Duration = Duration::from_secs(1);
+
+/// The way in which a member conflicts with this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Finding {
+    /// Both have applied entries that the other lacks.
+    #[n(0)]
+    Forked,
+    /// The member knows of a newer state of this node's folder.
+    #[n(1)]
+    OutdatedHere,
+    /// This node knows of a newer state of the member's folder.
+    #[n(2)]
+    OutdatedThere,
+}
+
+impl Finding {
+    /// Returns the meaning of a refusal that this node has received.
+    pub(crate) fn of_refusal(code: u32) -> Option<Self> {
+        match code {
+            FORKED => Some(Self::Forked),
+            OLD_FOLDER => Some(Self::OutdatedHere),
+            OWN_OLD_FOLDER => Some(Self::OutdatedThere),
+            _ => None,
+        }
+    }
+}
+
+/// The times of a finding's first and latest refusal.
+#[derive(Clone, Copy, Debug)]
+struct Seen {
+    first: Instant,
+    last: Instant,
+}
+
+/// The contents of [`Conflicts`].
+#[derive(Debug, Default)]
+pub(crate) struct Table {
+    found: BTreeMap<(NodeId, Finding), Seen>,
+    /// The members that have not been called since this node has started or woken.
+    unchecked: BTreeSet<NodeId>,
+    /// The applied index in each member's latest hello.
+    applied: BTreeMap<NodeId, u64>,
+    /// The time of the latest of these hellos.
+    greeted: Option<Instant>,
+    /// The conflicts that followers have reported to this node as leader, each list with its time.
+    relayed: BTreeMap<NodeId, (Instant, Vec<Conflict>)>,
+}
+
+impl Table {
+    fn is_forked(&self, node: NodeId) -> bool {
+        self.found.contains_key(&(node, Finding::Forked))
+    }
+
+    /// Returns the findings that count. The side of a fork that is far behind cannot see the fork,
+    /// and takes itself for outdated.
+    fn findings(&self) -> impl Iterator<Item = (NodeId, Finding, Seen)> {
+        let all = self.found.iter().map(|((node, finding), seen)| (*node, *finding, *seen));
+        all.filter(|(node, finding, _)| *finding == Finding::Forked || !self.is_forked(*node))
+    }
+}
+
+/// This node's conflicts.
+#[derive(Debug, Default)]
+pub(crate) struct Conflicts(watch::Sender<Table>);
+
+impl Conflicts {
+    /// Returns a channel that signals when a conflict or a check begins or ends.
+    pub(crate) fn changes(&self) -> watch::Receiver<Table> {
+        self.0.subscribe()
+    }
+
+    /// Records a finding, or renews it.
+    pub(crate) fn record(&self, node: NodeId, finding: Finding) {
+        let now = Instant::now();
+        self.0.send_if_modified(|table| {
+            let first = table.found.get(&(node, finding)).map(|seen| seen.first);
+            table.found.insert((node, finding), Seen { first: first.unwrap_or(now), last: now });
+            first.is_none()
+        });
+    }
+
+    /// Records a member's refusal of this node, if it is about a history.
+    pub(crate) fn record_refusal(&self, node: NodeId, code: u32) {
+        if let Some(finding) = Finding::of_refusal(code) {
+            self.record(node, finding);
+        }
+    }
+
+    /// Records the applied index in a member's hello.
+    pub(crate) fn record_applied(&self, node: NodeId, applied: u64) {
+        self.0.send_if_modified(|table| {
+            table.greeted = Some(Instant::now());
+            table.applied.insert(node, applied) != Some(applied)
+        });
+    }
+
+    /// Returns whether no member has connected for this long.
+    pub(crate) fn is_settled_for(&self, time: Duration) -> bool {
+        self.0.borrow().greeted.is_some_and(|at| at.elapsed() > time)
+    }
+
+    /// Records a follower's conflicts. A leader never meets a copy of itself, but its followers do.
+    pub(crate) fn record_relayed(&self, follower: NodeId, conflicts: Option<Vec<Conflict>>) {
+        self.0.send_if_modified(|table| {
+            table.relayed.remove(&follower);
+            table.relayed.extend(conflicts.map(|all| (follower, (Instant::now(), all))));
+            false
+        });
+    }
+
+    /// Returns the conflicts that followers have reported recently.
+    pub(crate) fn relayed(&self) -> Vec<Conflict> {
+        let table = self.0.borrow();
+        let recent = table.relayed.values().filter(|(at, _)| at.elapsed() < QUIET_TIME);
+        recent.flat_map(|(_, all)| all).copied().collect()
+    }
+
+    /// Ends a finding.
+    pub(crate) fn clear(&self, node: NodeId, finding: Finding) {
+        self.0.send_if_modified(|table| table.found.remove(&(node, finding)).is_some());
+    }
+
+    /// Forgets all nodes except these members.
+    pub(crate) fn retain(&self, members: &[NodeId]) {
+        self.0.send_if_modified(|table| {
+            let before = table.found.len() + table.applied.len();
+            table.found.retain(|(node, _), _| members.contains(node));
+            table.applied.retain(|node, _| members.contains(node));
+            before != table.found.len() + table.applied.len()
+        });
+    }
+
+    /// Returns whether a finding exists, and has not been renewed for a while.
+    pub(crate) fn is_quiet(&self, node: NodeId, finding: Finding) -> bool {
+        self.0.borrow().found.get(&(node, finding)).is_some_and(|it| it.last.elapsed() > QUIET_TIME)
+    }
+
+    /// Returns whether there is no finding.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.borrow().found.is_empty()
+    }
+
+    /// Returns the findings that keep this node from writing as leader.
+    pub(crate) fn blocking(&self) -> Vec<(NodeId, Finding)> {
+        let table = self.0.borrow();
+        table.found.keys().filter(|it| it.1 != Finding::OutdatedThere).copied().collect()
+    }
+
+    /// Returns whether this node must not write as leader.
+    pub(crate) fn blocks_writes(&self) -> bool {
+        !self.blocking().is_empty()
+    }
+
+    /// Returns whether this node's folder may lack votes and entries that it has acknowledged.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.0.borrow().findings().any(|(_, finding, _)| finding == Finding::OutdatedHere)
+    }
+
+    /// Returns a member of the same history that has applied entries after an index.
+    pub(crate) fn applied_beyond(&self, index: u64) -> Option<NodeId> {
+        let table = self.0.borrow();
+        let ahead = table.applied.iter().filter(|(_, applied)| **applied > index);
+        ahead.map(|(node, _)| *node).find(|node| !table.is_forked(*node))
+    }
+
+    /// Makes writes wait until these members have been called.
+    pub(crate) fn begin_check(&self, members: Vec<NodeId>) {
+        self.0.send_modify(|table| table.unchecked.extend(members));
+    }
+
+    /// Returns the members that writes wait for.
+    pub(crate) fn unchecked(&self) -> BTreeSet<NodeId> {
+        self.0.borrow().unchecked.clone()
+    }
+
+    /// Records that a member has been called, whether it has answered or not.
+    pub(crate) fn end_check(&self, node: NodeId) {
+        self.0.send_if_modified(|table| table.unchecked.remove(&node));
+    }
+
+    /// Waits for the check that is under way, if any.
+    pub(crate) async fn checked(&self) {
+        if !self.0.borrow().unchecked.is_empty() {
+            drop(self.changes().wait_for(|table| table.unchecked.is_empty()).await);
+        }
+    }
+
+    /// Returns the conflicts to show to people.
+    pub(crate) fn reported(&self, own: NodeId) -> Vec<Conflict> {
+        let report = |(node, finding, seen): (NodeId, Finding, Seen)| match finding {
+            Finding::Forked => {
+                Some(Conflict { member: own.min(node), other: own.max(node), is_fork: true })
+            }
+            Finding::OutdatedHere => Some(Conflict { member: own, other: node, is_fork: false }),
+            Finding::OutdatedThere => (seen.last - seen.first >= REPORT_DELAY)
+                .then_some(Conflict { member: node, other: own, is_fork: false }),
+        };
+        self.0.borrow().findings().filter_map(report).collect()
+    }
+}
