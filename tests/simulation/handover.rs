@@ -132,7 +132,7 @@ fn changing_leader(director: &Director) -> Option<usize> {
     (leader.cluster.voter_sets().len() > 1).then_some(leader.machine)
 }
 
-async fn write(director: &Director, machine: usize) -> Result<(), Violation> {
+pub(crate) async fn write(director: &Director, machine: usize) -> Result<(), Violation> {
     let host = director.world().machines[machine].name.clone();
     let describe = async move |cluster: nexus_raft::Cluster| {
         cluster.describe(None, host, vec![cluster.address()]).await

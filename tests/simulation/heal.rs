@@ -92,6 +92,9 @@ fn unhealthy(world: &mut World) -> Option<String> {
     if nodes.iter().any(|node| node.cluster.probe().applied != last) {
         return Some(format!("not all nodes have applied the log: {}", describe(&nodes)));
     }
+    if let Some(node) = nodes.iter().find(|node| !node.cluster.conflicts().is_empty()) {
+        return Some(format!("{} reports {:?}", node.name, node.cluster.conflicts()));
+    }
     let is_voter = |node: &&Node| world.machines[node.machine].role == Role::Voter;
     let willing = nodes.iter().filter(is_voter).count();
     let process = world.machines[leader.machine].process.as_ref()?;
@@ -99,7 +102,7 @@ fn unhealthy(world: &mut World) -> Option<String> {
 }
 
 /// Tells every node the addresses of the others, as multicast DNS does.
-fn discover(nodes: &[Node]) {
+pub(crate) fn discover(nodes: &[Node]) {
     for Node { cluster: found, .. } in nodes {
         for node in nodes {
             node.cluster.add_addresses(Some(found.node()), &[found.address()]);
@@ -122,7 +125,7 @@ fn unsettled_voters(leader: &Node, nodes: &[Node], willing: usize) -> Option<Str
     (!is_settled).then(|| format!("wrong voters, or no second copy: {}", describe(nodes)))
 }
 
-fn describe(nodes: &[Node]) -> String {
+pub(crate) fn describe(nodes: &[Node]) -> String {
     let describe = |Node { name, cluster, .. }: &Node| {
         let (id, voters) = (cluster.node(), cluster.voter_sets());
         format!("\n  {name} (node {id}): voters {voters:?}, {:?}", cluster.probe())

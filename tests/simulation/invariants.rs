@@ -75,6 +75,9 @@ impl Invariants {
 
     pub(crate) fn check(&mut self, seen: &Observation<'_>) -> Result<(), Violation> {
         self.second_copy.check(seen, &self.latest)?;
+        if seen.node.cluster.conflicts().iter().any(|conflict| conflict.is_fork) {
+            return Err(seen.violation("no false alarm", "reports a fork"));
+        }
         if seen.now == seen.before {
             return Ok(());
         }

@@ -11,6 +11,7 @@
 //! 4. Between rounds, the scripts of `run` and `faults` act on the world through `director`.
 //! 5. When the faults end, the cluster must `heal`, and the `workloads` verify their results.
 //!    Some runs also check the `handover` from sleeping machines in the healed cluster.
+//! 6. Last, `forks` starts some machines from older copies of their folders.
 //!
 //! # Not simulated
 //!
@@ -26,6 +27,7 @@ mod director;
 mod disk;
 mod entropy;
 mod faults;
+mod forks;
 mod handover;
 mod heal;
 mod invariants;

@@ -14,7 +14,7 @@ use crate::scenario::Scenario;
 use crate::trace::Trace;
 use crate::workload::{Node, Violation};
 use crate::world::World;
-use crate::{faults, heal};
+use crate::{faults, forks, heal};
 
 /// The time in which a cluster without faults must be founded, and then admit its machines.
 const FORMING_MILLIS_MAX: u64 = 30_000;
@@ -45,7 +45,8 @@ pub(crate) async fn run(director: &Director) -> Result<(), Violation> {
         director.spawn(drawn.unwrap().0.inject(director.clone()));
     }
     director.until(director.draw(1_000..=15_000), || director.is_idle()).await;
-    heal::heal(director).await
+    heal::heal(director).await?;
+    forks::check(director).await
 }
 
 async fn form_cluster(director: &Director) -> Result<(), Violation> {

@@ -40,7 +40,7 @@ const PROGRESS_SEEDS: u64 = 250;
 /// The number of seeds from which a search must have raised every required counter.
 const COVERAGE_SEEDS_MIN: u64 = 200;
 /// The events without which a search proves little.
-const REQUIRED_COUNTERS: [&str; 20] = [
+const REQUIRED_COUNTERS: [&str; 22] = [
     "writes",
     "reads",
     "stale reads",
@@ -61,6 +61,8 @@ const REQUIRED_COUNTERS: [&str; 20] = [
     "key repeated",
     "plan confirmed",
     "schedule fired",
+    "forks found",
+    "old folders found",
 ];
 
 #[expect(clippy::disallowed_methods, reason = "`ops/prove` passes its options this way")]
@@ -207,4 +209,9 @@ fn a_reused_node_id_is_caught() {
 #[test]
 fn a_ref_that_moves_before_its_objects_is_caught() {
     assert_caught(KnownBug::RefBeforeObjects, "a moved ref has its copies");
+}
+
+#[test]
+fn a_write_after_a_rollback_is_caught() {
+    assert_caught(KnownBug::UncomparedHistories, "no write after a rollback");
 }

@@ -38,6 +38,8 @@ pub(crate) struct World {
     pub(crate) invariants: Invariants,
     /// True once the faults must end.
     pub(crate) is_healing: bool,
+    /// True once folders are copied, which ends the workloads and the invariants of the log.
+    pub(crate) is_forking: bool,
     /// The time that was skipped during long sleeps.
     pub(crate) skipped_millis: u64,
     folder: PathBuf,
@@ -63,6 +65,7 @@ impl World {
             machines: Vec::new(),
             invariants: Invariants::default(),
             is_healing: false,
+            is_forking: false,
             skipped_millis: 0,
             folder,
         };
@@ -165,6 +168,14 @@ impl World {
         }
     }
 
+    /// Copies the data folder of a running machine, and returns the copy.
+    pub(crate) fn copy_folder(&self, machine: usize) -> PathBuf {
+        let Machine { name, process, .. } = &self.machines[machine];
+        let copy = self.folder.join(format!("{name}-copy"));
+        process.as_ref().unwrap().disk.copy_to(&copy);
+        copy
+    }
+
     /// Takes a machine and its disk away for good.
     pub(crate) fn destroy(&mut self, machine: usize) {
         self.trace.of(&self.machines[machine].name).event(format_args!("is gone for good"));
@@ -212,6 +223,11 @@ impl World {
         }
         self.time.advance(millis);
         (0..count).try_for_each(|machine| self.boot_workloads(machine))?;
+        if self.is_forking {
+            let mut processes = self.machines.iter().filter_map(|it| it.process.as_ref());
+            return processes
+                .try_for_each(|it| it.node.iter().try_for_each(|node| check_alive(it, node)));
+        }
         self.trace.check()?;
         self.observe()
     }
@@ -233,7 +249,7 @@ impl World {
             data: machine.data.clone(),
             trace: self.trace.of(&machine.name),
         };
-        for workload in &self.workloads {
+        for workload in self.workloads.iter().filter(|_| !self.is_forking) {
             process.enter(|| workload.boot(&node, self.random.random()));
         }
         process.node = Some(node);
