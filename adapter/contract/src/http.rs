@@ -430,6 +430,9 @@ pub struct ClusterView {
     /// The effects on the answering machine, while writes are blocked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<OutageView>,
+    /// Those of the warnings that are about a member which is refused, is stuck or has other data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<String>,
     /// Warnings for the user, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

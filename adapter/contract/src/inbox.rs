@@ -41,6 +41,9 @@ pub struct Pending {
     /// The workers that cannot start tasks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paused_workers: Vec<PausedWorker>,
+    /// The machines that are refused, are stuck or have other data, each with the fix.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cluster_problems: Vec<String>,
     /// The problems of repositories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repository_alerts: Vec<RepositoryAlert>,
@@ -210,6 +213,9 @@ pub struct Item {
     /// For an escalation: true if it is about the worker `from`, and not about a task.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_worker: bool,
+    /// For an escalation: true if it is about the machines' data.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_cluster: bool,
     /// For an escalation: true if it is about the repository `from`.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_repository: bool,

@@ -6,11 +6,9 @@ use nexus_contract::http::{
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
 use nexus_domain::{NodeId, cluster};
 use nexus_node_core::machines::require_permanent;
-use nexus_node_core::{Context, errors};
+use nexus_node_core::{Context, errors, problems};
 use nexus_node_format::{health, join_names, time, versions};
-use nexus_raft::{
-    CertificateStatus, Cluster, Difference, DigestAt, MemberRole, MemberStatus, Status,
-};
+use nexus_raft::{CertificateStatus, Cluster, DigestAt, MemberRole, MemberStatus, Status};
 use nexus_rt::boxed;
 
 use crate::{damaged_files, local_network};
@@ -36,7 +34,7 @@ pub async fn view(context: &Context) -> ClusterView {
     let founder = handle.read_local(|view| cluster::founder(view)).ok().flatten();
     view.founder = founder.map(|founder| founder.name);
     let signers = handle.read_local(|view| cluster::signers(view)).ok().unwrap_or_default();
-    view.signers = signers.holders.iter().map(|id| member_name(&status, *id)).collect();
+    view.signers = signers.holders.iter().map(|id| status.name_of(*id)).collect();
     if status.members.iter().any(|member| member.id == status.node) {
         view.warnings.extend(key_warning(&view.signers, &status));
     }
@@ -90,8 +88,8 @@ fn certificate_warning(life: &CertificateStatus, node: &str) -> Option<String> {
 fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
     let mut view = ClusterView {
         cluster: status.cluster.clone(),
-        node: member_name(status, own),
-        leader: status.leader.map(|leader| member_name(status, leader)),
+        node: status.name_of(own),
+        leader: status.leader.map(|leader| status.name_of(leader)),
         term: status.term,
         applied: status.applied,
         quorum: u32::try_from(status.quorum).unwrap_or(u32::MAX),
@@ -109,18 +107,13 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         differs: status.differs.as_ref().map(|difference| DifferenceView {
             index: difference.index,
             majority: difference.majority,
-            members: difference.members.iter().map(|id| member_name(status, *id)).collect(),
+            members: difference.members.iter().map(|id| status.name_of(*id)).collect(),
         }),
+        problems: problems::describe(status),
         warnings: Vec::new(),
     };
     view.warnings = warnings(status, &view);
     view
-}
-
-/// Returns the name of a member.
-fn member_name(status: &Status, id: NodeId) -> String {
-    let member = status.members.iter().find(|member| member.id == id);
-    member.map_or_else(|| format!("node {id}"), |member| member.name.clone())
 }
 
 fn member_view(member: &MemberStatus) -> MemberView {
@@ -157,7 +150,7 @@ fn moved_on(status: &Status) -> impl Iterator<Item = &str> {
 
 /// Returns warnings about membership, the quorum, diverged state and old versions.
 fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
-    let refused = status.refused.as_ref();
+    let refused = status.refused.as_ref().filter(|_| status.conflicts.is_empty());
     let mut warnings: Vec<String> = refused
         .map(|text| format!("another machine refuses this one: {text}"))
         .into_iter()
@@ -182,7 +175,7 @@ fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
         return warnings;
     }
     warnings.extend(health::availability_warning(view));
-    if status.single_copy == Some(true) {
+    if status.single_copy == Some(true) && !status.stale {
         let up = view.members.iter().filter(|member| member.state == MemberState::Up);
         let voters = up.filter(|member| member.role == Role::Voter);
         let voters: Vec<&str> = voters.map(|member| member.name.as_str()).collect();
@@ -192,7 +185,7 @@ fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
             join_names(&voters, "and")
         ));
     }
-    warnings.extend(status.differs.as_ref().map(|found| difference_warning(status, found)));
+    warnings.extend(view.problems.iter().cloned());
     warnings.extend(older_warning(status));
     warnings
 }
@@ -230,25 +223,6 @@ fn key_warning(signers: &[String], status: &Status) -> Option<String> {
         }),
         [_, ..] => None,
     }
-}
-
-/// Returns the warning about members whose state differs, and what to do about it.
-fn difference_warning(status: &Status, found: &Difference) -> String {
-    let names: Vec<String> = found.members.iter().map(|id| member_name(status, *id)).collect();
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let first = names.first().copied().unwrap_or("NAME");
-    let (all, index) = (join_names(&names, "and"), found.index);
-    if found.majority {
-        return format!(
-            "the data of {all} differs from that of the majority at log entry {index}, so its node \
-             stops. Run `nexus node remove {first}`, then join it again with an empty data folder"
-        );
-    }
-    format!(
-        "the data of {all} differs at log entry {index}, and no majority agrees. Compare `nexus \
-         status --digest` on each, replace the machine whose disk is damaged, and report the \
-         problem"
-    )
 }
 
 /// Returns this node's digests.
@@ -314,6 +288,14 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
     if is_temporary && member.id != handle.node() {
         require_permanent(handle, "remove another machine")?;
     } else if signers == [member.id] && members.len() > 1 && !force {
+        if handle.local_status().conflicts.iter().any(|conflict| conflict.is_fork) {
+            let text = format!(
+                "only {} has the key that lets machines join, so nothing was done. To keep this \
+                 machine's data, run `nexus down` and `nexus recover` here",
+                member.name
+            );
+            return Err(ApiError::new(ErrorCode::Conflict, text));
+        }
         return Err(only_signer_protected(&member.name));
     }
     let how_to_check = if member.id == handle.node() {
@@ -353,6 +335,7 @@ pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, A
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nexus_raft::Difference;
     use nexus_raft::MemberState::{self, Down, Up};
 
     fn member((name, state): (&str, MemberState), id: NodeId) -> MemberStatus {
@@ -435,6 +418,7 @@ mod tests {
         assert_eq!(cluster_view(&differing(None), NodeId(1)).differs, None);
         let minority = Difference { index: 128, majority: true, members: vec![NodeId(7)] };
         let view = cluster_view(&differing(Some(minority)), NodeId(1));
+        assert_eq!(health::summary(&view).0, health::HealthLevel::Fair);
         let members = vec!["beta".to_owned()];
         let expected = DifferenceView { index: 128, majority: true, members };
         assert_eq!(view.differs.as_ref(), Some(&expected));

@@ -20,6 +20,7 @@ use nexus_contract::http::{
     ClusterView, Health, MemberState, PATH_CLUSTER, PATH_HEALTH, PATH_HOOK, PATH_PEERS, Role,
 };
 use nexus_node_config::VERSION;
+use nexus_node_format::health::is_blocked_by_problem;
 use nexus_node_format::time::local_times;
 use nexus_rt::boxed;
 use nexus_vendors::install::{self, ProblemKind, Setup};
@@ -157,15 +158,16 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
         }));
         return found;
     }
-    found.extend(availability(&view));
+    if !is_blocked_by_problem(&view) {
+        found.extend(availability(&view));
+    }
     found.extend(clocks::check(&view));
     if view.members.len() > 1 && local.given_endpoint().is_none() {
         found.extend(crate::sleep_script::check());
     }
-    let warnings = view.warnings.iter().map(String::as_str).map(local_times);
-    found.extend(warnings.map(|text| Finding {
-        severity: Severity::Warning,
-        text,
+    found.extend(view.warnings.iter().map(|text| Finding {
+        severity: if view.problems.contains(text) { Severity::Bad } else { Severity::Warning },
+        text: local_times(text),
         fix: None,
         kind: None,
     }));

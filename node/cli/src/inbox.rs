@@ -154,6 +154,7 @@ fn show_pending(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) 
                 out.line(&format!("{} cannot start tasks: {}", worker.machine, worker.why));
                 out.hint("it resumes by itself once that is fixed");
             }
+            Subject::Cluster(problem) => out.line(&format!("{}: {problem}", inbox::headline(item))),
             Subject::Repository(alert) => {
                 out.line(&format!("{}:", inbox::headline(item)));
                 alert.text.lines().for_each(|line| out.line(&format!("  {line}")));

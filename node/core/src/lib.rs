@@ -4,7 +4,7 @@
 //! hold the local state that has not reached the log yet.
 //!
 //! Layers: posting, `replica_peers` → context → `agent_tokens` → machines → hook, errors, gates,
-//! names, peer, `recent_callers` → caller → presence, outbox → clients.
+//! names, peer, problems, `recent_callers` → caller → presence, outbox → clients.
 
 pub mod agent_tokens;
 pub mod caller;
@@ -19,6 +19,7 @@ pub mod outbox;
 pub mod peer;
 pub mod posting;
 pub mod presence;
+pub mod problems;
 mod recent_callers;
 pub mod replica_peers;
 

@@ -9,6 +9,10 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     if is_removed(view) {
         return (HealthLevel::Bad, "This machine was removed from the cluster.".to_owned());
     }
+    if is_blocked_by_problem(view) {
+        let text = "Writes are blocked: the machines do not have the same data.";
+        return (HealthLevel::Bad, text.to_owned());
+    }
     let (up, offline) = voters(view);
     let missing = quorum(view).saturating_sub(up.len());
     if missing > 0 && !offline.is_empty() {
@@ -25,6 +29,10 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     if view.stale == Some(true) {
         let text = "Writes are blocked: the cluster does not answer this machine.";
         return (HealthLevel::Bad, text.to_owned());
+    }
+    if !view.problems.is_empty() {
+        let text = "Writes work, but not all machines have the same data.";
+        return (HealthLevel::Fair, text.to_owned());
     }
     let count = view.members.len();
     let online = view.members.iter().filter(|member| member.state == MemberState::Up).count();
@@ -60,6 +68,9 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
         "bring the missing machines back, and waiting work resumes by itself",
         "only if they are lost for good, see `nexus recover --help`",
     ];
+    if is_blocked_by_problem(view) {
+        advice = vec!["choose the data to keep, as the warning describes"];
+    }
     if has_outbox {
         works.push("direct messages between agents and people on this machine");
         waits.push("messages to rooms and to other machines, for up to 24 hours");
@@ -82,7 +93,12 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
 
 /// Returns whether the view is stale although a quorum is up, so an election should fix it.
 pub fn is_electing(view: &ClusterView) -> bool {
-    view.stale == Some(true) && voters(view).0.len() >= quorum(view)
+    view.stale == Some(true) && view.problems.is_empty() && voters(view).0.len() >= quorum(view)
+}
+
+/// Returns whether writes are blocked by machines that refuse each other. They only seem offline.
+pub fn is_blocked_by_problem(view: &ClusterView) -> bool {
+    view.stale == Some(true) && !view.problems.is_empty()
 }
 
 /// Describes which machines can go offline without blocking writes. Returns `None` if the cluster
@@ -92,7 +108,8 @@ pub fn is_electing(view: &ClusterView) -> bool {
 /// moves to a machine that stays online.
 pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
     let (up, _offline) = voters(view);
-    if view.members.len() < 2 || view.stale == Some(true) || up.len() < quorum(view) {
+    let is_in_doubt = view.stale == Some(true) || !view.problems.is_empty();
+    if view.members.len() < 2 || is_in_doubt || up.len() < quorum(view) {
         return None;
     }
     let is_copy =
@@ -117,7 +134,9 @@ pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
 pub fn availability_warning(view: &ClusterView) -> Option<String> {
     let (up, offline) = voters(view);
     let needed = join_names(&up, "or");
-    if up.len() < quorum(view) {
+    if is_blocked_by_problem(view) {
+        None
+    } else if up.len() < quorum(view) {
         Some(format!(
             "writes are blocked: {}. Start or wake {}, or check the network",
             blocked_cause(view, &offline),
@@ -227,6 +246,7 @@ mod tests {
             differs: None,
             queued: 0,
             disk_full: None,
+            problems: Vec::new(),
             outage: None,
             warnings: Vec::new(),
         }

@@ -44,6 +44,8 @@ pub enum Subject<'a> {
     Worker(&'a PausedWorker),
     /// A problem of a repository.
     Repository(&'a RepositoryAlert),
+    /// A machine that is refused, is stuck or has other data.
+    Cluster(&'a str),
 }
 
 /// Returns the items that wait for `person`, worst first.
@@ -62,6 +64,7 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     for alert in &pending.repository_alerts {
         add_alert(&mut all, alert);
     }
+    all.extend(pending.cluster_problems.iter().map(|it| (cluster_item(it), Subject::Cluster(it))));
     all.extend(pending.consent_requests.iter().map(|it| (consent_item(it), Subject::Consent(it))));
     all.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
     all
@@ -123,6 +126,7 @@ pub fn headline(item: &Item) -> String {
     let text = match item.kind {
         ItemKind::Approval => format!("{from} needs approval"),
         ItemKind::Question => format!("{from} has a question"),
+        ItemKind::Escalation if item.is_cluster => "The machines have different data".to_owned(),
         ItemKind::Escalation if item.is_worker => format!("{from} cannot start tasks"),
         ItemKind::Escalation if item.is_repository => format!("Repository {from} needs attention"),
         ItemKind::Escalation if item.is_schedule => "A schedule creates no tasks".to_owned(),
@@ -163,6 +167,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         link,
         outcome: None,
         is_worker: false,
+        is_cluster: false,
         is_repository: false,
         is_plan: false,
         is_schedule: false,
@@ -279,6 +284,13 @@ fn owner_name<'a>(work: Option<&Work>, owner: &'a Participant) -> &'a str {
 fn worker_item(PausedWorker { machine, why }: &PausedWorker) -> Item {
     let key = key("worker", &hash(&format!("{machine} {why}")));
     Item { from: one_line(machine), is_worker: true, ..item(ItemKind::Escalation, key, why) }
+}
+
+/// Returns the item of a problem. Its key ignores log indexes, which rise with each comparison.
+fn cluster_item(problem: &str) -> Item {
+    let words = problem.split([' ', ',']).filter(|word| word.parse::<u64>().is_err());
+    let key = key("cluster", &hash(&words.collect::<String>()));
+    Item { is_cluster: true, ..item(ItemKind::Escalation, key, problem) }
 }
 
 /// Returns the item of an alert. Its key ignores the text, which may differ with each retry.

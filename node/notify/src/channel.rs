@@ -295,6 +295,7 @@ fn own_items(state: &dyn Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault>
             | Subject::Consent(_)
             | Subject::Draft(_)
             | Subject::Repository(_)
+            | Subject::Cluster(_)
             | Subject::Worker(_) => false,
         };
         if is_own {

@@ -146,6 +146,7 @@ pub(crate) mod tests {
     pub(crate) fn item(key: &str, title: &str) -> Item {
         Item {
             is_worker: false,
+            is_cluster: false,
             is_repository: false,
             is_plan: false,
             is_schedule: false,

@@ -11,7 +11,7 @@ use nexus_domain::command::Room;
 use nexus_domain::{Fault, Read, chat, repos, rooms};
 use nexus_node_coding::Approver;
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{Context, errors};
+use nexus_node_core::{Context, errors, problems};
 use nexus_node_format::inbox::{self, Subject, link};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
@@ -48,7 +48,8 @@ impl Inbox {
         person: &str,
     ) -> Result<Self, ApiError> {
         // Without a quorum, each read waits for its timeout.
-        let (work, messages) = tokio::join!(
+        let (status, work, messages) = tokio::join!(
+            context.cluster.status(),
             people::pending_items(context, person),
             people::direct_messages(context, person)
         );
@@ -56,6 +57,7 @@ impl Inbox {
         messages.retain(|message| message.is_unread() && !message.has_card());
         let pending = Pending {
             approvals: approver.pending_approvals(person)?,
+            cluster_problems: problems::describe(&status),
             access_requests: approver.access_requests(),
             decisions: decisions::decisions_for(context, person),
             review_notifications: people::review_notifications(context, person)?,
@@ -159,6 +161,7 @@ fn load_times(
             | Subject::Consent(_)
             | Subject::Task(_)
             | Subject::Repository(_)
+            | Subject::Cluster(_)
             | Subject::Worker(_) => None,
         };
         if let Some(at) = at {

@@ -133,6 +133,7 @@ pub(crate) fn headline(item: &Item) -> String {
     match item.kind {
         ItemKind::Approval => strings::approval(from),
         ItemKind::Question => strings::question(from),
+        ItemKind::Escalation if item.is_cluster => strings::cluster_problem().to_owned(),
         ItemKind::Escalation if item.is_worker => strings::worker_paused(from),
         ItemKind::Escalation if item.is_repository => strings::repository_alert(from),
         ItemKind::Escalation if item.is_paused => plans::schedule_headline().to_owned(),
@@ -181,6 +182,7 @@ fn title(item: &Item, content: &Content<'_>) -> String {
         }
         Content::Pending(Subject::Worker(worker)) => one_line(&reasons::plain(&worker.why)),
         Content::Pending(Subject::Repository(alert)) => one_line(&reasons::plain(&alert.text)),
+        Content::Pending(Subject::Cluster(problem)) => one_line(&reasons::plain(problem)),
         Content::Pending(_) => item.title.clone(),
         Content::Message(message, _) => one_line(&reasons::message(message).unwrap_or_default()),
     }
@@ -221,6 +223,7 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
         Content::Pending(
             Subject::AccessRequest(_)
             | Subject::Vote(_)
+            | Subject::Cluster(_)
             | Subject::Worker(_)
             | Subject::Repository(_),
         )
@@ -286,6 +289,7 @@ async fn contents(
         }
         Content::Pending(Subject::Task(task)) => tasks::inbox_actions(visit, task),
         Content::Pending(Subject::Vote(vote)) => chat::vote_form(visit, vote),
+        Content::Pending(Subject::Cluster(problem)) => html! { p { (reasons::render(problem)) } },
         Content::Pending(Subject::Worker(worker)) => html! {
             p { (ui::sentence(&reasons::plain(&worker.why))) }
             p.muted.small { (strings::worker_resumes()) }

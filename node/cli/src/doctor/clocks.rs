@@ -136,6 +136,7 @@ mod tests {
             differs: None,
             queued: 0,
             disk_full: None,
+            problems: Vec::new(),
             outage: None,
             warnings: Vec::new(),
         })

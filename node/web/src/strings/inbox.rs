@@ -16,6 +16,7 @@ catalogue! {
     answered(name) = "{name} has answered", "{name} 已回答";
     gave_up(name) = "{name} gave up", "{name} 已放弃";
     worker_paused(name) = "{name} cannot start tasks", "{name} 无法开始任务";
+    cluster_problem = "The machines have different data", "各机器的数据不一致";
     worker_resumes = "It resumes by itself once this is fixed.", "问题解决后会自动恢复。";
     repository_alert(name) = "Repository {name} needs attention", "仓库 {name} 需要处理";
     open_repositories = "Open the repositories", "查看仓库";

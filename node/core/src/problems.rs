@@ -1,0 +1,38 @@
+//! The members that are refused, stuck or in disagreement. `status`, `doctor` and the Inbox share
+//! these texts, and a cluster that has one is not called healthy.
+
+use nexus_node_format::join_names;
+use nexus_raft::{Difference, Status};
+
+/// Describes each problem, with its fix.
+pub fn describe(status: &Status) -> Vec<String> {
+    let mut problems = status.describe_conflicts();
+    problems.extend(status.differs.as_ref().map(|found| difference_warning(status, found)));
+    problems.extend(status.stuck.iter().map(|id| {
+        format!(
+            "{} is online, but does not store new writes. Unless it is downloading the data after \
+             a long absence, check its disk and `nexus logs` there",
+            status.name_of(*id)
+        )
+    }));
+    problems
+}
+
+/// Returns the warning about members whose state differs, and what to do about it.
+fn difference_warning(status: &Status, found: &Difference) -> String {
+    let names: Vec<String> = found.members.iter().map(|id| status.name_of(*id)).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let first = names.first().copied().unwrap_or("NAME");
+    let (all, index) = (join_names(&names, "and"), found.index);
+    if found.majority {
+        return format!(
+            "the data of {all} differs from that of the majority at log entry {index}, so its node \
+             stops. Run `nexus node remove {first}`, then join it again with an empty data folder"
+        );
+    }
+    format!(
+        "the data of {all} differs at log entry {index}, and no majority agrees. Compare `nexus \
+         status --digest` on each, replace the machine whose disk is damaged, and report the \
+         problem"
+    )
+}
