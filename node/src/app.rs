@@ -23,10 +23,12 @@ mod carried_messages;
 mod carried_replicas;
 mod entry;
 mod expiry;
+mod former_data;
 #[cfg(feature = "testing")]
 pub(crate) mod in_memory;
 mod invite_files;
 mod port;
+mod running_mark;
 #[cfg(feature = "testing")]
 pub(crate) mod shifted_clock;
 mod signals;
@@ -205,6 +207,7 @@ impl App {
         let discovery = lan::start_discovery(config, clock, jobs);
         let parts = entry::Parts { config, discovery: &discovery, clock, jobs, stop: &stop };
         let entered = entry::enter(&parts, lock, out).await?;
+        running_mark::set(config.folder.path(), &config.machine).map_err(EntryError::Mark)?;
         prepared.assemble(entered, discovery, metrics, stop).await
     }
 
@@ -441,6 +444,9 @@ impl Running {
             tracing::warn!(jobs = left.join(", "), "jobs did not end in time");
         }
         config.folder.remove_endpoint();
+        if let Err(error) = running_mark::clear(config.folder.path()) {
+            tracing::warn!("cannot record the stop in the data folder: {error}");
+        }
         // The next lock holder opens the databases, so they are closed first. That may block.
         let closing = jobs.blocking("close databases", move || drop(node));
         let closed = async {

@@ -1,6 +1,8 @@
 //! Exports all user data as plain files: JSON for programs, Markdown for people, and project files
 //! unchanged.
 
+pub mod difference;
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs::{self, File};

@@ -77,6 +77,9 @@ pub struct Flags {
     /// With --join: leave the current cluster first. The old data is kept next to the data folder
     #[arg(long, requires = "join")]
     pub discard: bool,
+    /// Use a data folder that was copied from a running node. That node must never run again
+    #[arg(long, conflicts_with_all = ["new", "discard"])]
+    pub moved: bool,
     /// Let your other machines control this machine's agents, and so run any command as you (needs
     /// a code from `nexus invite --mine`)
     #[arg(long, requires = "join")]
@@ -289,6 +292,10 @@ pub struct Config {
     pub new: bool,
     /// Leaves the current cluster to join that of the invite code.
     pub discard: bool,
+    /// Accepts a data folder that was last running on another machine.
+    pub moved: bool,
+    /// The machine id and the setting `hostId`. Unlike `host`, a restart never changes it.
+    pub machine: String,
     /// Consents to mutual grants with the machines of the invite's creator.
     pub mine: bool,
     /// The settings that have the effect of the flags, for a handover to the service.
@@ -350,6 +357,9 @@ impl Config {
         Ok(Self {
             name_given: name.is_some(),
             name: name.unwrap_or_else(host_name),
+            machine: [platform::machine_id(), settings.host_id.clone()]
+                .map(Option::unwrap_or_default)
+                .join("/"),
             host: settings.host_id.unwrap_or_else(host_id),
             http: flags.http.or(settings.http).unwrap_or(HTTP_DEFAULT),
             cluster_bind,
@@ -379,6 +389,7 @@ impl Config {
             invite_files: flags.invite_files,
             new: flags.new,
             discard: flags.discard,
+            moved: flags.moved,
             mine: flags.mine,
             flag_settings,
             warnings,

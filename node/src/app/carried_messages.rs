@@ -9,7 +9,7 @@ use nexus_node_core::outbox;
 use nexus_raft::Cluster;
 
 /// The time to wait for the new cluster's log.
-const READY_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of recovery events to scan.
 const RECOVERIES_MAX: usize = 64;
 
@@ -48,7 +48,7 @@ pub(super) async fn carry_over(
 }
 
 /// Returns whether a cluster is the one with this id, or was founded with its data.
-async fn continues(cluster: &Cluster, before: &str) -> bool {
+pub(super) async fn continues(cluster: &Cluster, before: &str) -> bool {
     if cluster.cluster_id() == before {
         return true;
     }

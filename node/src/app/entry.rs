@@ -9,7 +9,7 @@
 mod error;
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,10 +28,10 @@ use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::carried_messages::carry_over;
+use super::carried_messages::{carry_over, continues};
 use super::carried_replicas::carry_replicas;
 use super::expiry::is_temporary;
-use super::raft_config;
+use super::{former_data, raft_config, running_mark};
 use crate::telemetry::QuietConnections;
 pub(crate) use error::EntryError;
 use error::open_error;
@@ -52,7 +52,9 @@ const REFUSAL_WAIT_SHORT: Duration = Duration::from_secs(2);
 /// The same wait for a node that is probably removed: a temporary member, or one that its own state
 /// does not list.
 const REFUSAL_WAIT_TEMPORARY: Duration = Duration::from_secs(15);
-/// The poll interval during those waits.
+/// The timeout for closing the databases of the cluster that a node leaves.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The poll interval during the waits for a refusal.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns this node's status if another member refuses it, as after a removal.
@@ -60,12 +62,20 @@ async fn refusal(cluster: &Cluster, limit: Duration) -> Option<Status> {
     let since = Instant::now();
     while since.elapsed() < limit {
         let status = cluster.status().await;
-        if status.refused.is_some() || !status.stale {
-            return status.refused.is_some().then_some(status);
+        let is_refused = status.refused.is_some() || has_conflict(&status);
+        if is_refused || !status.stale {
+            return is_refused.then_some(status);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     None
+}
+
+/// Returns whether this node's folder is outdated, or one side of a fork.
+fn has_conflict(status: &Status) -> bool {
+    let own = status.node;
+    status.stale
+        && status.conflicts.iter().any(|it| it.member == own || (it.is_fork && it.other == own))
 }
 
 /// Returns whether a code is from this node's cluster. A node that gets its code at every start may
@@ -152,6 +162,16 @@ pub(super) async fn enter(
     let path = config.folder.path();
     let address = config.cluster_bind.bind();
     let state = nexus_raft::inspect(path).map_err(|source| open_error(path, address, source))?;
+    if let FolderState::Member { cluster, .. } = &state
+        && !config.moved
+        && running_mark::is_copy(path, &config.machine).map_err(EntryError::Mark)?
+    {
+        let code = config.join.as_ref().filter(|_| config.discard);
+        let code = code.ok_or_else(|| EntryError::Copied { path: path.to_owned() })?;
+        // The copy is never opened, and its queued messages are the original's to send.
+        let (entered, _aside) = parts.leave_and_join(cluster, code, lock, out).await?;
+        return Ok(entered);
+    }
     match (plan(&state, config)?, &config.join) {
         (Plan::Create, _) if path.join(REBUILD_FOLDER).exists() => {
             Err(EntryError::UnfinishedRestore(path.to_owned()))
@@ -365,8 +385,12 @@ impl Parts<'_> {
             None
         };
         let is_own = is_own_code(&cluster, code)?;
-        let was_removed = refusal.is_some_and(|status| is_own || status.is_removed);
-        if was_removed {
+        let has_conflict = refusal.as_ref().is_some_and(has_conflict);
+        // Only a person may give up a history, and a service passes its code at every start.
+        let was_removed = refusal.is_some_and(|it| it.is_removed || (is_own && !has_conflict));
+        if has_conflict && self.config.discard {
+            out.note("This machine's data conflicts with the cluster's. Joining as a new machine.");
+        } else if was_removed {
             out.note("This machine was removed from its cluster. Joining with the invite code.");
         } else if is_own {
             out.note(
@@ -381,7 +405,6 @@ impl Parts<'_> {
         cluster.shutdown().await;
         drop((cluster, quiet));
         let folder = &self.config.folder;
-        // A removed member holds no data that the cluster lacks.
         if !is_lone && !self.config.discard && !was_removed {
             let why = if members > 1 {
                 format!("this is one of the {members} machines of cluster {id}")
@@ -391,7 +414,31 @@ impl Parts<'_> {
             let command = self.discard_command(code);
             return Err(EntryError::AlreadyMember { path: folder.path().into(), why, command });
         }
+        let (entered, aside) = self.leave_and_join(&id, code, lock, out).await?;
+        carry_over(&entered.cluster, &id, &aside, folder.path(), out).await;
+        Ok(entered)
+    }
+
+    /// Sets the data of the cluster `before` aside, and joins with the code. Also returns the
+    /// folder with that data.
+    async fn leave_and_join(
+        &self,
+        before: &str,
+        code: &InviteCode,
+        lock: Lock,
+        out: &mut Out,
+    ) -> Result<(Entered, PathBuf), EntryError> {
+        let folder = &self.config.folder;
         check_discovery(self.config)?;
+        // The new databases have the same paths, and a job may still hold the old ones.
+        if !nexus_raft::wait_until_closed(folder.path(), CLOSE_TIMEOUT).await {
+            let (path, text) = (folder.path().to_owned(), "is still in use: try again".to_owned());
+            return Err(open_error(
+                folder.path(),
+                self.config.cluster_bind.bind(),
+                OpenError::Folder { path, text },
+            ));
+        }
         let stamp = file_timestamp(self.clock.wall_millis());
         let aside = folder.set_aside("join", &stamp)?;
         drop(lock);
@@ -401,9 +448,11 @@ impl Parts<'_> {
         let lock = folder.lock(self.clock.wall_millis())?;
         match self.join(code, out).await {
             Ok(cluster) => {
-                carry_over(&cluster, &id, &aside, folder.path(), out).await;
+                if continues(&cluster, before).await {
+                    former_data::export(&cluster, &aside, self.jobs, out).await;
+                }
                 carry_replicas(&cluster, &aside, folder.path(), out).await;
-                Ok(Entered { cluster, lock })
+                Ok((Entered { cluster, lock }, aside))
             }
             Err(error) => {
                 self.put_back(&aside, out);

@@ -61,8 +61,8 @@ pub(crate) struct RestoreArgs {
 }
 
 const RECOVER_HELP: &str = "\
-Use this only if so many machines are permanently lost that writes stay blocked. If you can start
-enough of them again, do that instead, and no data is lost.
+Use this only if writes stay blocked, because too many machines are permanently lost or run from old
+data folders. If you can start enough of them again, do that instead, and no data is lost.
 
 This creates a new cluster from this machine's data, with no other machines in it. The old data
 folder is kept next to the new one. Every other machine must join again with
@@ -333,7 +333,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     let mut locked = LockedFolder::open(&args.target, "stop it first with `nexus down`")?;
     let survey =
         nexus_raft::summarize_folder(locked.folder.path()).await.map_err(anyhow::Error::new)?;
-    if survey.is_sole_voter() {
+    if survey.is_sole_voter() && !survey.has_conflict {
         let data = &locked.data_flag;
         return Err(Failure::Usage(format!(
             "there is nothing to recover, because this machine can write without the others. Start \
@@ -427,13 +427,20 @@ fn plan(survey: &FolderSummary) -> String {
         None => format!("last changed at {}", local_time(survey.at_millis)),
     };
     let needed = if survey.voters.len() > 1 { "a majority of " } else { "" };
+    let condition = if survey.has_conflict {
+        "Another machine may have writes that this one lacks. It exports them when it joins \
+         again.\nTo keep this machine's side"
+            .to_owned()
+    } else {
+        format!(
+            "Writes need {needed}{voters}. If you can start enough machines, do that instead, and \
+             no data is lost.\nIf they are permanently lost or refused"
+        )
+    };
     format!(
         "Nothing was done yet.\n\
-         Writes need {needed}{voters}. If you can start enough machines, do that instead, and no \
-         data is lost.\n\
-         If they are permanently lost, add --yes. That creates a new cluster from this machine's \
-         data, {until}. The old data folder is kept, and the other machines ({others}) must join \
-         again."
+         {condition}, add --yes. That creates a new cluster from this machine's data, {until}. The \
+         old data folder is kept, and the other machines ({others}) must join again."
     )
 }
 

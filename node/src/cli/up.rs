@@ -145,7 +145,7 @@ fn restart() -> Result<anyhow::Error, Failure> {
     Ok(anyhow::Error::new(error).context(text))
 }
 
-/// Removes `--join`, `--discard`, `--mine` and `--new`, which a restart must not repeat.
+/// Removes `--join` and the other flags that a restart must not repeat.
 fn without_first_start_flags(arguments: Vec<OsString>) -> Vec<OsString> {
     let mut kept = Vec::new();
     let mut arguments = arguments.into_iter();
@@ -154,7 +154,7 @@ fn without_first_start_flags(arguments: Vec<OsString>) -> Vec<OsString> {
         if text == "--join" {
             arguments.next();
         } else if !text.starts_with("--join=")
-            && !["--discard", "--mine", "--new"].contains(&&*text)
+            && !["--discard", "--mine", "--moved", "--new"].contains(&&*text)
         {
             kept.push(argument);
         }

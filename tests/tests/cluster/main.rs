@@ -6,6 +6,7 @@ mod chaos;
 mod claims;
 mod closed_output;
 mod exit_codes;
+mod forks;
 mod images;
 mod install_script;
 mod kills;

@@ -8,6 +8,7 @@ use nexus_node_config::folder::REBUILD_FOLDER;
 use nexus_node_config::{FolderError, SettingsError};
 use nexus_raft::OpenError;
 use nexus_raft::transport::quic::StartError;
+use nexus_vendors::install::quoted;
 
 use crate::app::port;
 
@@ -37,6 +38,14 @@ pub(crate) enum EntryError {
     UnfinishedRestore(PathBuf),
     #[error("data folder {} already belongs to another cluster: {why}", path.display())]
     AlreadyMember { path: PathBuf, why: String, command: String },
+    #[error(
+        "data folder {} was copied from another machine, whose node had not stopped: two machines \
+         with the same data folder would lose writes",
+        path.display()
+    )]
+    Copied { path: PathBuf },
+    #[error("cannot use running.json in the data folder")]
+    Mark(#[source] std::io::Error),
     #[error("the node in {} cannot start", path.display())]
     Open { path: PathBuf, address: SocketAddr, source: Box<OpenError> },
     #[error("cannot join the cluster")]
@@ -89,6 +98,8 @@ impl EntryError {
             Self::AlreadyMember { command, .. } => Some(format!(
                 "to leave that cluster (its data is kept next to the data folder): {command}"
             )),
+            Self::Copied { path } => Some(copy_hint(path)),
+            Self::Mark(source) => full_hint(source),
             Self::Join { was_undone, .. } => {
                 let then = if *was_undone {
                     UNDONE_HINT
@@ -134,6 +145,15 @@ impl EntryError {
 
 pub(super) fn open_error(path: &Path, address: SocketAddr, source: OpenError) -> EntryError {
     EntryError::Open { path: path.to_owned(), address, source: Box::new(source) }
+}
+
+fn copy_hint(path: &Path) -> String {
+    let up = format!("nexus up --data {}", quoted(&path.to_string_lossy()));
+    format!(
+        "if you have moved it, and the old machine will never run it again: `{up} --moved`. To \
+         join as a new machine, with a code from `nexus invite` on the old one: `{up} --join CODE \
+         --discard`"
+    )
 }
 
 /// Returns the hint for a cluster port that cannot be bound.

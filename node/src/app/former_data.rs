@@ -1,0 +1,36 @@
+//! Exports the writes that only a folder has which this machine has just given up.
+
+use std::path::Path;
+
+use nexus_node_admin::export::difference;
+use nexus_node_cli::out::Out;
+use nexus_raft::Cluster;
+use nexus_rt::Jobs;
+
+use super::carried_messages::READY_TIMEOUT;
+
+/// The subfolder of the old data folder that gets the export.
+const EXPORT_FOLDER: &str = "export";
+
+/// Exports them, and says where they are. If this node has not caught up in time, the export also
+/// has data that the cluster has.
+pub(super) async fn export(cluster: &Cluster, aside: &Path, jobs: &Jobs, out: &mut Out) {
+    cluster.ready(READY_TIMEOUT).await;
+    let folder = aside.join(EXPORT_FOLDER);
+    let (cluster, data, target) = (cluster.clone(), aside.to_owned(), folder.clone());
+    let work = jobs.blocking("export former data", move || {
+        let written =
+            cluster.compare_with_folder(&data, |old, kept| difference::write(old, kept, &target));
+        anyhow::Ok(written?.transpose()?)
+    });
+    match async { work.await? }.await {
+        Ok(None) => out.note("The cluster has every write of the old data folder."),
+        Ok(Some(())) => out.warning(&format!(
+            "the old data folder has another history: what the cluster lacks is exported to {}",
+            folder.display()
+        )),
+        Err(error) => out.warning(&format!(
+            "cannot export what only the old data folder has, so do not delete it: {error:#}"
+        )),
+    }
+}
