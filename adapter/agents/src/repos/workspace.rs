@@ -37,6 +37,7 @@ mod message;
 mod other_work;
 mod pre_push;
 mod private_git;
+mod pulls;
 mod removal;
 mod snapshot;
 mod staging;
@@ -78,6 +79,8 @@ pub struct Workspace {
     isolation: Option<Isolation>,
     /// The place of commit hooks.
     executor: Executor,
+    /// The target branch of the task, unless it is that of the repository.
+    target: Option<String>,
 }
 
 impl Workspace {
@@ -89,6 +92,7 @@ impl Workspace {
             replica,
             owner,
             isolation: None,
+            target: None,
             executor: Executor::HOST,
         }
     }

@@ -120,9 +120,10 @@ impl AgentGit<'_> {
         target: Option<&str>,
     ) -> Result<bool, GitError> {
         let Some(git) = self.open()? else { return Ok(files::exists(&self.directory())) };
+        let fetched = format!("--exclude={}/*", super::pulls::FETCHED);
         // A snapshot has stashes and other branches too, but only until its task ends.
         for kept in [saved, "HEAD"] {
-            let mut list = vec!["rev-list", "--max-count=1", "--all", "--not", kept];
+            let mut list = vec!["rev-list", "--max-count=1", &fetched, "--all", "--not", kept];
             list.extend(target);
             if git.line(&list)?.is_none_or(|found| !found.is_empty()) {
                 return Ok(true);

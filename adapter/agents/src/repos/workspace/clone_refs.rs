@@ -6,6 +6,7 @@ use nexus_git::{GitError, at, quoted};
 use nexus_ids::CommitId;
 
 use super::Workspace;
+use super::pulls::FETCHED;
 use crate::sandbox::without_credentials;
 
 impl Workspace {
@@ -19,7 +20,8 @@ impl Workspace {
             let url = url.replace('\\', "\\\\").replace('"', "\\\"");
             // Only reviewed work may reach origin.
             let remote = format!(
-                "[remote \"origin\"]\n\turl = \"{url}\"\n\tpushurl = /nexus/pushes-after-the-review"
+                "[remote \"origin\"]\n\turl = \"{url}\"\n\tpushurl = /nexus/pushes-after-the-review\
+                 \n\tfetch = +refs/heads/*:{FETCHED}/*\n[core]\n\tlogAllRefUpdates = true"
             );
             agent
                 .write("config", &(fs::read_to_string(&config).map_err(at(&config))? + &remote))?;

@@ -73,9 +73,12 @@ impl Workspace {
                  intended, set conflict-marker-size for the file in .gitattributes"
             )));
         }
+        let mut notes = match self.check_pulled(&history, &parent, head)? {
+            Ok(note) => Vec::from_iter(note),
+            Err(why) => return Ok(Committed::Refused(why)),
+        };
         let (git, branch) = (self.private.git(), self.private.required(Record::Branch)?);
         self.private.set_head(&branch, &parent)?;
-        let mut notes = Vec::new();
         if !index::changes(&git, &parent, &tree)?.is_empty() {
             let chosen = self.chosen_message()?;
             let given: Message<'a> = message.into();

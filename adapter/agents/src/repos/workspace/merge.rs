@@ -54,16 +54,17 @@ impl Workspace {
         self.private.write(Record::Base, old.as_bytes())?;
         let Staged { tree, withheld } = self.stage(&old)?;
         let unresolved = self.unresolved(&history, &old, &tree)?;
+        let start = self.own_base(&history, &old)?;
         // Undoing a failed merge would lose the withheld changes.
-        if !unresolved.is_empty() || !withheld.is_empty() || old == *new {
+        if !unresolved.is_empty() || !withheld.is_empty() || start == *new {
             return self.moved(old, unresolved);
         }
-        let own = self.own_messages(&history, [&old, &old])?;
+        let own = self.own_messages(&history, [&old, &start])?;
         let message = Message::Fallback(if own.is_empty() { BEFORE_MERGE } else { title });
         let imported = self.import_history(&history, &old)?;
         let before = self.commit_tree(&tree, &imported.tips(), BEFORE_MERGE)?;
         self.private.write(Record::BeforeMerge, format!("{before} {old}").as_bytes())?;
-        let replayed = self.replay(&history, [&old, new], &tree, &message.with(&own));
+        let replayed = self.replay(&history, [&start, new], &tree, &message.with(&own));
         if replayed.is_err() {
             self.undo_interrupted_merge()?;
         }

@@ -130,15 +130,24 @@ impl RepositoryTasks {
     async fn commit(&self, attempt: &Attempt, repo: &RepoId) -> Result<Committed, TaskError> {
         let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
         let workspace = self.workspace(attempt, repo).await?;
+        let has_fetched = workspace.has_fetched();
+        if has_fetched {
+            // If this fails, the head lacks the pulled commits, and the result leaves them out.
+            self.repos.origins.follow(repo, attempt.branch()).await;
+            self.repos.gate.require_target(repo, attempt.branch())?;
+        }
         let head = self.head(attempt, repo).await?;
         let executor = self.repos.environments.executor(repo, attempt.image()).await?;
         let message = self.stored_message(attempt)?;
         attempt.require_consent(&self.repos.gate)?;
-        let own = workspace.clone().with_executor(executor);
+        let own = workspace.clone().with_executor(executor).with_target(attempt.branch());
         // The agent may quote an untrusted issue.
         let has_issue =
             attempt.assignment.work.change.as_ref().is_some_and(|it| it.issue.is_some());
         let commit = move || {
+            if has_fetched {
+                own.drop_pulled_commits(&base, &head, &message)?;
+            }
             let message = if has_issue {
                 Message::Filtered(&message, without_references)
             } else {

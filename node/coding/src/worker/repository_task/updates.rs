@@ -41,7 +41,7 @@ impl RepositoryTasks {
         let newest = newest?;
         self.repos.gate.require_target(repo, attempt.branch())?;
         let logged = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
-        let workspace = self.workspace(attempt, repo).await?;
+        let workspace = self.workspace(attempt, repo).await?.with_target(attempt.branch());
         let (old, new, message) = (logged.clone(), newest.clone(), self.stored_message(attempt)?);
         let update = move || workspace.move_to_base(&old, &new, &message);
         let Moved { base, conflicts } = blocking(&self.context.jobs, update).await?;
