@@ -16,7 +16,8 @@ pub use crate::runs::command::{CommandOutput, run_command};
 pub use owner_clone::{OwnerClone, PushOutcome};
 pub use project_file::ProjectFile;
 pub use replica::{
-    Changes, Garbage, Incoming, LargeFile, LoggedRefs, Replica, TaskRefs, Wanted, is_object_id,
+    Changes, Garbage, Incoming, LargeFile, LoggedCommit, LoggedRefs, Replica, TaskRefs, Wanted,
+    is_object_id,
 };
 pub(crate) use workspace::borrowed_folder;
 pub use workspace::{

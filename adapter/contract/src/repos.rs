@@ -273,6 +273,9 @@ pub struct Reverted {
     pub task: String,
     /// The id of the task that it undoes.
     pub reverts: String,
+    /// The files that the revert changes.
+    #[serde(default)]
+    pub files: Vec<String>,
 }
 
 /// The result of purging a task. Each machine then erases its copies in the background.

@@ -19,8 +19,7 @@ pub(super) async fn revert(
     Query(ByPerson { by }): Query<ByPerson>,
 ) -> Result<Json<Reverted>, ErrorResponse> {
     let id = parse_task_id("id", &path_segment(id, "the task's id")?)?;
-    let task = shared.node.agents.repos.revert(id, &by).await?;
-    Ok(Json(Reverted { task: task.to_string(), reverts: id.to_string() }))
+    Ok(Json(shared.node.agents.repos.revert(id, &by).await?))
 }
 
 /// `POST /api/tasks/{id}/purge`.

@@ -46,6 +46,20 @@ impl Fixture {
         self.imported(CommitId(git(&self.clone, &["rev-parse", "HEAD"])))
     }
 
+    /// Gives a commit another message, and imports the result.
+    pub(crate) fn reword(&self, commit: &CommitId, message: &str) -> CommitId {
+        git(&self.clone, &["checkout", "--quiet", "--detach", commit]);
+        git(&self.clone, &["commit", "--quiet", "--amend", "--message", message]);
+        self.imported(CommitId(git(&self.clone, &["rev-parse", "HEAD"])))
+    }
+
+    /// Cherry-picks a commit onto another one, and imports the result.
+    pub(crate) fn pick(&self, onto: &CommitId, commit: &CommitId) -> CommitId {
+        git(&self.clone, &["checkout", "--quiet", "--detach", onto]);
+        git(&self.clone, &["cherry-pick", commit]);
+        self.imported(CommitId(git(&self.clone, &["rev-parse", "HEAD"])))
+    }
+
     pub(crate) fn workspace(&self, folder: &Path) -> Workspace {
         let owner = OwnerClone::open(&self.clone).unwrap();
         Workspace::new(folder.to_owned(), self.replica.clone(), owner)

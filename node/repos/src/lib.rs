@@ -8,7 +8,8 @@
 //!
 //! Layers: repos → backups, `consent_reports`, queue, registry → `pull_requests` →
 //! forges, origins → reviews → checks → `consent_gate` → environments →
-//! containers → consent, jobs, lease, replicas → log → error, text, fixture, `workspace_folders`.
+//! containers → consent, jobs, landed, lease, replicas → log →
+//! error, text, fixture, `workspace_folders`.
 
 pub mod backups;
 mod checks;
@@ -22,6 +23,7 @@ mod error;
 mod fixture;
 mod forges;
 mod jobs;
+mod landed;
 mod lease;
 mod log;
 mod origins;

@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod approvals;
+mod authorship;
 mod bases;
 mod batches;
 mod checks;

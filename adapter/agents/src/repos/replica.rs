@@ -33,6 +33,7 @@ use std::ops::Deref;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+pub use changes::LoggedCommit;
 pub(super) use erasure::Borrower;
 pub use erasure::Garbage;
 pub use incoming::Incoming;

@@ -42,7 +42,10 @@ pub(super) async fn revert(
     let id = approve::get(caller, &args.id).await?.id;
     let reverted: Reverted = post(caller, &id, "revert").await?;
     let new = &reverted.task;
-    let queued = format!("Task {new} reverts task {id}, and is in the merge queue.");
+    let mut queued = format!("Task {new} reverts task {id}, and is in the merge queue.");
+    if !reverted.files.is_empty() {
+        queued += &format!(" It changes {}.", reverted.files.join(", "));
+    }
     if args.wait {
         out.note(&queued);
         return Box::pin(approve::wait_for(caller, reverted.task, out)).await;

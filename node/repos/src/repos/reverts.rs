@@ -1,30 +1,29 @@
 //! `nexus task revert`: queues the inverse of a landed task's change as a new task.
-//!
-//! The change is read from the task, not from the branch: the commit that landed may be a merge by
-//! an older release, a squash, or the commit of a colleague who made the same change.
 
-use nexus_agents::GitError;
-use nexus_agents::repos::{Merged, Replica};
+use nexus_agents::repos::Merged;
+use nexus_contract::repos::Reverted;
 use nexus_contract::{ApiError, Listing};
 use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::RepoCommand;
+use nexus_domain::limits::team::DIFF_BYTES_MAX;
 use nexus_domain::tasks::{self, Code, Commits, Stage, StepKind};
-use nexus_domain::{CommitId, Reply, TaskId};
+use nexus_domain::{Reply, TaskId};
 use nexus_node_core::errors;
 use nexus_rt::boxed;
 
 use super::{COMMAND, Repos};
 use crate::error::{RepoError, blocking};
+use crate::landed::Landed;
 use crate::log::target_of;
 
 impl Repos {
-    /// Creates and queues a task that undoes a landed one, and returns its id.
+    /// Creates and queues a task that undoes a landed one.
     ///
     /// # Errors
     /// If the task has not landed or is undone already, this machine has no clone of its
     /// repository, `by` is not a person, or no quorum answers.
     #[boxed]
-    pub async fn revert(&self, task: TaskId, by: &str) -> Result<TaskId, ApiError> {
+    pub async fn revert(&self, task: TaskId, by: &str) -> Result<Reverted, ApiError> {
         let found = self.context.read(|view| tasks::task(view, task)).await?.value;
         let found = found
             .ok_or_else(|| errors::not_found("id", &format!("task {task}"), Listing::Tasks))?;
@@ -44,16 +43,19 @@ impl Repos {
         let Commits { base, result } = self.inverse(task, code, work.branch(), &message).await?;
         let replica = self.replicas.open(&code.repo).await?;
         let (from, to) = (base.clone(), result.clone());
-        let id = blocking(&self.context.jobs, move || replica.change_id(&from, &to)).await?;
+        let compare = move || {
+            Ok((replica.change_id(&from, &to)?, replica.changes(&from, &to, DIFF_BYTES_MAX)?.files))
+        };
+        let (id, files) = blocking(&self.context.jobs, compare).await?;
         let result = self.replicas.publish(&code.repo, &result, None).await?;
         let command = RepoCommand::Revert { task, base, result, change: Change { id, message } };
         let Reply::Task { id, .. } = self.propose_as(by, command).await? else {
             return Err(errors::unexpected_reply(COMMAND));
         };
-        Ok(id)
+        Ok(Reverted { task: id.to_string(), reverts: task.to_string(), files })
     }
 
-    /// Makes the commit that undoes a task: on the head, or after a conflict on the task's result,
+    /// Makes the commit that undoes a task: on the head, or after a conflict on the task's commit,
     /// so that the queue finds the conflict again and gives it to an agent.
     #[boxed]
     async fn inverse(
@@ -76,8 +78,11 @@ impl Repos {
         })?;
         let replica = self.replicas.open(repo).await?;
         let (own, head) = (code.clone(), target.head.commit.clone());
+        let found = self.context.cluster.read_local(|view| tasks::task(view, task))?;
+        let title = found.and_then(|it| it.title).unwrap_or_default();
         let invert = move || {
-            let Some(change) = landed_change(&replica, &own, &head, was_reopened)? else {
+            let landed = Landed { replica: &replica, code: &own, title: &title };
+            let Some(change) = landed.change(&head, was_reopened)? else {
                 return Ok(None);
             };
             let result = replica.commit_files_of(&change.base, &owner)?;
@@ -89,7 +94,16 @@ impl Repos {
                 target.branch
             ))
         };
-        let inverse = blocking(jobs, invert).await?.ok_or_else(unknown)?;
+        let Some(inverse) = blocking(jobs, invert).await? else {
+            if code.pull.is_some() || code.landed.is_none() {
+                return Err(unknown());
+            }
+            return Err(RepoError::Conflict(format!(
+                "task {task} has added no commit to {}, which had its change already, so there is \
+                 nothing to revert",
+                target.branch
+            )));
+        };
         for onto in [&target.head.commit, &inverse.base] {
             match Box::pin(self.checks.apply(repo, None, onto, &inverse, Some(message))).await? {
                 Merged::Commit(result) if result == *onto => {
@@ -111,68 +125,4 @@ fn has_landed(stage: Stage, code: &Code) -> bool {
     code.landed.is_some()
         || (stage == Stage::Done && code.pull_request.is_some() && code.pull.is_none())
         || (stage == Stage::Cancelled && code.has_merged_pull_request())
-}
-
-/// Returns the commits before and after a task's whole change; `None` if they are unknown.
-fn landed_change(
-    replica: &Replica,
-    code: &Code,
-    head: &CommitId,
-    was_reopened: bool,
-) -> Result<Option<Commits>, GitError> {
-    let Some(pull) = &code.pull else { return Ok(code.commits()) };
-    let tip = &pull.tip.commit;
-    // A merge commit also has the commits that reviewers added to the pull request.
-    if let Some(landed) = &code.landed
-        && replica.has(landed)?
-        && let [before, merged] = replica.parents(landed)?.as_slice()
-        && replica.is_ancestor(tip, merged)?
-        && !replica.is_ancestor(tip, before)?
-    {
-        return Ok(Some(Commits { base: before.clone(), result: landed.clone() }));
-    }
-    if !was_reopened {
-        return Ok(code.commits());
-    }
-    // The task's result is only the last round. A fast-forward hides where the first one began.
-    let base = replica.merge_base(head, tip)?.filter(|base| base != tip);
-    Ok(base.map(|base| Commits { base, result: tip.clone() }))
-}
-
-#[cfg(test)]
-mod tests {
-    use nexus_domain::command::repos::Stored;
-    use nexus_domain::tasks::PullRequest;
-
-    use super::*;
-    use crate::fixture::Fixture;
-
-    #[test]
-    fn revert_covers_the_whole_task_and_nothing_else() {
-        let git = Fixture::new();
-        let stored = |commit: &CommitId| Stored { commit: commit.clone(), copies: Vec::new() };
-        let first = git.commit(&git.root, "cart", "one");
-        let second = git.commit(&first, "cart", "two");
-        let colleague = git.commit(&git.root, "tax", "tax");
-        let (merge, squash) =
-            (git.merge(&colleague, &second), git.commit(&colleague, "cart", "two"));
-        let change = |landed: &CommitId, has_pull: bool| {
-            let pull = PullRequest { tip: stored(&second), ..PullRequest::default() };
-            let code = Code {
-                base: Some(stored(&first)),
-                result: Some(stored(&second)),
-                landed: Some(landed.clone()),
-                pull: has_pull.then_some(pull),
-                ..Code::default()
-            };
-            landed_change(&git.replica, &code, landed, true).unwrap().map(|it| [it.base, it.result])
-        };
-        // A merge by an older release, and a head that had the change already.
-        for landed in [&merge, &squash] {
-            assert_eq!(change(landed, false).unwrap().each_ref(), [&first, &second]);
-        }
-        assert_eq!(change(&merge, true).unwrap().each_ref(), [&colleague, &merge]);
-        assert_eq!(change(&squash, true).unwrap().each_ref(), [&git.root, &second]);
-        assert_eq!(change(&second, true), None);
-    }
 }

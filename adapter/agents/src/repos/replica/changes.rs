@@ -10,6 +10,19 @@ use super::{Replica, check_id};
 /// The maximum number of commits whose changes [`Replica::rival_changes`] identifies.
 const RIVALS_MAX: usize = 500;
 
+/// A commit in the result of [`Replica::log`].
+#[derive(Debug, Clone)]
+pub struct LoggedCommit {
+    /// The commit's id.
+    pub id: CommitId,
+    /// The ids of its parents.
+    pub parents: Vec<CommitId>,
+    /// The author's name and address with the author date, all of which a rebase keeps.
+    pub author: String,
+    /// The first paragraph of the message, on one line.
+    pub subject: String,
+}
+
 impl Replica {
     /// Returns a hash of the diff between two commits, without its line numbers. Whitespace, modes,
     /// binary content and three lines of context all count.
@@ -54,6 +67,31 @@ impl Replica {
     /// If the commit is not here.
     pub fn message(&self, commit: &CommitId) -> Result<String, GitError> {
         self.git().text(&["log", "-1", "--format=%B", check_id(commit)?, "--"])
+    }
+
+    /// Returns at most `count_max` commits of `tip` that `known` lacks, newest first.
+    ///
+    /// # Errors
+    /// If one of the commits is not here.
+    pub fn log(
+        &self,
+        known: Option<&CommitId>,
+        tip: &CommitId,
+        count_max: usize,
+    ) -> Result<Vec<LoggedCommit>, GitError> {
+        let range = match known {
+            Some(known) => range(known, tip)?,
+            None => check_id(tip)?.to_string(),
+        };
+        let (format, count) = ("--format=%H %P%x00%an %ae %at%x00%s", format!("-{count_max}"));
+        let log = self.git().text(&["log", "--topo-order", format, &count, &range, "--"])?;
+        let commits = log.lines().filter_map(|line| {
+            let mut fields = line.split('\0');
+            let mut ids = fields.next()?.split_ascii_whitespace().map(CommitId::from);
+            let (author, subject) = (fields.next()?.to_owned(), fields.next()?.to_owned());
+            Some(LoggedCommit { id: ids.next()?, parents: ids.collect(), author, subject })
+        });
+        Ok(commits.collect())
     }
 
     /// Returns a commit's parents.
