@@ -110,6 +110,11 @@ pub struct AddRequest {
     /// The read-only profile that reviews each submission before its approver; empty for none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reviewer: Option<String>,
+    /// For a switch to `push`: the commits that may be pushed, with their ancestors, although they
+    /// belong to no approved task. If others remain, nothing changes, and the answer lists them.
+    /// Without this field, such commits move to a branch below `rescued/`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub publish: Option<Vec<String>>,
 }
 
 impl Body for AddRequest {
@@ -264,6 +269,18 @@ pub struct Added {
     /// Suggestions for the commands that nobody has chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposal: Option<Proposal>,
+    /// The commits that [`AddRequest::publish`] does not cover. If there are any, nothing was done.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed: Vec<UnapprovedCommit>,
+}
+
+/// A commit of a target branch that origin never had, and that belongs to no approved task.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnapprovedCommit {
+    /// The commit's id.
+    pub commit: String,
+    /// The first line of its message.
+    pub subject: String,
 }
 
 /// The result of reverting a task.

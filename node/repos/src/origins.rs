@@ -7,7 +7,8 @@
 //! `fetches` reads origin, `relation` compares it with the head, and `advance` moves the head, with
 //! a `replay` of own changes. `problems` records what is stuck, and `upkeep` polls. `abandoned`
 //! ends the pushes of cancelled tasks, and `dropped` records the tasks that a rewrite has removed.
-//! `temporary` follows origin on behalf of temporary machines.
+//! `temporary` follows origin on behalf of temporary machines. `unapproved` finds the commits that
+//! only a person may publish.
 
 mod abandoned;
 mod advance;
@@ -17,6 +18,7 @@ mod problems;
 mod relation;
 mod replay;
 mod temporary;
+mod unapproved;
 mod upkeep;
 
 use std::collections::BTreeMap;
@@ -317,7 +319,8 @@ impl Origins {
             let fetched = self.fetch(repo, name, timeout).await?;
             let mut failed_replay = branch.failed_replay.lock().await;
             let target = self.target(repo, name)?;
-            let advance = Advance { origins: self, repo, target: &target, fetched: &fetched };
+            let advance =
+                Advance { origins: self, repo, target: &target, fetched: &fetched, confirmed: &[] };
             let followed = match Box::pin(advance.run(&mut failed_replay)).await {
                 Err(RepoError::Conflict(_)) if attempts < ATTEMPTS_MAX => {
                     attempts += 1;

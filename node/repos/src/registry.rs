@@ -13,6 +13,7 @@ mod list;
 mod needed;
 mod origin;
 mod proposal;
+mod publishing;
 mod push;
 mod remove;
 mod reviewer;

@@ -101,6 +101,10 @@ pub(super) struct AddArgs {
     /// (open a pull request), branch (do not merge) [default: merge]
     #[arg(long, value_name = "MODE", value_parser = land_parser())]
     land: Option<LandMode>,
+    /// With a switch to --land push: also push this commit and its ancestors, although they belong
+    /// to no approved task; repeatable
+    #[arg(long, value_name = "COMMIT", requires = "land")]
+    publish: Option<Vec<String>>,
     /// Let only these people approve tasks, each on their machine; repeatable; "" for anyone
     #[arg(long = "approver", value_name = "NAME@MACHINE")]
     approvers: Option<Vec<String>>,
@@ -144,9 +148,10 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         environment: Some(args.sandbox.request()?),
         approvers: args.approvers,
         reviewer: args.reviewer,
+        publish: args.publish,
     };
     let node = caller.local.node()?;
-    let mut added = send(&node, &request, out).await?;
+    let mut added = Box::pin(send_confirmed(&node, request.clone(), out)).await?;
     if let Some(proposal) = added.proposal.take_if(|_| prompt::is_interactive(out))
         && prompt::confirm(&format!("Use{}?", flags(&proposal)), true, out)?
     {
@@ -172,6 +177,40 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     let may_be_untried = !added.updated || request.container.is_some();
     Box::pin(try_commands(&added.repository, may_be_untried, caller, out)).await;
     Ok(())
+}
+
+/// Sends a request. In a terminal, a switch to `--land push` first asks about unapproved commits.
+async fn send_confirmed(
+    node: &LocalNode,
+    mut request: AddRequest,
+    out: &mut Out,
+) -> Result<Added, Failure> {
+    let may_ask = request.land == Some(LandMode::Push) && prompt::is_interactive(out);
+    if may_ask {
+        request.publish.get_or_insert_default();
+    }
+    loop {
+        let added = send(node, &request, out).await?;
+        if added.unconfirmed.is_empty() {
+            return Ok(added);
+        }
+        out.note("These commits are not on origin, and belong to no approved task:");
+        for it in &added.unconfirmed {
+            out.note(&format!("  {} {}", short_commit(&it.commit), revealed(&it.subject)));
+        }
+        if !may_ask {
+            let text = "--publish leaves out some commits, so nothing was done: name the newest \
+                        commit, or leave out --publish to push none of them";
+            return Err(Failure::Usage(text.to_owned()));
+        }
+        let question = "Push them to origin? Otherwise they move to a branch below rescued/.";
+        if prompt::confirm(question, false, out)? {
+            let listed = added.unconfirmed.into_iter().map(|it| it.commit);
+            request.publish.get_or_insert_default().extend(listed);
+        } else {
+            request.publish = None;
+        }
+    }
 }
 
 fn needs_host_checks(view: &RepoView) -> bool {

@@ -37,6 +37,8 @@ pub(super) struct Advance<'a> {
     pub(super) repo: &'a RepoId,
     pub(super) target: &'a Target,
     pub(super) fetched: &'a Fetched,
+    /// The commits that a person wants to publish, just before a switch to `--land push`.
+    pub(super) confirmed: &'a [CommitId],
 }
 
 impl Advance<'_> {
@@ -45,7 +47,7 @@ impl Advance<'_> {
         &self,
         failed: &mut Option<FailedReplay>,
     ) -> Result<Followed, RepoError> {
-        let Self { origins, repo, target, fetched } = *self;
+        let Self { origins, repo, target, fetched, .. } = *self;
         let Some(tip) = &fetched.tip else { return Box::pin(self.without_branch()).await };
         if target.head.commit == *tip {
             return self.move_to([tip, tip], None).await;
@@ -60,15 +62,23 @@ impl Advance<'_> {
         let relation =
             self.git(move |owner, replica| Relation::of(owner, replica, [&head, &theirs], seen));
         let relation = relation.await?;
-        let replay = Replay { origins, repo, target, tip, relation: &relation };
-        if origin_decides(target.settings.land) {
+        let is_pushed = target.settings.land == LandMode::Push || !self.confirmed.is_empty();
+        let mut withheld = Vec::new();
+        if is_pushed && !relation.own.is_empty() {
+            let known = [&fetched.seen, std::slice::from_ref(tip), self.confirmed].concat();
+            withheld = origins.unapproved(repo, target, known).await?;
+        }
+        let replay =
+            Replay { origins, repo, target, tip, relation: &relation, is_pushed, withheld };
+        if is_pushed || origin_decides(target.settings.land) {
             Box::pin(self.copy_origin(&replay, failed)).await
         } else {
             Box::pin(self.keep_own_changes(&replay, failed)).await
         }
     }
 
-    /// Makes the head equal to origin's branch. Own changes are pushed first, or else rescued.
+    /// Makes the head equal to origin's branch. Approved changes are pushed first, and all others
+    /// are rescued.
     async fn copy_origin(
         &self,
         replay: &Replay<'_>,
@@ -81,16 +91,30 @@ impl Advance<'_> {
         if replay.relation.own.is_empty() {
             return self.move_to([tip, tip], lost).await;
         }
-        let why = format!("{branch} had commits that origin lacked, and origin was rewritten");
-        let lost = lost.map(|lost| Rescue { why: why.into(), ..lost });
-        let is_pushed = self.target.settings.land == LandMode::Push;
+        let mut lost = if replay.withheld.is_empty() {
+            let why = format!("{branch} had commits that origin lacked, and origin was rewritten");
+            lost.map(|lost| Rescue { why: why.into(), ..lost })
+        } else {
+            let why =
+                format!("{branch} had commits of no approved task, which nexus does not push");
+            Some(Rescue { why: why.into(), tasks: Vec::new() })
+        };
+        let is_pushed = replay.is_pushed;
         let cluster = &self.origins.context.cluster;
         let cause = if is_pushed && is_head_declined(cluster, self.repo, branch)? {
             on_this_machine(cluster, "the owner declined to push them")
         } else if is_pushed {
             match Box::pin(replay.run(failed)).await? {
                 Ok(commit) => match Box::pin(self.push_own(&commit)).await? {
-                    Ok(()) => return self.move_to([&commit, &commit], lost).await,
+                    Ok(()) => {
+                        if let Some(rescue) = lost.as_mut().filter(|_| !replay.withheld.is_empty())
+                        {
+                            let (origins, kept) = (self.origins, replay.published());
+                            rescue.tasks =
+                                origins.lost_tasks(self.repo, self.target, &commit, kept).await?;
+                        }
+                        return self.move_to([&commit, &commit], lost).await;
+                    }
                     Err(cause) => cause,
                 },
                 Err(cause) => cause,
@@ -99,6 +123,9 @@ impl Advance<'_> {
             "with --land pr, changes reach origin only through pull requests".to_owned()
         };
         let why = format!("{branch} had commits that origin lacks, and {cause}");
+        if !self.confirmed.is_empty() {
+            return Ok(Followed::Stuck(why));
+        }
         let tasks = self.origins.lost_tasks(self.repo, self.target, tip, Vec::new()).await?;
         self.move_to([tip, tip], Some(Rescue { why: why.into(), tasks })).await
     }
@@ -145,9 +172,9 @@ impl Advance<'_> {
         }
     }
 
-    /// Handles a missing origin or branch. Only a branch that origin never had is created.
+    /// Handles a missing origin or branch. Creating the branch would publish its whole history.
     async fn without_branch(&self) -> Result<Followed, RepoError> {
-        let Target { branch, head, settings, origin_tip, .. } = self.target;
+        let Target { branch, settings, origin_tip, .. } = self.target;
         if !origin_decides(settings.land) {
             return Ok(Followed::NoOrigin);
         }
@@ -165,16 +192,10 @@ impl Advance<'_> {
             outcomes.push(tip);
             self.origins.record_move(*follow).await?;
         }
-        let cause = if !self.fetched.seen.is_empty() {
-            "it was deleted or renamed".to_owned()
-        } else if settings.land == LandMode::Push {
-            self.origins.replicas.fetch_stored(self.repo, head).await?;
-            match Box::pin(self.push_own(&head.commit)).await? {
-                Ok(()) => return self.move_to([&head.commit, &head.commit], None).await,
-                Err(cause) => cause,
-            }
+        let cause = if self.fetched.seen.is_empty() {
+            "it was never pushed"
         } else {
-            "it was never pushed".to_owned()
+            "it was deleted or renamed"
         };
         Ok(Followed::NoBranch(format!(
             "origin has no branch {branch}, because {cause}: push that branch to origin, and nexus \
@@ -184,7 +205,7 @@ impl Advance<'_> {
 
     /// Pushes the cluster's own commits, or returns the reason why they were refused.
     async fn push_own(&self, commit: &CommitId) -> Result<Result<(), String>, RepoError> {
-        let Self { origins, repo, target, fetched } = *self;
+        let Self { origins, repo, target, fetched, .. } = *self;
         let (branch, tip) = (&target.branch, fetched.tip.as_ref());
         if tip == Some(commit) {
             return Ok(Ok(()));
@@ -219,7 +240,7 @@ impl Advance<'_> {
         [head, tip]: [&CommitId; 2],
         rescue: Option<Rescue>,
     ) -> Result<Followed, RepoError> {
-        let Self { origins, repo, target, fetched } = *self;
+        let Self { origins, repo, target, fetched, .. } = *self;
         if let Some(Rescue { why, .. }) = &rescue
             && !lands_changes(&origins.context.cluster)
         {
@@ -260,7 +281,7 @@ impl Advance<'_> {
 
     /// Returns the tips of the pending pushes that no merger could still make when the fetch began.
     fn ended_pushes(&self) -> Result<Vec<CommitId>, RepoError> {
-        let Self { origins, repo, target, fetched } = *self;
+        let Self { origins, repo, target, fetched, .. } = *self;
         let pushes = origins.context.cluster.read_local(|view| abandoned::find(view, target))?;
         let branch = origins.branch(repo, &target.branch);
         let now = origins.context.clock.boot_millis();

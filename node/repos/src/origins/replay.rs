@@ -1,12 +1,13 @@
 //! Applies a head's own changes to origin's tip, without merge commits, and checks the result.
 
 use nexus_agents::repos::Merged;
+use nexus_contract::repos::UnapprovedCommit;
 use nexus_domain::repos::Target;
 use nexus_domain::tasks::Commits;
 use nexus_domain::{CommitId, RepoId};
 
 use super::relation::{Plan, Relation};
-use super::{Origins, moved, origin_decides};
+use super::{Origins, moved};
 use crate::checks::{Commands, Slot};
 use crate::error::{RepoError, blocking};
 
@@ -31,6 +32,10 @@ pub(super) struct Replay<'a> {
     pub(super) target: &'a Target,
     pub(super) tip: &'a CommitId,
     pub(super) relation: &'a Relation,
+    /// True if the result goes to origin.
+    pub(super) is_pushed: bool,
+    /// The own commits that are left out.
+    pub(super) withheld: Vec<UnapprovedCommit>,
 }
 
 impl Replay<'_> {
@@ -39,24 +44,32 @@ impl Replay<'_> {
         &self,
         failed: &mut Option<FailedReplay>,
     ) -> Result<Replayed, RepoError> {
-        let Self { origins, repo, target, tip, relation } = *self;
+        let Self { origins, repo, target, tip, relation, .. } = *self;
         let head = &target.head.commit;
-        if relation.own.is_empty() {
+        if relation.own.len() == self.withheld.len() {
             return Ok(Ok(tip.clone()));
         }
-        if relation.contains_tip && !relation.has_dropped && !relation.has_merges() {
+        let is_linear = relation.contains_tip && !relation.has_dropped && !relation.has_merges();
+        if is_linear && !self.is_pushed {
             return Ok(Ok(head.clone()));
         }
         let commands = Box::pin(origins.checks.commands_at(repo, target)).await?;
         let inputs = (head.clone(), tip.clone(), commands);
-        if let Some(failed) = failed.as_ref().filter(|failed| failed.inputs == inputs) {
+        if let Some(failed) =
+            failed.as_ref().filter(|failed| failed.inputs == inputs && !self.is_pushed)
+        {
             return Ok(Err(failed.cause.clone()));
         }
         let slot = origins.checks.queue_slot(repo).await;
         if origins.target(repo, &target.branch)?.head.commit != *head {
             return Err(moved(&target.branch));
         }
-        let replayed = match Box::pin(self.apply(&slot)).await? {
+        let applied = if is_linear && self.withheld.is_empty() {
+            Ok(head.clone())
+        } else {
+            Box::pin(self.apply(&slot)).await?
+        };
+        let replayed = match applied {
             Ok(commit) if commit != *tip => Box::pin(self.check(&slot, commit)).await?,
             other => other,
         };
@@ -64,19 +77,30 @@ impl Replay<'_> {
         Ok(replayed)
     }
 
+    /// Returns the own commits that are not withheld.
+    pub(super) fn published(&self) -> Vec<CommitId> {
+        let own = self.relation.own.iter().map(|(commit, _)| commit);
+        own.filter(|commit| self.withheld.iter().all(|it| it.commit != commit.0)).cloned().collect()
+    }
+
     /// Applies the commits one by one. If that conflicts, or loses the resolution of a merge, their
     /// sum becomes a single commit.
     async fn apply(&self, slot: &Slot) -> Result<Replayed, RepoError> {
-        let Self { origins, repo, target, tip, relation } = *self;
+        let Self { origins, repo, target, tip, relation, .. } = *self;
         let (jobs, replica) = (&origins.context.jobs, origins.replicas.open(repo).await?);
         let plan = {
             let (relation, replica) = (relation.clone(), replica.clone());
             let (head, tip) = (target.head.commit.clone(), tip.clone());
             move || relation.plan(&replica, [&head, &tip])
         };
-        let Some(Plan { steps, sum, message }) = blocking(jobs, plan).await? else {
+        let Some(Plan { mut steps, sum, message }) = blocking(jobs, plan).await? else {
             return Ok(Err("their history has no single base on origin".to_owned()));
         };
+        if !self.withheld.is_empty() {
+            let published = self.published();
+            steps.retain(|step| published.contains(&step.result));
+            return self.apply_all(slot, &steps, None).await;
+        }
         let stepwise = self.apply_all(slot, &steps, None).await?;
         if !relation.has_merges() && (stepwise.is_ok() || relation.own.len() == 1) {
             return Ok(stepwise);
@@ -118,7 +142,7 @@ impl Replay<'_> {
         let first = Box::pin(origins.checks.once(repo, target, slot, &commit, None)).await?;
         let Some(failed) = first.filter(|check| !check.passed()) else { return Ok(Ok(commit)) };
         let check = Box::pin(origins.checks.confirm(repo, target, slot, tip, failed, None)).await?;
-        if check.passed() || (check.red_base.is_some() && !origin_decides(target.settings.land)) {
+        if check.passed() || (check.red_base.is_some() && !self.is_pushed) {
             return Ok(Ok(commit));
         }
         Ok(Err(format!("`{}` fails with them on origin's tip", check.command)))

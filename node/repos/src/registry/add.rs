@@ -17,11 +17,10 @@ use nexus_domain::{
     CommitId, Rejection, RepoId, VERSION_NOTIFICATIONS, VERSION_REPOSITORIES, system, tasks,
 };
 use nexus_node_core::{errors, names};
-use nexus_node_format::tasks::short_commit;
 use nexus_raft::ProposeError;
 use nexus_rt::boxed;
 
-use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices, proposal};
+use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices, proposal, publishing};
 use crate::error::{RepoError, blocking};
 use crate::forges::check_login;
 use crate::log::{propose, repository};
@@ -80,6 +79,10 @@ impl Registry {
             .filter(|holder| holder.folder != folder)
             .map(|holder| format!("nexus uses the clone in {folder} instead of {}", holder.folder));
 
+        let unconfirmed = self.publish_before_switch(&request, known).await?;
+        if request.publish.is_some() && !unconfirmed.is_empty() {
+            return Ok(Added { unconfirmed, ..Added::default() });
+        }
         let transfer = self.begin_transfer(&identity.id, &identity.name).await?;
         let start = self.obtain_head(&request, &identity, &clone, &transfer.replica).await?;
         if request.container.as_ref().is_some_and(|asked| asked.devcontainer) {
@@ -122,7 +125,8 @@ impl Registry {
         let switched = target.filter(|before| before.settings.land != land);
         let published = switched.and_then(|before| mode_note(land, &before));
         let reset = choices::reset_note(&request, offer);
-        let notes = [moved, published, login, reset].into_iter().flatten().chain(lost).collect();
+        let notes = [moved, published, login, reset].into_iter().flatten().chain(lost);
+        let notes = notes.chain(unconfirmed.iter().map(publishing::withheld_note)).collect();
         let added = Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes));
         Ok(Added { updated: holder.is_some(), ..added.await? })
     }
@@ -186,7 +190,7 @@ impl Registry {
         proposal.check.take_if(|_| chosen.check.is_some() || repository.check.is_some());
         let proposal = Some(proposal).filter(|it| it.setup.is_some() || it.check.is_some());
         let proposal = proposal.filter(|_| repository.pending_settings.is_none());
-        let mut added = Added { repository, notes, updated: false, proposal };
+        let mut added = Added { repository, notes, proposal, ..Added::default() };
         Box::pin(self.advise_on_container(&mut added)).await;
         Ok(added)
     }
@@ -304,7 +308,7 @@ fn is_workspace(root: &Path, data: &Path) -> bool {
 }
 
 /// Refuses a change of `--land` while tasks are queued. From state version 10 on, the log does.
-fn check_queue_is_empty(target: Option<&Target>) -> Result<(), RepoError> {
+pub(super) fn check_queue_is_empty(target: Option<&Target>) -> Result<(), RepoError> {
     target.and_then(|target| target.queue.first()).map_or(Ok(()), |task| {
         Err(RepoError::Conflict(format!(
             "cannot change --land while task {task} is in the merge queue: wait until the queue \
@@ -342,13 +346,11 @@ fn import_first_head(
 }
 
 /// Returns the note for a switch to a mode in which the head follows origin.
-fn mode_note(land: LandMode, Target { branch, head, .. }: &Target) -> Option<String> {
+fn mode_note(land: LandMode, Target { branch, .. }: &Target) -> Option<String> {
     match land {
-        LandMode::Push => Some(format!(
-            "nexus also pushes earlier merges and commits that origin never had: those of \
-             nexus/{branch}, which is at {}",
-            short_commit(&head.commit)
-        )),
+        LandMode::Push => {
+            Some(format!("nexus also pushes earlier merges of tasks on nexus/{branch}"))
+        }
         LandMode::PullRequest => Some(format!(
             "nexus/{branch} now follows origin: any commits that origin never had move to a \
              branch below rescued/"

@@ -119,11 +119,13 @@ async fn head_that_is_ahead_is_pushed_linearly_or_rescued() {
     shop.git("push nexus HEAD:main").await;
     shop.git("push --force origin origin/main^:main").await;
     write_script(&shop.origin.join("hooks/pre-receive"), RULES);
-    add(&shop.node, &shop.clone, &["--land", "push"]).await;
+    let head = tip(&shop.clone, "HEAD").await;
+    add(&shop.node, &shop.clone, &["--land", "push", "--publish", &head[..10]]).await;
     shop.wait_until_head_is_origins().await;
     assert_eq!(shop.published().await, "news\na\n");
 
-    for (mode, file, cause) in [("push", "key", "no secrets"), ("pr", "b", "through pull requests")]
+    for (mode, file, cause) in
+        [("push", "wip", "no approved task"), ("pr", "b", "through pull requests")]
     {
         add(&shop.node, &shop.clone, &["--land", "merge"]).await;
         let ahead = shop.push_file("nexus", file, "").await;
@@ -239,4 +241,60 @@ async fn pushed_task_lands_on_its_own_branch() {
     assert_eq!(tip(&shop.origin, "release/1").await, released);
     assert_eq!(shop.listed().await["branches"][0]["head"], released);
     assert_eq!(shop.published().await, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn switch_to_push_publishes_only_approved_changes() {
+    let shop = Shop::new(&[]).await;
+    let first = shop.push_file("nexus", "wip", "").await;
+    shop.submit("1", "cart", "").await;
+    shop.approve("1", "done").await;
+    let head = shop.push_file("nexus", "key", "").await;
+    // The head has this change already, so the private commit is recorded as the task's.
+    shop.submit("2", "cart", "").await;
+    shop.approve("2", "done").await;
+    let switch = async |flags: &[&str]| {
+        let add = ["repo", "add", shop.clone.to_str().unwrap(), "--land=push", "--as=anna"];
+        shop.node.nexus(&[&add, flags].concat()).await
+    };
+    write_script(&shop.origin.join("hooks/pre-receive"), RULES);
+    for (check, commit, words) in [
+        ("", "main", "give the id of a commit"),
+        ("", &first, &format!("{head:.7} key")),
+        ("", &head, "no secrets"),
+        ("! test -e wip", &head, "fails with them"),
+    ] {
+        add(&shop.node, &shop.clone, &["--check", check]).await;
+        let refused = switch(&["--publish", commit]).await;
+        assert!(refused.code() != 0 && refused.stderr.contains(words), "{refused}");
+        let listed = shop.listed().await;
+        assert!(listed["head"] == head && listed["land"] == "merge", "{listed}");
+    }
+
+    fs::remove_file(shop.origin.join("hooks/pre-receive")).unwrap();
+    let switched = switch(&[]).await.success().to_string();
+    assert_eq!(switched.matches("belongs to no approved task").count(), 2, "{switched}");
+    shop.drop_rescued(&head).await;
+    assert_eq!(shop.published().await, "cart\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn switch_to_push_creates_no_branch_on_origin() {
+    let shop = Shop::new(&[]).await;
+    git(&shop.origin, &["update-ref", "-d", "refs/heads/main"]).await;
+    shop.push_file("nexus", "wip", "").await;
+    add(&shop.node, &shop.clone, &["--land", "push"]).await;
+    shop.wait_for_problem("push that branch to origin").await;
+    assert_eq!(git(&shop.origin, &["for-each-ref"]).await, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revert_keeps_a_colleagues_commit_with_the_whole_change() {
+    let shop = Shop::new(&["--land", "push"]).await;
+    shop.submit("1", "cart", "").await;
+    shop.git("commit --amend -m theirs").await;
+    shop.git("push origin HEAD:main").await;
+    shop.approve("1", "done").await;
+    let refused = shop.node.nexus(&["task", "revert", "1", "--as", "anna"]).await;
+    assert!(refused.stderr.contains("had its change already"), "{refused}");
 }

@@ -196,6 +196,7 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         environment: None,
         approvers: None,
         reviewer: None,
+        publish: None,
     })
 }
 

@@ -1,0 +1,104 @@
+//! Finds the commits of a head that no approved task accounts for. Only a person publishes those.
+
+use std::collections::BTreeSet;
+
+use nexus_agents::GitError;
+use nexus_agents::repos::Replica;
+use nexus_contract::repos::UnapprovedCommit;
+use nexus_domain::repos::{self, Target};
+use nexus_domain::tasks::Task;
+use nexus_domain::{CommitId, RepoId};
+use nexus_rt::boxed;
+
+use super::advance::{Advance, Followed};
+use super::{FETCH_TIMEOUT, Origins};
+use crate::error::{RepoError, blocking};
+use crate::landed::{Landed, change_of};
+
+impl Origins {
+    /// Lists the unapproved commits that origin never had, apart from `confirmed` ones and their
+    /// ancestors.
+    #[boxed]
+    pub(crate) async fn list_unapproved(
+        &self,
+        repo: &RepoId,
+        target: &Target,
+        confirmed: &[CommitId],
+    ) -> Result<Vec<UnapprovedCommit>, RepoError> {
+        let fetched = self.fetch(repo, &target.branch, FETCH_TIMEOUT).await?;
+        let Some(tip) = fetched.tip else { return Ok(Vec::new()) };
+        self.replicas.fetch_stored(repo, &target.head).await?;
+        self.unapproved(repo, target, [&fetched.seen[..], &[tip], confirmed].concat()).await
+    }
+
+    /// Checks and pushes a head whose unapproved commits a person has confirmed.
+    #[boxed]
+    pub(crate) async fn publish_confirmed(
+        &self,
+        repo: &RepoId,
+        name: &str,
+        confirmed: &[CommitId],
+    ) -> Result<(), RepoError> {
+        let (branch, fetched) =
+            (self.branch(repo, name), self.fetch(repo, name, FETCH_TIMEOUT).await?);
+        let _moving = branch.failed_replay.lock().await;
+        let target = self.target(repo, name)?;
+        let advance =
+            Advance { origins: self, repo, target: &target, fetched: &fetched, confirmed };
+        match Box::pin(advance.run(&mut None)).await? {
+            Followed::Done | Followed::NoOrigin => Ok(()),
+            Followed::Stuck(why) | Followed::NoBranch(why) => Err(RepoError::Conflict(why)),
+        }
+    }
+
+    /// Returns the head's unapproved commits that none of `known` contains, oldest first.
+    #[boxed]
+    pub(super) async fn unapproved(
+        &self,
+        repo: &RepoId,
+        target: &Target,
+        known: Vec<CommitId>,
+    ) -> Result<Vec<UnapprovedCommit>, RepoError> {
+        let cluster = &self.context.cluster;
+        let tasks: Vec<Task> = cluster.read_local(|view| repos::tasks_of(view, repo).collect())?;
+        let replica = self.replicas.open(repo).await?;
+        let (owner, head) = (self.replicas.owner_clone(repo).await?, target.head.commit.clone());
+        let find = move || {
+            let own = owner.commits_beyond(&replica, &head, &known)?;
+            if own.is_empty() {
+                return Ok(Vec::new());
+            }
+            let (approved, mut found) = (approved_changes(&replica, &tasks)?, Vec::new());
+            for (commit, parents) in own {
+                let change =
+                    parents.first().map(|it| replica.change_id(it, &commit)).transpose()?;
+                if change.is_none_or(|change| !approved.contains(&change)) {
+                    let subject = replica.log(None, &commit, 1)?.pop().map(|it| it.subject);
+                    let subject = subject.unwrap_or_default();
+                    found.push(UnapprovedCommit { commit: commit.0, subject });
+                }
+            }
+            Ok(found)
+        };
+        blocking(&self.context.jobs, find).await
+    }
+}
+
+/// Returns the ids of the landed tasks' changes, both as they were approved and as they landed.
+/// Only the diff counts, because an amended commit keeps its author and its message.
+fn approved_changes(replica: &Replica, tasks: &[Task]) -> Result<BTreeSet<String>, GitError> {
+    let mut approved = BTreeSet::new();
+    for task in tasks {
+        let code = task.work.as_ref().and_then(|work| work.code.as_ref());
+        let Some(code) = code.filter(|it| it.landed.is_some() && !it.is_dropped()) else {
+            continue;
+        };
+        approved.extend(code.change.as_ref().map(|change| change.id.clone()));
+        let title = task.title.as_deref().unwrap_or_default();
+        let Some(own) = (Landed { replica, code, title }).own_commit()? else { continue };
+        for change in change_of(&own).into_iter().chain(code.commits()) {
+            approved.insert(replica.change_id(&change.base, &change.result)?);
+        }
+    }
+    Ok(approved)
+}
