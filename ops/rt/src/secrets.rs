@@ -3,14 +3,17 @@
 //! Like the environment, they belong to the whole process. Unlike it, they are read at each use,
 //! except that redaction reuses them for a second. No child process inherits them.
 
+mod credentials;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{LazyLock, Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 use std::{fmt, fs, io};
 
+use credentials::Credentials;
 use serde_json::Value;
 
 /// The folder with one file for each secret, relative to the data folder.
@@ -32,6 +35,8 @@ const MODIFICATION_TIME_STEP: Duration = Duration::from_secs(2);
 const CACHE_TTL: Duration = Duration::from_secs(1);
 
 static ACTIVE: OnceLock<Store> = OnceLock::new();
+static CREDENTIALS: LazyLock<Mutex<Credentials>> =
+    LazyLock::new(|| Mutex::new(Credentials::of_environment()));
 
 /// The secrets of one data folder.
 pub struct Store {
@@ -186,6 +191,20 @@ pub fn for_forges() -> Vec<(OsString, OsString)> {
     with_prefixes(&[FORGES.as_slice(), PROXIES.as_slice()].concat())
 }
 
+/// Redacts a credential from now on. Call it before a run gets the value.
+pub fn protect(value: &str) {
+    let value = value.trim();
+    // A stored secret stays redacted only until it is removed.
+    if !stored().values().any(|secret| secret.trim() == value) {
+        crate::lock(&CREDENTIALS).add(value);
+    }
+}
+
+/// Calls [`protect`] if a variable's name marks it as a credential.
+pub fn protect_variable(name: &OsStr, value: &OsStr) {
+    credentials::in_variable(name, value).into_iter().for_each(protect);
+}
+
 /// Replaces the secrets in a text.
 pub fn redact(text: &str) -> String {
     Redactor::new(Vec::new()).text(text)
@@ -219,9 +238,12 @@ impl fmt::Debug for Redactor {
 }
 
 impl Redactor {
-    /// Creates a redactor for the stored secrets and these further values.
+    /// Creates a redactor for the stored secrets, the credentials of runs, and these values.
     pub fn new(mut values: Vec<String>) -> Self {
-        values.extend(ACTIVE.get().map(Store::redacted_values).unwrap_or_default());
+        if let Some(store) = ACTIVE.get() {
+            values.extend(store.redacted_values());
+            values.extend(crate::lock(&CREDENTIALS).values());
+        }
         let lines = values.iter().flat_map(|value| value.lines()).map(str::trim);
         let escape = |it: &str| it.replace('\\', r"\\").replace('"', "\\\"").replace('\t', r"\t");
         // A transcript has JSON inside the strings of JSON.

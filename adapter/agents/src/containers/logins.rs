@@ -71,6 +71,7 @@ impl PassedLogin {
             all.extend(secrets::named(&provider.needed));
         }
         all.extend(secrets::named(&rules.variables));
+        all.iter().for_each(|(name, value)| secrets::protect_variable(name, value));
         let (user_home, variables) = (homes.user.clone(), Variables::from_iter(all));
         let (refreshed_at, key_read_at) = (0, 0);
         Self { vendor, user_home, source, provider, files, variables, refreshed_at, key_read_at }
@@ -80,6 +81,7 @@ impl PassedLogin {
     fn host_login(&self) -> Option<Value> {
         let mut login = self.vendor.login()?.for_model(read_json(self.source.as_ref()?)?)?;
         clear_refresh_tokens(&mut login);
+        protect_tokens(&login);
         Some(login)
     }
 
@@ -159,6 +161,7 @@ impl PassedLogin {
             command.args(TIMEOUT).args(["sh", "-c"]).arg(line).current_dir(&self.user_home);
             let output = command.envs(&self.provider.variables).stdin(Stdio::null()).output()?;
             if output.status.success() {
+                secrets::protect(&String::from_utf8_lossy(&output.stdout));
                 write_atomic(&folder.join(KEY_FILE), &output.stdout, 0o600)?;
             }
         }
@@ -221,7 +224,18 @@ fn copy_file(source: &Path, target: &Path) -> io::Result<()> {
     }
     let mut login = read_json(source).ok_or(ErrorKind::NotFound)?;
     clear_refresh_tokens(&mut login);
+    protect_tokens(&login);
     fs::write(target, login.to_string())
+}
+
+/// Has the access tokens and API keys of a login redacted.
+fn protect_tokens(login: &Value) {
+    for (key, value) in login.as_object().into_iter().flatten() {
+        let is_secret =
+            ["token", "key", "access"].iter().any(|it| key.to_lowercase().ends_with(it));
+        value.as_str().filter(|_| is_secret).into_iter().for_each(secrets::protect);
+        protect_tokens(value);
+    }
 }
 
 fn clear_refresh_tokens(login: &mut Value) {

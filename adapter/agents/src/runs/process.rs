@@ -143,6 +143,9 @@ async fn feed(
 /// on the node's terminal, or be suspended for trying.
 fn start(launch: Launch<'_>, reads: bool) -> std::io::Result<Box<dyn ChildWrapper>> {
     let mut command;
+    for (name, value) in &launch.environment {
+        nexus_rt::secrets::protect_variable(name, value);
+    }
     if let Some(place) = launch.place {
         command = Command::from(place.command(launch.run, &launch.folder, &launch.program));
         if matches!(place, Started::Sandbox(_)) {

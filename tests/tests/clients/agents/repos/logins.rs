@@ -137,6 +137,16 @@ async fn containers_use_subscriptions_keys_and_gateways_and_the_hosts_stay_logge
     for at in [DESK, LAP] {
         assert!(!real.first_input(at, ".renewed").contains("refresh-c"));
     }
+    // The agents have printed their access tokens, and the checkpoints have reached other workers.
+    for machine in [desk, lap] {
+        let dump = "for repo in repos/*.git; do git -C $repo cat-file --batch-all-objects --batch; \
+                    done | tr -cd '[:print:]'";
+        let mut command = std::process::Command::new("sh");
+        command.args(["-c", dump]).current_dir(machine.node.data());
+        let objects = nexus_tests::command::run(command).await.success().stdout;
+        assert!(objects.contains("accessToken") && objects.contains("access_token"));
+        assert!(!objects.contains(".renewed"), "{} has an access token", machine.name());
+    }
 
     // Codex's app server ignores this variable, in a container and on the host.
     let login = lap.home().join(".codex/auth.json");
