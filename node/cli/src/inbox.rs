@@ -5,6 +5,7 @@ use nexus_contract::board::{Action, Outcome, Stage};
 use nexus_contract::decisions::State;
 use nexus_contract::inbox::{Failover, Item, PATH_INBOX, Pending, Summary};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
+use nexus_contract::rights::Access;
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
 use nexus_contract::usage::clock_time;
@@ -140,8 +141,12 @@ fn show_pending(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) 
         match subject {
             Subject::Approval(approval) => agents::show_approval(approval, out),
             Subject::AccessRequest(AccessRequestView { machine, by, access }) => {
-                let access = access.as_str();
+                let (is_steer, access) = (*access == Access::Steer, access.as_str());
                 out.line(&format!("{by} on {machine} requests the permission {access}"));
+                if is_steer {
+                    out.line("  It lets that machine read your sessions, and run anything as you.");
+                    out.hint(&format!("`nexus agents allow {machine} send --for 1h` grants less"));
+                }
                 out.hint(&format!("grant it with `nexus agents allow {machine} {access}`"));
             }
             Subject::Consent(request) => consent::show_request(request, out),

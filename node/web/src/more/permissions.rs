@@ -178,7 +178,9 @@ fn grant_form(others: &[AgentMachine]) -> Markup {
             (ui::callout(Tone::Attention, &html! { (strings::steering_warning()) }))
             div.actions.end {
                 button.primary name="do" value="read" { (strings::grant_reading()) }
-                button name="do" value="steer" { (strings::grant_steering()) }
+                button name="do" value="steer" data-confirm=(strings::confirm_steering()) {
+                    (strings::grant_steering())
+                }
             }
             details.fold #single {
                 summary { (strings::custom_permissions()) }
@@ -222,6 +224,7 @@ fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>
     } else {
         strings::wants_to_steer(by, &from, to)
     };
+    let warning = (request.access != Access::Read).then(strings::confirm_steering);
     html! {
         form.stack method="post" action=(PATH) {
             p { (question) }
@@ -234,10 +237,12 @@ fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>
             @if !may_grant { p.muted.small { (strings::phone_cannot_grant()) } }
             div.actions.access-answers {
                 @if may_grant {
-                    button.primary name="do" value="once" data-key="a" {
+                    button.primary name="do" value="once" data-key="a" data-confirm=[warning] {
                         (strings::allow_for_an_hour()) (ui::key("a"))
                     }
-                    button name="do" value="always" { (strings::always_allow(&from)) }
+                    button name="do" value="always" data-confirm=[warning] {
+                        (strings::always_allow(&from))
+                    }
                 }
                 button name="do" value="never" data-key="d" { (strings::deny()) (ui::key("d")) }
             }

@@ -187,6 +187,11 @@ catalogue! {
     about_duration = "For example, 2h or 7d. Leave it empty for permanent access.",
         "例如 2h 或 7d。留空则永久有效。";
     steering_warning = "Steering an agent runs commands on this machine.", "操控智能体会在本机上运行命令。";
+    confirm_steering =
+        "Grant steering? They can then read all sessions, run any command as the machine's owner, \
+         and have their tasks and settings run without consent, including those that wait now.",
+        "要授予操控权限吗？对方将能查看所有会话，以机器所有者的身份运行任意命令，\
+         其任务和设置（包括正在等待的）也无需同意即可运行。";
     grant_reading = "Grant read access", "授予查看权限";
     grant_steering = "Grant steering", "授予操控权限";
     custom_permissions = "Custom permissions", "自定义权限";

@@ -77,6 +77,11 @@ async fn approver_grants_others_in_the_web_ui_but_not_themselves() {
     browser.open(&text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
     browser.open(&format!("{}/permissions", sofa.http().url()));
     browser.wait_for_text("#requests form", "ben at lap");
+    browser.run("window.confirm = (words) => { window.question = words; return false; }; 0");
+    browser.click("#requests button[value=once]");
+    browser.wait_for("window.question?.includes('run any command')");
+    assert_eq!(outcome(&lap, "send", prompt("person:ben")).await, "not_allowed");
+    browser.run("window.confirm = () => true; 0");
     browser.click("#requests button[value=once]");
     browser.wait_for("!document.querySelector('#requests')");
     assert_eq!(outcome(&lap, "send", prompt("person:ben")).await, "ok");
