@@ -31,6 +31,23 @@ impl Origins {
         self.unapproved(repo, target, [&fetched.seen[..], &[tip], confirmed].concat()).await
     }
 
+    /// Returns a target if origin never had its branch, which only a person's push creates.
+    #[boxed]
+    pub(crate) async fn unpublished_target(
+        &self,
+        repo: &RepoId,
+        name: &str,
+    ) -> Result<Option<Target>, RepoError> {
+        let target = self.target(repo, name)?;
+        if target.origin_tip.is_some() {
+            return Ok(None);
+        }
+        self.replicas.fetch_stored(repo, &target.head).await?;
+        let fetched = self.fetch(repo, name, FETCH_TIMEOUT).await?;
+        Ok((fetched.has_origin && fetched.tip.is_none() && fetched.seen.is_empty())
+            .then_some(target))
+    }
+
     /// Checks and pushes a head whose unapproved commits a person has confirmed.
     #[boxed]
     pub(crate) async fn publish_confirmed(

@@ -121,9 +121,14 @@ impl Registry {
         branch: &str,
         to: &CommitId,
     ) -> Result<(), RepoError> {
-        let target = self.origins.sync(repo, Some(branch)).await?;
+        let unpublished = self.origins.unpublished_target(repo, branch).await?;
+        let is_on_origin = unpublished.is_none();
+        let target = match unpublished {
+            Some(target) => target,
+            None => self.origins.sync(repo, Some(branch)).await?,
+        };
         let head = &target.head.commit;
-        if head == to {
+        if head == to && is_on_origin {
             return Ok(());
         }
         if target.settings.land != LandMode::Push {
@@ -146,7 +151,7 @@ impl Registry {
         let pushed = has_consent_version(&self.context.cluster).then(|| to.clone());
         follow.pushed.clone_from(&pushed);
         require_push(&self.context.cluster, repo, &[])?;
-        match self.origins.push(repo, branch, to, Some(head)).await? {
+        match self.origins.push(repo, branch, to, is_on_origin.then_some(head)).await? {
             PushOutcome::Pushed => match self.origins.record_move(follow).await {
                 // Another machine has followed origin since the push.
                 Err(RepoError::Conflict(_)) => {
