@@ -88,7 +88,8 @@ pub(crate) async fn open_folder(config: &Config, member: &MemberFile) -> Result<
         Freshness::new(member.node, boot, clock.clone(), progress.clone(), raft.clone());
     freshness.restore(&local);
     let clocks = Arc::new(Clocks::new(clock.clone()));
-    let history = History::new(member.node, log.clone(), state.clone(), raft.clone());
+    let history =
+        History::new(member.node, log.clone(), state.clone(), raft.clone(), clock.clone());
     let peers = Arc::new(PeerDirectory::new(this_node, history, clocks, local, &member.known));
     let generation = state.current();
     let fault = |fault| StoreError::fault(generation.path(), &fault);

@@ -143,16 +143,25 @@ impl Core {
     fn reported_conflicts(&self) -> Vec<Conflict> {
         let mut conflicts = self.conflicts().reported(self.node);
         conflicts.extend(self.conflicts().relayed());
-        // If the voters have all lost entries, they refuse no one, but none of them campaigns.
-        let answers = |node: &NodeId| self.reach.has_answered(*node, LIVENESS_TTL);
-        if let Some(other) = self.peers.history.member_ahead()
-            && self.conflicts().is_settled_for(LIVENESS_TTL)
-            && self.reach.leader_silent_for() > LIVENESS_TTL
-            && self.peers.others().iter().all(answers)
-        {
-            conflicts.push(Conflict { member: self.node, other, is_fork: false });
-        }
+        let outdated = |other| Conflict { member: self.node, other, is_fork: false };
+        conflicts.extend(self.holder_of_lost_entries().map(outdated));
         conflicts
+    }
+
+    /// Returns a member with entries that the voters have lost. Such voters refuse no one, but none
+    /// of them campaigns.
+    fn holder_of_lost_entries(&self) -> Option<NodeId> {
+        let ahead = self.peers.history.members_ahead();
+        let holder = *ahead.first()?;
+        let (voters, mut needed) = (self.voters(), self.peers.others());
+        // Otherwise the vote may have moved to a member that is offline.
+        if voters.contains(&self.node) && !ahead.iter().any(|node| voters.contains(node)) {
+            needed.retain(|node| voters.contains(node));
+        }
+        let is_lasting = self.conflicts().is_settled_for(LIVENESS_TTL)
+            && self.reach.leader_silent_for() > LIVENESS_TTL
+            && needed.iter().all(|node| self.reach.has_answered(*node, LIVENESS_TTL));
+        is_lasting.then_some(holder)
     }
 
     /// Returns the members that answer this leader, but do not store its entries.

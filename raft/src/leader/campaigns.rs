@@ -96,7 +96,7 @@ impl Core {
         if self.conflicts().is_outdated() {
             return Campaigns::Never;
         }
-        if self.peers.history.member_ahead().is_some() {
+        if !self.peers.history.members_ahead().is_empty() {
             return Campaigns::After(CATCH_UP_INTERVAL);
         }
         let delay = START_DELAY_MAX.saturating_sub(started.elapsed());

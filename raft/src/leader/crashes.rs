@@ -30,7 +30,7 @@ pub(crate) async fn replace_if_crashed(core: Arc<Core>, leader: NodeId) {
         tokio::time::sleep(pause).await;
         if core.leader() != Some(leader)
             || core.conflicts().is_outdated()
-            || core.peers.history.member_ahead().is_some()
+            || !core.peers.history.members_ahead().is_empty()
         {
             return;
         }

@@ -4,12 +4,13 @@
 //! still campaign and write, and what `status` reports. `jobs/conflicts.rs` keeps it current.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
 use nexus_domain::NodeId;
+use nexus_rt::Clock;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 use crate::messages::status::Conflict;
 use crate::transport::code;
@@ -58,8 +59,8 @@ impl Finding {
 /// The times of a finding's first and latest refusal.
 #[derive(Clone, Copy, Debug)]
 struct Seen {
-    first: Instant,
-    last: Instant,
+    first: Duration,
+    last: Duration,
 }
 
 /// The contents of [`Conflicts`].
@@ -71,9 +72,9 @@ pub(crate) struct Table {
     /// The applied index in each member's latest hello.
     applied: BTreeMap<NodeId, u64>,
     /// The time of the latest of these hellos.
-    greeted: Option<Instant>,
+    greeted: Option<Duration>,
     /// The conflicts that followers have reported to this node as leader, each list with its time.
-    relayed: BTreeMap<NodeId, (Instant, Vec<Conflict>)>,
+    relayed: BTreeMap<NodeId, (Duration, Vec<Conflict>)>,
 }
 
 impl Table {
@@ -90,19 +91,37 @@ impl Table {
 }
 
 /// This node's conflicts.
-#[derive(Debug, Default)]
-pub(crate) struct Conflicts(watch::Sender<Table>);
+#[derive(Debug)]
+pub(crate) struct Conflicts {
+    table: watch::Sender<Table>,
+    /// The table's times count from the machine's boot. The runtime's clock would not do, because
+    /// the in-memory network checks a hello on the runtime of the node that dials.
+    clock: Arc<dyn Clock>,
+}
 
 impl Conflicts {
+    /// Creates an empty table.
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { table: watch::Sender::default(), clock }
+    }
+
+    fn now(&self) -> Duration {
+        Duration::from_millis(self.clock.boot_millis())
+    }
+
+    fn since(&self, time: Duration) -> Duration {
+        self.now().saturating_sub(time)
+    }
+
     /// Returns a channel that signals when a conflict or a check begins or ends.
     pub(crate) fn changes(&self) -> watch::Receiver<Table> {
-        self.0.subscribe()
+        self.table.subscribe()
     }
 
     /// Records a finding, or renews it.
     pub(crate) fn record(&self, node: NodeId, finding: Finding) {
-        let now = Instant::now();
-        self.0.send_if_modified(|table| {
+        let now = self.now();
+        self.table.send_if_modified(|table| {
             let first = table.found.get(&(node, finding)).map(|seen| seen.first);
             table.found.insert((node, finding), Seen { first: first.unwrap_or(now), last: now });
             first.is_none()
@@ -118,41 +137,41 @@ impl Conflicts {
 
     /// Records the applied index in a member's hello.
     pub(crate) fn record_applied(&self, node: NodeId, applied: u64) {
-        self.0.send_if_modified(|table| {
-            table.greeted = Some(Instant::now());
+        self.table.send_if_modified(|table| {
+            table.greeted = Some(self.now());
             table.applied.insert(node, applied) != Some(applied)
         });
     }
 
     /// Returns whether no member has connected for this long.
     pub(crate) fn is_settled_for(&self, time: Duration) -> bool {
-        self.0.borrow().greeted.is_some_and(|at| at.elapsed() > time)
+        self.table.borrow().greeted.is_some_and(|at| self.since(at) > time)
     }
 
     /// Records a follower's conflicts. A leader never meets a copy of itself, but its followers do.
     pub(crate) fn record_relayed(&self, follower: NodeId, conflicts: Option<Vec<Conflict>>) {
-        self.0.send_if_modified(|table| {
+        self.table.send_if_modified(|table| {
             table.relayed.remove(&follower);
-            table.relayed.extend(conflicts.map(|all| (follower, (Instant::now(), all))));
+            table.relayed.extend(conflicts.map(|all| (follower, (self.now(), all))));
             false
         });
     }
 
     /// Returns the conflicts that followers have reported recently.
     pub(crate) fn relayed(&self) -> Vec<Conflict> {
-        let table = self.0.borrow();
-        let recent = table.relayed.values().filter(|(at, _)| at.elapsed() < QUIET_TIME);
+        let table = self.table.borrow();
+        let recent = table.relayed.values().filter(|(at, _)| self.since(*at) < QUIET_TIME);
         recent.flat_map(|(_, all)| all).copied().collect()
     }
 
     /// Ends a finding.
     pub(crate) fn clear(&self, node: NodeId, finding: Finding) {
-        self.0.send_if_modified(|table| table.found.remove(&(node, finding)).is_some());
+        self.table.send_if_modified(|table| table.found.remove(&(node, finding)).is_some());
     }
 
     /// Forgets all nodes except these members.
     pub(crate) fn retain(&self, members: &[NodeId]) {
-        self.0.send_if_modified(|table| {
+        self.table.send_if_modified(|table| {
             let before = table.found.len() + table.applied.len();
             table.found.retain(|(node, _), _| members.contains(node));
             table.applied.retain(|node, _| members.contains(node));
@@ -162,17 +181,21 @@ impl Conflicts {
 
     /// Returns whether a finding exists, and has not been renewed for a while.
     pub(crate) fn is_quiet(&self, node: NodeId, finding: Finding) -> bool {
-        self.0.borrow().found.get(&(node, finding)).is_some_and(|it| it.last.elapsed() > QUIET_TIME)
+        self.table
+            .borrow()
+            .found
+            .get(&(node, finding))
+            .is_some_and(|it| self.since(it.last) > QUIET_TIME)
     }
 
     /// Returns whether there is no finding.
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.borrow().found.is_empty()
+        self.table.borrow().found.is_empty()
     }
 
     /// Returns the findings that keep this node from writing as leader.
     pub(crate) fn blocking(&self) -> Vec<(NodeId, Finding)> {
-        let table = self.0.borrow();
+        let table = self.table.borrow();
         table.found.keys().filter(|it| it.1 != Finding::OutdatedThere).copied().collect()
     }
 
@@ -183,34 +206,34 @@ impl Conflicts {
 
     /// Returns whether this node's folder may lack votes and entries that it has acknowledged.
     pub(crate) fn is_outdated(&self) -> bool {
-        self.0.borrow().findings().any(|(_, finding, _)| finding == Finding::OutdatedHere)
+        self.table.borrow().findings().any(|(_, finding, _)| finding == Finding::OutdatedHere)
     }
 
-    /// Returns a member of the same history that has applied entries after an index.
-    pub(crate) fn applied_beyond(&self, index: u64) -> Option<NodeId> {
-        let table = self.0.borrow();
+    /// Returns the members of the same history that have applied entries after an index.
+    pub(crate) fn applied_beyond(&self, index: u64) -> Vec<NodeId> {
+        let table = self.table.borrow();
         let ahead = table.applied.iter().filter(|(_, applied)| **applied > index);
-        ahead.map(|(node, _)| *node).find(|node| !table.is_forked(*node))
+        ahead.map(|(node, _)| *node).filter(|node| !table.is_forked(*node)).collect()
     }
 
     /// Makes writes wait until these members have been called.
     pub(crate) fn begin_check(&self, members: Vec<NodeId>) {
-        self.0.send_modify(|table| table.unchecked.extend(members));
+        self.table.send_modify(|table| table.unchecked.extend(members));
     }
 
     /// Returns the members that writes wait for.
     pub(crate) fn unchecked(&self) -> BTreeSet<NodeId> {
-        self.0.borrow().unchecked.clone()
+        self.table.borrow().unchecked.clone()
     }
 
     /// Records that a member has been called, whether it has answered or not.
     pub(crate) fn end_check(&self, node: NodeId) {
-        self.0.send_if_modified(|table| table.unchecked.remove(&node));
+        self.table.send_if_modified(|table| table.unchecked.remove(&node));
     }
 
     /// Waits for the check that is under way, if any.
     pub(crate) async fn checked(&self) {
-        if !self.0.borrow().unchecked.is_empty() {
+        if !self.table.borrow().unchecked.is_empty() {
             drop(self.changes().wait_for(|table| table.unchecked.is_empty()).await);
         }
     }
@@ -222,9 +245,9 @@ impl Conflicts {
                 Some(Conflict { member: own.min(node), other: own.max(node), is_fork: true })
             }
             Finding::OutdatedHere => Some(Conflict { member: own, other: node, is_fork: false }),
-            Finding::OutdatedThere => (seen.last - seen.first >= REPORT_DELAY)
+            Finding::OutdatedThere => (seen.last.saturating_sub(seen.first) >= REPORT_DELAY)
                 .then_some(Conflict { member: node, other: own, is_fork: false }),
         };
-        self.0.borrow().findings().filter_map(report).collect()
+        self.table.borrow().findings().filter_map(report).collect()
     }
 }

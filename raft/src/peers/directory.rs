@@ -471,7 +471,8 @@ mod tests {
         });
         let clocks = Arc::new(Clocks::new(Arc::new(SystemClock)));
         let state = Arc::new(StateStore::open(data, &rocks::cache()).unwrap());
-        let history = History::new(this_node.node, log, state, RaftView::default());
+        let history =
+            History::new(this_node.node, log, state, RaftView::default(), Arc::new(SystemClock));
         PeerDirectory::new(this_node, history, clocks, Local::open(data).unwrap(), &known)
     }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use nexus_domain::{Fault, NodeId};
-use nexus_rt::{KnownBug, lock};
+use nexus_rt::{Clock, KnownBug, lock};
 use openraft::raft::AppendEntriesRequest;
 
 use crate::peers::conflicts::{Conflicts, FORKED, Finding, OLD_FOLDER, OWN_OLD_FOLDER};
@@ -51,8 +51,15 @@ pub(crate) struct History {
 
 impl History {
     /// Creates the history of a node's open stores.
-    pub(crate) fn new(node: NodeId, log: LogStore, state: Arc<StateStore>, raft: RaftView) -> Self {
-        Self { node, log, state, raft, forked: Mutex::default(), conflicts: Arc::default() }
+    pub(crate) fn new(
+        node: NodeId,
+        log: LogStore,
+        state: Arc<StateStore>,
+        raft: RaftView,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        let conflicts = Arc::new(Conflicts::new(clock));
+        Self { node, log, state, raft, forked: Mutex::default(), conflicts }
     }
 
     /// Returns a hello with only the fields that describe the history.
@@ -146,8 +153,8 @@ impl History {
         Refusal::new(OLD_FOLDER, text)
     }
 
-    /// Returns a member that has applied entries which this node's log lacks.
-    pub(crate) fn member_ahead(&self) -> Option<NodeId> {
+    /// Returns the members that have applied entries which this node's log lacks.
+    pub(crate) fn members_ahead(&self) -> Vec<NodeId> {
         self.conflicts.applied_beyond(self.last_index())
     }
 

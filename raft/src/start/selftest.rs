@@ -18,6 +18,7 @@ use openraft::raft::VoteRequest;
 use crate::messages::Answer;
 use crate::network::Factory;
 use crate::peers::clocks::Clocks;
+use crate::peers::conflicts::Conflicts;
 use crate::peers::freshness::Freshness;
 use crate::peers::raft_view::RaftView;
 use crate::progress::Progress;
@@ -89,7 +90,7 @@ pub(crate) async fn pre_vote_can_be_refused() -> Result<(), String> {
         portables: Arc::default(),
         links: Arc::default(),
         reconnects: Arc::default(),
-        conflicts: Arc::default(),
+        conflicts: Arc::new(Conflicts::new(Arc::new(SystemClock))),
     };
     let mut network = factory.new_client(NodeId(2), &EmptyNode::new()).await;
     let request = VoteRequest::new(Vote::new(8, NodeId(1)), Some(log_id(7, NodeId(2), 1)));
