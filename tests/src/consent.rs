@@ -10,6 +10,8 @@ impl Node {
     pub async fn trust_all(&self) {
         if self.is_current_release() {
             wait_upgraded(self).await;
+        }
+        if self.has_consent().await {
             drop(self.nexus(&["consent", "always", "--all"]).await.success());
         }
     }

@@ -401,6 +401,11 @@ impl Node {
         self.setup.binary.as_ref().is_none_or(|binary| *binary == command::binary())
     }
 
+    /// Returns whether the node's release has consent and sandboxes.
+    pub(crate) async fn has_consent(&self) -> bool {
+        self.is_current_release() || self.nexus(&["consent", "--help"]).await.status.success()
+    }
+
     /// Returns a command of another binary, with this node's environment and namespace.
     pub fn command_of(&self, binary: &Path, arguments: &[&str]) -> Command {
         let mut command = network::command_in(self.setup.namespace.as_deref(), binary);
