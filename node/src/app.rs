@@ -47,7 +47,7 @@ use nexus_node_admin::upgrade::BinaryServer;
 use nexus_node_cli::out::Out;
 use nexus_node_config::folder::Lock;
 use nexus_node_config::{Config, FolderError, SettingsError, VERSION};
-use nexus_node_core::{Context, posting};
+use nexus_node_core::{Context, owner, posting};
 use nexus_node_http::compat::bus::BusPort;
 use nexus_node_http::node::{self, Node};
 use nexus_node_http::socket::{ClientConnection, HttpListener};
@@ -222,6 +222,7 @@ impl App {
         jobs.spawn("agent tokens", AgentServer::new(Arc::clone(&shared), &config).run());
         jobs.spawn("lan", Arc::clone(&node.lan).follow(jobs.token()));
         jobs.spawn("presence", Arc::clone(&node.presence).run(jobs.clone(), jobs.token()));
+        let is_new_member = owner::recorded(&node.context, node.cluster.node()).is_none();
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
         jobs.spawn("outbox", posting::send_queued(node.context.clone(), jobs.token()));
         jobs.spawn("rights", Arc::clone(&node.agents.grant_enforcer).run(jobs.token()));
@@ -237,6 +238,7 @@ impl App {
         jobs.spawn("schedules", schedules(node.context.clone(), node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(&node).sync_name(jobs.token()));
+        jobs.spawn("owner", owner::follow(node.context.clone(), jobs.token()));
         jobs.spawn("first read", Arc::clone(&node).first_read(jobs.token()));
         let files = config.invite_files.clone();
         jobs.spawn("invite files", invite_files::write(Arc::clone(&node), files, jobs.token()));
@@ -256,7 +258,7 @@ impl App {
         })?;
         lock.set_flag_settings(config.flag_settings.clone());
         lock.set_http_address(&url)?;
-        Ok(Running { url, node, config, lock, jobs, served })
+        Ok(Running { url, node, config, lock, jobs, served, is_new_member })
     }
 }
 
@@ -366,6 +368,8 @@ pub(crate) struct Running {
     lock: Lock,
     jobs: Jobs,
     served: Vec<watch::Receiver<bool>>,
+    /// True if the machine had no owner at the start.
+    is_new_member: bool,
 }
 
 impl Running {
@@ -375,12 +379,21 @@ impl Running {
         format!("nexus ready http={} node={name} cluster={cluster}", self.url)
     }
 
-    /// Acts on `--mine`, and prints what was granted.
-    pub(crate) async fn join_own_machines(&self, out: &mut Out) {
-        let Some(code) = self.config.join.as_ref().filter(|_| self.config.mine) else { return };
-        match self.node.agents.own_machines.join(code.id()).await {
-            Ok(report) => out.note(&report),
-            Err(error) => out.warning(&error.to_string()),
+    /// Acts on `--mine`, and prints what was granted and who owns a machine that has just joined.
+    pub(crate) async fn finish_join(&self, out: &mut Out) {
+        let Some(code) = &self.config.join else { return };
+        if self.config.mine {
+            match self.node.agents.own_machines.join(code.id()).await {
+                Ok(report) => out.note(&report),
+                Err(error) => out.warning(&error.to_string()),
+            }
+        }
+        if self.is_new_member
+            && let Some(name) = owner::wait_after_join(&self.node.context).await
+        {
+            out.note(&format!(
+                "You are {name} in this cluster. To change that, run `nexus node owner NAME`."
+            ));
         }
         // `--detach` shows the log up to the ready line.
         nexus_rt::console::stderr().finish();
@@ -417,7 +430,7 @@ impl Running {
 
     /// Stops in the order that the module documentation gives.
     async fn stop(self) {
-        let Self { url: _, node, config, mut lock, jobs, mut served } = self;
+        let Self { url: _, node, config, mut lock, jobs, mut served, is_new_member: _ } = self;
         tracing::info!(
             "stopping after the running calls finish; a second signal stops immediately"
         );

@@ -289,6 +289,22 @@ impl Cluster {
         self.act(ClusterCommand::Remove { node }).await
     }
 
+    /// Removes a member that may not trust this one, if it is offline or most machines deny it.
+    ///
+    /// # Errors
+    /// See [`ProposeError`].
+    #[boxed]
+    pub async fn remove_lost(&self, node: NodeId) -> Result<(), ProposeError> {
+        let needs_trust = self.read_local(|view| {
+            Ok(nexus_domain::system::state_version(view)? >= nexus_domain::VERSION_OWNERS
+                && !nexus_domain::consent::trusts(view, node, self.node())?)
+        });
+        if needs_trust.unwrap_or(false) {
+            return self.act(ClusterCommand::RemoveLost { node }).await;
+        }
+        self.remove(node).await
+    }
+
     /// Publishes this node's name and addresses.
     ///
     /// # Errors

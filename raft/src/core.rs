@@ -282,6 +282,17 @@ impl Core {
         Some(last.saturating_sub(self.matched(node)?))
     }
 
+    /// Returns how long ago a member acknowledged something to this leader; `None` if it never did.
+    pub(crate) fn silence_of(&self, node: NodeId) -> Option<Duration> {
+        if node == self.node {
+            return Some(Duration::ZERO);
+        }
+        let metrics = self.raft().metrics();
+        let metrics = metrics.borrow_watched();
+        let heard = metrics.heartbeat.as_ref()?.get(&node)?.as_ref()?;
+        Some(heard.elapsed())
+    }
+
     /// Returns up to which index a member has the log, as the leader knows.
     pub(crate) fn matched(&self, node: NodeId) -> Option<u64> {
         let metrics = self.raft().metrics();

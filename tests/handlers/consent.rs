@@ -63,7 +63,9 @@ async fn answer(node: &Node, id: &Value, answer: &str) -> Result<Value, CallErro
 #[tokio::test(flavor = "multi_thread")]
 async fn answer_counts_only_for_the_shown_change_and_on_the_asked_machine() {
     let team = Box::pin(Colleagues::new()).await;
-    let added = team.add(&team.desk, json!({"setup": "true first"})).await.unwrap();
+    // A change of the approvers waits for every machine.
+    let change = json!({"setup": "true first", "approvers": ["pat@desk"]});
+    let added = team.add(&team.desk, change).await.unwrap();
     assert_eq!(added["pendingSettings"]["waitingFor"], json!(["lap"]));
     assert_eq!(added["setup"], Value::Null);
     let first = list(&team.lap).await["requests"][0].take();
@@ -95,7 +97,7 @@ async fn inbox_shows_the_exact_change_and_always_ends_the_requests() {
     let lee = sign_in(&team.lap, "lee").await;
     let setup = "true '<b>\u{200b}'";
     for (action, in_force) in [("decline", Value::Null), ("always", json!(setup))] {
-        team.add(&team.desk, json!({"setup": setup})).await.unwrap();
+        team.add(&team.desk, json!({"setup": setup, "approvers": ["pat@desk"]})).await.unwrap();
         let id = text(&list(&team.lap).await["requests"][0]["id"]);
         let page = lee.get("/").await.1;
         assert!(page.contains("&lt;b&gt;\\u{200b}") && page.contains("Always for desk"), "{page}");

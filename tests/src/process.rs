@@ -140,11 +140,31 @@ impl Node {
         node
     }
 
-    /// Starts this node and joins it with an invite of `inviter`, as [`Self::join`] does.
+    /// Starts this node and joins it with an invite of `inviter`, as [`Self::join`] does. Both
+    /// machines then have one owner, who has granted nothing.
     ///
     /// # Panics
     /// When it does not become ready.
     pub async fn join_via(&mut self, inviter: &Node, role: &[&str]) {
+        self.join_as_colleague(inviter, role).await;
+        if let Some((own, wanted)) = self.owner().zip(inviter.owner())
+            && own != wanted
+        {
+            drop(self.nexus(&["node", "owner", &wanted]).await.success());
+        }
+    }
+
+    /// Returns the name of the machine's owner, once its cluster records one.
+    fn owner(&self) -> Option<String> {
+        let file = std::fs::read(self.data.join("owner.json")).ok()?;
+        Some(text(&serde_json::from_slice::<Value>(&file).ok()?["name"]))
+    }
+
+    /// Like [`Self::join_via`], but the machine keeps the owner that the invite gives it.
+    ///
+    /// # Panics
+    /// When it does not become ready.
+    pub async fn join_as_colleague(&mut self, inviter: &Node, role: &[&str]) {
         let invite = inviter.invite(role).await;
         let mut arguments = vec!["--join".to_owned(), text(&invite["code"])];
         if invite["mine"] == true {

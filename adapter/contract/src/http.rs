@@ -375,6 +375,9 @@ pub struct MemberView {
     /// True if it joined with a reusable invite, and so is removed when it stays offline.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub temporary: bool,
+    /// The name of the person who owns it; absent before state version 20.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 /// The cluster as the leader sees it. If no leader answers, it is this node's own view, marked as

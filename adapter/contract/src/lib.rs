@@ -53,6 +53,7 @@ pub mod chat;
 pub mod client_url;
 pub mod coding;
 pub mod coding_tool;
+pub mod colleagues;
 pub mod consent;
 pub mod conversations;
 mod conversion;

@@ -8,6 +8,7 @@ pub mod export;
 pub mod invites;
 pub mod lan;
 mod local_network;
+pub mod members;
 pub mod peer_requests;
 pub mod quota;
 pub mod status;

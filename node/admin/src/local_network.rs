@@ -55,6 +55,7 @@ mod tests {
             clock_ahead_millis: None,
             never_votes: false,
             temporary: false,
+            owner: None,
         }
     }
 

@@ -1,11 +1,11 @@
-//! The cluster as `nexus status` shows it, and the removal of members.
+//! The cluster as `nexus status` shows it.
 
+use nexus_contract::ApiError;
+use nexus_contract::browsers::PERSON;
 use nexus_contract::http::{
-    ClusterView, DifferenceView, DigestPoint, DigestView, Done, MemberState, MemberView, Role,
+    ClusterView, DifferenceView, DigestPoint, DigestView, MemberState, MemberView, Role,
 };
-use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
 use nexus_domain::{NodeId, cluster};
-use nexus_node_core::machines::require_permanent;
 use nexus_node_core::{Context, errors, problems};
 use nexus_node_format::{health, join_names, time, versions};
 use nexus_raft::{CertificateStatus, Cluster, DigestAt, MemberRole, MemberStatus, Status};
@@ -30,6 +30,7 @@ pub async fn view(context: &Context) -> ClusterView {
         let row = rows.iter().find(|row| row.id.0 == member.id);
         member.never_votes = row.is_some_and(|row| row.role == nexus_raft::Role::Learner);
         member.temporary = row.is_some_and(|row| row.temporary.is_some());
+        member.owner = row.and_then(|row| Some(row.owner.as_ref()?.strip_prefix(PERSON)?.into()));
     }
     let founder = handle.read_local(|view| cluster::founder(view)).ok().flatten();
     view.founder = founder.map(|founder| founder.name);
@@ -139,6 +140,7 @@ fn member_view(member: &MemberStatus) -> MemberView {
         clock_ahead_millis: member.clock_ahead_millis,
         never_votes: false,
         temporary: false,
+        owner: None,
     }
 }
 
@@ -244,92 +246,6 @@ pub fn digest(handle: &Cluster) -> Result<DigestView, ApiError> {
         now: point(&report.now),
         kept: report.history.iter().map(point).collect(),
     })
-}
-
-/// Returns the error for removing the only signer. The cluster cannot know whether the key has a
-/// backup.
-fn only_signer_protected(name: &str) -> ApiError {
-    ApiError::new(
-        ErrorCode::Conflict,
-        format!(
-            "only {name} is known to have authority.key, which is needed to add machines and renew \
-             certificates, so nothing was done. First add a machine with `nexus invite --voter`, \
-             which shares the key. Or copy authority.key and authority.crt from its data folder to \
-             that of another machine, and restart that node. To accept losing the key, use --force \
-             (force=true)"
-        ),
-    )
-}
-
-/// Removes the member with this name or id; the only signer only with `force`. A temporary
-/// member can remove only itself.
-///
-/// # Errors
-/// If there is no such member, it may not be removed, or no quorum answers.
-#[boxed]
-pub async fn remove(handle: &Cluster, name: &str, force: bool) -> Result<Done, ApiError> {
-    let known = |view: &nexus_raft::View<'_>| {
-        Ok((cluster::members(view)?, cluster::signers(view)?.holders))
-    };
-    let (members, signers) = handle.read_local(known).map_err(errors::read_failed)?;
-    let named = members.iter().find(|member| member.name == name);
-    let by_id = || {
-        let id = name.parse::<NodeId>().ok()?;
-        members.iter().find(|member| member.id == id)
-    };
-    let Some(member) = named.or_else(by_id) else {
-        let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
-        let text = format!("machine {name:?} does not exist");
-        let error = ApiError::new(ErrorCode::NotFound, text)
-            .with_hint(Hint::text(format!("the machines are {}", names.join(", "))));
-        return Err(error.with_suggestions(name, names));
-    };
-    let is_temporary = members.iter().any(|it| it.id == handle.node() && it.temporary.is_some());
-    if is_temporary && member.id != handle.node() {
-        require_permanent(handle, "remove another machine")?;
-    } else if signers == [member.id] && members.len() > 1 && !force {
-        if handle.local_status().conflicts.iter().any(|conflict| conflict.is_fork) {
-            let text = format!(
-                "only {} has the key that lets machines join, so nothing was done. To keep this \
-                 machine's data, run `nexus down` and `nexus recover` here",
-                member.name
-            );
-            return Err(ApiError::new(ErrorCode::Conflict, text));
-        }
-        return Err(only_signer_protected(&member.name));
-    }
-    let how_to_check = if member.id == handle.node() {
-        // A removed node gets no updates, so its web UI cannot show the outcome.
-        Hint::text(
-            "a removed machine gets no more updates: run `nexus status` on another machine to \
-             check the result",
-        )
-    } else {
-        Hint::CheckList { of: Listing::Machines }
-    };
-    handle.remove(member.id).await.map_err(|error| {
-        let error = errors::admin_write_failed("node remove", error, how_to_check);
-        // An earlier removal is about to finish.
-        if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }
-    })?;
-    let mut report = format!(
-        "Removed {}. Its data folder can no longer be used with this cluster.",
-        member.name
-    );
-    let version = handle.read_local(|view| nexus_domain::system::state_version(view));
-    if version.is_ok_and(|version| version >= nexus_domain::VERSION_CONSENT) {
-        report.push_str(
-            " Its webhooks and pending settings are deleted, and its unfinished tasks need \
-             consent.",
-        );
-    }
-    if let Some(cluster::Temporary { invite, .. }) = &member.temporary {
-        report.push_str(&format!(
-            " It can join again while its invite is open: `nexus invite revoke {invite}` prevents \
-             that."
-        ));
-    }
-    Ok(Done::new(report))
 }
 
 #[cfg(test)]

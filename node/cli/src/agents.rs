@@ -239,7 +239,7 @@ async fn answer(given: AnswerArgs, out: &mut Out) -> Result<Exit, Failure> {
         answers: texts.zip(given.choices.into_iter().map(Value::from)).collect(),
         for_session: given.for_session,
         reason: given.reason,
-        by: Some(given.machine.person.id()),
+        by: Some(given.machine.by()),
     };
     Ok(show_done(&node.post(PATH_APPROVALS, &request).await?, out))
 }

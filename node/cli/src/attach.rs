@@ -131,7 +131,7 @@ async fn send(
         text,
         session_id: Some(session.id.clone()),
         device: session.device.clone(),
-        by: Some(machine.person.id()),
+        by: Some(machine.by()),
         now: true,
         ..SendRequest::default()
     };

@@ -80,7 +80,7 @@ pub async fn run(args: ConsentArgs, out: &mut Out) -> Result<Exit, Failure> {
     let list: Result<ConsentList, _> = match verb.unwrap_or(Verb::List) {
         Verb::List => node.get(PATH_CONSENT).await,
         Verb::Always { machine, all } => {
-            let request = TrustRequest { machine, all, by: Some(caller.person.id()) };
+            let request = TrustRequest { machine, all, by: Some(caller.by()) };
             node.post(PATH_CONSENT_TRUST, &request).await
         }
         Verb::Give { id, always } => {
@@ -118,7 +118,7 @@ async fn send_answer(
     caller: &CallerArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let body = ConsentAnswer { id, answer, by: Some(caller.person.id()) };
+    let body = ConsentAnswer { id, answer, by: Some(caller.by()) };
     let answered = caller.local.node()?.post(PATH_CONSENT_ANSWER, &body).await;
     let request: ConsentRequest = answered.map_err(hint_restart_if_outdated)?;
     if out.is_json() {

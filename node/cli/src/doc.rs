@@ -200,7 +200,7 @@ async fn delete(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Fa
     if get(caller, id).await?.is_none() {
         return Err(not_found(caller, id).await);
     }
-    let by = percent_encoded(&caller.person.id());
+    let by = percent_encoded(&caller.by());
     let path = format!("{PATH_DOCUMENTS}/{}?by={by}", percent_encoded(id));
     let result: Map<String, Value> =
         caller.local.node()?.delete(&path).await.map_err(hint_restart_if_outdated)?;

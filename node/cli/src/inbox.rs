@@ -51,7 +51,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     if let Some(pending) = &pending {
         read.messages.retain(|message| !pending.review_notifications.contains(&message.message_id));
-        let entries = inbox::entries(pending, &args.person.id());
+        let entries = inbox::entries(pending, &args.person.id(&args.local));
         if let Some(summary) = pending.summary.as_ref().filter(|summary| summary.has_news()) {
             summary_lines(summary, entries.len()).iter().for_each(|line| out.line(line));
             out.line("");
@@ -69,7 +69,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     if read.messages.is_empty() && has_agent_token() {
         out.line("No new messages.");
     } else if read.messages.is_empty() {
-        out.line(&format!("No new messages for {}.", args.person.name()));
+        out.line(&format!("No new messages for {}.", args.person.name(&args.local)));
     }
     read.messages.iter().for_each(|message| show(message, out));
     if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply) {
@@ -88,7 +88,7 @@ async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Fai
     if has_agent_token() {
         return Ok(None);
     }
-    let path = format!("{PATH_INBOX}?by={}", percent_encoded(&args.person.id()));
+    let path = format!("{PATH_INBOX}?by={}", percent_encoded(&args.person.id(&args.local)));
     let (node, visit) = (args.local.node()?, format!("{path}&visit={}", !out.is_json()));
     let mut answer = node.get::<Pending>(&visit).await.map_err(|error| error.into_api_error(None));
     if answer.as_ref().is_err_and(|error| error.code == ErrorCode::BadRequest) {

@@ -24,6 +24,11 @@ pub(super) struct MachineArgs {
 }
 
 impl MachineArgs {
+    /// Returns the id of the acting person.
+    pub(super) fn by(&self) -> String {
+        self.person.id(&self.local)
+    }
+
     /// Returns the options for this machine, with the person and the node of `caller`.
     pub(super) fn here(caller: &CallerArgs) -> Self {
         Self { on: None, person: caller.person.clone(), local: caller.local.clone() }
@@ -37,7 +42,7 @@ impl MachineArgs {
 
     /// Returns a path with the caller and the non-empty parameters in its query.
     pub(super) fn path(&self, path: &str, query: &[(&str, &str)]) -> String {
-        let mut path = format!("{path}?by={}", percent_encoded(&self.person.id()));
+        let mut path = format!("{path}?by={}", percent_encoded(&self.by()));
         for (name, value) in query.iter().filter(|(_, value)| !value.is_empty()) {
             path.push_str(&format!("&{name}={}", percent_encoded(value)));
         }

@@ -69,7 +69,7 @@ pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
     };
     let session = machine.find(name).await?;
     let (agent, session_id, device) = (session.agent, session.id, session.device);
-    let by = Some(machine.person.id());
+    let by = Some(machine.by());
     let Some(to) = args.to else {
         // `--keep-copy on desk` reads well, too.
         let on = args.keep_copy.last().cloned();

@@ -1,11 +1,22 @@
-//! `nexus node`: removes members from the cluster.
+//! `nexus node`: removes machines from the cluster, and shows or changes their owners.
 
-use nexus_contract::http::{Done, PATH_MEMBERS};
+use nexus_contract::colleagues::OwnerRequest;
+use nexus_contract::http::{ClusterView, Done, PATH_CLUSTER, PATH_MEMBERS};
 use nexus_node_config::value;
 use nexus_rt::boxed;
+use serde_json::json;
 
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs};
+use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
+
+const OWNER_HELP: &str = "\
+Commands on a machine act as its owner, unless you pass --as. A machine that joins with --mine
+belongs to the owner of its inviter. Any other invite makes another person.
+
+Examples:
+  nexus node owner                  List the owners of all machines
+  nexus node owner ann              Make ann the owner of this machine
+  nexus node owner ann --on lap     Do that for lap, which has to trust this machine";
 
 /// Arguments of `nexus node`.
 #[derive(Debug, clap::Args)]
@@ -19,6 +30,8 @@ pub struct NodeArgs {
 enum NodeVerb {
     /// Remove a machine from the cluster permanently
     Remove(RemoveArgs),
+    /// Show or change the person who owns a machine
+    Owner(OwnerArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -26,6 +39,9 @@ struct RemoveArgs {
     /// Name of the machine, or its id from `nexus status --verbose`
     #[arg(value_parser = value::member)]
     name: String,
+    /// Remove a colleague's machine that is offline for good; all owners are told
+    #[arg(long)]
+    lost: bool,
     /// Remove the machine even if it has the only copy of the key that lets machines join
     #[arg(long)]
     force: bool,
@@ -36,11 +52,29 @@ struct RemoveArgs {
     json: bool,
 }
 
+#[derive(Debug, clap::Args)]
+#[command(after_help = OWNER_HELP)]
+struct OwnerArgs {
+    /// Name of the new owner
+    #[arg(value_parser = value::person)]
+    name: Option<String>,
+    /// Change this machine instead of the local one
+    #[arg(long, value_name = "MACHINE", value_parser = value::member, requires = "name")]
+    on: Option<String>,
+    #[command(flatten)]
+    local: LocalArgs,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+}
+
 impl NodeArgs {
     /// Returns whether the answer is JSON.
     pub fn json(&self) -> bool {
-        let NodeVerb::Remove(args) = &self.verb;
-        args.json
+        match &self.verb {
+            NodeVerb::Remove(args) => args.json,
+            NodeVerb::Owner(args) => args.json,
+        }
     }
 }
 
@@ -50,15 +84,54 @@ impl NodeArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: NodeArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let NodeVerb::Remove(args) = args.verb;
-    let name = crate::percent_encoded(&args.name);
-    let force = if args.force { "?force=true" } else { "" };
-    let path = format!("{PATH_MEMBERS}/{name}{force}");
-    let done: Done = args.local.node()?.delete(&path).await?;
+    match args.verb {
+        NodeVerb::Remove(args) => remove(&args, out).await?,
+        NodeVerb::Owner(args) => owner(args, out).await?,
+    }
+    Ok(Exit::Done)
+}
+
+async fn remove(args: &RemoveArgs, out: &mut Out) -> Result<(), Failure> {
+    let options = [(args.force, "force=true"), (args.lost, "lost=true")];
+    let options: Vec<_> =
+        options.into_iter().filter_map(|(is_on, it)| is_on.then_some(it)).collect();
+    let mut path = format!("{PATH_MEMBERS}/{}", percent_encoded(&args.name));
+    if !options.is_empty() {
+        path = format!("{path}?{}", options.join("&"));
+    }
+    show(&args.local.node()?.delete(&path).await?, out);
+    Ok(())
+}
+
+async fn owner(args: OwnerArgs, out: &mut Out) -> Result<(), Failure> {
+    let node = args.local.node()?;
+    let cluster: ClusterView = node.get(PATH_CLUSTER).await?;
+    let Some(owner) = args.name else {
+        list_owners(cluster, out);
+        return Ok(());
+    };
+    let machine = percent_encoded(args.on.as_deref().unwrap_or(&cluster.node));
+    let done = node.post(&format!("{PATH_MEMBERS}/{machine}/owner"), &OwnerRequest { owner }).await;
+    show(&done.map_err(hint_restart_if_outdated)?, out);
+    Ok(())
+}
+
+fn list_owners(cluster: ClusterView, out: &mut Out) {
+    let members = cluster.members.into_iter();
     if out.is_json() {
-        out.value(&done);
+        let all: Vec<_> =
+            members.map(|it| json!({"machine": it.name, "owner": it.owner})).collect();
+        out.value(&json!({"machines": all}));
+        return;
+    }
+    let rows = members.map(|it| vec![it.name, it.owner.unwrap_or_else(|| "-".to_owned())]);
+    out.table(&["MACHINE", "OWNER"], rows.collect());
+}
+
+fn show(done: &Done, out: &mut Out) {
+    if out.is_json() {
+        out.value(done);
     } else {
         out.line(&done.message);
     }
-    Ok(Exit::Done)
 }

@@ -103,7 +103,7 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: NotifyArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let (node, by) = (args.caller.local.node()?, args.caller.person.id());
+    let (node, by) = (args.caller.local.node()?, args.caller.by());
     let query = format!("?by={}", percent_encoded(&by));
     match args.verb.unwrap_or(Verb::List) {
         Verb::List => {

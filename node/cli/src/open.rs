@@ -106,8 +106,11 @@ pub async fn run(args: OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
     start_if_stopped(&args.local, out).await?;
-    let request =
-        BrowserRequest { person: args.person.id(), phone: args.phone, host: args.host.clone() };
+    let request = BrowserRequest {
+        person: args.person.id(&args.local),
+        phone: args.phone,
+        host: args.host.clone(),
+    };
     let link: BrowserLink = match args.local.node()?.post(PATH_BROWSERS, &request).await {
         Err(ClientError::NotReachable { is_stopped: true, .. }) => {
             return Err(status::unreachable_error(&args.local)?.into());
@@ -123,7 +126,7 @@ async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if args.phone {
-        return show_qr_code(&link, &args.person, out);
+        return show_qr_code(&link, &args.person.name(&args.local), out);
     }
     let is_opened =
         !args.print && nexus_node_config::has_display() && open::that_detached(&link.url).is_ok();
@@ -134,7 +137,10 @@ async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     out.line(&link.url);
     if !args.print {
-        out.note(&format!("The link signs you in as {}, and works once.", args.person.name()));
+        out.note(&format!(
+            "The link signs you in as {}, and works once.",
+            args.person.name(&args.local)
+        ));
     }
     Ok(Exit::Done)
 }
@@ -168,7 +174,7 @@ async fn start_if_stopped(local: &LocalArgs, out: &mut Out) -> Result<(), Failur
 }
 
 /// Prints the link for a phone as a QR code.
-fn show_qr_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Result<Exit, Failure> {
+fn show_qr_code(link: &BrowserLink, name: &str, out: &mut Out) -> Result<Exit, Failure> {
     let Some(certificate) = &link.certificate else {
         let text = "the node runs an older nexus, which does not support phones: run `nexus \
                     restart`";
@@ -178,9 +184,8 @@ fn show_qr_code(link: &BrowserLink, person: &PersonArgs, out: &mut Out) -> Resul
     out.qr_code(&code.render::<Dense1x2>().build());
     out.line(&link.url);
     out.note(&format!(
-        "Scan the QR code with a phone on the same network or VPN. The link signs you in as {}, \
-         and works once, within ten minutes.",
-        person.name()
+        "Scan the QR code with a phone on the same network or VPN. The link signs you in as \
+         {name}, and works once, within ten minutes."
     ));
     if !link.custom_certificate {
         out.note(

@@ -64,8 +64,9 @@ pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
     let registered = read(&result)?.peers.into_iter().map(|peer| listed(peer, &result));
     let (people, mut agents): (Vec<_>, Vec<_>) = registered.partition(is_person);
     agents.sort_by_key(|agent| agent.state);
-    let AgentList { mut agents, incomplete } =
-        directory(&node).await?.unwrap_or(AgentList { agents, incomplete: Vec::new() });
+    let AgentList { mut agents, incomplete } = directory(&node, &args.local)
+        .await?
+        .unwrap_or(AgentList { agents, incomplete: Vec::new() });
     let has_agents = !agents.is_empty();
     let is_shown = |agent: &ListedAgent| args.all || agent.state != State::Ended;
     agents.retain(is_shown);
@@ -101,11 +102,11 @@ pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Returns the list of the Agents page; `None` for an older node, and with an agent token.
-async fn directory(node: &LocalNode) -> Result<Option<AgentList>, Failure> {
+async fn directory(node: &LocalNode, local: &LocalArgs) -> Result<Option<AgentList>, Failure> {
     if node.source().remote.is_some() {
         return Ok(None);
     }
-    let path = format!("{PATH_DIRECTORY}?by={}", percent_encoded(&PersonArgs::default().id()));
+    let path = format!("{PATH_DIRECTORY}?by={}", percent_encoded(&PersonArgs::default().id(local)));
     match node.get::<AgentList>(&path).await.map_err(|error| error.into_api_error(None)) {
         Ok(list) => Ok(Some(list)),
         Err(error) if error.code == ErrorCode::NotFound => Ok(None),

@@ -7,7 +7,7 @@ use nexus_adapter::environment::has_agent_token;
 use nexus_contract::Tool;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
-use nexus_node_config::value;
+use nexus_node_config::{owner, value};
 use serde_json::{Map, Value};
 
 use crate::out::Out;
@@ -21,26 +21,29 @@ const RATE_LIMIT_RETRIES: u32 = 30;
 /// The `--as` option, which names the acting person.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct PersonArgs {
-    /// Act as this person [default: your user name]
+    /// Act as this person [default: the owner of this machine]
     #[arg(long = "as", value_name = "NAME", value_parser = value::person)]
     name: Option<String>,
 }
 
 impl PersonArgs {
     /// Returns the person's name.
-    pub fn name(&self) -> String {
-        self.name.clone().unwrap_or_else(nexus_node_config::person)
+    pub fn name(&self, local: &LocalArgs) -> String {
+        self.name.clone().unwrap_or_else(|| match local.folder() {
+            Ok(folder) => owner::person(folder.path()),
+            Err(_) => owner::login_name(),
+        })
     }
 
     /// Returns the person's id in the cluster.
-    pub fn id(&self) -> String {
-        format!("{PERSON}{}", self.name())
+    pub fn id(&self, local: &LocalArgs) -> String {
+        format!("{PERSON}{}", self.name(local))
     }
 
     /// Returns the caller of tools: this person, or with an agent token an agent of its own.
-    fn caller(&self) -> Result<String, Failure> {
+    fn caller(&self, local: &LocalArgs) -> Result<String, Failure> {
         match (has_agent_token(), &self.name) {
-            (false, _) => Ok(self.id()),
+            (false, _) => Ok(self.id(local)),
             (true, None) => Ok(TOKEN_CALLER.to_owned()),
             (true, Some(_)) => Err(needs_own_node("act as a person").into()),
         }
@@ -57,7 +60,7 @@ impl PersonArgs {
         let call = ToolCall {
             tool: T::NAME.to_owned(),
             args: serde_json::to_value(input).map_err(unreadable)?,
-            conversation: Some(self.caller()?),
+            conversation: Some(self.caller(local)?),
             ..ToolCall::default()
         };
         let (node, mut retries) = (local.node()?, 0..RATE_LIMIT_RETRIES);
@@ -97,6 +100,11 @@ fn make_global(arg: clap::Arg) -> clap::Arg {
 }
 
 impl CallerArgs {
+    /// Returns the id of the acting person.
+    pub(crate) fn by(&self) -> String {
+        self.person.id(&self.local)
+    }
+
     /// Calls a tool, and prints its answer: as JSON, or with `show`.
     pub(super) async fn call<T: Tool>(
         &self,

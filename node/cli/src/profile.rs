@@ -116,7 +116,7 @@ struct SettingsArgs {
 #[boxed]
 pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
     let ProfileArgs { verb, caller } = args;
-    let (node, by) = (caller.local.node()?, caller.person.id());
+    let (node, by) = (caller.local.node()?, caller.by());
     let answer: Result<ProfileView, _> = match verb.unwrap_or(Verb::List) {
         Verb::List => {
             list(&node.get(PATH_PROFILES).await.map_err(hint_restart_if_outdated)?, out);

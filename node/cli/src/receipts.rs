@@ -38,7 +38,7 @@ pub struct ReceiptsArgs {
 pub async fn run(args: ReceiptsArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?;
     let of = match args.of {
-        None => args.person.id(),
+        None => args.person.id(&args.local),
         Some(id) if id.contains(':') => id,
         Some(name) => sender(&node, name).await?,
     };

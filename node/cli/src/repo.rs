@@ -174,7 +174,7 @@ fn show_problems(repository: &RepoView, out: &mut Out) {
 }
 
 async fn remove(name: &str, caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
-    let path = format!("{}?by={}", path_of(name), percent_encoded(&caller.person.id()));
+    let path = format!("{}?by={}", path_of(name), percent_encoded(&caller.by()));
     let node = caller.local.node()?;
     let request = async { transfer::patient(&node).delete::<Removed>(&path).await };
     let removed = transfer::follow(&node, out, request).await.map_err(hint_restart_if_outdated)?;

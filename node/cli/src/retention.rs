@@ -86,7 +86,7 @@ pub async fn run(args: RetentionArgs, out: &mut Out) -> Result<Exit, Failure> {
         node.get(PATH_RETENTION).await?
     } else {
         let request = |dry_run| RetentionRequest {
-            by: args.caller.person.id(),
+            by: args.caller.by(),
             retention_days: args.days,
             meeting_retention_days: args.meeting_days,
             dry_run,

@@ -175,7 +175,7 @@ async fn start_run(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
             (_, true) => PermissionMode::Full,
             _ => PermissionMode::Edit,
         },
-        by: Some(args.machine.person.id()),
+        by: Some(args.machine.by()),
         ..SendRequest::default()
     };
     let run: Run = args.machine.local.node()?.post(PATH_SEND, &request).await?;
@@ -195,7 +195,7 @@ async fn start_run(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
 async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
     let answer = if args.what.starts_with(RUN_ID_PREFIX) && !args.close {
         let (run, device) = args.machine.find_run(&args.what).await?;
-        let (device, by) = (Some(device), Some(args.machine.person.id()));
+        let (device, by) = (Some(device), Some(args.machine.by()));
         let request = StopRequest { run, device, by };
         args.machine.local.node()?.post::<_, Stopped>(PATH_STOP_RUN, &request).await?
     } else {
@@ -218,7 +218,7 @@ async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Returns the request for `AGENT:ID --on MACHINE`, which needs no permission to list sessions.
 fn request_by_full_id(args: &StopArgs) -> Option<InterruptRequest> {
     let (agent, id) = args.what.split_once(':')?;
-    let (device, by) = (Some(args.machine.on.clone()?), Some(args.machine.person.id()));
+    let (device, by) = (Some(args.machine.on.clone()?), Some(args.machine.by()));
     let (agent, session_id) = (agent.parse().ok()?, id.to_owned());
     Some(InterruptRequest { agent, session_id, close: args.close, device, by })
 }
@@ -229,7 +229,7 @@ pub(super) async fn interrupt(
     session: &Session,
     close: bool,
 ) -> Result<Stopped, Failure> {
-    let (agent, session_id, by) = (session.agent, session.id.clone(), Some(machine.person.id()));
+    let (agent, session_id, by) = (session.agent, session.id.clone(), Some(machine.by()));
     let device = session.device.clone();
     let request = InterruptRequest { agent, session_id, close, device, by };
     Ok(machine.local.node()?.post(PATH_INTERRUPT, &request).await?)

@@ -57,7 +57,7 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
     if words.is_empty() {
         return Err(Failure::Usage("the search is empty: give at least one word".to_owned()));
     }
-    let (words, by) = (percent_encoded(&words), percent_encoded(&args.person.id()));
+    let (words, by) = (percent_encoded(&words), percent_encoded(&args.person.id(&args.local)));
     let kind = args.kind.map(|kind| format!("&in={}", kind.as_str())).unwrap_or_default();
     let path = format!("{PATH_SEARCH_ALL}?words={words}&limit={}&by={by}{kind}", args.limit);
     let results: Results = args.local.node()?.get(&path).await.map_err(hint_restart_if_outdated)?;

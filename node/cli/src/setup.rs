@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 
 use crate::install::without_discover;
 use crate::out::Out;
+use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs, prompt, service, sleep_script};
 
 const AFTER_HELP: &str = "\
@@ -114,6 +115,8 @@ pub async fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
     if args.node_only {
         return Ok(if has_node { Exit::Done } else { Exit::Failed });
     }
+    let person = PersonArgs::default().name(&wizard.local);
+    wizard.say(&format!("You are {person} in nexus. To change that, run `nexus node owner NAME`."));
     agents::connect(&mut wizard, &setup)?;
     if sleep_script::is_missing() && wizard.local.given_endpoint().is_none() {
         wizard.offer_sleep_script()?;
@@ -127,7 +130,9 @@ pub async fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
     let Wizard { out, reports, .. } = wizard;
     let ok = reports.iter().all(|report| report.outcome != StepOutcome::Failed);
     if out.is_json() {
-        out.value(&json!({"ok": ok, "dryRun": args.dry_run, "steps": reports, "doctor": doctor}));
+        out.value(&json!({
+            "ok": ok, "dryRun": args.dry_run, "person": person, "steps": reports, "doctor": doctor
+        }));
     } else if args.dry_run {
         out.note("This was a dry run. Nothing was changed.");
     } else if ok && is_usable {

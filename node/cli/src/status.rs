@@ -139,7 +139,7 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Returns the Inbox. An agent token or an older node gives none.
 async fn inbox(local: &LocalArgs) -> Option<Pending> {
-    let path = format!("{PATH_INBOX}?by={}", percent_encoded(&PersonArgs::default().id()));
+    let path = format!("{PATH_INBOX}?by={}", percent_encoded(&PersonArgs::default().id(local)));
     let node = local.node().ok()?;
     tokio::time::timeout(INBOX_TIMEOUT, node.get::<Pending>(&path)).await.ok()?.ok()
 }

@@ -2,6 +2,7 @@
 
 mod desktop;
 pub mod folder;
+pub mod owner;
 pub mod predecessor;
 mod settings;
 pub mod value;
@@ -493,24 +494,6 @@ pub fn account() -> String {
 
 /// The prefix of the placeholder for an unknown user name. The user id follows.
 const UNNAMED: &str = "uid-";
-
-/// Generic account names, which do not identify a person.
-const COMMON_ACCOUNTS: [&str; 8] =
-    ["root", "admin", "administrator", "user", "ubuntu", "debian", "ec2-user", "pi"];
-
-/// Returns the user's name in the cluster: the account name, with the host name appended if the
-/// account name is generic.
-pub fn person() -> String {
-    let plain = |character| if is_name_char(character) { character } else { '-' };
-    let account: String = account().to_lowercase().chars().map(plain).collect();
-    let name = if COMMON_ACCOUNTS.contains(&account.as_str()) {
-        format!("{account}@{}", host_name().to_lowercase())
-    } else {
-        account
-    };
-    let max = usize::try_from(limits::NAME_CHARS_MAX).unwrap_or(usize::MAX);
-    name.chars().take(max).collect()
-}
 
 /// Returns whether a display is available for a browser.
 pub fn has_display() -> bool {

@@ -3,8 +3,8 @@
 //! Start with [`Context`], which every handler receives, and [`Call`]. [`presence`] and [`outbox`]
 //! hold the local state that has not reached the log yet.
 //!
-//! Layers: posting, `replica_peers` → context → `agent_tokens` → machines → hook, errors, gates,
-//! names, peer, problems, `recent_callers` → caller → presence, outbox → clients.
+//! Layers: owner, posting, `replica_peers` → context → `agent_tokens` → machines → hook, errors,
+//! gates, names, peer, problems, `recent_callers` → caller → presence, outbox → clients.
 
 pub mod agent_tokens;
 pub mod caller;
@@ -16,6 +16,7 @@ pub mod hook;
 pub mod machines;
 pub mod names;
 pub mod outbox;
+pub mod owner;
 pub mod peer;
 pub mod posting;
 pub mod presence;

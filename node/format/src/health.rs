@@ -226,6 +226,7 @@ mod tests {
             clock_ahead_millis: None,
             never_votes: name == "copy",
             temporary: false,
+            owner: None,
         };
         let voters = members.iter().filter(|(_, role, _)| *role == Role::Voter).count();
         ClusterView {

@@ -1,12 +1,16 @@
-//! Routes for the cluster's status and digests, and for removing members.
+//! Routes for the cluster's status and digests, and for changing members.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
+use axum::body::Bytes;
+use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use nexus_contract::ApiError;
+use nexus_contract::colleagues::OwnerRequest;
 use nexus_contract::http::{ClusterView, DigestView, Done};
+use nexus_node_admin::members::{self, Removal};
 use nexus_node_admin::status;
 
 use crate::Shared;
@@ -55,15 +59,19 @@ pub(super) async fn digest(
 /// The query of `DELETE /api/members/{name}`.
 #[derive(Debug, Default)]
 pub(super) struct RemoveQuery {
-    /// Allows removing the only member that holds the authority key.
-    force: bool,
+    options: Removal,
 }
 
 impl query::QueryParams for RemoveQuery {
-    const USAGE: &str = "give force=true, or nothing";
+    const USAGE: &str = "give force=true, lost=true, or nothing";
 
     fn set(&mut self, name: &str, value: String) -> Option<Result<(), ApiError>> {
-        (name == "force").then(|| query::parse_bool(name, &value).map(|yes| self.force = yes))
+        let option = match name {
+            "force" => &mut self.options.accepts_losing_key,
+            "lost" => &mut self.options.is_lost,
+            _ => return None,
+        };
+        Some(query::parse_bool(name, &value).map(|yes| *option = yes))
     }
 }
 
@@ -74,7 +82,18 @@ pub(super) async fn remove(
     Query(query): Query<RemoveQuery>,
 ) -> Result<Json<Done>, ErrorResponse> {
     let name = crate::respond::path_segment(name, "machine name")?;
-    Ok(Json(status::remove(&shared.node.cluster, &name, query.force).await?))
+    Ok(Json(members::remove(&shared.node.cluster, &name, query.options).await?))
+}
+
+/// `POST /api/members/{name}/owner`.
+pub(super) async fn set_owner(
+    State(shared): State<Arc<Shared>>,
+    name: Result<Path<String>, axum::extract::rejection::PathRejection>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Done>, ErrorResponse> {
+    let name = crate::respond::path_segment(name, "machine name")?;
+    let request: OwnerRequest = crate::respond::parse_body(body)?;
+    Ok(Json(members::set_owner(&shared.node.context, &name, &request.owner).await?))
 }
 
 #[cfg(test)]

@@ -35,7 +35,9 @@ async fn answer(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<ConsentRequest>, ErrorResponse> {
     let ConsentAnswer { id, answer, by } = parse_body(body)?;
-    Ok(Json(consent::answer(&shared.node.context, &caller_or_owner(by), &id, answer).await?))
+    Ok(Json(
+        consent::answer(&shared.node.context, &caller_or_owner(&shared, by), &id, answer).await?,
+    ))
 }
 
 async fn trust(
@@ -47,6 +49,6 @@ async fn trust(
         return Err(ApiError::invalid("give either \"machine\": NAME or \"all\": true").into());
     }
     let context = &shared.node.context;
-    consent::trust(context, &caller_or_owner(by), machine.as_deref()).await?;
+    consent::trust(context, &caller_or_owner(&shared, by), machine.as_deref()).await?;
     Ok(Json(consent::list(context).await?))
 }

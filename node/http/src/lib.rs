@@ -179,6 +179,7 @@ fn node_routes() -> Routes<Arc<Shared>> {
             "Get digests of the state, to compare nodes (`wait=INDEX`)",
         )
         .delete(&format!("{PATH_MEMBERS}/{{name}}"), cluster::remove, INTERNAL)
+        .post(&format!("{PATH_MEMBERS}/{{name}}/owner"), cluster::set_owner, INTERNAL)
         .get(PATH_INVITES, invites::list, INTERNAL)
         .post(PATH_INVITES, invites::create, INTERNAL)
         .delete(&format!("{PATH_INVITES}/{{id}}"), invites::withdraw, INTERNAL)

@@ -180,7 +180,7 @@ impl<'a> Channel<'a> {
             });
         };
         // Anyone may answer on the machine itself, but only its user is expected there.
-        let is_owner = self.person == self.notifier.local.owner;
+        let is_owner = self.person == nexus_node_core::owner::id(&self.notifier.context);
         let level = agents::level(state, own, webhook.node, Some(self.person))?;
         let may_answer = is_owner || level == Some(Level::Steer);
         Ok(Facts {

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use nexus_contract::browsers::PERSON;
 use nexus_contract::notifications::AttemptView;
 use nexus_domain::command::NotificationCommand;
 use nexus_domain::{Actor, Command, Event, clock, notifications};
@@ -45,8 +44,6 @@ pub(crate) struct Local {
     pub(crate) settings: SettingsStore,
     pub(crate) seen: SeenItems,
     visits: NewVisits,
-    /// The id of the person who runs the node.
-    pub(crate) owner: String,
     /// The desktop that the node's environment names.
     pub(crate) desktop: Option<Desktop>,
     /// The connection to it, while there is one.
@@ -84,7 +81,6 @@ impl Notifier {
             settings: SettingsStore::open(&context.data),
             seen: SeenItems::default(),
             visits: NewVisits::default(),
-            owner: format!("{PERSON}{}", nexus_node_config::person()),
             desktop: config.desktop.clone(),
             connection: Mutex::default(),
             attempts: Mutex::default(),
@@ -188,6 +184,8 @@ impl Notifier {
     async fn follow_targets(&self) {
         let mut hints = self.context.cluster.background_hints();
         let mut settings = self.local.settings.changes();
+        // The desktop belongs to the machine's owner.
+        let may_change_targets = |it: &Event| matches!(it, Event::Team | Event::Members { .. });
         let mut running: BTreeMap<(TargetId, String), CancellationToken> = BTreeMap::new();
         loop {
             if let Ok(targets) = self.all_targets() {
@@ -201,7 +199,7 @@ impl Notifier {
                 }
             }
             tokio::select! {
-                () = wait_for_event(&mut hints, |event| *event == Event::Team) => {}
+                () = wait_for_event(&mut hints, may_change_targets) => {}
                 _ = settings.changed() => {}
             }
         }

@@ -262,7 +262,8 @@ impl Notifier {
         let mut targets: Vec<_> = webhooks.into_iter().map(Target::Webhook).collect();
         targets.extend(commands.into_iter().map(Target::Command));
         if self.local.desktop.is_some() && !desktop_off {
-            let person = desktop_person.unwrap_or_else(|| self.local.owner.clone());
+            let person =
+                desktop_person.unwrap_or_else(|| nexus_node_core::owner::id(&self.context));
             targets.push(Target::Desktop { person });
         }
         targets
@@ -321,7 +322,7 @@ impl Notifier {
             (false, true) => DesktopState::On,
             (false, false) => DesktopState::Unavailable,
         };
-        let person = desktop_person.unwrap_or_else(|| self.local.owner.clone());
+        let person = desktop_person.unwrap_or_else(|| nexus_node_core::owner::id(&self.context));
         DesktopView { state, person, last_attempt: self.last_attempt(TargetId::Desktop) }
     }
 

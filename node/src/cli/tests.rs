@@ -133,7 +133,7 @@ fn repository_name_is_not_taken_for_the_person() {
     for line in ["add --name shop", "remove shop", "clone shop"] {
         let cli = parse(&format!("nexus repo {line} --as anna")).unwrap();
         let Verb::Repo(args) = cli.verb else { panic!("{line}") };
-        assert_eq!(args.caller.person.name(), "anna");
+        assert_eq!(args.caller.person.name(&args.caller.local), "anna");
     }
 }
 

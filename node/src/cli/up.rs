@@ -116,7 +116,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     };
     // `nexus logs` tells by this line that its file belongs to the running node.
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "started");
-    running.join_own_machines(out).await;
+    running.finish_join(out).await;
     // Scripts take this line to mean that the node keeps running.
     if !stop.is_cancelled() {
         out.line(&running.ready_line());

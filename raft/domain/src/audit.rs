@@ -123,8 +123,10 @@ pub(crate) fn is_audited_refusal(
 pub(crate) fn refusal_of(context: &Context<'_>, command: &Command) -> Result<AuditRecord, Fault> {
     let (action, subject, detail) = if let Command::Repo(RepoCommand::Add(add)) = command {
         ("settings", add.name.clone(), SharedSettings::describe_attempt(context.state, add)?)
-    } else if let Command::Cluster(ClusterCommand::Remove { node }) = command {
-        ("remove", cluster::display_name(context.state, *node)?, String::new())
+    } else if let Some(node) = command.removed_member() {
+        ("remove", cluster::display_name(context.state, node)?, String::new())
+    } else if let Command::Cluster(ClusterCommand::SetOwner { node, person }) = command {
+        ("owner", cluster::display_name(context.state, *node)?, person.clone())
     } else {
         describe(context.state, command)?
             .unwrap_or_else(|| (command.kind(), String::new(), String::new()))
@@ -207,6 +209,9 @@ fn describe(state: &dyn Read, command: &Command) -> Result<Option<Description>, 
     Ok(Some(match command {
         Command::Repo(RepoCommand::Revert { task, .. }) => describe_task(state, "revert", *task)?,
         Command::Repo(RepoCommand::Purge { task }) => describe_task(state, "purge", *task)?,
+        Command::Repo(RepoCommand::ChooseOrigin { repo, address, .. }) => {
+            ("settings", repo_name(state, repo)?, format!("origin: {address}"))
+        }
         Command::Profile(ProfileCommand::SetReviewer { repo, profile }) => {
             let detail = format!("reviewer: {}", profile.as_deref().unwrap_or("none"));
             ("settings", repo_name(state, repo)?, detail)

@@ -4,7 +4,9 @@
 //! node has the fixed id 1. The log never contains an invite's secret, only its hash: the leader
 //! checks the secret before it proposes the admission.
 
+mod former;
 mod invites;
+mod owners;
 mod rebuild;
 mod removal;
 mod signers;
@@ -18,11 +20,15 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::NodeId;
+pub use crate::cluster::former::may_have_left;
+pub(crate) use crate::cluster::former::remember_removals_above;
 pub(crate) use crate::cluster::invites::expire_invite;
 
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::invites::timers;
 pub use crate::cluster::invites::{Invite, InviteState, Reusable, invite, invites};
+pub use crate::cluster::owners::owner_of;
+pub(crate) use crate::cluster::owners::tell_owners;
 pub use crate::cluster::rebuild::{NewCluster, rebuild};
 pub(crate) use crate::cluster::removal::continue_removal;
 #[cfg(feature = "testing")]
@@ -57,6 +63,9 @@ pub(crate) struct ClusterRow {
     /// The founding time.
     #[n(3)]
     pub(crate) founded_at: u64,
+    /// Every removed machine with a higher id is in `FORMER_NAMES`. Since state version 20.
+    #[n(4)]
+    pub(crate) remembered_above: Option<NodeId>,
 }
 
 /// Information about the cluster as a whole.
@@ -119,6 +128,12 @@ pub struct Member {
     /// Set if it joined with a reusable invite.
     #[n(13)]
     pub temporary: Option<Temporary>,
+    /// The id of the person who owns it, once its node has claimed one. State version 20.
+    #[n(14)]
+    pub owner: Option<String>,
+    /// True if it was admitted from state version 20 on, and so claims no other machine's owner.
+    #[n(15)]
+    pub needs_new_owner: Option<bool>,
 }
 
 /// Returns information about the cluster as a whole; `None` before it is founded.
@@ -207,7 +222,11 @@ pub(crate) fn run(
             describe(context, name, host, addresses)
         }
         ClusterCommand::Voters { voters } => voters::record(context, voters),
-        ClusterCommand::Remove { node } => removal::remove(context, *node, "node.remove"),
+        ClusterCommand::Remove { node } | ClusterCommand::RemoveLost { node } => {
+            removal::remove(context, *node, "node.remove")
+        }
+        ClusterCommand::ClaimOwner { person } => owners::claim(context, person),
+        ClusterCommand::SetOwner { node, person } => owners::set(context, *node, person),
         ClusterCommand::SetTiming { timing } => set_timing(context, *timing),
         ClusterCommand::Appoint { node } => signers::appoint(context, *node),
         ClusterCommand::HoldKey { generation } => signers::record_key(context, *generation),
@@ -249,6 +268,8 @@ impl Machine<'_> {
             joined_tick: context.now.tick,
             invited_by: None,
             temporary: None,
+            owner: None,
+            needs_new_owner: None,
         }
     }
 }
@@ -282,6 +303,7 @@ fn found(
         authority: authority.into(),
         timing: Timing::Wired,
         founded_at: context.now.at,
+        remembered_above: None,
     };
     tables::CLUSTER.put(context.state, (), &row)?;
     let member = machine.member(context, FIRST_NODE, machine.name.into(), Role::Voter);
@@ -332,6 +354,7 @@ fn admit(
     let name = free_name(&members, machine.name, None)?;
     let mut member = machine.member(context, NodeId(context.index), name.clone(), invite.role);
     member.invited_by = Some(invite.by);
+    member.needs_new_owner = (context.version >= crate::VERSION_OWNERS).then_some(true);
     member.temporary = invite.reusable.map(|reusable| Temporary {
         invite: invite.id.clone(),
         absence_ticks_max: reusable.limits.absence_ticks_max,

@@ -59,7 +59,7 @@ pub use crate::command::rooms::RoomCommand;
 pub use crate::command::system::{DueKind, SystemCommand};
 pub use crate::command::tasks::TaskCommand;
 pub use crate::command::tokens::TokenCommand;
-use crate::{CommitId, RepoId, TaskId};
+use crate::{CommitId, NodeId, RepoId, TaskId};
 
 /// A command, by family.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -246,6 +246,30 @@ impl Command {
         is_push.then_some((&it.repo, Some(it.branch.as_str()), &it.to.commit))
     }
 
+    /// Returns the member that a person removes with this command.
+    #[must_use]
+    pub fn removed_member(&self) -> Option<NodeId> {
+        let Self::Cluster(ClusterCommand::Remove { node } | ClusterCommand::RemoveLost { node }) =
+            self
+        else {
+            return None;
+        };
+        Some(*node)
+    }
+
+    /// Returns whether a command of an older family needs state version 20.
+    fn needs_owners_version(&self) -> bool {
+        matches!(
+            self,
+            Self::Repo(RepoCommand::ReportOrigin { .. } | RepoCommand::ChooseOrigin { .. })
+                | Self::Profile(ProfileCommand::AwaitPermission { .. })
+                | Self::Meeting(MeetingCommand::TakeTurn {
+                    answer: meetings::TurnAnswer::AwaitsPermission,
+                    ..
+                })
+        )
+    }
+
     /// Returns whether the command needs state version 18.
     fn needs_history_version(&self) -> bool {
         if let Self::Board(BoardCommand::Schedule { what, .. }) = self {
@@ -258,13 +282,14 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            _ if self.needs_owners_version() => crate::VERSION_OWNERS,
             _ if self.needs_history_version() => crate::VERSION_HISTORY,
             Self::Board(command) if command.needs_plans_version() => crate::VERSION_PLANS,
             Self::Repo(RepoCommand::Follow(it)) if it.pushed.is_some() => crate::VERSION_CONSENT,
             Self::Token(TokenCommand::Create(it)) if it.repos.is_some() => crate::VERSION_CONSENT,
-            Self::Consent(_) => crate::VERSION_CONSENT,
-            Self::Mail(MailCommand::MarkRead { .. }) => crate::VERSION_PLANS,
-            Self::Repo(RepoCommand::PushResult { token: Some(_), .. }) => crate::VERSION_CONSENT,
+            Self::Consent(_) | Self::Repo(RepoCommand::PushResult { token: Some(_), .. }) => {
+                crate::VERSION_CONSENT
+            }
             Self::Agents(command) if command.needs_temporary_grants_version() => {
                 crate::VERSION_TEMPORARY_GRANTS
             }
@@ -278,9 +303,7 @@ impl Command {
                 | MeetingCommand::TakeTurn { .. },
             ) => crate::VERSION_INVITATIONS,
             Self::Board(BoardCommand::Create(it)) if it.change.is_some() => crate::VERSION_CHANGES,
-            Self::Repo(command) if command.names_approvers() => crate::VERSION_CONSENT,
-            Self::Repo(command) if command.announces_pull_request() => crate::VERSION_CONSENT,
-            Self::Repo(command) if command.needs_changes_version() => crate::VERSION_CHANGES,
+            Self::Repo(command) => command.needs(),
             Self::Board(command) if command.names_profile() => crate::VERSION_CONTAINERS,
             Self::Token(_)
             | Self::Retention(_)
@@ -289,18 +312,14 @@ impl Command {
             | Self::Meeting(
                 MeetingCommand::StartInSeat { .. } | MeetingCommand::JoinInSeat { .. },
             ) => crate::VERSION_CONTAINERS,
-            Self::Notification(NotificationCommand::Visit { .. }) => crate::VERSION_PLANS,
+            Self::Notification(NotificationCommand::Visit { .. })
+            | Self::Mail(MailCommand::MarkRead { .. }) => crate::VERSION_PLANS,
             Self::Notification(_) => crate::VERSION_NOTIFICATIONS,
             Self::Agents(AgentCommand::Permit { .. }) => crate::VERSION_PERMISSIONS,
             Self::Board(command) if command.needs_repositories_version() => {
                 crate::VERSION_REPOSITORIES
             }
-            Self::Repo(command) if command.needs_outcomes_version() => crate::VERSION_OUTCOMES,
-            Self::Repo(command) if command.needs_containers_version() => crate::VERSION_CONTAINERS,
-            Self::Repo(command) if command.needs_notifications_version() => {
-                crate::VERSION_NOTIFICATIONS
-            }
-            Self::Repo(_) | Self::System(SystemCommand::Fire { kind: DueKind::Failover, .. }) => {
+            Self::System(SystemCommand::Fire { kind: DueKind::Failover, .. }) => {
                 crate::VERSION_REPOSITORIES
             }
             Self::Room(_)

@@ -25,11 +25,11 @@ pub use crate::command::consent::{Answer, Subject};
 pub use crate::consent::backlog::Backlog;
 pub use crate::consent::heads::accepted_head;
 pub(crate) use crate::consent::heads::{Mover, record_move};
-pub use crate::consent::ledger::Ledger;
 pub(crate) use crate::consent::ledger::{
     DECLINED, Exposure, TaskSources, index_key, machine_of, record_approval, record_author,
     record_claim, record_creation, record_instructions, record_subtask_authors, record_work,
 };
+pub use crate::consent::ledger::{Ledger, given_for_tasks};
 pub use crate::consent::requests::{Request, requests};
 pub use crate::consent::settings::{Pending, ProposedSettings, pending_settings};
 pub(crate) use crate::consent::settings::{TIMER, on_add, schedule_settling, settle_some};

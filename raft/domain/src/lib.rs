@@ -224,5 +224,9 @@ pub const VERSION_HISTORY: u32 = 18;
 /// The state version in which a person's edits and prompts also resume the task of an offer.
 pub const VERSION_OFFER_FOLLOW_UPS: u32 = 19;
 
+/// The state version in which people own machines, erasing needs its owner's trust, and a
+/// repository records its origin.
+pub const VERSION_OWNERS: u32 = 20;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_OFFER_FOLLOW_UPS;
+pub const SUPPORTED: u32 = VERSION_OWNERS;

@@ -20,7 +20,9 @@ use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX, profiles as limits};
 pub use crate::profiles::mentions::{Mention, mention, unanswered};
-pub(crate) use crate::profiles::mentions::{Sender, enqueue, expire, is_guest, refusal};
+pub(crate) use crate::profiles::mentions::{
+    Sender, awaiting_permission, enqueue, expire, is_guest, refusal,
+};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
@@ -150,6 +152,9 @@ pub(crate) fn run(
         ProfileCommand::Claim { mention, process } => mentions::claim(context, *mention, *process)?,
         ProfileCommand::Answer { mention, text } => mentions::answer(context, *mention, text)?,
         ProfileCommand::Fail { mention, why } => mentions::fail(context, *mention, why)?,
+        ProfileCommand::AwaitPermission { mention } => {
+            mentions::await_permission(context, *mention)?;
+        }
         ProfileCommand::Reviewed { task, epoch, review } => {
             return tasks::report_first_review(context, *task, *epoch, review);
         }

@@ -6,11 +6,13 @@
 //! `holders` adds and removes repositories, `containers` sets their containers, `refs` moves the
 //! head and checks commits and branch names, and `truncation` makes every command fit an entry. The
 //! refs of a task are part of the task, so [`crate::tasks`] applies the commands that change them,
-//! and runs the merge queue. `targets` makes branches follow origin, and `alerts` lists problems.
+//! and runs the merge queue. `targets` makes branches follow origin, `origin` records which
+//! one that is, and `alerts` lists problems.
 
 mod alerts;
 mod containers;
 mod holders;
+mod origin;
 mod refs;
 mod targets;
 mod truncation;
@@ -36,6 +38,7 @@ pub use crate::repos::containers::is_image_name;
 pub(crate) use crate::repos::holders::{
     detach_offer, follow_settings, forget_member, release_unused,
 };
+pub use crate::repos::origin::other_origin;
 pub(crate) use crate::repos::refs::{
     check_branch, check_commit, check_holder, check_stored, move_head,
 };
@@ -84,6 +87,9 @@ pub struct Repository {
     /// The settings that wait for consent. State version 16.
     #[n(9)]
     pub proposed: Option<Box<ProposedSettings>>,
+    /// The addresses of its one origin. State version 20.
+    #[n(10)]
+    pub origin: Option<Vec<String>>,
 }
 
 impl Repository {
@@ -192,6 +198,10 @@ pub struct Holder {
     /// The moves of each target branch that lack the machine's consent.
     #[n(9)]
     pub unaccepted_heads: Option<BTreeMap<String, Backlog<CommitId>>>,
+    /// The address of its clone's origin, as the machine last reported; empty if the clone has
+    /// none. State version 20.
+    #[n(10)]
+    pub origin: Option<String>,
 }
 
 /// Returns a repository.
@@ -248,21 +258,33 @@ pub fn workers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
 }
 
 /// Returns the machines that follow origin, whether they are up or not: the workers, or else the
-/// machines that have added the repository. Temporary machines are left out, because their origin
-/// may be a fork.
+/// machines that have added the repository. Machines with another origin are left out, and so
+/// are temporary ones.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn origin_followers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
+pub fn origin_followers(state: &dyn Read, id: &RepoId) -> Result<Vec<NodeId>, Fault> {
+    let repo = repository(state, id)?.unwrap_or_default();
     let mut added = Vec::new();
-    for holder in repository(state, repo)?.unwrap_or_default().holders {
-        if holder.is_added && !crate::senders::is_restricted(state, holder.node)? {
+    for holder in permanent_holders(state, &repo)? {
+        if other_origin(state, &repo, holder.node, holder.origin.as_deref())?.is_none() {
             added.push(holder.node);
         }
     }
-    let mut workers = workers(state, repo)?;
+    let mut workers = workers(state, id)?;
     workers.retain(|worker| added.contains(worker));
     Ok(if workers.is_empty() { added } else { workers })
+}
+
+/// Returns the permanent machines that have added a repository.
+fn permanent_holders<'a>(state: &dyn Read, repo: &'a Repository) -> Result<Vec<&'a Holder>, Fault> {
+    let mut found = Vec::new();
+    for holder in &repo.holders {
+        if holder.is_added && !crate::senders::is_restricted(state, holder.node)? {
+            found.push(holder);
+        }
+    }
+    Ok(found)
 }
 
 /// Returns the machines that may merge, whether they are up or not. A temporary machine is among
@@ -272,9 +294,12 @@ pub fn origin_followers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, 
 /// A fault if the state cannot be read.
 pub fn landing_machines(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>, Fault> {
     let land = repo.target.as_ref().map(|target| target.settings.land);
-    let workers = workers(state, &repo.id)?;
-    if workers.is_empty() || matches!(land, Some(LandMode::Push | LandMode::PullRequest)) {
+    if matches!(land, Some(LandMode::Push | LandMode::PullRequest)) {
         return origin_followers(state, &repo.id);
+    }
+    let workers = workers(state, &repo.id)?;
+    if workers.is_empty() {
+        return Ok(permanent_holders(state, repo)?.iter().map(|holder| holder.node).collect());
     }
     Ok(workers)
 }
@@ -341,5 +366,9 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
         }
         RepoCommand::Purge { task } => tasks::purge(context, task),
         RepoCommand::KeepCopy { repo } => holders::keep_copy(context, &repo),
+        RepoCommand::ReportOrigin { repo, address } => origin::report(context, &repo, address),
+        RepoCommand::ChooseOrigin { repo, address, is_alias } => {
+            origin::choose(context, &repo, address, is_alias)
+        }
     }
 }

@@ -2,11 +2,13 @@
 //!
 //! Both have an allow-list of command kinds, so a new command is refused until it is listed here.
 //! A token that calls through a temporary machine has to pass both lists. `approvers` limits who
-//! may approve and push in a repository. Every refusal of this module appears in the audit log.
+//! may approve and push in a repository, and `erasing` who may erase or remove. Every refusal of
+//! this module appears in the audit log.
 //!
 //! Changing the answer for an existing command needs a new state version.
 
 mod approvers;
+mod erasing;
 
 use alloc::format;
 
@@ -20,6 +22,8 @@ use crate::context::Context;
 use crate::entry::Actor;
 use crate::rejection::Rejection;
 pub(crate) use crate::senders::approvers::{can_review, check_approvers};
+pub use crate::senders::erasing::is_denied_by_most;
+pub(crate) use crate::senders::erasing::tell_of_purge;
 use crate::store::{Fault, Read};
 use crate::{
     NodeId, RepoId, TaskId, VERSION_CONSENT, cluster, conversations, people, repos, rooms, system,
@@ -40,7 +44,8 @@ const FOR_BOTH: &[&str] = &[
 #[rustfmt::skip]
 const FOR_TEMPORARY: &[&str] = &[
     // The machine's own membership, agents and permissions.
-    "started", "describe", "remove", "transition", "report", "token_listen", "token_bind_process",
+    "started", "describe", "remove", "claim_owner", "set_owner",
+    "transition", "report", "token_listen", "token_bind_process",
     "agents_allow", "agents_permit", "agents_allow_for", "agents_deny", "profile_trust",
     "approval_ask", "approval_answer", "approval_close", "run_began", "run_ended", "session_move",
     "consent_trust", "consent_answer", "consent_set_confined", "consent_ask_head",
@@ -50,13 +55,14 @@ const FOR_TEMPORARY: &[&str] = &[
     "board_start",
     "repo_add", "repo_remove", "repo_attach", "repo_keep_copy", "repo_set_agents",
     "repo_push_result", "repo_report", "repo_rescued", "repo_pause", "repo_unpause",
-    "repo_set_problem", "repo_set_stuck", "profile_reviewed", "principle_learn",
+    "repo_set_problem", "repo_set_stuck", "repo_report_origin", "profile_reviewed",
+    "principle_learn",
     // Meetings and messages.
     "mail_mark_read",
     "meeting_start", "meeting_start_in_seat", "meeting_join_in_seat", "meeting_convene",
     "meeting_change_members", "meeting_take_turn", "meeting_told", "meeting_end",
     "meeting_archive", "meeting_reopen", "decision_open", "decision_reopen",
-    "mention_admit", "mention_claim", "mention_answer", "mention_fail",
+    "mention_admit", "mention_claim", "mention_answer", "mention_fail", "mention_await_permission",
     "reminder_set", "reminder_cancel", "notification_claim", "notification_record",
     "bus_arrive", "bus_depart", "bus_open", "bus_close", "bus_send", "bus_acknowledge",
     // The documents and files that agents share.
@@ -105,7 +111,10 @@ pub(crate) fn refusal(
         let what = format!("this machine is temporary, so it cannot {action}; use a permanent one");
         return Ok(Some(Rejection::forbidden(what)));
     }
-    approvers::refusal(context, command)
+    match approvers::refusal(context, command)? {
+        None => erasing::refusal(context, command),
+        refusal => Ok(refusal),
+    }
 }
 
 fn is_temporary(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
@@ -176,6 +185,9 @@ fn denied_to_temporary(context: &Context<'_>, command: &Command) -> Result<Denia
     Ok(match command {
         Command::Cluster(ClusterCommand::Remove { node }) if *node != context.node => {
             Some("remove another machine")
+        }
+        Command::Cluster(ClusterCommand::SetOwner { node, .. }) if *node != context.node => {
+            Some("change the owner of another machine")
         }
         Command::Board(BoardCommand::Create(it)) if it.repeat.is_some() => Some("add a schedule"),
         Command::Board(BoardCommand::Create(plan)) => {
@@ -283,6 +295,8 @@ fn action_of(command: &Command) -> &'static str {
         "board_confirm_plan" => "confirm a plan",
         "repo_revert" => "revert a task",
         "repo_purge" => "purge a task",
+        "repo_choose_origin" => "change the origin of a repository",
+        "remove_lost" => "remove another machine",
         _ => "send this command",
     }
 }

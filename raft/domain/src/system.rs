@@ -200,6 +200,9 @@ fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
         // The rule for choosing a merger changes.
         tasks::schedule_failover(context)?;
     }
+    if to == crate::VERSION_OWNERS {
+        cluster::remember_removals_above(context, NodeId(context.index))?;
+    }
     let detail = format!("state version {has} to {to}");
     events::record(context, "cluster.upgrade", None, Some(detail))?;
     context.events.push(Event::Version);

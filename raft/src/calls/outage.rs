@@ -74,9 +74,9 @@ impl Status {
                     "{member} and {other} have different histories, because a data folder was \
                      copied or restored. Both are kept until you choose one. If a machine runs \
                      twice, stop its copy. Otherwise, on the side to keep, remove the other side \
-                     with `nexus node remove NAME` (without a majority: `nexus recover`), and run \
-                     `nexus invite`. On the other side, `nexus up --join CODE --discard` then \
-                     exports what only it has"
+                     with `nexus node remove NAME --lost` (without a majority: `nexus recover`), \
+                     and run `nexus invite`. On the other side, `nexus up --join CODE --discard` \
+                     then exports what only it has"
                 );
             }
             format!(

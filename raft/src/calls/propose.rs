@@ -433,7 +433,7 @@ impl Core {
                 };
             }
             // A removal may wait on the leader, and would delay its whole batch.
-            Leader::Other(leader) if removed_member(&proposal.command).is_some() => {
+            Leader::Other(leader) if proposal.command.removed_member().is_some() => {
                 self.forward_singly(leader, bytes, timeout).await
             }
             Leader::Other(leader) => self.forward(leader, bytes, timeout).await,
@@ -452,7 +452,7 @@ impl Core {
             self.conflicts().checked().await;
         }
         // Removing the other side's members is the way to end a conflict.
-        if removed_member(&proposal.command).is_none() && self.conflicts().blocks_writes() {
+        if proposal.command.removed_member().is_none() && self.conflicts().blocks_writes() {
             return Attempt::NotLeader(self.leader().filter(|leader| *leader != self.node));
         }
         let (tick, at) = self.stamp();
@@ -461,8 +461,10 @@ impl Core {
             Ok(entry) => LogData(entry.into()),
             Err(error) => return Attempt::Refused(error.to_string()),
         };
-        if let Some(node) = removed_member(&proposal.command) {
-            return self.write_removal(node, data).await;
+        if let Some(node) = proposal.command.removed_member() {
+            let is_lost =
+                matches!(proposal.command, Command::Cluster(ClusterCommand::RemoveLost { .. }));
+            return self.write_removal(node, is_lost, data).await;
         }
         let attempt = attempt_from_write(self.raft().client_write(data).await);
         // The member that was to keep the second copy may have refused it.
@@ -470,8 +472,8 @@ impl Core {
     }
 
     /// Writes the removal of a member, if the others keep a quorum without it.
-    async fn write_removal(&self, node: NodeId, data: LogData) -> Attempt {
-        let guard = match self.permit_removal(node).await {
+    async fn write_removal(&self, node: NodeId, is_lost: bool, data: LogData) -> Attempt {
+        let guard = match self.permit_removal(node, is_lost).await {
             Ok(guard) => guard,
             // The new leader decides that for itself.
             Err(_) if !self.leads() => return Attempt::NotLeader(self.leader()),
@@ -560,12 +562,6 @@ fn stopped_error(why: &str, proposal: &Proposal) -> ProposeError {
     let remedy = after_restart(&request);
     let missing = format!("this node has stopped working ({why}): start it again, then {remedy}");
     ProposeError::Unknown { request, missing: Some(missing) }
-}
-
-/// Returns the member that a command removes, if that is what it does.
-fn removed_member(command: &Command) -> Option<NodeId> {
-    let Command::Cluster(ClusterCommand::Remove { node }) = command else { return None };
-    Some(*node)
 }
 
 #[expect(

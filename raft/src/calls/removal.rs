@@ -4,6 +4,9 @@
 //! of Raft's membership. A second removal before that, or one while another voter is down, can lose
 //! the quorum permanently. So the leader appends a removal only if the remaining responsive voters
 //! are a majority of every voter set, and no other removal or membership change is in progress.
+//!
+//! The leader also checks that a lost member is silent. The state cannot tell, because it records
+//! no absence while two histories conflict.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,6 +22,8 @@ use crate::core::Core;
 /// The maximum wait for a removal to become safe. The planner needs milliseconds for an earlier
 /// removal, and a new leader needs a few heartbeats to hear from the voters.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The silence after which a member may be removed as lost. It is below [`REMOVAL_TIMEOUT`].
+const LOST_SILENCE: Duration = Duration::from_millis(1_500);
 /// The interval between safety checks while a removal waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -81,6 +86,7 @@ impl Core {
     pub(crate) async fn permit_removal(
         &self,
         node: NodeId,
+        is_lost: bool,
     ) -> Result<OwnedMutexGuard<()>, Rejection> {
         let (begun, deadline) = (TokioInstant::now(), Instant::now() + REMOVAL_TIMEOUT);
         if let Err(error) = self.raft().trigger().heartbeat().await {
@@ -89,7 +95,8 @@ impl Core {
         loop {
             let guard = tokio::time::timeout_at(deadline, self.membership.clone().lock_owned());
             let Ok(guard) = guard.await else { return Err(unsettled(node)) };
-            match self.obstacle(node, begun) {
+            let is_online = || is_lost.then(|| self.refuse_if_online(node, begun))?;
+            match self.obstacle(node, begun).or_else(is_online) {
                 None => return Ok(guard),
                 Some(rejection) if !self.leads() || Instant::now() >= deadline => {
                     return Err(rejection);
@@ -100,6 +107,28 @@ impl Core {
             drop(guard);
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Refuses to call a member lost while it answers, unless most machines have denied it.
+    fn refuse_if_online(&self, node: NodeId, begun: TokioInstant) -> Option<Rejection> {
+        if self.silence_of(node).unwrap_or_else(|| begun.elapsed()) >= LOST_SILENCE {
+            return None;
+        }
+        let name = self.state.view(|view| {
+            let is_denied = nexus_domain::senders::is_denied_by_most(view, node)?;
+            Ok(nexus_domain::cluster::member(view, node)?.filter(|_| !is_denied).map(|it| it.name))
+        });
+        Some(match name {
+            Ok(name) => Rejection::Forbidden {
+                what: format!(
+                    "{0} is online, so it is not lost; ask its owner to remove it. If it was \
+                     stolen, first run `nexus agents deny {0}` on more than half of the machines, \
+                     or leave it behind with `nexus recover`",
+                    name?
+                ),
+            },
+            Err(fault) => Rejection::Impossible { what: fault.to_string() },
+        })
     }
 
     fn obstacle(&self, node: NodeId, begun: TokioInstant) -> Option<Rejection> {

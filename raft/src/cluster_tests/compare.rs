@@ -64,7 +64,7 @@ async fn diverged_member_is_reported_and_stops() {
     assert_eq!(two.cluster.status().await.differs, Some(found));
     one.post("mcp-a", 80, 10).await;
     // Once removed, it is no longer named.
-    one.cluster.remove(odd).await.unwrap();
+    one.cluster.remove_lost(odd).await.unwrap();
     wait_for("no difference", differs, Option::is_none).await;
 }
 

@@ -77,7 +77,7 @@ async fn removing_the_first_machine_invalidates_its_authority_key() {
     let early = two.cluster.invite(Role::Learner, TIMEOUT).await.unwrap().code;
 
     // Its removal makes the others replace the authority.
-    two.cluster.remove(gone).await.unwrap();
+    two.cluster.remove_lost(gone).await.unwrap();
     for node in [&two, &three, &four] {
         let left = all[1..].to_vec();
         wait_for("two signers", || holders(node), |seen| *seen == (left.clone(), 1)).await;

@@ -9,7 +9,7 @@ use nexus_domain::command::presence::NodeState;
 use nexus_domain::{Actor, Command, Fault, NodeId};
 use nexus_rt::{lock, next_aligned_tick};
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::{ChangeMembers, EmptyNode, Instant as _};
+use openraft::{ChangeMembers, EmptyNode};
 use tokio::time::Instant;
 
 use super::nodes::is_gone;
@@ -193,17 +193,6 @@ impl Core {
         {
             tracing::warn!("membership: voters cannot be recorded: {error}");
         }
-    }
-
-    /// Returns how long ago a member acknowledged something to this leader; `None` if it never did.
-    pub(super) fn silence_of(&self, node: NodeId) -> Option<Duration> {
-        if node == self.node {
-            return Some(Duration::ZERO);
-        }
-        let metrics = self.raft().metrics();
-        let metrics = metrics.borrow_watched();
-        let heard = metrics.heartbeat.as_ref()?.get(&node)?.as_ref()?;
-        Some(heard.elapsed())
     }
 
     pub(super) fn planner_view(&self) -> Result<View, Fault> {

@@ -204,6 +204,7 @@ async fn a_code_admits_one_machine_and_a_removed_machine_is_cut_off() {
     assert!(unreached, "a foreign code was taken");
 
     register(&two, "mcp-two").await.unwrap();
+    trust(&two, &one).await;
     one.cluster.remove(two.cluster.node()).await.unwrap();
     let refused = post(&two, "mcp-two", "from the grave").await;
     assert!(refused.is_err(), "{refused:?}");
@@ -221,6 +222,7 @@ async fn removed_machine_is_told_the_reason_and_the_fix() {
     let three = Node::join("three", &one, Role::Learner).await;
     register(&two, "mcp-two").await.unwrap();
     assert_eq!(two.cluster.status().await.refused, None);
+    trust(&two, &one).await;
     one.cluster.remove(two.cluster.node()).await.unwrap();
     let says = |text: &str| {
         let words = ["removed", "joins again with a new invite and an empty folder"];
@@ -290,6 +292,8 @@ async fn two_removals_in_a_row_leave_a_cluster_that_writes() {
     let tolerance = || one.cluster.local_status().tolerance;
     wait_for("a tolerance of one", tolerance, |tolerance| *tolerance == 1).await;
     register(&one, "mcp-a").await.unwrap();
+    trust(&two, &one).await;
+    trust(&three, &one).await;
     one.cluster.remove(two.cluster.node()).await.unwrap();
     let second = one.cluster.remove(three.cluster.node()).await;
     let is_busy = matches!(&second, Err(ProposeError::Rejected(Rejection::Busy { .. })));
@@ -314,6 +318,17 @@ async fn a_voter_that_the_others_need_stays_until_the_dead_one_is_removed() {
     };
     assert!(what.contains("three"), "{what}");
     assert_eq!(post(&two, "mcp-two", "goes on").await.unwrap(), 1);
-    two.cluster.remove(gone).await.unwrap();
+    two.cluster.remove_lost(gone).await.unwrap();
     assert_eq!(post(&two, "mcp-two", "without it").await.unwrap(), 2);
+}
+
+/// Lets `other` remove `node`.
+async fn trust(node: &Node, other: &Node) {
+    let version = || node.cluster.read_local(|view| nexus_domain::system::state_version(view));
+    wait_for("the newest version", || version().unwrap(), |it| *it == nexus_domain::SUPPORTED)
+        .await;
+    let machine = Some(other.cluster.node());
+    let trust = nexus_domain::command::ConsentCommand::Trust { machine, by: "anna".into() };
+    let (actor, command) = (nexus_domain::Actor::Node, nexus_domain::Command::Consent(trust));
+    node.cluster.propose(nexus_raft::Request { actor, id: None, command }).await.unwrap();
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use nexus_raft::{Folder, Role, inspect};
+use nexus_domain::command::ConsentCommand;
+use nexus_domain::{Actor, Command};
+use nexus_raft::{Folder, Request, Role, inspect};
 use nexus_rt::Jobs;
 
 use super::{crashes, duration, unclaimed};
@@ -51,6 +53,13 @@ pub(super) async fn remove(director: &Director, machine: usize) {
     let id = director.world().machines[machine].id.unwrap();
     let away =
         director.choose(&[None, None, Some(Freeze::Suspended), Some(Freeze::Dead)]).flatten();
+    // A machine that is away is removed as lost, and one that runs by a machine that it trusts.
+    if away.is_none() {
+        let trust = Command::Consent(ConsentCommand::Trust { machine: None, by: "anna".into() });
+        let request = Request { actor: Actor::Node, id: None, command: trust };
+        let trusted = director.call(machine, async move |it| it.propose(request).await);
+        director.within(PATIENCE_MILLIS, trusted).await;
+    }
     match away {
         Some(Freeze::Dead) => director.world().crash(machine, true),
         Some(freeze) => director.world().freeze(machine, freeze),
@@ -58,7 +67,7 @@ pub(super) async fn remove(director: &Director, machine: usize) {
     }
     director.last(away.map_or(0, |_| duration(director))).await;
     let asker = if away.is_none() && director.chance(0.2) { machine } else { other };
-    let removed = director.call(asker, async move |cluster| cluster.remove(id).await);
+    let removed = director.call(asker, async move |cluster| cluster.remove_lost(id).await);
     let removed = director.within(PATIENCE_MILLIS, removed).await;
     director.world().trace.event(format_args!("removal of m{machine} by m{asker}: {removed:?}"));
     match away {

@@ -61,6 +61,7 @@ async fn another_machines_webhook_needs_trust_and_ends_with_deny_or_removal() {
         let list = notify(&desk, &["list", "--json"]).await.success().json();
         Vec::from_iter(list["targets"].as_array().unwrap().iter().map(|it| it["machine"].clone()))
     };
+    lap.trust_all().await;
     for ending in [&["agents", "deny", "lap"][..], &["node", "remove", "lap"]] {
         let _trusted = desk.nexus(&["consent", "always", "lap"]).await.success();
         let _added = notify(&lap, &["add", &foreign.url]).await.success();

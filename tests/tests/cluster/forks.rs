@@ -223,7 +223,7 @@ async fn both_sides_of_a_fork_are_kept_until_one_is_exported() {
     let without_key = lap.nexus(&["node", "remove", "desk"]).await;
     assert!(without_key.stderr.contains("`nexus recover` here"), "{without_key}");
     lap.terminate().await;
-    drop(desk.nexus(&["node", "remove", "lap"]).await.success());
+    drop(desk.nexus(&["node", "remove", "lap", "--lost"]).await.success());
     assert_eq!(rejoin(&mut lap, &desk).await, ["on-lap"]);
     assert_eq!(documents(&lap).await, ["on-desk", "shared"]);
     wait_for_status(&lap, "Healthy: 2 machines online").await;

@@ -16,6 +16,7 @@ mod merge_queue;
 mod mixed_versions;
 mod multicast;
 mod outbox;
+mod owners;
 mod packages;
 mod phones;
 mod port_takeover;

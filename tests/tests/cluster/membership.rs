@@ -222,7 +222,7 @@ async fn removed_member_rejoins_with_a_new_id() {
     let unknown = one.nexus(&["node", "remove", "nobody"]).await;
     assert_eq!(unknown.code(), 1, "{unknown}");
     assert!(unknown.stderr.contains("one, two, three"), "the members are named: {unknown}");
-    let removed = one.nexus(&["node", "remove", "two"]).await.success();
+    let removed = one.nexus(&["node", "remove", "two", "--lost"]).await.success();
     assert!(removed.stdout.contains("two"), "{removed}");
     for node in [&one, &three] {
         wait::until("two members", TIMEOUT, async || {

@@ -150,7 +150,7 @@ async fn grant(
     request: RightsRequest,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let (node, by) = (machine.local.node()?, Some(machine.person.id()));
+    let (node, by) = (machine.local.node()?, Some(machine.by()));
     let request = RightsRequest { device: machine.on.clone(), by: by.clone(), ..request };
     let plain =
         GrantRequest { who: request.who.clone(), access: request.rights.first().copied(), by };

@@ -113,6 +113,7 @@ mod tests {
             clock_ahead_millis: clock,
             never_votes: false,
             temporary: false,
+            owner: None,
         }
     }
 

@@ -159,7 +159,7 @@ async fn show_draft(
     }
     if approvals.required.len() < 2 && approvals.seat.is_none() && meeting.agenda.is_none() {
         out.warning(TOO_FEW_MEMBERS);
-    } else if !approvals.endorsed.contains(&caller.person.id()) {
+    } else if !approvals.endorsed.contains(&caller.by()) {
         out.hint(&format!(
             "`nexus meeting endorse {id} {number}` or `nexus meeting object {id} {number} REASON`"
         ));

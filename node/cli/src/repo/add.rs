@@ -45,8 +45,8 @@ run as you. With --image or --devcontainer, they and the agents run in container
 (podman or docker). There, --full gives no access to this machine.
 
 Code that another machine chose runs as you, or with your credentials, only with
-your consent. Likewise, your changes to shared settings wait for the owners of
-the other machines. See `nexus help consent`.
+your consent. Likewise, a colleague's machine works with your changes to shared
+settings only after their consent. See `nexus help consent`.
 
 Run it again to change a setting, or after you have moved the clone. Settings
 that you leave out stay as they are. --setup, --check, --check-timeout, --cache,
@@ -131,7 +131,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         return Err(Failure::Usage(text));
     }
     let request = AddRequest {
-        by: caller.person.id(),
+        by: caller.by(),
         folder: absolute(&args.folder)?,
         name: args.repository,
         branch: args.branch,

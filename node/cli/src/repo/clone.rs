@@ -43,7 +43,7 @@ pub(super) async fn run(
     } else {
         let is_holder = repository.machines.iter().any(|machine| machine.is_local);
         let request = AddRequest {
-            by: caller.person.id(),
+            by: caller.by(),
             folder: folder.clone(),
             name: Some(repository.name),
             branch: Some(repository.branch),

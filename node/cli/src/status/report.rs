@@ -176,6 +176,7 @@ mod tests {
             clock_ahead_millis: None,
             never_votes: false,
             temporary: false,
+            owner: None,
         };
         let voters = || machines.iter().filter(|(_, role, _)| *role == Voter);
         let quorum = voters().count() / 2 + 1;

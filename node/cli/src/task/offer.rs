@@ -48,7 +48,7 @@ pub(super) async fn change(
         let folder = std::path::absolute(folder).context("cannot find the folder")?;
         anyhow::Ok(Offer { folder: folder.display().to_string(), agent, most, free: full })
     });
-    let request = WorkerRequest { by: caller.person.id(), offer: offer.transpose()?, tokens_a_day };
+    let request = WorkerRequest { by: caller.by(), offer: offer.transpose()?, tokens_a_day };
     let list: WorkerList = caller.local.node()?.post(PATH_WORKERS, &request).await?;
     if out.is_json() {
         out.value(&list);

@@ -55,7 +55,11 @@ pub(super) async fn run(
     let folder = find(&caller.local.folder()?.workspaces(), id);
     if out.is_json() {
         // The node then watches for edits.
-        drop(folder.as_deref().map(|folder| Visits::of(folder).open_shell(&caller.person.name())));
+        drop(
+            folder
+                .as_deref()
+                .map(|folder| Visits::of(folder).open_shell(&caller.person.name(&caller.local))),
+        );
         out.value(&json!({"machine": machine, "workspace": folder, "session": session}));
         return Ok(Exit::Done);
     }
@@ -79,7 +83,9 @@ async fn open(
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let (visits, is_offer) = (Visits::of(folder), is_worktree(folder));
-    let shell = visits.open_shell(&caller.person.name()).context("cannot open the workspace")?;
+    let shell = visits
+        .open_shell(&caller.person.name(&caller.local))
+        .context("cannot open the workspace")?;
     if task.stage() == Stage::InProgress {
         out.warning("the task is in progress, so its agent may change these files too");
     }

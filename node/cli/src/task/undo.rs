@@ -102,7 +102,7 @@ async fn post<T: DeserializeOwned>(
     id: &str,
     action: &str,
 ) -> Result<T, Failure> {
-    let path = format!("{PATH_TASKS}/{id}/{action}?by={}", percent_encoded(&caller.person.id()));
+    let path = format!("{PATH_TASKS}/{id}/{action}?by={}", percent_encoded(&caller.by()));
     let node = caller.local.node()?.with_timeout(TIMEOUT);
     node.post(&path, &serde_json::json!({})).await.map_err(hint_restart_if_outdated)
 }

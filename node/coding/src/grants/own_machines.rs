@@ -18,12 +18,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use nexus_contract::audit::AuditEntry;
-use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::command::agents::Grantee;
 use nexus_domain::{NodeId, cluster};
-use nexus_node_core::{Context, errors, peer};
+use nexus_node_core::{Context, errors, owner, peer};
 use nexus_node_format::join_names;
 use nexus_raft::{AskError, MemberState};
 use nexus_rt::{CancellationToken, boxed};
@@ -71,6 +70,8 @@ struct Stored {
     invites: BTreeSet<String>,
     /// The id of the invite that was used here with `--mine`, until the inviter has answered.
     joined_with: Option<String>,
+    /// The id of that invite, once the inviter has confirmed it.
+    confirmed: Option<String>,
     machines: BTreeMap<NodeId, Status>,
 }
 
@@ -242,16 +243,21 @@ impl OwnMachines {
         result
     }
 
-    /// Asks the inviter to confirm that the invite was created with `--mine`.
+    /// Asks the inviter to confirm that the invite was created with `--mine`, and takes its owner.
     async fn finish_join(&self, id: &str) -> Result<(), ApiError> {
         let own = self.context.cluster.node();
         let used = self.invites()?.into_iter().find(|it| it.id == id && it.used_by == Some(own));
-        let is_confirmed = match used {
-            Some(invite) => self.exchange(invite.by, true).await?,
-            None => false,
-        };
-        if !is_confirmed {
-            tracing::warn!(invite = id, "the inviting machine did not confirm --mine");
+        match used {
+            Some(invite) if self.exchange(invite.by, true).await? => {
+                // A service repeats its code at every start, which must not undo a later change.
+                let is_first = self.snapshot().confirmed.as_deref() != Some(id);
+                let inherited = owner::recorded(&self.context, invite.by).filter(|_| is_first);
+                if let Some(person) = inherited {
+                    owner::set(&self.context, own, person).await?;
+                }
+                self.stored.update(|stored| stored.confirmed = Some(id.to_owned()));
+            }
+            _ => tracing::warn!(invite = id, "the inviting machine did not confirm --mine"),
         }
         self.stored.update(|stored| stored.joined_with = None);
         Ok(())
@@ -325,7 +331,7 @@ impl OwnMachines {
             Some((terms, None)) if terms.has(Access::Steer) => Status::Adopted,
             Some(_) => Status::Excluded,
             None => {
-                let by = format!("{PERSON}{}", nexus_node_config::person());
+                let by = owner::id(&self.context);
                 let steer = Terms::from(Access::Steer);
                 Box::pin(self.writer.set_permissions(&by, &who, &steer, None, None)).await?;
                 let entry = AuditEntry {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents as logged;
@@ -114,7 +113,7 @@ impl GrantWriter {
                         self.replacement_command(&who, &terms_from_log(&terms), expiry),
                     ),
                     None if is_lost => (
-                        format!("{PERSON}{}", nexus_node_config::person()),
+                        nexus_node_core::owner::id(&self.context),
                         AgentCommand::Deny { who: who.clone() },
                     ),
                     None => continue,

@@ -17,7 +17,6 @@ use nexus_contract::approvals::{
     AnswerRequest, ApprovalList, AwayRequest, PATH_APPROVALS, PATH_AWAY,
 };
 use nexus_contract::audit::{Audit, PATH_AUDIT};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{
     AgentsView, InterruptRequest, LoginReport, PATH_CODING, PATH_CODING_EVENTS, PATH_INTERRUPT,
     PATH_LOGINS, PATH_RUNS, PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN,
@@ -216,10 +215,10 @@ fn non_empty(value: String) -> Option<String> {
     Some(value).filter(|value| !value.is_empty())
 }
 
-/// Returns the given caller, or else the person who runs this node.
-pub(crate) fn caller_or_owner(by: Option<String>) -> String {
+/// Returns the given caller, or else the owner of this machine.
+pub(crate) fn caller_or_owner(shared: &Shared, by: Option<String>) -> String {
     by.filter(|by| !by.is_empty())
-        .unwrap_or_else(|| format!("{PERSON}{}", nexus_node_config::person()))
+        .unwrap_or_else(|| nexus_node_core::owner::id(&shared.node.context))
 }
 
 async fn overview(
@@ -227,7 +226,7 @@ async fn overview(
     Query(params): Query<Params>,
 ) -> Result<Json<AgentsView>, RouteError> {
     let request = AgentRequest::Overview { fresh: params.fresh };
-    let (by, device) = (caller_or_owner(params.by), params.device);
+    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
     let agents = &shared.node.agents;
     let mut view: AgentsView = agents.router.ask(&by, device.as_deref(), request).await?;
     if params.elsewhere && device.is_none() {
@@ -244,7 +243,7 @@ async fn sessions(
     Query(params): Query<Params>,
 ) -> Result<Json<SessionList>, RouteError> {
     let agents = &shared.node.agents;
-    let (agent, limit, by) = (params.agent()?, params.limit(), caller_or_owner(params.by));
+    let (agent, limit, by) = (params.agent()?, params.limit(), caller_or_owner(&shared, params.by));
     let wanted =
         SessionFilter { agent, workspace: params.workspace, id: params.id, limit, skip: None };
     if params.device.as_deref() == Some(ALL) {
@@ -271,7 +270,7 @@ async fn session(
         limit: params.limit,
         since: params.since,
     };
-    let (by, device) = (caller_or_owner(params.by), params.device);
+    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
     let mut found: Transcript =
         shared.node.agents.router.ask(&by, device.as_deref(), request).await?;
     found.session.device = device;
@@ -295,7 +294,7 @@ async fn search(
         let text = "words are missing: give words=TEXT";
         return Err(ApiError::invalid(text).into());
     }
-    let (agent, limit, by) = (params.agent()?, params.limit(), caller_or_owner(params.by));
+    let (agent, limit, by) = (params.agent()?, params.limit(), caller_or_owner(&shared, params.by));
     let agents = &shared.node.agents;
     Ok(Json(agents.lists.search(&by, &params.words, agent, limit).await))
 }
@@ -304,7 +303,7 @@ async fn usage(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<UsageReport>, RouteError> {
-    let (by, days) = (caller_or_owner(params.by), params.days.unwrap_or(DAYS));
+    let (by, days) = (caller_or_owner(&shared, params.by), params.days.unwrap_or(DAYS));
     let device = params.device.as_deref().filter(|device| *device != ALL);
     Ok(Json(shared.node.agents.usage_reports.collect(&by, device, params.per, days).await?))
 }
@@ -328,7 +327,7 @@ async fn send(
 ) -> Result<Json<Run>, RouteError> {
     let mut request: SendRequest = parse_body(body)?;
     request.check_lengths()?;
-    let (by, device) = (caller_or_owner(request.by.take()), request.device.take());
+    let (by, device) = (caller_or_owner(&shared, request.by.take()), request.device.take());
     let agents = &shared.node.agents;
     let waits = std::mem::take(&mut request.wait);
     let send_request = AgentRequest::send(None, request);
@@ -353,7 +352,7 @@ async fn stop(
     Ok(Json(
         agents
             .router
-            .ask(&caller_or_owner(by), device.as_deref(), AgentRequest::Stop { run })
+            .ask(&caller_or_owner(&shared, by), device.as_deref(), AgentRequest::Stop { run })
             .await?,
     ))
 }
@@ -364,7 +363,14 @@ async fn interrupt(
 ) -> Result<Json<Stopped>, RouteError> {
     let InterruptRequest { agent, session_id: id, close, device, by } = parse_general(body)?;
     let request = AgentRequest::Interrupt { agent, id, close };
-    Ok(Json(shared.node.agents.router.ask(&caller_or_owner(by), device.as_deref(), request).await?))
+    Ok(Json(
+        shared
+            .node
+            .agents
+            .router
+            .ask(&caller_or_owner(&shared, by), device.as_deref(), request)
+            .await?,
+    ))
 }
 
 async fn changes(
@@ -373,7 +379,7 @@ async fn changes(
     Query(params): Query<Params>,
 ) -> Result<Json<Changes>, RouteError> {
     let (agent, id) = session_path(path)?;
-    let (by, device) = (caller_or_owner(params.by), params.device);
+    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
     let request = AgentRequest::Changes { agent, id };
     Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
 }
@@ -385,7 +391,7 @@ async fn timeline(
 ) -> Result<Json<Timeline>, RouteError> {
     let (agent, id) = session_path(path)?;
     let anchor = params.before.map_or(Anchor::Latest, Anchor::Before);
-    let (by, device) = (caller_or_owner(params.by), params.device);
+    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
     let request = AgentRequest::Timeline { agent, id, anchor };
     Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
 }
@@ -395,7 +401,7 @@ async fn move_session(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Moved>, RouteError> {
     let mut request: MoveRequest = parse_general(body)?;
-    let by = caller_or_owner(request.by.take());
+    let by = caller_or_owner(&shared, request.by.take());
     Ok(Json(shared.node.agents.mover.move_session(&by, request).await?))
 }
 
@@ -403,7 +409,7 @@ async fn copies(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<CopyList>, RouteError> {
-    let (by, device) = (caller_or_owner(params.by), params.device);
+    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
     let request = AgentRequest::Transfer(TransferStep::ListCopies);
     Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
 }
@@ -413,7 +419,7 @@ async fn copy(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<CopyList>, RouteError> {
     let CopyRequest { agent, session_id: id, device, on, by } = parse_general(body)?;
-    let (by, agents) = (caller_or_owner(by), &shared.node.agents);
+    let (by, agents) = (caller_or_owner(&shared, by), &shared.node.agents);
     let copy = AgentRequest::Transfer(TransferStep::SetCopy { agent, id, keeper: on });
     agents.router.ask::<Value>(&by, device.as_deref(), copy).await?;
     let list = AgentRequest::Transfer(TransferStep::ListCopies);
@@ -427,7 +433,7 @@ async fn run(
 ) -> Result<Json<RunUpdate>, RouteError> {
     let id = crate::respond::path_segment(path, "run").map_err(ErrorResponse)?;
     let request = AgentRequest::Run { id, after: params.after };
-    let (by, device) = (caller_or_owner(params.by), params.device);
+    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
     let mut found: RunUpdate =
         shared.node.agents.router.ask(&by, device.as_deref(), request).await?;
     found.run.device = device;
@@ -468,7 +474,7 @@ async fn grant(
         return Err(ApiError::invalid(text).into());
     }
     let mut request = RightsRequest::from(parse_general::<GrantRequest>(body)?);
-    let by = caller_or_owner(request.by.take());
+    let by = caller_or_owner(&shared, request.by.take());
     Ok(Json(shared.node.agents.grants.grant(&by, request, None).await.map_err(ErrorResponse)?))
 }
 
@@ -477,7 +483,7 @@ async fn rights(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<GrantList>, ErrorResponse> {
     let mut request: RightsRequest = parse_general(body)?;
-    let by = caller_or_owner(request.by.take());
+    let by = caller_or_owner(&shared, request.by.take());
     Ok(Json(shared.node.agents.grants.grant(&by, request, None).await?))
 }
 
@@ -485,7 +491,7 @@ async fn approvals(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<ApprovalList>, ErrorResponse> {
-    let (approver, by) = (&shared.node.agents.approver, caller_or_owner(params.by));
+    let (approver, by) = (&shared.node.agents.approver, caller_or_owner(&shared, params.by));
     let waiting = approver.pending_approvals(&by)?;
     Ok(Json(ApprovalList { approvals: approver.with_details(&by, waiting).await }))
 }
@@ -495,7 +501,7 @@ async fn answer(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
     let mut request: AnswerRequest = parse_general(body)?;
-    let by = caller_or_owner(request.by.take());
+    let by = caller_or_owner(&shared, request.by.take());
     let answered = shared.node.agents.approver.answer(&by, request, None).await?;
     let text = format!("your answer was sent to {} on {}", answered.agent, answered.device);
     Ok(Json(Done::new(text)))

@@ -8,6 +8,7 @@ use nexus_contract::http::{
 };
 use nexus_domain::conversations;
 use nexus_domain::people::is_person;
+use nexus_node_admin::members::{self, Removal};
 use nexus_node_admin::{invites, status};
 use nexus_node_core::agent_tokens;
 use nexus_node_core::errors::read_failed;
@@ -222,6 +223,9 @@ fn facts(member: &MemberView, cluster: &ClusterView) -> Markup {
     };
     html! {
         dl.facts {
+            @if let Some(owner) = &member.owner {
+                dt { (strings::owner()) } dd { (ui::text(owner)) }
+            }
             dt { (strings::version()) } dd { (ui::text(&member.version)) }
             dt { (strings::majority()) } dd { (role) }
             @if let Some(since) = &member.since {
@@ -239,6 +243,9 @@ fn remove_dialog(id: &str, member: &MemberView) -> Markup {
         form.stack method="post" action=(PATH) {
             p { (strings::about_removing_machine()) }
             (ui::hidden("name", &member.name))
+            @if member.state != MemberState::Up {
+                label.check { input type="checkbox" name="lost"; (strings::is_lost()) }
+            }
             div.actions.end { button.danger name="do" value="remove" { (title) } }
         }
     };
@@ -315,7 +322,10 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         }
         "withdraw" => drop(invites::withdraw(&node.cluster, form.get("id")).await?),
         "revoke-token" => agent_tokens::revoke(&node.context, form.get("name")).await?,
-        "remove" => drop(status::remove(&node.cluster, form.get("name"), false).await?),
+        "remove" => {
+            let options = Removal { is_lost: form.is_checked("lost"), ..Removal::default() };
+            members::remove(&node.cluster, form.get("name"), options).await?;
+        }
         action => return Err(pages::unknown_action(action)),
     }
     Ok(Outcome::Redirect(visit.address.path()))

@@ -103,6 +103,9 @@ catalogue! {
     about_removing_machine =
         "The machine leaves the cluster permanently. Its data stays on its disk.",
         "该机器将永久离开集群，其数据仍保留在它的磁盘上。";
+    owner = "Owner", "所有者";
+    is_lost = "It is a colleague's, and offline for good. All owners are told.",
+        "这是同事的机器，且已永久离线。所有机器的所有者都会收到通知。";
     machine_work = "Tasks and agents", "任务和智能体";
     add_machine = "Add a machine", "添加机器";
     about_invites = "Create an invite, then run its command on the new machine. The new machine \

@@ -7,20 +7,22 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::{display_name, existing, invites, members, signers, voters};
+use super::{
+    Member, display_name, existing, former, invites, members, signers, tell_owners, voters,
+};
 use crate::command::DueKind;
 use crate::context::{CommandError, Context};
 use crate::conversations::nodes::Walk;
 use crate::due::Due;
 use crate::event::Event;
-use crate::limits::consent::{FORMER_NAMES_MAX, INFORMED_MAX};
+use crate::limits::consent::INFORMED_MAX;
 use crate::limits::team::SCAN_MAX;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault};
 use crate::{
-    NodeId, VERSION_CONSENT, agents, audit, consent, conversations, events, mail, people, repos,
-    requests, tables, tasks, tokens,
+    NodeId, VERSION_CONSENT, VERSION_OWNERS, agents, audit, consent, conversations, events, mail,
+    people, repos, requests, tables, tasks, tokens,
 };
 
 /// Removes a member, and records that as the event `action`.
@@ -42,11 +44,15 @@ pub(super) fn remove(
         return Err(Rejection::conflict(what).into());
     }
     if context.version >= VERSION_CONSENT {
-        remember_name(context, node, &member.name)?;
+        former::remember(context, node, &member.name)?;
         // The leader proposes an expiry, but does not choose it.
         if action == "node.remove" {
             audit::record(context, "remove", &member.name, "")?;
-            warn_if_denied(context, node, &member.name)?;
+            if context.version >= VERSION_OWNERS {
+                announce(context, &member)?;
+            } else {
+                warn_if_denied(context, node, &member.name)?;
+            }
         }
     }
     // The event names the actor, so it has to be recorded before the row is deleted.
@@ -61,17 +67,22 @@ pub(super) fn remove(
     Ok(Reply::Done)
 }
 
-fn remember_name(context: &mut Context<'_>, node: NodeId, name: &str) -> Result<(), Fault> {
-    let mut names = tables::FORMER_NAMES.get(context.state, ())?.unwrap_or_default();
-    if names.len() >= FORMER_NAMES_MAX {
-        names.remove(0);
+/// Tells a machine's owner of its removal. Without the machine's trust, the other owners are told
+/// too, because its own may have no other machine on which to read that.
+fn announce(context: &mut Context<'_>, removed: &Member) -> Result<(), Fault> {
+    let mut machines = Vec::from([removed.id]);
+    if !consent::trusts(context.state, removed.id, context.node)? {
+        machines.extend(members(context.state)?.iter().map(|member| member.id));
     }
-    names.push((node, name.into()));
-    tables::FORMER_NAMES.put(context.state, (), &names)
+    let (remover, name) = (display_name(context.state, context.node)?, &removed.name);
+    let text = format!(
+        "{remover} removed {name} from the cluster. If you did not expect this, check `nexus \
+         agents audit`. To add {name} again, run `nexus invite`."
+    );
+    tell_owners(context, &machines, &text)
 }
 
-/// Tells people that a denied machine removes another. The removal is allowed, because a stolen
-/// machine could otherwise stay by denying all others.
+/// Before state version 20, tells people that a denied machine removes another.
 fn warn_if_denied(context: &mut Context<'_>, node: NodeId, name: &str) -> Result<(), Fault> {
     let (trust, sender) = (consent::Trust::load(context.state)?, context.node);
     let denier = members(context.state)?.into_iter().find(|it| trust.has_denied(it.id, sender));

@@ -203,6 +203,31 @@ pub enum ClusterCommand {
         #[n(0)]
         node: NodeId,
     },
+    /// Gives the proposing machine its first owner. State version 20, as are those below.
+    #[n(14)]
+    ClaimOwner {
+        /// The id that the machine's login name suggests, such as `person:anna`.
+        #[n(0)]
+        person: String,
+    },
+    /// Changes the owner of the proposing machine, or of one that trusts it.
+    #[n(15)]
+    SetOwner {
+        /// The node's id.
+        #[n(0)]
+        node: NodeId,
+        /// The person's id.
+        #[n(1)]
+        person: String,
+    },
+    /// Removes a member without its trust. The leader writes this only if the member is offline, or
+    /// if most machines have denied it.
+    #[n(16)]
+    RemoveLost {
+        /// The node's id.
+        #[n(0)]
+        node: NodeId,
+    },
 }
 
 impl ClusterCommand {
@@ -214,6 +239,9 @@ impl ClusterCommand {
             | Self::Withdraw { .. }
             | Self::Describe { .. }
             | Self::Remove { .. }
+            | Self::RemoveLost { .. }
+            | Self::ClaimOwner { .. }
+            | Self::SetOwner { .. }
             | Self::SetTiming { .. }
             | Self::HoldKey { .. }
             | Self::ReplaceAuthority { .. } => Origin::Member,
@@ -229,6 +257,9 @@ impl ClusterCommand {
     /// Returns the state version that this command needs.
     pub(super) fn needs(&self) -> u32 {
         match self {
+            Self::ClaimOwner { .. } | Self::SetOwner { .. } | Self::RemoveLost { .. } => {
+                crate::VERSION_OWNERS
+            }
             Self::InviteReusable { .. } | Self::Expire { .. } => crate::VERSION_CONTAINERS,
             Self::Appoint { .. } | Self::HoldKey { .. } | Self::ReplaceAuthority { .. } => {
                 crate::VERSION_SIGNERS
@@ -262,6 +293,9 @@ impl ClusterCommand {
             Self::ReplaceAuthority { .. } => "replace_authority",
             Self::InviteReusable { .. } => "invite_reusable",
             Self::Expire { .. } => "expire_member",
+            Self::ClaimOwner { .. } => "claim_owner",
+            Self::SetOwner { .. } => "set_owner",
+            Self::RemoveLost { .. } => "remove_lost",
         }
     }
 }

@@ -280,6 +280,9 @@ pub enum TurnAnswer {
     /// The reason why the agent has not answered.
     #[n(4)]
     Failed(#[n(0)] String),
+    /// The run waits for a person on the member's machine to allow it. State version 20.
+    #[n(5)]
+    AwaitsPermission,
 }
 
 /// The meeting news delivered to a conversation. The marks only rise, so repeating it is harmless.

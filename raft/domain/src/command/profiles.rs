@@ -179,6 +179,13 @@ pub enum ProfileCommand {
         #[n(2)]
         review: FirstReview,
     },
+    /// Reports in its room that a mention waits for a person's permission. State version 20.
+    #[n(10)]
+    AwaitPermission {
+        /// The mention's number.
+        #[n(0)]
+        mention: u64,
+    },
 }
 
 impl ProfileCommand {
@@ -194,6 +201,7 @@ impl ProfileCommand {
             | Self::Claim { .. }
             | Self::Answer { .. }
             | Self::Fail { .. }
+            | Self::AwaitPermission { .. }
             | Self::Reviewed { .. } => Origin::Member,
         }
     }
@@ -210,6 +218,7 @@ impl ProfileCommand {
             Self::Claim { .. } => "mention_claim",
             Self::Answer { .. } => "mention_answer",
             Self::Fail { .. } => "mention_fail",
+            Self::AwaitPermission { .. } => "mention_await_permission",
             Self::Reviewed { .. } => "profile_reviewed",
         }
     }

@@ -523,4 +523,27 @@ pub enum RepoCommand {
         #[n(0)]
         repo: RepoId,
     },
+    /// Reports the origin of this machine's clone. State version 20.
+    #[n(19)]
+    ReportOrigin {
+        /// The repository's id.
+        #[n(0)]
+        repo: RepoId,
+        /// The address, without credentials; empty if the clone has no origin.
+        #[n(1)]
+        address: String,
+    },
+    /// Chooses the repository's origin; from a person. State version 20.
+    #[n(20)]
+    ChooseOrigin {
+        /// The repository's id.
+        #[n(0)]
+        repo: RepoId,
+        /// The address, without credentials.
+        #[n(1)]
+        address: String,
+        /// True if this is a further address of the recorded origin.
+        #[n(2)]
+        is_alias: bool,
+    },
 }

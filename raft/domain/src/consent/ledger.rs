@@ -13,8 +13,9 @@ use super::Trust;
 use super::backlog::UNKNOWN;
 use crate::context::Context;
 use crate::limits::consent::SOURCES_MAX;
+use crate::limits::team::SCAN_MAX;
 use crate::profiles::{self, Profile};
-use crate::store::{Fault, Read};
+use crate::store::{Direction, Fault, Read};
 use crate::tables::TASK_SOURCES;
 use crate::tasks::{self, Stage, Work};
 use crate::{NodeId, TaskId, VERSION_CONSENT, conversations, people, tokens};
@@ -301,6 +302,34 @@ impl TaskSources {
         ledger.declines.extend(machines.iter().map(|machine| (*machine, index)));
         ledger
     }
+}
+
+/// Returns the unfinished tasks that a machine may run or push by a single consent, each with the
+/// source that it covers. Reads at most 1,000 tasks, and also returns whether there are more.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn given_for_tasks(
+    state: &dyn Read,
+    machine: NodeId,
+) -> Result<(Vec<(TaskId, NodeId)>, bool), Fault> {
+    let (trust, mut found) = (Trust::load(state)?, BTreeSet::new());
+    let mut keys = TASK_SOURCES.keys(state, TASK_SOURCES.all(), Direction::Forward);
+    let is_foreign = |key: &Result<(String, TaskId), Fault>| {
+        !key.as_ref().is_ok_and(|(sources, _)| *sources == machine.to_string())
+    };
+    for key in keys.by_ref().filter(is_foreign).take(SCAN_MAX) {
+        let id = key?.1;
+        let ledger = tasks::task(state, id)?.and_then(|task| task.work?.consent);
+        let Some(ledger) = ledger.filter(|it| it.runs.contains_key(&machine)) else { continue };
+        let changes = ledger.sources.iter().map(|(node, source)| (*node, source.index));
+        for (source, index) in changes.chain(ledger.approval) {
+            if source != machine && ledger.has_consent(&trust, machine, source, index) {
+                found.insert((id, source));
+            }
+        }
+    }
+    Ok((found.into_iter().collect(), keys.any(|key| is_foreign(&key))))
 }
 
 /// Returns the machine that is responsible for a caller: the creator of its token, or its home.

@@ -1,7 +1,8 @@
 //! Consent to a repository's shared settings.
 //!
-//! A change is pending until every permanent holder that is up agrees. The other holders do not
-//! delay it: the change goes to their backlog, and they do no work until they consent.
+//! A change is pending until one machine that does the repository's work agrees. The other holders
+//! do not delay it: the change goes to their backlog, and they do no work until they consent. A
+//! change of the approvers, and any change before state version 20, waits for all that are up.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -23,7 +24,7 @@ use crate::limits::consent::{INFORMED_MAX, SETTLED_MAX};
 use crate::reply::Reply;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
-use crate::{NodeId, RepoId, VERSION_CONSENT, audit, cluster, mail};
+use crate::{NodeId, RepoId, VERSION_CONSENT, VERSION_OWNERS, audit, cluster, mail, system};
 
 /// The id of the timer that puts pending settings in force.
 pub(crate) const TIMER: &str = "settings";
@@ -146,7 +147,30 @@ pub(super) fn waiting_for(
             found.push(node);
         }
     }
+    if system::state_version(state)? >= VERSION_OWNERS
+        && listed == proposed.wanted.settings.listed_approvers()
+    {
+        let working = working_owners(state, trust, repo)?;
+        let can_work_continue = working.iter().any(|it| proposed.is_accepted_by(trust, *it));
+        // A denied machine must not stop a worker by changing the settings.
+        found.retain(|node| {
+            working.contains(node) && (!can_work_continue || trust.has_denied(*node, proposed.from))
+        });
+    }
     Ok(found)
+}
+
+/// Returns the owners that are workers or have invited a temporary one. Without any, returns all.
+fn working_owners(
+    state: &dyn Read,
+    trust: &Trust,
+    repo: &Repository,
+) -> Result<Vec<NodeId>, Fault> {
+    let workers = repos::workers(state, &repo.id)?.into_iter();
+    let workers: Vec<_> = workers.map(|it| trust.inviter_of_temporary(it).unwrap_or(it)).collect();
+    let all = owners(trust, repo);
+    let working: Vec<_> = all.iter().copied().filter(|it| workers.contains(it)).collect();
+    Ok(if working.is_empty() { all } else { working })
 }
 
 /// Returns the permanent machines that have added a repository.
@@ -301,7 +325,11 @@ pub(super) fn answer(
         }
         let mut declining = owners(&trust, &repo).into_iter().filter(|it| machines.contains(it));
         let undo = declining.find_map(|owner| ProposedSettings::undo(context, &repo, owner));
-        if let Some(undo) = undo.filter(|_| trust.is_permanent(context.node))
+        // While another worker accepts the settings, a decline stops only the declining machines.
+        let accepts = |node| backlog(&repo, node).is_none_or(|it| it.block(&trust, node).is_none());
+        let can_work_continue = context.version >= VERSION_OWNERS
+            && working_owners(context.state, &trust, &repo)?.into_iter().any(accepts);
+        if let Some(undo) = undo.filter(|_| trust.is_permanent(context.node) && !can_work_continue)
             && let Some(other) = repo.proposed.replace(Box::new(undo))
         {
             other.report_dropped(context, &repo, "proposed the earlier settings")?;

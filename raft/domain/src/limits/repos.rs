@@ -64,3 +64,7 @@ pub const FEEDBACK_KEYS_MAX: usize = 500;
 pub const FEEDBACK_KEY_BYTES_MAX: usize = 100;
 /// The maximum number of approvers that a repository lists.
 pub const APPROVERS_MAX: usize = 32;
+/// Characters of the address of a repository's origin.
+pub const ORIGIN_CHARS_MAX: usize = 500;
+/// Addresses under which machines reach one origin.
+pub const ORIGIN_ADDRESSES_MAX: usize = 16;

@@ -38,6 +38,10 @@ pub(super) fn take_turn(
         return Err(conflict("has no such turn").into());
     }
     context.events.push(Event::Meeting { id: id.into() });
+    if *answer == TurnAnswer::AwaitsPermission {
+        let text = profiles::awaiting_permission(context, &people::name_of(context.state, who)?)?;
+        return announce(context, &meeting, &text, Category::Update, CLUSTER).map(drop);
+    }
     let last_failure = member.failure.take();
     if let TurnAnswer::Started(session) = answer {
         conversations::check_id_in("session", session)?;
@@ -74,7 +78,7 @@ fn speak(
 ) -> Result<(), CommandError> {
     let (id, room) = (&meeting.id, &meeting.room());
     match answer {
-        TurnAnswer::Started(_) | TurnAnswer::Failed(_) => Ok(()),
+        TurnAnswer::Started(_) | TurnAnswer::Failed(_) | TurnAnswer::AwaitsPermission => Ok(()),
         TurnAnswer::Message(text) => chat::send(context, room, text, Category::Chat).map(drop),
         TurnAnswer::Draft(text) if drafts::must_wait(context, meeting)? => {
             chat::send(context, room, text, Category::Proposal).map(drop)

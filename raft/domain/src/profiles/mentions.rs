@@ -262,6 +262,26 @@ pub(super) fn fail(context: &mut Context<'_>, id: u64, why: &str) -> Result<(), 
     give_up(context, &mention, &texts::truncate(&why, limits::FAILURE_CHARS_MAX))
 }
 
+/// Says in a mention's room that its profile waits for permission.
+pub(super) fn await_permission(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
+    let mention = existing(context.state, id)?;
+    if mention.host != context.node || !mention.is_admitted {
+        return Err(conflict(id, "is not ready for this machine"));
+    }
+    if is_open(context.state, &mention.room)? {
+        let text = awaiting_permission(context, &mention.profile)?;
+        let about = id_of(&mention.profile);
+        chat::append(context, &mention.room, Post::by_cluster(&text, Category::Chat, &about))?;
+    }
+    Ok(())
+}
+
+/// Returns the notice that an agent of the proposing machine waits for permission.
+pub(crate) fn awaiting_permission(context: &Context<'_>, name: &str) -> Result<String, Fault> {
+    let machine = cluster::display_name(context.state, context.node)?;
+    Ok(format!("{name} answers once a person on {machine} allows it in their Inbox."))
+}
+
 /// Gives up all mentions of a profile.
 pub(super) fn cancel_all(
     context: &mut Context<'_>,

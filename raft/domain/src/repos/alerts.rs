@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::{Repository, RescuedHead, Target, all, landing_machines, tasks_of, workers};
+use super::{Repository, RescuedHead, Target, all, landing_machines, origin, tasks_of, workers};
 use crate::limits::team::SCAN_MAX;
 use crate::store::{Fault, Read};
 use crate::tasks::{self, Hold, Routing, Stage};
@@ -61,6 +61,8 @@ pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
             found.extend(no_merger(state, repo, target)?);
             found.extend(target.rescued.iter().flatten().map(|it| rescued(repo, target, it)));
         }
+        let disagreement = origin::disagreement(state, repo)?;
+        found.extend(disagreement.map(|text| Alert::warning(repo, "origins", text)));
         found.extend(declined_changes(state, repo)?);
         found.extend(red_bases(state, repo)?);
         found.extend(refusals(state, repo)?);
@@ -94,7 +96,8 @@ fn rescued(repo: &Repository, target: &Target, head: &RescuedHead) -> Alert {
     Alert::warning(repo, &format!("{branch}:{name}"), text)
 }
 
-/// Returns the fix for a queue without a merger, if temporary workers may not merge its tasks.
+/// Returns the fix for a queue without a merger, if some machines may not merge its tasks, because
+/// they are temporary or have another origin.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -103,6 +106,12 @@ pub fn permanent_merger_advice(
     repo: &Repository,
 ) -> Result<Option<String>, Fault> {
     let allowed = landing_machines(state, repo)?;
+    for holder in repo.holders.iter().filter(|it| it.is_added && !allowed.contains(&it.node)) {
+        let why = origin::other_origin(state, repo, holder.node, holder.origin.as_deref())?;
+        if why.is_some() && !crate::senders::is_restricted(state, holder.node)? {
+            return Ok(why);
+        }
+    }
     if workers(state, &repo.id)?.iter().all(|worker| allowed.contains(worker)) {
         return Ok(None);
     }

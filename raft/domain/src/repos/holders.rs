@@ -21,8 +21,8 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::{
-    NodeId, RepoId, VERSION_CHANGES, VERSION_NOTIFICATIONS, cluster, consent, events, people,
-    tables, tasks, texts,
+    NodeId, RepoId, VERSION_CHANGES, VERSION_NOTIFICATIONS, VERSION_OWNERS, cluster, consent,
+    events, people, tables, tasks, texts,
 };
 
 pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, CommandError> {
@@ -68,7 +68,12 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
         repo: Some(repo.id),
         other_agents: Some(add.other_agents.clone()),
     };
-    tasks::replace_offer(context, by, offer)
+    let reply = tasks::replace_offer(context, by, offer)?;
+    if context.version >= VERSION_OWNERS {
+        // A machine that has just become a worker can put its own settings in force.
+        consent::schedule_settling(context, &existing(context.state, &add.repo)?)?;
+    }
+    Ok(reply)
 }
 
 /// Ends the holds and problems that arose under settings which have changed.
@@ -174,7 +179,7 @@ pub(super) fn remove(context: &mut Context<'_>, id: &RepoId) -> Result<Reply, Co
     }
     repo.holders.retain(|holder| holder.node != node);
     if is_last {
-        (repo.target, repo.container) = (None, None);
+        (repo.target, repo.container, repo.origin) = (None, None, None);
         (repo.branches, repo.forge_problem, repo.proposed) = (None, None, None);
         repo.holders.retain_mut(|it| it.is_copy.take().is_none() || !it.offers.is_empty());
     }

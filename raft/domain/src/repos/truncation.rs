@@ -49,6 +49,8 @@ impl RepoCommand {
             | Self::DropRescued { .. }
             | Self::Purge { .. }
             | Self::KeepCopy { .. }
+            | Self::ReportOrigin { .. }
+            | Self::ChooseOrigin { .. }
             | Self::Unpause { .. } => {}
         }
         self

@@ -31,6 +31,8 @@ pub(super) fn refusal(
         refuse_approval(context, *task)
     } else if let Some((repo, ..)) = command.direct_push() {
         refuse_push(context.state, context.node, repo)
+    } else if let Command::Repo(RepoCommand::ChooseOrigin { repo, .. }) = command {
+        refuse_push(context.state, context.node, repo)
     } else if let Command::Repo(RepoCommand::Add(add)) = command {
         refuse_new_list(context.state, context.node, add)
     } else {
@@ -140,7 +142,10 @@ fn is_approver(approver: &Approver, node: NodeId, caller: &str) -> bool {
     Grantee::PersonAt(approver.person.clone(), approver.node).includes(node, Some(caller))
 }
 
-fn settings_of(state: &dyn Read, repo: Option<&RepoId>) -> Result<Option<RepoSettings>, Fault> {
+pub(super) fn settings_of(
+    state: &dyn Read,
+    repo: Option<&RepoId>,
+) -> Result<Option<RepoSettings>, Fault> {
     let Some(repo) = repo else { return Ok(None) };
     Ok(repos::repository(state, repo)?.and_then(|repo| repo.target).map(|target| target.settings))
 }

@@ -137,6 +137,7 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     check_purgeable(context.state, &card, &old)?;
     let why = context.render(&ChangeText::Purged);
     notifications::notify_unassigned(context, &card, &why)?;
+    crate::senders::tell_of_purge(context, &card.task)?;
     erase_steps(context.state, task)?;
     tables::PROPOSED_PLANS.delete_if_present(context.state, task)?;
     card.enter(Stage::Cancelled, context.now.tick);

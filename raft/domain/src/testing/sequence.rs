@@ -164,7 +164,9 @@ impl Sequence {
         }
         if done
             && let Command::Cluster(
-                ClusterCommand::Remove { node } | ClusterCommand::Expire { node },
+                ClusterCommand::Remove { node }
+                | ClusterCommand::RemoveLost { node }
+                | ClusterCommand::Expire { node },
             ) = entry.proposal.command
         {
             // A removed node occasionally keeps proposing.
@@ -457,7 +459,13 @@ impl Sequence {
                 if expired.contains(&node) {
                     return ClusterCommand::Expire { node };
                 }
-                ClusterCommand::Remove { node }
+                let person = "person:owner".into();
+                match self.random.below(8) {
+                    0 => ClusterCommand::ClaimOwner { person },
+                    1 => ClusterCommand::SetOwner { node, person },
+                    2 | 3 => ClusterCommand::RemoveLost { node },
+                    _ => ClusterCommand::Remove { node },
+                }
             }
             94 => {
                 let position = self.some_node();

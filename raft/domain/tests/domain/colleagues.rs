@@ -15,11 +15,11 @@ use crate::logs::owners::{
     plan, push, repo, step,
 };
 
-fn deny((node, _): Sender) -> Command {
+pub(crate) fn deny((node, _): Sender) -> Command {
     Command::Agents(AgentCommand::Deny { who: Grantee::Member(node) })
 }
 
-fn remove((node, _): Sender) -> Command {
+pub(crate) fn remove((node, _): Sender) -> Command {
     Command::Cluster(ClusterCommand::Remove { node })
 }
 
@@ -28,13 +28,13 @@ fn setup(command: &str) -> Command {
 }
 
 /// Answers the oldest request of [`ALPHA`].
-fn answer(owners: &mut Owners, answer: Answer) {
+pub(crate) fn answer(owners: &mut Owners, answer: Answer) {
     let request = consent::requests(&owners.store, ALPHA.0).unwrap().remove(0);
     let (subject, revision, by) = (request.subject, request.revision, ANNA.1.into());
     owners.run(ALPHA, Command::Consent(ConsentCommand::Answer { subject, revision, answer, by }));
 }
 
-fn was_told(owners: &Owners, (_, person): Sender, words: &str) -> bool {
+pub(crate) fn was_told(owners: &Owners, (_, person): Sender, words: &str) -> bool {
     let mut all = mail::all(&owners.store).flatten();
     all.any(|(to, _, text)| to == person && text.is_some_and(|text| text.contains(words)))
 }

@@ -27,24 +27,16 @@ use crate::logs::{self, Log};
 /// Returns a number for each command; a new one must be added here, and to a log.
 fn number(command: &Command) -> usize {
     match command {
-        Command::Cluster(ClusterCommand::Found { .. }) => 0,
+        Command::Cluster(command) => cluster_number(command),
         Command::System(SystemCommand::Started { .. }) => 1,
         Command::System(SystemCommand::ClockStep { .. }) => 2,
         Command::System(SystemCommand::Upgrade { .. }) => 3,
         Command::System(SystemCommand::Fire { .. }) => 4,
-        Command::Cluster(ClusterCommand::Invite { .. }) => 5,
-        Command::Cluster(ClusterCommand::Withdraw { .. }) => 6,
-        Command::Cluster(ClusterCommand::Admit { .. }) => 7,
-        Command::Cluster(ClusterCommand::Describe { .. }) => 8,
-        Command::Cluster(ClusterCommand::Remove { .. }) => 9,
-        Command::Cluster(ClusterCommand::SetTiming { .. }) => 10,
-        Command::Cluster(ClusterCommand::Burn { .. }) => 11,
         Command::Conversation(ConversationCommand::Register { .. }) => 12,
         Command::Conversation(ConversationCommand::Transition { .. }) => 13,
         Command::Conversation(ConversationCommand::SetProfile { .. }) => 14,
         Command::Chat(ChatCommand::Send { .. }) => 15,
         Command::Chat(ChatCommand::Take { .. }) => 16,
-        Command::Cluster(ClusterCommand::Voters { .. }) => 17,
         Command::Project(ProjectCommand::Sync { .. }) => 18,
         Command::Project(ProjectCommand::Update { .. }) => 19,
         Command::Project(ProjectCommand::Rename { .. }) => 20,
@@ -70,11 +62,6 @@ fn number(command: &Command) -> usize {
         Command::Conversation(ConversationCommand::Nodes { .. }) => 40,
         Command::Chat(ChatCommand::Prune { .. }) => 41,
         Command::Chat(ChatCommand::Clear) => 42,
-        Command::Cluster(ClusterCommand::Appoint { .. }) => COMMANDS - 4,
-        Command::Cluster(ClusterCommand::HoldKey { .. }) => COMMANDS - 3,
-        Command::Cluster(ClusterCommand::ReplaceAuthority { .. }) => COMMANDS - 2,
-        Command::Cluster(ClusterCommand::InviteReusable { .. }) => usize::MAX - 1,
-        Command::Cluster(ClusterCommand::Expire { .. }) => usize::MAX,
         Command::Meeting(command) => logs::meetings::number(command),
         Command::Mail(MailCommand::Broadcast { .. }) => 2_102,
         Command::Mail(MailCommand::MarkRead { .. }) => 4_800,
@@ -93,6 +80,28 @@ fn number(command: &Command) -> usize {
         Command::Profile(command) => 2_000 + logs::profiles::number(command),
         Command::Consent(command) => 2_300 + logs::v16::number(command),
         Command::Token(command) => FIRST_TOKEN_NUMBER + logs::tokens::number(command),
+    }
+}
+
+fn cluster_number(command: &ClusterCommand) -> usize {
+    match command {
+        ClusterCommand::Found { .. } => 0,
+        ClusterCommand::Invite { .. } => 5,
+        ClusterCommand::Withdraw { .. } => 6,
+        ClusterCommand::Admit { .. } => 7,
+        ClusterCommand::Describe { .. } => 8,
+        ClusterCommand::Remove { .. } => 9,
+        ClusterCommand::SetTiming { .. } => 10,
+        ClusterCommand::Burn { .. } => 11,
+        ClusterCommand::Voters { .. } => 17,
+        ClusterCommand::Appoint { .. } => COMMANDS - 4,
+        ClusterCommand::HoldKey { .. } => COMMANDS - 3,
+        ClusterCommand::ReplaceAuthority { .. } => COMMANDS - 2,
+        ClusterCommand::InviteReusable { .. } => usize::MAX - 1,
+        ClusterCommand::Expire { .. } => usize::MAX,
+        ClusterCommand::ClaimOwner { .. } => 5_000,
+        ClusterCommand::SetOwner { .. } => 5_001,
+        ClusterCommand::RemoveLost { .. } => 5_002,
     }
 }
 
@@ -163,7 +172,8 @@ fn every_command_keeps_its_bytes() {
             + logs::tokens::COMMANDS
             + logs::v14::COMMANDS
             + logs::v16::COMMANDS
-            + logs::v17::COMMANDS,
+            + logs::v17::COMMANDS
+            + logs::v20::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -205,7 +215,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x70..0x80)
         .chain(0x80..0x85)
         .chain(0x90..0x93)
-        .chain([0x09, 0x5e, 0x98, 0x99, 0x9e, 0x9f, 0xa0, 0xa1, 0xb8, 0xb9])
+        .chain([0x09, 0x5e, 0x98, 0x99, 0x9e, 0x9f, 0xa0, 0xa1, 0xa2, 0xb8, 0xb9])
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }

@@ -26,6 +26,7 @@ async fn approval_is_sent_without_its_command_to_those_who_may_answer() {
     let _sent = desk.node.nexus(&["send", "ben", "hello", "--as", "anna"]).await.success();
     assert_eq!(ben.texts(1).await, ["hello"]);
 
+    sofa.trust_all().await;
     let _removed = desk.node.nexus(&["node", "remove", "sofa"]).await.success();
     let inbox = desk.node.http().get("/api/inbox?by=person:anna").await.unwrap();
     let items = inbox["items"].as_array().unwrap();

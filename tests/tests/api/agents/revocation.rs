@@ -79,6 +79,7 @@ async fn a_person_can_be_bound_to_a_machine_and_removal_stops_its_runs() {
 
     allow(&desk.node, &["all", "steer"]).await;
     let (_, path) = start_run(&sofa).await;
+    sofa.trust_all().await;
     let _ended = desk.node.nexus(&["node", "remove", "sofa"]).await.success();
     wait_for_run(&desk.node, &path, |run| run["status"] == "stopped").await;
 }

@@ -370,6 +370,7 @@ async fn the_first_node_may_be_removed_once_others_can_let_machines_join() {
         if status["tolerance"] == 1 && signers == Some(3) { Ok(()) } else { Err(status) }
     })
     .await;
+    first.trust_all().await;
     // The new voters are recorded shortly after their promotion.
     wait::until("the removal", TIMEOUT, async || {
         let removed = second.nexus(&["node", "remove", "first"]).await;

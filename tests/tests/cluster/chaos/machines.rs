@@ -183,6 +183,8 @@ impl Machines {
         .await;
         let mut node = Node::with(name, self.all[at].setup.clone());
         node.join_via(inviter, &["--voter", ttl]).await;
+        // Any permanent member may be asked to remove it.
+        node.trust_all().await;
         self.set_node(at, Some(node));
     }
 

@@ -4,8 +4,25 @@ use super::{Check, RepoCommand, Report};
 use crate::command::Origin;
 
 impl RepoCommand {
+    /// Returns the state version that the command needs, unless `Command::needs` finds a newer one.
+    pub(in crate::command) fn needs(&self) -> u32 {
+        if self.names_approvers() || self.announces_pull_request() {
+            crate::VERSION_CONSENT
+        } else if self.needs_changes_version() {
+            crate::VERSION_CHANGES
+        } else if self.needs_outcomes_version() {
+            crate::VERSION_OUTCOMES
+        } else if self.needs_containers_version() {
+            crate::VERSION_CONTAINERS
+        } else if self.needs_notifications_version() {
+            crate::VERSION_NOTIFICATIONS
+        } else {
+            crate::VERSION_REPOSITORIES
+        }
+    }
+
     /// Returns whether the command needs state version 10.
-    pub(in crate::command) fn needs_notifications_version(&self) -> bool {
+    fn needs_notifications_version(&self) -> bool {
         matches!(
             self,
             Self::SetProblem { .. } | Self::Report { report: Report::Checked { .. }, .. }
@@ -13,19 +30,19 @@ impl RepoCommand {
     }
 
     /// Returns whether the command needs state version 11.
-    pub(in crate::command) fn needs_containers_version(&self) -> bool {
+    fn needs_containers_version(&self) -> bool {
         matches!(self, Self::Add(add) if add.container.is_some())
     }
 
     /// Returns whether the command needs state version 13.
-    pub(in crate::command) fn needs_outcomes_version(&self) -> bool {
+    fn needs_outcomes_version(&self) -> bool {
         let Self::Report { report, .. } = self else { return false };
         matches!(report, Report::FollowedUp { .. })
             || matches!(report, Report::Submitted(submission) if submission.remarks.is_some())
     }
 
     /// Returns whether the command needs state version 15.
-    pub(in crate::command) fn needs_changes_version(&self) -> bool {
+    fn needs_changes_version(&self) -> bool {
         match self {
             Self::Add(add) => {
                 add.settings.iter().any(|it| it.caches.is_some() || it.has_serial_checks.is_some())
@@ -37,6 +54,8 @@ impl RepoCommand {
             | Self::PullRequest { .. }
             | Self::Revert { .. }
             | Self::Purge { .. }
+            | Self::ReportOrigin { .. }
+            | Self::ChooseOrigin { .. }
             | Self::KeepCopy { .. } => true,
             Self::Remove { .. }
             | Self::Attach { .. }
@@ -52,21 +71,23 @@ impl RepoCommand {
     }
 
     /// Returns whether the command has a list of approvers, which needs state version 16.
-    pub(in crate::command) fn names_approvers(&self) -> bool {
+    fn names_approvers(&self) -> bool {
         matches!(self, Self::Add(add) if add.settings.iter().any(|it| it.approvers.is_some()))
     }
 
     /// Returns whether the command announces a pull request, which needs state version 16.
-    pub(in crate::command) fn announces_pull_request(&self) -> bool {
+    fn announces_pull_request(&self) -> bool {
         matches!(self, Self::Report { report: Report::Publishing { .. }, .. })
     }
 
     /// Returns the kind of sender that may propose this command.
     pub(in crate::command) fn origin(&self) -> Origin {
         match self {
-            Self::Add(_) | Self::Remove { .. } | Self::Revert { .. } | Self::Purge { .. } => {
-                Origin::Caller
-            }
+            Self::Add(_)
+            | Self::Remove { .. }
+            | Self::Revert { .. }
+            | Self::Purge { .. }
+            | Self::ChooseOrigin { .. } => Origin::Caller,
             Self::Attach { .. }
             | Self::SetAgents { .. }
             | Self::MoveHead { .. }
@@ -81,6 +102,7 @@ impl RepoCommand {
             | Self::SetStuck { .. }
             | Self::DropRescued { .. }
             | Self::PullRequest { .. }
+            | Self::ReportOrigin { .. }
             | Self::KeepCopy { .. } => Origin::Member,
         }
     }
@@ -107,6 +129,8 @@ impl RepoCommand {
             Self::Revert { .. } => "repo_revert",
             Self::Purge { .. } => "repo_purge",
             Self::KeepCopy { .. } => "repo_keep_copy",
+            Self::ReportOrigin { .. } => "repo_report_origin",
+            Self::ChooseOrigin { .. } => "repo_choose_origin",
         }
     }
 }

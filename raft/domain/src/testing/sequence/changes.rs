@@ -47,6 +47,14 @@ impl Sequence {
         let all: Vec<_> = repos::tasks_of(&self.state, &repo).flatten().map(|it| it.id).collect();
         let followed = tasks::followed_pull_requests(&self.state, &repo).ok()?;
         let command = match (self.random.below(12), self.random.one(&followed)) {
+            (0, _) if self.random.chance(40) => {
+                let address = (*self.random.one(&["git.example/shop", "git.example/fork"])?).into();
+                if self.random.chance(30) {
+                    let choose = RepoCommand::ChooseOrigin { repo, address, is_alias: false };
+                    return self.as_person(Command::Repo(choose));
+                }
+                RepoCommand::ReportOrigin { repo, address }
+            }
             (0, _) => RepoCommand::KeepCopy { repo },
             (1, _) => {
                 let problem = self.random.chance(50).then(|| "origin is down".into());

@@ -57,6 +57,7 @@ fn moderated() -> impl Strategy<Value = MeetingCommand> {
         text().prop_map(TurnAnswer::Started),
         text().prop_map(TurnAnswer::Draft),
         text().prop_map(TurnAnswer::Failed),
+        Just(TurnAnswer::AwaitsPermission),
     ];
     prop_oneof![
         (text(), text(), number(), invitees()).prop_map(|(topic, question, ticks, invitees)| {

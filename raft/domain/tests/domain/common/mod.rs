@@ -116,6 +116,10 @@ fn cluster() -> BoxedStrategy<ClusterCommand> {
             ClusterCommand::Describe { name, host, addresses }
         }),
         number().prop_map(|node| ClusterCommand::Remove { node: NodeId(node) }),
+        number().prop_map(|node| ClusterCommand::RemoveLost { node: NodeId(node) }),
+        text().prop_map(|person| ClusterCommand::ClaimOwner { person }),
+        (number(), text())
+            .prop_map(|(node, person)| ClusterCommand::SetOwner { node: NodeId(node), person }),
         vec(number(), 0..20).prop_map(|voters| ClusterCommand::Voters {
             voters: voters.into_iter().map(NodeId).collect()
         }),

@@ -27,6 +27,7 @@ pub(super) fn command() -> BoxedStrategy<ProfileCommand> {
         (number(), number())
             .prop_map(|(mention, process)| ProfileCommand::Claim { mention, process }),
         (number(), text()).prop_map(|(mention, text)| ProfileCommand::Answer { mention, text }),
+        number().prop_map(|mention| ProfileCommand::AwaitPermission { mention }),
         (number(), text()).prop_map(|(mention, why)| ProfileCommand::Fail { mention, why }),
         (number(), number(), review()).prop_map(|(task, epoch, review)| ProfileCommand::Reviewed {
             task: TaskId(task),

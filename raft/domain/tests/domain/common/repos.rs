@@ -81,7 +81,7 @@ fn problem() -> BoxedStrategy<Problem> {
 
 /// Generates a command of state version 15.
 fn of_changes() -> BoxedStrategy<RepoCommand> {
-    let parts = (0..9u8, task(), commit(), stored(), text(), option::of(text()), problem());
+    let parts = (0..11u8, task(), commit(), stored(), text(), option::of(text()), problem());
     let commands = parts.prop_map(|(kind, task, commit, tip, text, note, problem)| {
         let optional = note.is_some().then(|| problem.clone());
         let (task, repo, onto) = (TaskId(task), RepoId(commit.0.clone()), commit.clone());
@@ -89,6 +89,8 @@ fn of_changes() -> BoxedStrategy<RepoCommand> {
         match kind {
             0 => RepoCommand::KeepCopy { repo },
             1 => RepoCommand::Purge { task },
+            9 => RepoCommand::ReportOrigin { repo, address: text },
+            10 => RepoCommand::ChooseOrigin { repo, address: text, is_alias: note.is_some() },
             2 => RepoCommand::SetStuck { repo, branch: note, problem: Some(problem) },
             3 => RepoCommand::DropRescued { repo, branch: text },
             4 => {

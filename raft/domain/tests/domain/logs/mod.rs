@@ -26,6 +26,7 @@ pub(crate) mod v17;
 mod v18;
 mod v19;
 mod v2;
+pub(crate) mod v20;
 mod v3;
 pub(crate) mod v4;
 pub(crate) mod v5;
@@ -52,7 +53,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 31] {
+pub(crate) fn all() -> [Log; 32] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -86,5 +87,6 @@ pub(crate) fn all() -> [Log; 31] {
         Log { prefix: "v17/", entries: v17::log(), shared: 0 },
         Log { prefix: "v18/", entries: v18::log(), shared: 0 },
         Log { prefix: "v19/", entries: v19::log(), shared: 0 },
+        Log { prefix: "v20/", entries: v20::log(), shared: 0 },
     ]
 }

@@ -31,6 +31,7 @@ pub(crate) fn number(command: &ProfileCommand) -> usize {
         ProfileCommand::Answer { .. } => 7,
         ProfileCommand::Fail { .. } => 8,
         ProfileCommand::Reviewed { .. } => 9,
+        ProfileCommand::AwaitPermission { .. } => 20_000,
     }
 }
 

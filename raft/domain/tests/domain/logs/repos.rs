@@ -42,6 +42,8 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
         RepoCommand::Revert { .. } => 28,
         RepoCommand::Purge { .. } => 29,
         RepoCommand::KeepCopy { .. } => 30,
+        RepoCommand::ReportOrigin { .. } => 30_000,
+        RepoCommand::ChooseOrigin { .. } => 30_001,
         RepoCommand::Report { report, .. } => match report {
             Report::Prepared { .. } => 10,
             Report::Checkpoint(_) => 11,

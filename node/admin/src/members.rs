@@ -1,0 +1,137 @@
+//! Removes machines, and changes their owners.
+
+use nexus_contract::browsers::PERSON;
+use nexus_contract::http::Done;
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
+use nexus_domain::NodeId;
+use nexus_domain::cluster::{self, Member};
+use nexus_node_config::value;
+use nexus_node_core::machines::require_permanent;
+use nexus_node_core::{Context, errors, owner};
+use nexus_raft::Cluster;
+use nexus_rt::boxed;
+
+/// A person's statements about a machine that is to be removed.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Removal {
+    /// True if it may be the only machine with the authority's key.
+    pub accepts_losing_key: bool,
+    /// True if it is gone for good, so that its owner cannot remove it.
+    pub is_lost: bool,
+}
+
+/// Makes a person the owner of the member with this name or id.
+///
+/// # Errors
+/// If there is no such member, it does not trust this one, or no quorum answers.
+#[boxed]
+pub async fn set_owner(context: &Context, name: &str, person: &str) -> Result<Done, ApiError> {
+    let person = value::person(person.trim())
+        .map_err(|fix| ApiError::of_field(ErrorCode::InvalidArguments, "owner", &fix))?;
+    let members = context.read(|view| cluster::members(view)).await?.value;
+    let member = find(&members, name)?;
+    owner::set(context, member.id, format!("{PERSON}{person}")).await?;
+    let mut report = format!("{} belongs to {person}.", member.name);
+    let former = member.owner.as_deref().and_then(|id| id.strip_prefix(PERSON));
+    if let Some(former) = former.filter(|former| *former != person) {
+        report.push_str(&format!(
+            " The messages and tasks of {former} stay theirs: see `nexus inbox --as {former}`. To \
+             sign a browser in as {person}, run `nexus open` on {}.",
+            member.name
+        ));
+    }
+    Ok(Done::new(report))
+}
+
+fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member, ApiError> {
+    let named = members.iter().find(|member| member.name == name);
+    let by_id = || {
+        let id = name.parse::<NodeId>().ok()?;
+        members.iter().find(|member| member.id == id)
+    };
+    named.or_else(by_id).ok_or_else(|| {
+        let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
+        ApiError::new(ErrorCode::NotFound, format!("machine {name:?} does not exist"))
+            .with_hint(Hint::text(format!("the machines are {}", names.join(", "))))
+            .with_suggestions(name, names)
+    })
+}
+
+/// Returns the error for removing the only signer. The cluster cannot know whether the key has a
+/// backup.
+fn only_signer_protected(name: &str) -> ApiError {
+    ApiError::new(
+        ErrorCode::Conflict,
+        format!(
+            "only {name} is known to have authority.key, which is needed to add machines and renew \
+             certificates, so nothing was done. First add a machine with `nexus invite --voter`, \
+             which shares the key. Or copy authority.key and authority.crt from its data folder to \
+             that of another machine, and restart that node. To accept losing the key, use --force \
+             (force=true)"
+        ),
+    )
+}
+
+/// Removes the member with this name or id. A temporary member can remove only itself.
+///
+/// # Errors
+/// If there is no such member, it may not be removed, or no quorum answers.
+#[boxed]
+pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Done, ApiError> {
+    let known = |view: &nexus_raft::View<'_>| {
+        Ok((cluster::members(view)?, cluster::signers(view)?.holders))
+    };
+    let (members, signers) = handle.read_local(known).map_err(errors::read_failed)?;
+    let member = find(&members, name)?;
+    let is_temporary = members.iter().any(|it| it.id == handle.node() && it.temporary.is_some());
+    if is_temporary && member.id != handle.node() {
+        require_permanent(handle, "remove another machine")?;
+    } else if signers == [member.id] && members.len() > 1 && !options.accepts_losing_key {
+        if handle.local_status().conflicts.iter().any(|conflict| conflict.is_fork) {
+            let text = format!(
+                "only {} has the key that lets machines join, so nothing was done. To keep this \
+                 machine's data, run `nexus down` and `nexus recover` here",
+                member.name
+            );
+            return Err(ApiError::new(ErrorCode::Conflict, text));
+        }
+        return Err(only_signer_protected(&member.name));
+    }
+    let how_to_check = if member.id == handle.node() {
+        // A removed node gets no updates, so its web UI cannot show the outcome.
+        Hint::text(
+            "a removed machine gets no more updates: run `nexus status` on another machine to \
+             check the result",
+        )
+    } else {
+        Hint::CheckList { of: Listing::Machines }
+    };
+    let removed = if options.is_lost {
+        handle.remove_lost(member.id).await
+    } else {
+        handle.remove(member.id).await
+    };
+    removed.map_err(|error| {
+        let error = errors::admin_write_failed("node remove", error, how_to_check);
+        // An earlier removal is about to finish.
+        if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }
+    })?;
+    let mut report = format!(
+        "Removed {}. Its data folder can no longer be used with this cluster.",
+        member.name
+    );
+    let version = handle.read_local(|view| nexus_domain::system::state_version(view));
+    if version.is_ok_and(|version| version >= nexus_domain::VERSION_CONSENT) {
+        report.push_str(
+            " Its webhooks and pending settings are deleted, and its unfinished tasks need \
+             consent.",
+        );
+    }
+    if let Some(cluster::Temporary { invite, .. }) = &member.temporary {
+        report.push_str(&format!(
+            " It can join again while its invite is open: `nexus invite revoke {invite}` prevents \
+             that."
+        ));
+    }
+    Ok(Done::new(report))
+}

@@ -1,0 +1,96 @@
+//! The person who owns this machine.
+
+use std::time::Duration;
+
+use nexus_contract::ApiError;
+use nexus_contract::browsers::PERSON;
+use nexus_domain::command::ClusterCommand;
+use nexus_domain::{Actor, Command, NodeId, VERSION_OWNERS, cluster, system};
+use nexus_raft::{Hint, Request};
+use nexus_rt::{CancellationToken, boxed};
+
+use crate::{Context, errors};
+
+/// The delay before a failed claim is repeated.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The time for which a join waits to catch up, and again for its owner to be recorded.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns the id of this machine's owner, or before that is recorded, of its account's person.
+pub fn id(context: &Context) -> String {
+    recorded(context, context.cluster.node())
+        .unwrap_or_else(|| format!("{PERSON}{}", nexus_node_config::owner::person(&context.data)))
+}
+
+/// Returns the id of a machine's owner, if the log has one.
+pub fn recorded(context: &Context, node: NodeId) -> Option<String> {
+    context.cluster.read_local(|view| cluster::owner_of(view, node)).ok().flatten()
+}
+
+/// Makes a person the owner of a machine.
+///
+/// # Errors
+/// If that machine does not trust this one, the cluster is too old, or no quorum answers.
+#[boxed]
+pub async fn set(context: &Context, node: NodeId, person: String) -> Result<(), ApiError> {
+    propose(context, ClusterCommand::SetOwner { node, person }).await?;
+    save(context)
+}
+
+/// Waits briefly until a machine that has just joined knows its owner, and returns their name.
+#[boxed]
+pub async fn wait_after_join(context: &Context) -> Option<String> {
+    context.cluster.ready(JOIN_TIMEOUT).await;
+    tokio::time::timeout(JOIN_TIMEOUT, claim(context)).await.ok()?.ok()?;
+    let owner = recorded(context, context.cluster.node())?;
+    owner.strip_prefix(PERSON).map(str::to_owned)
+}
+
+/// Claims an owner once the cluster records owners, and keeps the data folder's copy current.
+#[boxed]
+pub async fn follow(context: Context, token: CancellationToken) {
+    let work = async {
+        let mut members = context.cluster.members_changed();
+        let mut hints = context.cluster.background_hints();
+        loop {
+            members.mark_unchanged();
+            if let Err(error) = claim(&context).await {
+                tracing::debug!(%error, "the owner of this machine is not recorded yet");
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            }
+            if recorded(&context, context.cluster.node()).is_none() {
+                // Only a new state version, or this machine's admission, can change that.
+                let _any_change: Result<Hint, _> = hints.recv().await;
+            } else if members.changed().await.is_err() {
+                return;
+            }
+        }
+    };
+    token.run_until_cancelled(work).await;
+}
+
+async fn claim(context: &Context) -> Result<(), ApiError> {
+    let is_due = context.cluster.read_local(|view| {
+        let member = cluster::member(view, context.cluster.node())?;
+        Ok(system::state_version(view)? >= VERSION_OWNERS
+            && member.is_some_and(|member| member.owner.is_none()))
+    });
+    if is_due.map_err(errors::read_failed)? {
+        propose(context, ClusterCommand::ClaimOwner { person: id(context) }).await?;
+    }
+    save(context)
+}
+
+async fn propose(context: &Context, command: ClusterCommand) -> Result<(), ApiError> {
+    let request = Request { actor: Actor::Node, id: None, command: Command::Cluster(command) };
+    let written = context.cluster.propose(request).await;
+    written.map(drop).map_err(|error| errors::write_failed("nexus node owner", error))
+}
+
+/// Copies the recorded owner to the data folder.
+fn save(context: &Context) -> Result<(), ApiError> {
+    let owner = recorded(context, context.cluster.node());
+    let Some(name) = owner.as_deref().and_then(|id| id.strip_prefix(PERSON)) else { return Ok(()) };
+    nexus_node_config::owner::save(&context.data, name).map_err(ApiError::internal)
+}

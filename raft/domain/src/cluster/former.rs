@@ -1,0 +1,40 @@
+//! The machines that have been removed.
+
+use crate::context::Context;
+use crate::limits::consent::FORMER_NAMES_MAX;
+use crate::store::{Fault, Read};
+use crate::{NodeId, VERSION_OWNERS, tables};
+
+/// Returns whether a node that is not a member may have been one. If not, and it has a certificate,
+/// it was admitted by an entry that this state lacks.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn may_have_left(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
+    let above = tables::CLUSTER.get(state, ())?.and_then(|row| row.remembered_above);
+    let names = tables::FORMER_NAMES.get(state, ())?.unwrap_or_default();
+    Ok(above.is_none_or(|above| node <= above) || names.iter().any(|(id, _)| *id == node))
+}
+
+/// Records that machines up to this id may have been removed and forgotten.
+pub(crate) fn remember_removals_above(
+    context: &mut Context<'_>,
+    node: NodeId,
+) -> Result<(), Fault> {
+    let Some(mut row) = tables::CLUSTER.get(context.state, ())? else { return Ok(()) };
+    row.remembered_above = row.remembered_above.max(Some(node));
+    tables::CLUSTER.put(context.state, (), &row)
+}
+
+/// Remembers a removed machine.
+pub(super) fn remember(context: &mut Context<'_>, node: NodeId, name: &str) -> Result<(), Fault> {
+    let mut names = tables::FORMER_NAMES.get(context.state, ())?.unwrap_or_default();
+    if names.len() >= FORMER_NAMES_MAX {
+        let (forgotten, _) = names.remove(0);
+        if context.version >= VERSION_OWNERS {
+            remember_removals_above(context, forgotten)?;
+        }
+    }
+    names.push((node, name.into()));
+    tables::FORMER_NAMES.put(context.state, (), &names)
+}

@@ -1,0 +1,103 @@
+//! The people who own machines. State version 20.
+//!
+//! The owner is the person that a machine's commands act as, and who is told what happens to it.
+//! Any machine can name any person, so ownership gives no permission: only trust does.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+
+use super::{Member, existing, member, members};
+use crate::context::{CommandError, Context};
+use crate::event::Event;
+use crate::limits::NAME_CHARS_MAX;
+use crate::limits::consent::INFORMED_MAX;
+use crate::people::{self, PERSON};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::{Fault, Read};
+use crate::{NodeId, audit, conversations, mail, names, tables};
+
+/// Returns the id of the person who owns a member, once that is recorded.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn owner_of(state: &dyn Read, node: NodeId) -> Result<Option<String>, Fault> {
+    Ok(member(state, node)?.and_then(|member| member.owner))
+}
+
+/// Records a machine's first owner. A machine from before state version 20 keeps its person. A
+/// newer one is another person even if the login names are equal, and so gets a free name.
+pub(super) fn claim(context: &mut Context<'_>, person: &str) -> Result<Reply, CommandError> {
+    let wanted = checked_name(person)?;
+    let member = existing(context.state, context.node)?;
+    if member.owner.is_some() {
+        return Ok(Reply::Done);
+    }
+    let state: &dyn Read = &*context.state;
+    let mut name = String::from(wanted);
+    if member.needs_new_owner.is_some() && is_taken(state, wanted, member.id)? {
+        let longer = format!("{wanted}-{}", member.name.to_ascii_lowercase());
+        let is_taken = |name: &str| is_taken(state, name, member.id);
+        name = names::free(&longer, &longer, '-', NAME_CHARS_MAX, is_taken)?
+            .ok_or_else(|| Rejection::conflict("person: is taken, choose another name"))?;
+    }
+    save(context, member, format!("{PERSON}{name}"))
+}
+
+/// Changes a machine's owner. The former owner keeps all messages and tasks.
+pub(super) fn set(
+    context: &mut Context<'_>,
+    node: NodeId,
+    person: &str,
+) -> Result<Reply, CommandError> {
+    let name = checked_name(person)?;
+    let member = existing(context.state, node)?;
+    if member.owner.as_deref() == Some(person) {
+        return Ok(Reply::Done);
+    }
+    audit::record(context, "owner", &member.name, name)?;
+    save(context, member, person.into())
+}
+
+/// Sends a message to the owners of some machines, except the owner of the proposing one.
+pub(crate) fn tell_owners(
+    context: &mut Context<'_>,
+    machines: &[NodeId],
+    text: &str,
+) -> Result<(), Fault> {
+    let mut told = BTreeSet::from_iter(owner_of(context.state, context.node)?);
+    for node in machines {
+        if told.len() <= INFORMED_MAX
+            && let Some(owner) = owner_of(context.state, *node)?
+            && told.insert(owner.clone())
+        {
+            mail::inform(context, &owner, text)?;
+        }
+    }
+    Ok(())
+}
+
+fn checked_name(person: &str) -> Result<&str, Rejection> {
+    conversations::check_id_in("person", person)?;
+    let name = person.strip_prefix(PERSON).unwrap_or_default();
+    names::check("person", name, NAME_CHARS_MAX)?;
+    Ok(name)
+}
+
+/// Returns whether a name belongs to another machine, which may not have claimed it yet.
+fn is_taken(state: &dyn Read, name: &str, own: NodeId) -> Result<bool, Fault> {
+    let person = format!("{PERSON}{name}");
+    let first_machine = people::own_machine(state, &person)?;
+    Ok(members(state)?.iter().filter(|other| other.id != own).any(|other| match &other.owner {
+        Some(owner) => *owner == person,
+        None => first_machine == Some(other.id),
+    }))
+}
+
+fn save(context: &mut Context<'_>, member: Member, owner: String) -> Result<Reply, CommandError> {
+    let member = Member { owner: Some(owner), needs_new_owner: None, ..member };
+    tables::MEMBERS.put(context.state, member.id, &member)?;
+    context.events.push(Event::Members { node: member.id });
+    Ok(Reply::Done)
+}

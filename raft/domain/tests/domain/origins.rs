@@ -1,0 +1,95 @@
+//! A repository has one recorded origin, and only machines with that origin land on it.
+
+use nexus_domain::command::repos::{AddRepo, LandMode, RepoSettings};
+use nexus_domain::command::{Command, RepoCommand};
+use nexus_domain::{NodeId, repos};
+
+use crate::colleagues::{deny, was_told};
+use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, GUEST, Owners, TEMPORARY, add, holding, repo};
+use crate::logs::v20::{choose_origin, report_origin, start};
+
+/// Returns a cluster in which alpha has added the repository, and beta is its only worker.
+fn pushing() -> Owners {
+    let mut owners = start();
+    let settings = Some(RepoSettings { land: LandMode::Push, ..RepoSettings::default() });
+    owners.run(ANNA, add(AddRepo { settings, ..holding() }));
+    owners
+}
+
+fn add_worker(owners: &mut Owners) {
+    owners.run(BEN, add(AddRepo { max_agents: 1, ..holding() }));
+}
+
+fn mergers(owners: &Owners) -> Vec<NodeId> {
+    let repo = repos::repository(&owners.store, &repo()).unwrap().unwrap();
+    repos::landing_machines(&owners.store, &repo).unwrap()
+}
+
+fn recorded(owners: &Owners) -> Vec<String> {
+    repos::repository(&owners.store, &repo()).unwrap().unwrap().origin.unwrap_or_default()
+}
+
+#[test]
+fn worker_with_a_fork_does_not_land_until_it_has_the_origin() {
+    let mut owners = pushing();
+    owners.run(ALPHA, report_origin("host/team"));
+    add_worker(&mut owners);
+    owners.run(BETA, report_origin("host/fork"));
+    assert_eq!(mergers(&owners), [ALPHA.0]);
+    owners.run(BETA, report_origin("host/team"));
+    assert_eq!(mergers(&owners), [BETA.0]);
+}
+
+#[test]
+fn fork_does_not_become_the_origin_when_the_others_leave() {
+    let mut owners = pushing();
+    owners.run(ALPHA, report_origin("host/team"));
+    add_worker(&mut owners);
+    owners.run(BETA, report_origin("host/fork"));
+    owners.run(ANNA, Command::Repo(RepoCommand::Remove { repo: repo() }));
+    owners.run(BETA, report_origin("host/fork"));
+    assert_eq!((recorded(&owners), mergers(&owners)), (vec!["host/team".into()], Vec::new()));
+}
+
+#[test]
+fn origin_moves_once_every_clone_has_the_new_address() {
+    let mut owners = pushing();
+    add_worker(&mut owners);
+    owners.run(GUEST, add(holding()));
+    owners.run(TEMPORARY, report_origin("host/fork"));
+    for address in ["host/old", "host/new"] {
+        let before = recorded(&owners);
+        owners.run(ALPHA, report_origin(address));
+        assert_eq!(recorded(&owners), before);
+        owners.run(BETA, report_origin(address));
+        assert_eq!(recorded(&owners), [address]);
+    }
+}
+
+#[test]
+fn clones_that_differ_from_the_start_land_nothing_until_a_person_chooses() {
+    let mut owners = pushing();
+    add_worker(&mut owners);
+    owners.run(BETA, report_origin("host/fork"));
+    owners.run(ALPHA, report_origin("host/team"));
+    assert_eq!(mergers(&owners), []);
+    let alerts = repos::alerts(&owners.store).unwrap();
+    assert!(alerts[0].text.contains("(alpha: host/team, beta: host/fork)"), "{alerts:?}");
+    owners.refuse(BEN, choose_origin("host/fork", true), "none is recorded yet");
+    owners.run(ANNA, choose_origin("host/team", false));
+    assert_eq!((mergers(&owners), repos::alerts(&owners.store).unwrap()), (vec![ALPHA.0], vec![]));
+    assert!(was_told(&owners, BEN, "made host/team the origin of shop"));
+}
+
+#[test]
+fn alias_lets_a_machine_land_but_not_a_denied_or_temporary_one() {
+    let mut owners = pushing();
+    owners.run(ALPHA, report_origin("/srv/shop"));
+    add_worker(&mut owners);
+    owners.run(BETA, report_origin("alpha/srv/shop"));
+    owners.run(BEN, choose_origin("alpha/srv/shop", true));
+    assert_eq!(mergers(&owners), [BETA.0]);
+    owners.refuse(GUEST, choose_origin("host/fork", false), "temporary");
+    owners.run(ANNA, deny(BETA));
+    owners.refuse(BEN, choose_origin("host/fork", false), "alpha has denied this machine");
+}

@@ -1,0 +1,98 @@
+//! People own machines: an invite decides who a machine belongs to, and who may remove it.
+
+use nexus_tests::process::{Node, Setup, text, wait_upgraded};
+
+/// A machine whose commands and node run under one login name.
+struct Account {
+    node: Node,
+    login: &'static str,
+}
+
+impl Account {
+    async fn start(machine: &str, login: &'static str, invite: Option<(&Self, &[&str])>) -> Self {
+        let variables = vec![("USER".to_owned(), login.to_owned())];
+        let mut node = Node::with(machine, Setup { variables, ..Setup::default() });
+        if let Some((inviter, arguments)) = invite {
+            node.join_as_colleague(&inviter.node, arguments).await;
+        } else {
+            node.start(&[]).await;
+            wait_upgraded(&node).await;
+        }
+        Self { node, login }
+    }
+
+    async fn nexus(&self, arguments: &[&str]) -> nexus_tests::command::Output {
+        let mut command = self.node.command(arguments);
+        command.env("USER", self.login).env_remove("SUDO_USER");
+        nexus_tests::command::run(command).await
+    }
+
+    async fn inbox(&self, arguments: &[&str]) -> String {
+        self.nexus(&[&["inbox"], arguments].concat()).await.success().stdout
+    }
+
+    async fn owners(&self) -> Vec<String> {
+        let list = self.nexus(&["node", "owner", "--json"]).await.success().json();
+        list["machines"].as_array().unwrap().iter().map(|it| text(&it["owner"])).collect()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mine_carries_the_person_and_any_other_invite_makes_another() {
+    let desk = Account::start("desk", "ann", None).await;
+    let mut work = Account::start("work", "a.smith", Some((&desk, &["--learner", "--mine"]))).await;
+    let lap = Account::start("lap", "ann", Some((&desk, &["--learner"]))).await;
+    assert_eq!(lap.owners().await, ["ann", "ann", "ann-lap"]);
+    assert!(lap.node.log().contains("You are ann-lap in this cluster"), "{}", lap.node.log());
+
+    desk.inbox(&[]).await;
+    drop(lap.nexus(&["send", "ann", "for the first ann"]).await.success());
+    assert!(lap.inbox(&[]).await.contains("No new messages for ann-lap"));
+    assert!(work.inbox(&[]).await.contains("for the first ann"));
+    assert!(work.inbox(&["--as", "bob"]).await.contains("No new messages for bob"));
+
+    // One command corrects an owner, and the former one keeps their messages.
+    drop(desk.nexus(&["send", "ann-lap", "for the second ann"]).await.success());
+    let refused = desk.nexus(&["node", "owner", "ann", "--on", "lap"]).await;
+    assert!(refused.stderr.contains("lap does not trust this machine"), "{refused}");
+    drop(lap.nexus(&["node", "owner", "Annika"]).await.success());
+    assert!(lap.inbox(&[]).await.contains("No new messages for annika"));
+    assert!(lap.inbox(&["--as", "ann-lap"]).await.contains("for the second ann"));
+
+    work.node.terminate().await;
+    work.node.start(&[]).await;
+    assert!(work.inbox(&[]).await.contains("No new messages for ann."));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn colleagues_machine_is_removed_only_as_lost_and_owners_are_told() {
+    let desk = Account::start("desk", "ann", None).await;
+    let mut lap = Account::start("lap", "ben", Some((&desk, &["--learner"]))).await;
+    let mini = Account::start("mini", "eve", Some((&desk, &["--learner"]))).await;
+    desk.inbox(&[]).await;
+    drop(lap.nexus(&["agents", "deny", "mini"]).await.success());
+    let (plain, lost) = (["node", "remove", "lap"], ["node", "remove", "lap", "--lost"]);
+    assert!(mini.nexus(&plain).await.stderr.contains("lap does not trust this machine"));
+    assert!(mini.nexus(&lost).await.stderr.contains("lap is online, so it is not lost"));
+    lap.node.kill();
+    assert!(mini.nexus(&plain).await.stderr.contains("`nexus node remove lap --lost`"));
+    assert_eq!(desk.owners().await, ["ann", "ben", "eve"]);
+
+    drop(mini.nexus(&lost).await.success());
+    for person in ["ann", "ben"] {
+        let inbox = desk.inbox(&["--as", person]).await;
+        assert!(inbox.contains("mini removed lap from the cluster"), "{inbox}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stolen_machine_is_removed_while_online_once_most_machines_deny_it() {
+    let desk = Account::start("desk", "ann", None).await;
+    let lap = Account::start("lap", "ben", Some((&desk, &["--learner"]))).await;
+    let _stolen = Account::start("mini", "eve", Some((&desk, &["--learner"]))).await;
+    for (machine, is_removed) in [(&desk, false), (&lap, true)] {
+        drop(machine.nexus(&["agents", "deny", "mini"]).await.success());
+        let removal = machine.nexus(&["node", "remove", "mini", "--lost"]).await;
+        assert_eq!(removal.status.success(), is_removed, "{removal}");
+    }
+}
