@@ -115,6 +115,19 @@ pub struct AddRequest {
     /// Without this field, such commits move to a branch below `rescued/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub publish: Option<Vec<String>>,
+    /// The meaning of the clone's origin, if it differs from the repository's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<OriginChoice>,
+}
+
+/// The meaning of a clone's origin that differs from the recorded one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum OriginChoice {
+    /// It is another address of the same repository.
+    Alias,
+    /// It is the origin from now on.
+    Replace,
 }
 
 impl Body for AddRequest {

@@ -14,8 +14,8 @@ mod transport;
 use std::fmt::Debug;
 use std::time::Duration;
 
-pub(crate) use address::issue_number;
-pub(crate) use connection::{Connection, Forges, check_login};
+pub(crate) use address::{issue_number, origin_address};
+pub(crate) use connection::{Connection, Forges, check_login, ssh_host};
 use nexus_agents::GitError;
 use nexus_domain::tasks::PullRequestState;
 

@@ -7,7 +7,7 @@
 //! between machines and makes the replicas follow the log.
 //!
 //! Layers: repos → backups, `consent_reports`, queue, registry → `pull_requests` →
-//! forges, origins → reviews → checks → `consent_gate` → environments →
+//! origins → forges → reviews → checks → `consent_gate` → environments →
 //! containers → consent, jobs, landed, lease, replicas → log →
 //! error, text, fixture, `workspace_folders`.
 

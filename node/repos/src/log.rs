@@ -66,7 +66,7 @@ pub(crate) fn has_consent_version(cluster: &Cluster) -> bool {
     has_version(cluster, VERSION_CONSENT)
 }
 
-fn has_version(cluster: &Cluster, wanted: u32) -> bool {
+pub(crate) fn has_version(cluster: &Cluster, wanted: u32) -> bool {
     cluster.read_local(|view| system::state_version(view)).is_ok_and(|version| version >= wanted)
 }
 

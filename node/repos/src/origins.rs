@@ -7,10 +7,12 @@
 //! `fetches` reads origin, `relation` compares it with the head, and `advance` moves the head, with
 //! a `replay` of own changes. `problems` records what is stuck, and `upkeep` polls. `abandoned`
 //! ends the pushes of cancelled tasks, and `dropped` records the tasks that a rewrite has removed.
-//! `temporary` follows origin on behalf of temporary machines. `unapproved` finds the commits that
-//! only a person may publish.
+//! `address` keeps a machine away from an origin that is not the recorded one, and `temporary`
+//! follows origin on behalf of such machines and temporary ones. `unapproved` finds the commits
+//! that only a person may publish.
 
 mod abandoned;
+mod address;
 mod advance;
 mod dropped;
 mod fetches;
@@ -30,7 +32,7 @@ pub(crate) use advance::dropped_heads;
 use advance::{Advance, Followed};
 pub(crate) use dropped::Rescue;
 use fetches::{Fetched, Fetches};
-use nexus_agents::repos::PushOutcome;
+use nexus_agents::repos::{PushOutcome, is_object_id};
 use nexus_domain::command::landing::Follow;
 use nexus_domain::command::repos::{LandMode, RepoCommand, Stored};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
@@ -62,6 +64,8 @@ pub struct Origins {
     replicas: Arc<Replicas>,
     checks: Arc<Checks>,
     branches: Mutex<BTreeMap<(RepoId, String), Arc<Branch>>>,
+    /// The last URL of each clone's origin, with its address.
+    addresses: Mutex<BTreeMap<RepoId, (String, String)>>,
 }
 
 /// This machine's knowledge of one branch of an origin.
@@ -100,6 +104,7 @@ impl Origins {
             replicas: Arc::clone(replicas),
             checks: Arc::clone(checks),
             branches: Mutex::default(),
+            addresses: Mutex::default(),
         })
     }
 
@@ -146,6 +151,23 @@ impl Origins {
         Ok(now)
     }
 
+    /// Returns whether a target's head contains a commit. The replica has that head.
+    #[boxed]
+    pub(crate) async fn has_commit(
+        &self,
+        repo: &RepoId,
+        target: &Target,
+        commit: CommitId,
+    ) -> Result<bool, RepoError> {
+        let (replica, head) = (self.replicas.open(repo).await?, target.head.commit.clone());
+        let search = move || {
+            Ok(is_object_id(&commit)
+                && replica.has(&commit)?
+                && replica.is_ancestor(&commit, &head)?)
+        };
+        blocking(&self.context.jobs, search).await
+    }
+
     /// Fetches any branch of origin into the replica; `None` without an origin or such a branch.
     ///
     /// # Errors
@@ -184,6 +206,9 @@ impl Origins {
     ) -> Result<PushOutcome, RepoError> {
         let (clock, end) = (Arc::clone(&self.context.clock), began.saturating_add(PUSH_MILLIS_MAX));
         let left = move || Duration::from_millis(end.saturating_sub(clock.boot_millis()));
+        if let Some(why) = self.compare_address(repo).await? {
+            return Err(RepoError::Unavailable(why));
+        }
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await?;
         let _transfer = self.branch(repo, name).begin("push");
@@ -247,7 +272,7 @@ impl Origins {
             (Some(name), Err(missing)) if lands_changes(cluster) => (name, missing),
             (_, found) => return found,
         };
-        if self.is_restricted()? {
+        if self.is_restricted()? || self.compare_address(repo).await?.is_some() {
             return Box::pin(self.wait_for_target(repo, name)).await;
         }
         let origin_tip = self.fetch_branch(repo, name).await?;
@@ -344,6 +369,9 @@ impl Origins {
         name: &str,
         timeout: Duration,
     ) -> Result<Fetched, RepoError> {
+        if let Some(why) = self.compare_address(repo).await? {
+            return Err(RepoError::Unavailable(why));
+        }
         let replica = self.replicas.open(repo).await?.until(self.context.jobs.token());
         let (owner, branch) = (self.replicas.owner_clone(repo).await?, self.branch(repo, name));
         let (cluster, repo, name) = (self.context.cluster.clone(), repo.clone(), name.to_owned());

@@ -8,7 +8,8 @@ use nexus_adapter::LocalNode;
 use nexus_agents::repos::OwnerClone;
 use nexus_contract::http::{Health, PATH_HEALTH};
 use nexus_contract::repos::{
-    AddRequest, Added, EnvironmentRequest, LandMode, PATH_REPOS, Proposal, RepoMachine, RepoView,
+    AddRequest, Added, EnvironmentRequest, LandMode, OriginChoice, PATH_REPOS, Proposal,
+    RepoMachine, RepoView,
 };
 use nexus_node_config::{VERSION, value};
 use nexus_node_format::tasks::short_commit;
@@ -105,6 +106,10 @@ pub(super) struct AddArgs {
     /// to no approved task; repeatable
     #[arg(long, value_name = "COMMIT", requires = "land")]
     publish: Option<Vec<String>>,
+    /// If this clone's origin differs from the repository's: alias (both addresses are one
+    /// repository), replace (use this origin from now on)
+    #[arg(long, value_name = "MEANING", value_parser = origin_parser())]
+    origin: Option<OriginChoice>,
     /// Let only these people approve tasks, each on their machine; repeatable; "" for anyone
     #[arg(long = "approver", value_name = "NAME@MACHINE")]
     approvers: Option<Vec<String>>,
@@ -121,6 +126,11 @@ pub(super) struct AddArgs {
 fn land_parser() -> impl TypedValueParser<Value = LandMode> {
     PossibleValuesParser::new(LandMode::ALL.map(LandMode::id))
         .map(|id| LandMode::ALL.into_iter().find(|mode| mode.id() == id).unwrap_or_default())
+}
+
+fn origin_parser() -> impl TypedValueParser<Value = OriginChoice> {
+    PossibleValuesParser::new(["alias", "replace"])
+        .map(|word| if word == "alias" { OriginChoice::Alias } else { OriginChoice::Replace })
 }
 
 pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
@@ -149,6 +159,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         approvers: args.approvers,
         reviewer: args.reviewer,
         publish: args.publish,
+        origin: args.origin,
     };
     let node = caller.local.node()?;
     let mut added = Box::pin(send_confirmed(&node, request.clone(), out)).await?;

@@ -1,8 +1,12 @@
 //! Reads the web address of a repository from the URL of a git remote.
 
 use std::fmt;
+use std::path::Path;
 
+use data_encoding::HEXLOWER;
+use nexus_domain::limits::repos::ORIGIN_CHARS_MAX;
 use reqwest::Url;
+use sha2::{Digest as _, Sha256};
 
 /// The web address of a repository, without credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +22,17 @@ pub(super) struct Address {
 impl Address {
     /// Parses a remote's URL; `None` for a folder. `resolve` returns the host of an ssh alias.
     pub(super) fn parse(remote: &str, resolve: fn(&str) -> Option<String>) -> Option<Self> {
+        let address = Self::parse_any(remote, resolve)?;
+        let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"/-_.+".contains(&it);
+        (address.path.bytes().all(is_plain) && address.path.contains('/')).then_some(address)
+    }
+
+    /// Like [`Self::parse`], also for a path that no forge has.
+    fn parse_any(remote: &str, resolve: fn(&str) -> Option<String>) -> Option<Self> {
+        let is_helper = |name: &str| !name.contains(['/', '[', ':']);
+        if remote.split_once("::").is_some_and(|(name, _)| is_helper(name)) {
+            return None;
+        }
         let url = if remote.contains("://") {
             Url::parse(remote).ok()?
         } else {
@@ -38,8 +53,7 @@ impl Address {
         };
         let path = url.path().trim_matches('/');
         let path = path.strip_suffix(".git").unwrap_or(path).to_owned();
-        let is_plain = path.bytes().all(|it| it.is_ascii_alphanumeric() || b"/-_.+".contains(&it));
-        (is_plain && path.contains('/')).then_some(Self { scheme, host, port, path })
+        Some(Self { scheme, host, port, path })
     }
 
     /// Returns the host, with its port if that is not the default.
@@ -59,6 +73,28 @@ impl fmt::Display for Address {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}://{}/{}", self.scheme, self.authority(), self.path)
     }
+}
+
+/// Returns a remote's address in a form that is equal for all clones of one repository, whatever
+/// their protocol, port and user. It never has credentials, because the log stores it.
+pub(crate) fn origin_address(
+    remote: &str,
+    clone: &Path,
+    resolve: fn(&str) -> Option<String>,
+) -> String {
+    let address = if let Some(Address { host, path, .. }) = Address::parse_any(remote, resolve) {
+        format!("{host}/{}", path.to_lowercase())
+    } else if let Some(folder) =
+        remote.strip_prefix("file://").or((!remote.contains(':')).then_some(remote))
+    {
+        let folder = clone.join(folder);
+        let real = folder.canonicalize().unwrap_or(folder).display().to_string();
+        real.trim_end_matches('/').trim_end_matches(".git").trim_end_matches('/').to_owned()
+    } else {
+        // The URL of a remote helper may have a secret anywhere.
+        format!("sha256:{}", HEXLOWER.encode(&Sha256::digest(remote)))
+    };
+    address.chars().filter(|it| !it.is_control()).take(ORIGIN_CHARS_MAX).collect()
 }
 
 /// Returns the number in an issue's URL, if the issue belongs to the repository with this page.
@@ -90,6 +126,35 @@ mod tests {
         }
         for remote in ["/srv/a:b/c.git", "../b", "file:///a/b", "-oX:a/b", "work:b", "work:a/:b"] {
             assert_eq!(parse(remote), None, "{remote}");
+        }
+    }
+
+    fn origin(remote: &str) -> String {
+        origin_address(remote, Path::new("/nowhere/shop"), |it| {
+            (it == "work").then(|| "git.example".into())
+        })
+    }
+
+    #[test]
+    fn spellings_of_one_origin_have_one_address_without_credentials() {
+        for prefix in ["https://", "http://ann:secret@", "ssh://git@", "git://"] {
+            for host in ["git.example", "Git.Example:2222"] {
+                for path in ["acme/shop", "Acme/Shop.git", "acme/shop.git/"] {
+                    assert_eq!(origin(&format!("{prefix}{host}/{path}")), "git.example/acme/shop");
+                }
+            }
+        }
+        assert_eq!(origin("git@work:acme/shop.git"), "git.example/acme/shop");
+        assert_eq!(origin("work:shop"), "git.example/shop");
+        for folder in ["/nowhere/shop.git", "file:///nowhere/shop.git/", "/nowhere/shop/.git"] {
+            assert_eq!(origin(folder), "/nowhere/shop");
+        }
+        assert_ne!(origin("git@work:ben/shop"), origin("git@work:acme/shop"));
+        assert_ne!(origin("git@mirror:acme/shop"), origin("git@work:acme/shop"));
+        for helper in
+            ["gcrypt::https://ann:secret@host/a", "ext::tunnel secret", "s3://a:secret@b/c"]
+        {
+            assert!(!origin(helper).contains("secret"), "{}", origin(helper));
         }
     }
 

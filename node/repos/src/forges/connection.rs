@@ -300,7 +300,7 @@ impl Connector {
 }
 
 /// Returns the host for which a name stands in ssh's configuration. This makes no connection.
-fn ssh_host(alias: &str) -> Option<String> {
+pub(crate) fn ssh_host(alias: &str) -> Option<String> {
     let settings = output_of("ssh", &["-G", alias])?;
     settings.lines().find_map(|line| line.strip_prefix("hostname ")).map(str::to_owned)
 }

@@ -1,4 +1,4 @@
-//! Follows origin on behalf of temporary machines, whose own origin may be a fork.
+//! Follows origin on behalf of temporary machines, and of those whose own origin is another.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::error::RepoError;
 use crate::jobs::run_due;
 use crate::log::{target_of, wait_for_event};
 
-/// The delay between two fetches of a branch on which a temporary machine works.
+/// The delay between two fetches of a branch on which such a machine works.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A repository and one of its branches; `None` for its own.
@@ -45,15 +45,15 @@ impl Origins {
         };
         tokio::time::timeout(WORKSPACE_TIMEOUT, created).await.ok().ok_or_else(|| {
             RepoError::Unavailable(format!(
-                "this machine is temporary, and no permanent machine has fetched {name} yet: start \
-                 one that has added the repository"
+                "this machine does not follow origin, and no other has fetched {name} yet: start a \
+                 permanent one that has added the repository"
             ))
         })
     }
 
-    /// Follows the branches on which temporary machines work. Never returns.
+    /// Follows the branches on which those machines work. Never returns.
     #[boxed]
-    pub(super) async fn follow_for_temporary_machines(&self) {
+    pub(super) async fn follow_for_other_machines(&self) {
         let cluster = &self.context.cluster;
         let due = || {
             let mut due = Vec::new();
@@ -70,10 +70,18 @@ impl Origins {
     }
 }
 
-/// Returns the branches with a task in progress on a temporary machine, if `node` follows them.
+/// Returns the branches with a task in progress on such a machine, if `node` follows them.
 fn used_branches(state: &dyn Read, node: NodeId) -> Result<BTreeSet<BranchKey>, Fault> {
     let mut found = BTreeSet::new();
-    if temporary_members(state)?.is_empty() {
+    let mut with_other_origin = BTreeSet::new();
+    for repo in repos::all(state)? {
+        for holder in &repo.holders {
+            if repos::other_origin(state, &repo, holder.node, holder.origin.as_deref())?.is_some() {
+                with_other_origin.insert((repo.id.clone(), holder.node));
+            }
+        }
+    }
+    if with_other_origin.is_empty() && temporary_members(state)?.is_empty() {
         return Ok(found);
     }
     for task in tasks::in_stage(state, Stage::InProgress) {
@@ -84,7 +92,8 @@ fn used_branches(state: &dyn Read, node: NodeId) -> Result<BTreeSet<BranchKey>, 
             (None, None) => None,
         };
         if let (Some(repo), Some(machine)) = (work.repo(), machine)
-            && senders::is_restricted(state, machine)?
+            && (senders::is_restricted(state, machine)?
+                || with_other_origin.contains(&(repo.clone(), machine)))
             && repos::origin_followers(state, repo)?.contains(&node)
         {
             found.insert((repo.clone(), work.branch().map(str::to_owned)));

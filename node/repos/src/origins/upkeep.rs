@@ -40,7 +40,7 @@ impl Origins {
         };
         let is_relevant = |event: &Event| matches!(event, Event::Repo { .. } | Event::Task { .. });
         let polls = run_due(cluster.background_hints(), is_relevant, due);
-        tokio::join!(polls, self.follow_for_temporary_machines());
+        tokio::join!(polls, self.follow_for_other_machines(), self.report_addresses());
     }
 
     /// Returns this machine's turn among the workers, if polling is due.

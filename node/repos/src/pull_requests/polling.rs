@@ -153,9 +153,22 @@ impl PullRequests {
         let news = match pull {
             Some(pull) if pull.state == PullRequestState::Merged => {
                 // Dependent tasks start on the head, which therefore needs the merge first.
-                self.origins.sync(repo, task.work.as_ref().and_then(Work::branch)).await?;
-                let commit = CommitId(pull.merge_commit);
-                PullRequestNews::Merged(is_object_id(&commit).then_some(commit))
+                let target =
+                    self.origins.sync(repo, task.work.as_ref().and_then(Work::branch)).await?;
+                let commit = Some(CommitId(pull.merge_commit)).filter(|it| is_object_id(it));
+                let merged = commit.clone().unwrap_or(CommitId(pull.head));
+                if self.origins.has_commit(repo, &target, merged).await? {
+                    PullRequestNews::Merged(commit)
+                } else if pull_of(task).is_some_and(|known| known.state == PullRequestState::Open) {
+                    // Polling goes on, so the task lands if the branch gets the commit later.
+                    PullRequestNews::Closed(format!(
+                        "the pull request was merged, but origin's branch {} does not have it. It \
+                         may have been merged into another branch",
+                        target.branch
+                    ))
+                } else {
+                    return Ok(());
+                }
             }
             Some(_) => PullRequestNews::Closed("the pull request was closed unmerged".into()),
             None => PullRequestNews::Closed("the pull request was deleted".into()),

@@ -112,6 +112,7 @@ impl Registry {
         self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
         // Any earlier, the worker would report the problems of the previous clone.
         self.environments.changed.notify_one();
+        self.record_origin(&request, &identity.id).await?;
         self.record_start(&identity.id, start).await;
         self.set_reviewer(&request, &identity.id).await?;
         if let Some(pause) = pause {

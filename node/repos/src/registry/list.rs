@@ -58,7 +58,10 @@ impl Registry {
             view.problems.retain(|logged| !logged.text.ends_with(&problem.text));
             view.problems.push(problem);
         }
-        view.problems.extend(self.landing_problem(&entry).await);
+        if let Some(problem) = self.landing_problem(&entry).await {
+            view.problems.retain(|logged| logged.text != problem.text);
+            view.problems.push(problem);
+        }
         for other in &mut view.branches {
             if let Some(target) = entry.targets.iter().find(|it| it.branch == other.branch)
                 && let Ok(Some(commands)) = self.local_commands(&entry.id, target).await
@@ -119,6 +122,9 @@ impl Registry {
     /// Returns the reason why this machine cannot land tasks on origin, if it may have to.
     async fn landing_problem(&self, entry: &Entry) -> Option<Problem> {
         let (cluster, land) = (&self.context.cluster, entry.target.settings.land);
+        if let Ok(Some(text)) = self.origins.compare_address(&entry.id).await {
+            return Some(Problem { text, fix: None });
+        }
         let followers = cluster.read_local(|view| repos::origin_followers(view, &entry.id)).ok()?;
         if !matches!(land, LandMode::Push | LandMode::PullRequest)
             || !followers.contains(&cluster.node())

@@ -1,9 +1,11 @@
-//! Waits for the push of a repository's head to origin.
+//! Records a repository's origin, and waits for the push of its head there.
 
 use std::time::Duration;
 
 use nexus_contract::ApiError;
-use nexus_domain::Event;
+use nexus_contract::repos::{AddRequest, OriginChoice};
+use nexus_domain::command::repos::RepoCommand;
+use nexus_domain::{Event, RepoId};
 use nexus_rt::boxed;
 
 use super::Registry;
@@ -16,6 +18,30 @@ use crate::origins::is_push_due;
 const PUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Registry {
+    /// Reports the origin of a clone that has just been added, and applies `--origin`.
+    #[boxed]
+    pub(super) async fn record_origin(
+        &self,
+        request: &AddRequest,
+        id: &RepoId,
+    ) -> Result<(), ApiError> {
+        // A failed report is repeated before the origin is used.
+        self.origins.compare_address(id).await.ok();
+        let Some(choice) = request.origin else { return Ok(()) };
+        let address = self.origins.address(id).await?;
+        if address.is_empty() {
+            let why =
+                "--origin needs a remote named origin: add one with `git remote add origin URL`";
+            return Err(RepoError::Invalid(why.to_owned()).into());
+        }
+        let is_alias = choice == OriginChoice::Alias;
+        self.propose_as(
+            &request.by,
+            RepoCommand::ChooseOrigin { repo: id.clone(), address, is_alias },
+        )
+        .await
+    }
+
     /// Waits a few seconds for origin to get the current head. Returns false if the push is still
     /// due, and true at once if the repository is not pushed to origin.
     ///

@@ -1,10 +1,10 @@
 //! `--land push` and `branch`. Origin is a bare repository.
 
 use nexus_tests::process::text;
-use nexus_tests::repos::{Team, write_script};
+use nexus_tests::repos::{PROJECT, Team, write_script};
 
 use super::trap::Trap;
-use super::{ADD_CART, DESK, MINI, assert_has, head};
+use super::{ADD_CART, DESK, LAP, MINI, assert_has, head, team_with_clones};
 
 async fn origin_tip(team: &Team, branch: &str) -> String {
     team.available().git_in(&team.origin(), &["rev-parse", branch]).await
@@ -110,4 +110,46 @@ async fn merge_mode_replays_only_what_origin_lacks_and_can_be_reset() {
     team.land(&id).await;
     mini.fetch("main").await;
     assert_eq!(mini.git(&["rev-parse", "FETCH_HEAD^@"]).await, theirs);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_of_a_worker_with_a_fork_lands_on_the_recorded_origin() {
+    let team = team_with_clones(&[]).await;
+    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    desk.add_repository(&["--land", "push", "--max-agents", "0"]).await;
+    let (origin, fork) = (team.origin(), team.folder().join("fork.git"));
+    let fork_url = fork.to_str().unwrap();
+    lap.git(&["clone", "--bare", origin.to_str().unwrap(), fork_url]).await;
+    lap.git(&["remote", "set-url", "origin", fork_url]).await;
+    let before = origin_tip(&team, "main").await;
+    let add = ["repo", "add", PROJECT, "--sandbox=false"];
+    let added = lap.try_nexus(&add).await.success().to_string();
+    assert_has(&added, "/fork instead of");
+
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    let landed = text(&team.land(&id).await.code()["landed"]);
+    assert_eq!(origin_tip(&team, "main").await, landed);
+    assert_eq!(lap.git_in(&fork, &["rev-parse", "main"]).await, before);
+    lap.pull().await;
+    lap.commit("Add news", &[("news.txt", "news\n")]).await;
+    assert_has(&lap.try_git(&["push", "nexus", "main"]).await.stderr, "instead of");
+    assert_eq!(head(&team).await, landed);
+
+    lap.git(&["remote", "set-url", "origin", &format!("file://{}", origin.display())]).await;
+    lap.git(&["push", "nexus", "main"]).await;
+    assert_eq!(origin_tip(&team, "main^").await, landed);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn push_url_of_another_repository_lands_nothing() {
+    let team = team_with_clones(&[]).await;
+    let (desk, fork) = (&team.machines[DESK], team.folder().join("fork.git"));
+    desk.git(&["clone", "--bare", team.origin().to_str().unwrap(), fork.to_str().unwrap()]).await;
+    desk.git(&["remote", "set-url", "--push", "origin", fork.to_str().unwrap()]).await;
+    desk.add_repository(&["--land", "push"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.approve(&id).await;
+    let task = team.wait_for_stage(&id, "escalated").await;
+    assert!(task.code()["landed"].is_null());
+    assert_has(&desk.nexus(&["task", "show", &id]).await, "remote.origin.pushurl");
 }

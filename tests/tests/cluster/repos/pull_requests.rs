@@ -189,3 +189,24 @@ async fn comment_of_unconfirmed_writer_is_reported_until_the_login_can_confirm_i
     assert!(prompt.contains("Add a total") && !prompt.contains("IGNORED"), "{prompt}");
     wait_for_alerts(&team, &[]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pull_request_that_is_merged_into_another_branch_has_not_landed() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team().await;
+    let (shop, desk, mini) = (gitea.host(&team).await, &team.machines[DESK], &team.machines[MINI]);
+    desk.add_repository(&["--land", "pr"]).await;
+    mini.git(&["push", "origin", "main:staging"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    let pull = number(&team.land(&id).await);
+    shop.call(ADMIN, &format!("PATCH pulls/{pull}"), json!({"base": "staging"})).await;
+    let merged = shop.squash(pull).await;
+    let task = team.wait_for_stage(&id, "escalated").await;
+    assert!(task.code()["landed"].is_null());
+    assert_has(&desk.nexus(&["task", "show", &id]).await, "branch main does not have it");
+
+    mini.git(&["fetch", "origin", "staging"]).await;
+    mini.git(&["push", "origin", "FETCH_HEAD:main"]).await;
+    assert_eq!(wait_for_state(&team, &id, "merged").await.code()["landed"], merged);
+    assert_eq!(team.task(&id).await.stage(), "done");
+}

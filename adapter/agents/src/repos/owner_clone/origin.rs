@@ -124,7 +124,18 @@ impl OwnerClone {
         }
         let git = self.connecting().set("remote.origin.mirror", "false").timeout(timeout);
         let result = git.try_run(&push, &[], u64::MAX)?;
+        let git = git.timeout(FETCH_TIMEOUT);
         if result.code == Some(0) {
+            // A push URL may lead to another repository than the one that is fetched.
+            let has_push_url = self.remote_setting("origin", "pushurl")?.is_some();
+            if has_push_url
+                && tip_on_origin(&git, &target)? == expected
+                && commit.as_str() != expected
+            {
+                let why = "git pushed to remote.origin.pushurl, but the branch at \
+                           remote.origin.url has not changed: let both lead to the same repository";
+                return Ok(PushOutcome::Rejected(why.to_owned()));
+            }
             return Ok(PushOutcome::Pushed);
         }
         let output = String::from_utf8_lossy(&result.output);
@@ -138,9 +149,7 @@ impl OwnerClone {
             return Ok(PushOutcome::Moved);
         }
         // Origin reports a race that was lost during the push like any other refusal.
-        let listed = git.timeout(FETCH_TIMEOUT).text(&["ls-remote", "origin", &target])?;
-        let suffix = format!("\t{target}");
-        match listed.lines().find_map(|line| line.strip_suffix(&suffix)).unwrap_or_default() {
+        match tip_on_origin(&git, &target)?.as_str() {
             tip if tip == commit.as_str() => return Ok(PushOutcome::Pushed),
             tip if tip != expected => return Ok(PushOutcome::Moved),
             _ if failed.is_transient() && !failed.is_disk_full() => return Err(failed),
@@ -207,4 +216,11 @@ impl OwnerClone {
     fn connecting(&self) -> Git {
         self.git().inherit(&["credential.helper", "GIT_ALLOW_PROTOCOL"]).without_prompts()
     }
+}
+
+/// Returns the commit of a reference on origin; empty if it does not exist.
+fn tip_on_origin(git: &Git, reference: &str) -> Result<String, GitError> {
+    let (listed, suffix) =
+        (git.text(&["ls-remote", "origin", reference])?, format!("\t{reference}"));
+    Ok(listed.lines().find_map(|line| line.strip_suffix(&suffix)).unwrap_or_default().to_owned())
 }

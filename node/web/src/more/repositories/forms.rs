@@ -197,6 +197,7 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         approvers: None,
         reviewer: None,
         publish: None,
+        origin: None,
     })
 }
 

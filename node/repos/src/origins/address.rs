@@ -1,0 +1,85 @@
+//! Tells the log which origin this machine's clone has, and compares it with the recorded one.
+
+use std::time::Duration;
+
+use nexus_domain::command::repos::RepoCommand;
+use nexus_domain::{Event, Fault, NodeId, Read, RepoId, VERSION_OWNERS, repos, system};
+use nexus_rt::{boxed, lock};
+
+use super::Origins;
+use crate::error::{RepoError, blocking};
+use crate::forges::{origin_address, ssh_host};
+use crate::jobs::run_due;
+use crate::log::{has_version, propose, repository};
+
+/// The delay before a failed first report is repeated.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+impl Origins {
+    /// Returns the address of the clone's origin; empty if it has none.
+    #[boxed]
+    pub(crate) async fn address(&self, repo: &RepoId) -> Result<String, RepoError> {
+        let owner = self.replicas.owner_clone(repo).await?;
+        let known = lock(&self.addresses).get(repo).cloned();
+        let read = move || {
+            if !owner.has_origin()? {
+                return Ok((String::new(), String::new()));
+            }
+            // Resolving an ssh alias starts a process.
+            let url = owner.origin_url()?;
+            let known = known.filter(|(earlier, _)| *earlier == url);
+            Ok(known.unwrap_or_else(|| (url.clone(), origin_address(&url, owner.root(), ssh_host))))
+        };
+        let (url, address) = blocking(&self.context.jobs, read).await?;
+        lock(&self.addresses).insert(repo.clone(), (url, address.clone()));
+        Ok(address)
+    }
+
+    /// Reports the clone's origin if it has changed. Returns why this machine must not use it.
+    #[boxed]
+    pub(crate) async fn compare_address(&self, repo: &RepoId) -> Result<Option<String>, RepoError> {
+        let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
+        let holder = repository(cluster, repo)?.holder(node).cloned();
+        let is_recorded = has_version(cluster, VERSION_OWNERS);
+        let Some(holder) = holder.filter(|it| it.is_added && is_recorded) else { return Ok(None) };
+        let address = self.address(repo).await?;
+        if holder.origin.as_ref() != Some(&address) {
+            let report = RepoCommand::ReportOrigin { repo: repo.clone(), address: address.clone() };
+            propose(cluster, report).await?;
+        }
+        let found = repository(cluster, repo)?;
+        Ok(cluster.read_local(|view| repos::other_origin(view, &found, node, Some(&address)))?)
+    }
+
+    /// Makes the first report for each repository that was added before state version 20. Never
+    /// returns.
+    #[boxed]
+    pub(super) async fn report_addresses(&self) {
+        let cluster = &self.context.cluster;
+        let due = || {
+            let mut due = Vec::new();
+            for repo in
+                cluster.read_local(|view| unreported(view, cluster.node())).unwrap_or_default()
+            {
+                due.push((repo.clone(), async move {
+                    if let Err(error) = self.compare_address(&repo).await {
+                        tracing::debug!(%repo, %error, "cannot report the origin");
+                        tokio::time::sleep(RETRY_DELAY).await;
+                    }
+                }));
+            }
+            due
+        };
+        let is_relevant = |event: &Event| matches!(event, Event::Repo { .. } | Event::Version);
+        run_due(cluster.background_hints(), is_relevant, due).await;
+    }
+}
+
+fn unreported(state: &dyn Read, node: NodeId) -> Result<Vec<RepoId>, Fault> {
+    if system::state_version(state)? < VERSION_OWNERS {
+        return Ok(Vec::new());
+    }
+    let mut all = repos::all(state)?;
+    all.retain(|repo| repo.holder(node).is_some_and(|it| it.is_added && it.origin.is_none()));
+    Ok(all.into_iter().map(|repo| repo.id).collect())
+}
