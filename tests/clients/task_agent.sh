@@ -3,7 +3,8 @@
 # asks the node before each tool call. tests/src/repos/agent.rs installs it as HOME/bin/claude.
 #
 # The work is the script that the task's title names. A mention of a profile, and its first review,
-# count as a task whose id and title are @NAME. The script runs in the task's folder, and can use:
+# count as a task whose id and title are @NAME, and a turn in a meeting as the task `meeting`. The
+# script runs in the task's folder, and can use:
 #
 #   $task, $machine   the task's id and the machine's name
 #   $turn             the number of prompts in this session, from 1
@@ -50,6 +51,9 @@ case "$prompt" in
   task=@${heading%% *}
   title=$task
   number=0
+  ;;
+*'"content":"Your turn in the meeting'*)
+  task=meeting title=meeting number=0
   ;;
 *)
   heading=${prompt#*'"content":"Task '}

@@ -23,6 +23,12 @@ pub const PATH_AWAY: &str = "/api/coding/away";
 /// The tool with which Claude Code asks its user a question.
 pub const QUESTION_TOOL: &str = "AskUserQuestion";
 
+/// The tool of an approval with which nexus itself asks to let an agent answer a colleague. Its
+/// input has a `question`, the `effect` of a yes, and the colleague's `message`.
+pub const ACTION_TOOL: &str = "nexus_action";
+/// The start of such an approval's session id. The name of the agent follows.
+pub const ACTION_SESSION: &str = "action-";
+
 /// A hook's long poll for the answer to an open permission dialog. The node responds within
 /// [`crate::hook::WAIT_SECONDS`], and the hook polls again.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -98,6 +104,14 @@ pub struct ApprovalView {
     /// The tool's input; null if the agent's machine does not provide it.
     #[serde(default)]
     pub input: Value,
+}
+
+impl ApprovalView {
+    /// Returns the name of the agent, if nexus itself asks to let it answer a colleague.
+    #[must_use]
+    pub fn agent_of_action(&self) -> Option<&str> {
+        self.session_id.strip_prefix(ACTION_SESSION).filter(|_| self.tool == ACTION_TOOL)
+    }
 }
 
 /// The pending approvals on all machines whose agents the caller may control.

@@ -296,7 +296,7 @@ pub struct AccessRequestView {
     pub machine: String,
     /// The requester, as reported by the requesting machine.
     pub by: String,
-    /// The requested access: read or steer.
+    /// The missing permission.
     pub access: Access,
 }
 

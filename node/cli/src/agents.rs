@@ -13,7 +13,7 @@ use nexus_contract::approvals::{
 use nexus_contract::coding::{PATH_SEARCH, SearchResult};
 use nexus_contract::http::Done;
 use nexus_contract::rights::{GrantList, PATH_GRANTS};
-use nexus_node_format::approval::{UNAVAILABLE, fields, one_line, requester, tool};
+use nexus_node_format::approval::{Action, UNAVAILABLE, fields, one_line, requester, tool};
 use nexus_node_format::time::local_text;
 use nexus_rt::boxed;
 use serde_json::{Value, json};
@@ -182,6 +182,13 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Prints a pending approval, and the command that answers it.
 pub(super) fn show_approval(approval: &ApprovalView, out: &mut Out) {
+    if let Some(action) = Action::of(approval) {
+        out.line(&format!("{} (on {})", action.question, approval.device));
+        out.line(&format!("  {}", action.effect));
+        action.message.lines().for_each(|line| out.line(&format!("  > {line}")));
+        out.hint(&format!("nexus agents answer {} yes|no", approval.id));
+        return;
+    }
     let folder = Some(&approval.workspace).filter(|folder| !folder.is_empty());
     let folder = folder.map(|folder| format!(", in {}", one_line(folder))).unwrap_or_default();
     out.line(&format!("{} asks to use {}{folder}:", requester(approval), tool(approval)));

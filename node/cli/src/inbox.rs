@@ -145,9 +145,10 @@ fn show_pending(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) 
                 out.line(&format!("{by} on {machine} requests the permission {access}"));
                 if is_steer {
                     out.line("  It lets that machine read your sessions, and run anything as you.");
-                    out.hint(&format!("`nexus agents allow {machine} send --for 1h` grants less"));
                 }
-                out.hint(&format!("grant it with `nexus agents allow {machine} {access}`"));
+                out.hint(&format!(
+                    "grant it with `nexus agents allow {machine} {access} --for 1h`"
+                ));
             }
             Subject::Consent(request) => consent::show_request(request, out),
             Subject::Draft(meeting) => {

@@ -3,6 +3,7 @@
 pub(crate) mod audit;
 pub(crate) mod control;
 pub(crate) mod expiries;
+pub(crate) mod meeting_answers;
 pub(crate) mod permissions;
 pub(crate) mod remote_approval;
 pub(crate) mod requests;

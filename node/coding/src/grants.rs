@@ -128,11 +128,19 @@ impl Grants {
             self.own_machines.exclude(*node).await;
         }
         self.writer.set_permissions(by, &who, &terms, request.seconds, request_id).await?;
-        // Revoking a person includes their bound grants; binding replaces a grant spelled the same.
+        if let Grantee::Member(node) = &who
+            && terms.rights.is_empty()
+        {
+            self.control.meeting_answers.withdraw(*node);
+        }
+        // Revoking a person or a machine includes the grants that are bound to them. Binding
+        // replaces a grant that is spelled the same.
         let id = request.who.trim().to_lowercase();
         let is_replaced = |other: &Grantee| match other {
             Grantee::Person(person) => *other != who && *person == id,
-            Grantee::PersonAt(person, _) => terms.rights.is_empty() && *person == id,
+            Grantee::PersonAt(person, node) => {
+                terms.rights.is_empty() && (*person == id || who == Grantee::Member(*node))
+            }
             Grantee::Everybody | Grantee::Member(_) => false,
         };
         let active_grants = self.control.active_grants().map_err(errors::read_failed)?;

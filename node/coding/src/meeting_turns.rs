@@ -14,6 +14,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::{AgentKind, PermissionMode};
+use nexus_contract::rights::Terms;
 use nexus_domain::command::meetings::TurnAnswer;
 use nexus_domain::command::{Room, Status};
 use nexus_domain::limits::moderation::DRAFTS_MAX;
@@ -30,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::components::Components;
 use crate::log_entries::propose_while;
+use crate::replies::permission::{Action, Cause};
 use crate::replies::{POLL_INTERVAL, Replies, ReplyRequest, Speaker};
 use crate::sessions::ids::session_key;
 
@@ -122,8 +124,15 @@ impl MeetingTurns {
                 return;
             }
         }
-        let Some(turn) = due() else { return };
-        let answer = Box::pin(self.answer(meeting, &turn)).await;
+        let Some(first) = due() else { return };
+        // The meeting may move on while a person is asked.
+        let invited = || due().filter(|now| now.member.invitation == first.member.invitation);
+        let allowed = Box::pin(self.permit(meeting, &first, &|| invited().is_some())).await;
+        let Some(turn) = invited() else { return };
+        let answer = match allowed {
+            Ok(allowed) => Box::pin(self.answer(meeting, &turn, allowed.as_ref())).await,
+            Err(why) => Err(why),
+        };
         let answer = answer.unwrap_or_else(|why| {
             TurnAnswer::Failed(why.chars().take(FAILURE_CHARS_MAX + 1).collect())
         });
@@ -143,11 +152,54 @@ impl MeetingTurns {
             || self.session_of(member).is_some_and(|(agent, id)| self.runs.is_live(agent, &id))
     }
 
+    /// Returns the permission for a turn that no grant covers, once a person has given it.
+    async fn permit(
+        &self,
+        meeting: &str,
+        Turn { member, asked, .. }: &Turn,
+        is_needed: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Option<Terms>, String> {
+        let session = self.session_of(&member.id);
+        let invitation = member.invitation.as_ref().filter(|invitation| invitation.may_start);
+        let Some((invitation, speaker)) = invitation.zip(speaker(member, session.as_ref())) else {
+            return Ok(None);
+        };
+        let found = self.context.cluster.read_local(|view| {
+            Ok((meetings::meeting(view, meeting)?, people::name_of(view, &member.id)?))
+        });
+        let (Some(row), name) = found.map_err(|error| error.to_string())? else { return Ok(None) };
+        let action = Action {
+            cause: Cause::Invitation {
+                meeting,
+                topic: &row.topic,
+                member: &member.id,
+                message: invitation.message,
+            },
+            name: &name,
+            message: row.agenda.as_ref().map_or("", |agenda| &agenda.question),
+            by: &invitation.by,
+            machines: &[invitation.node],
+            notice: Command::Meeting(MeetingCommand::TakeTurn {
+                meeting: meeting.to_owned(),
+                member: member.id.clone(),
+                asked: *asked,
+                answer: TurnAnswer::AwaitsPermission,
+            }),
+            is_needed,
+        };
+        self.replies.permit(speaker, &action).await.map_err(|error| error.to_string())
+    }
+
     /// Asks a member's agent, and once more if its answer is unclear.
-    async fn answer(&self, meeting: &str, turn: &Turn) -> Result<TurnAnswer, String> {
+    async fn answer(
+        &self,
+        meeting: &str,
+        turn: &Turn,
+        allowed: Option<&Terms>,
+    ) -> Result<TurnAnswer, String> {
         let mut text = String::new();
         for addition in ["", prompt::FORMAT_REMINDER] {
-            text = self.ask(meeting, turn, addition).await?;
+            text = self.ask(meeting, turn, addition, allowed).await?;
             if let Some(answer) = answers::parse(&turn.step, &text) {
                 return Ok(answer);
             }
@@ -162,7 +214,13 @@ impl MeetingTurns {
     }
 
     /// Runs a member's agent under the permissions of its inviter, or else of its last run.
-    async fn ask(&self, meeting: &str, turn: &Turn, addition: &str) -> Result<String, String> {
+    async fn ask(
+        &self,
+        meeting: &str,
+        turn: &Turn,
+        addition: &str,
+        allowed: Option<&Terms>,
+    ) -> Result<String, String> {
         let (cluster, member) = (&self.context.cluster, &turn.member);
         let (last, session) = (self.replies.last_run_of(&member.id), self.session_of(&member.id));
         let (by, machine) = match (&member.invitation, &last) {
@@ -170,18 +228,17 @@ impl MeetingTurns {
             (None, Some(run)) => (&run.by, run.from_node.map_or(cluster.node(), NodeId)),
             _ => return Err("it has ended; a person's invitation can resume it".to_owned()),
         };
-        let profile = member.id.strip_prefix(profiles::PREFIX).map(Speaker::Profile);
-        let resumed = session.as_ref().map(|(agent, id)| Speaker::Session(*agent, id));
         let prompt = |seen| {
             let text = cluster.read_local(|view| prompt::build(view, meeting, turn, seen));
             Ok(text.map_err(errors::read_failed)?? + addition)
         };
         let reply = ReplyRequest {
-            speaker: profile.or(resumed).ok_or("its session is unknown")?,
+            speaker: speaker(member, session.as_ref()).ok_or("its session is unknown")?,
             room: &Room::Meeting(meeting.to_owned()),
             message: turn.asked,
             by,
             machines: &[machine],
+            allowed,
             freedom: PermissionMode::ReadOnly,
             prompt: &prompt,
             is_needed: &|| self.is_member(meeting, &member.id),
@@ -220,6 +277,15 @@ impl MeetingTurns {
         });
         found.unwrap_or(true)
     }
+}
+
+/// Returns a member's profile, or else its session.
+fn speaker<'a>(
+    member: &'a Member,
+    session: Option<&'a (AgentKind, String)>,
+) -> Option<Speaker<'a>> {
+    let profile = member.id.strip_prefix(profiles::PREFIX).map(Speaker::Profile);
+    profile.or(session.map(|(agent, id)| Speaker::Session(*agent, id)))
 }
 
 fn meeting_of(event: &Event) -> Option<&String> {

@@ -13,10 +13,11 @@ use futures::stream::FuturesUnordered;
 use nexus_agents::runs::Runs;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{PermissionMode, RunStatus};
+use nexus_contract::rights::Terms;
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::limits::profiles as limits;
 use nexus_domain::profiles::{self, Mention};
-use nexus_domain::{Command, Event, NodeId};
+use nexus_domain::{Command, Event, NodeId, chat, people};
 use nexus_node_core::{Context, errors};
 use nexus_node_repos::wait_for_event;
 use nexus_rt::boxed;
@@ -25,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use crate::components::Components;
 use crate::log_entries::propose_while;
 use crate::peers::Peers;
+use crate::replies::permission::{Action, Cause};
 use crate::replies::{Replies, ReplyRequest, Speaker, answer_of};
 
 /// Admits the mentions by this machine's agents, and answers those of its profiles.
@@ -109,6 +111,15 @@ impl Mentions {
 
     /// Runs the profile at most once, and returns its answer or the cause of its failure.
     async fn answer(&self, mention: &Mention) -> Result<String, String> {
+        let profile =
+            self.context.cluster.read_local(|view| profiles::profile(view, &mention.profile));
+        let may_edit = people::is_person(&mention.by)
+            && profile.is_ok_and(|profile| profile.is_some_and(|it| !it.settings.is_read_only));
+        // Before the claim, so that a restart asks again instead of giving the mention up.
+        let allowed = match mention.claimed_by {
+            None => self.permit(mention, may_edit).await.map_err(|error| error.to_string())?,
+            Some(_) => None,
+        };
         let claim = ProfileCommand::Claim { mention: mention.id, process: self.process };
         let claim = Command::Profile(claim);
         if !propose_while(&self.context.cluster, claim, || self.is_current(mention)).await {
@@ -131,12 +142,32 @@ impl Mentions {
             message: mention.message,
             by: &mention.by,
             machines: &mention.machines,
-            freedom: PermissionMode::Edit,
+            allowed: allowed.as_ref(),
+            // A yes to a read-only run stays that, even if the profile is edited meanwhile.
+            freedom: if may_edit { PermissionMode::Edit } else { PermissionMode::ReadOnly },
             prompt: &prompt,
             is_needed: &|| self.is_current(mention),
         };
         let started = Box::pin(self.replies.start(&reply)).await.map_err(|it| it.to_string())?;
         self.replies.finish(&reply, &started).await
+    }
+
+    /// Returns the permission for a mention that no grant covers, once a person has given it.
+    async fn permit(&self, mention: &Mention, may_edit: bool) -> Result<Option<Terms>, ApiError> {
+        let before = mention.message.saturating_sub(1);
+        let found =
+            self.context.cluster.read_local(|view| chat::after(view, &mention.room, before, 1));
+        let message = found.map_err(errors::read_failed)?.pop();
+        let action = Action {
+            cause: Cause::Mention { may_edit },
+            name: &mention.profile,
+            message: message.as_ref().map_or("", |message| &message.text),
+            by: &mention.by,
+            machines: &mention.machines,
+            notice: Command::Profile(ProfileCommand::AwaitPermission { mention: mention.id }),
+            is_needed: &|| self.is_current(mention),
+        };
+        self.replies.permit(Speaker::Profile(&mention.profile), &action).await
     }
 }
 

@@ -169,8 +169,7 @@ impl Profiles {
     fn untrusted_authors<'a>(&'a self, profile: &'a Profile) -> impl Iterator<Item = &'a Author> {
         let is_accepted = profile.trusted_on.contains(&self.context.cluster.node());
         profile.authors.iter().filter(move |author| {
-            let writer =
-                Requester { node: author.node, by: &author.person, requests_access: false };
+            let writer = Requester::new(author.node, &author.person);
             let permissions = self.control.permissions(writer).unwrap_or_default();
             !is_accepted && !permissions.has_unscoped(Access::Steer)
         })

@@ -9,7 +9,7 @@ use nexus_agents::transfer::{Manifest, Offer};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::SendRequest;
-use nexus_contract::rights::{Access, RightsRequest};
+use nexus_contract::rights::{Access, RightsRequest, Terms};
 use nexus_contract::timeline::Anchor;
 use nexus_contract::usage::Grouping;
 use nexus_contract::{ApiError, Reason};
@@ -372,9 +372,16 @@ pub(crate) struct Requester<'a> {
     pub(crate) node: NodeId,
     /// The caller on that machine: a person or an agent.
     pub(crate) by: &'a str,
+    /// The further permission that a person has given for this one request.
+    pub(crate) allowed: Option<&'a Terms>,
 }
 
-impl Requester<'_> {
+impl<'a> Requester<'a> {
+    /// Returns a requester that has only its grants, and raises no access request.
+    pub(crate) fn new(node: NodeId, by: &'a str) -> Self {
+        Self { requests_access: false, node, by, allowed: None }
+    }
+
     /// Returns whether the caller is a person. Runs started by agents are read-only unless a person
     /// approves more, so that an agent cannot escalate its permissions through another.
     pub(crate) fn is_person(&self) -> bool {
@@ -440,7 +447,7 @@ pub struct Sender {
 
 impl Sender {
     pub(crate) fn requester(&self) -> Requester<'_> {
-        Requester { node: self.node, by: &self.by, requests_access: false }
+        Requester::new(self.node, &self.by)
     }
 }
 

@@ -3,6 +3,7 @@
 //! Such a run is an ordinary request of the sender or inviter, so this machine's grants, limits and
 //! audit apply. It is always restricted, because its prompt quotes other senders.
 
+pub(crate) mod permission;
 pub(crate) mod quotes;
 mod sessions;
 
@@ -13,14 +14,15 @@ use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
 use nexus_contract::coding::SendRequest;
-use nexus_contract::rights::Access;
+use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode, Reason};
+use nexus_domain::NodeId;
 use nexus_domain::command::Room;
 use nexus_domain::limits::profiles as limits;
 use nexus_domain::profiles::{self, Profile};
-use nexus_domain::{NodeId, people};
 use nexus_node_config::{AgentRules, LocalTrust};
 use nexus_node_core::{Context, errors};
+use permission::{Action, ActionRequests, Place};
 use sessions::RoomSessions;
 use tokio::time::{Instant, sleep};
 
@@ -60,6 +62,8 @@ pub(crate) struct ReplyRequest<'a> {
     pub(crate) by: &'a str,
     /// The machines that need permission for it.
     pub(crate) machines: &'a [NodeId],
+    /// The permission from [`Replies::permit`].
+    pub(crate) allowed: Option<&'a Terms>,
     pub(crate) freedom: PermissionMode,
     /// Builds the prompt for a session that has seen the room up to a message.
     pub(crate) prompt: &'a (dyn Fn(u64) -> Result<String, ApiError> + Sync),
@@ -87,6 +91,7 @@ pub struct Replies {
     profiles: Arc<Profiles>,
     router: Arc<Router>,
     sessions: RoomSessions,
+    requests: ActionRequests,
     /// True if a person has to approve each run that an agent starts.
     confirms_runs: bool,
 }
@@ -108,6 +113,7 @@ impl Replies {
             profiles: Arc::clone(&components.profiles),
             router: Arc::clone(router),
             sessions: RoomSessions::open(components),
+            requests: ActionRequests::new(components),
             confirms_runs: rules.confirms_runs,
         })
     }
@@ -144,15 +150,40 @@ impl Replies {
         Err(format!("agents on {machine} cannot start profiles, because `{setting}` is set there"))
     }
 
-    /// Starts the run. While the machine or the session is busy, it tries again.
-    pub(crate) async fn start(&self, reply: &ReplyRequest<'_>) -> Result<Started, ApiError> {
-        let (by, requests_access) = (reply.by, people::is_person(reply.by));
+    /// Asks a person here to allow an answer that no grant covers, and waits for them. Returns the
+    /// permission for its runs.
+    pub(crate) async fn permit(
+        &self,
+        speaker: Speaker<'_>,
+        action: &Action<'_>,
+    ) -> Result<Option<Terms>, ApiError> {
+        let place = match speaker {
+            Speaker::Session(agent, _) => Place { agent, folder: None },
+            Speaker::Profile(name) => {
+                // A person is not asked about a run that would be refused anyway.
+                let requester = self.requester(action.machines, action.by);
+                let (profile, folder) = self.usable_profile(name, requester)?;
+                let Ok((agent, _)) = self.models.resolve(&profile.settings.agent) else {
+                    return Ok(None);
+                };
+                Place { agent, folder: Some(folder) }
+            }
+        };
+        Box::pin(self.requests.obtain(action, &place)).await
+    }
+
+    fn requester<'a>(&self, machines: &[NodeId], by: &'a str) -> Requester<'a> {
         let may_steer = |node| {
-            let permissions = self.control.permissions(Requester { node, by, requests_access });
+            let permissions = self.control.permissions(Requester::new(node, by));
             permissions.is_ok_and(|permissions| permissions.has(Access::Steer))
         };
-        let node = requesting_machine(reply.machines, self.context.cluster.node(), may_steer);
-        let requester = Requester { node, by, requests_access };
+        Requester::new(requesting_machine(machines, self.context.cluster.node(), may_steer), by)
+    }
+
+    /// Starts the run. While the machine or the session is busy, it tries again.
+    pub(crate) async fn start(&self, reply: &ReplyRequest<'_>) -> Result<Started, ApiError> {
+        let by = reply.by;
+        let requester = Requester { allowed: reply.allowed, ..self.requester(reply.machines, by) };
         let (since, mut may_resume) = (Instant::now(), true);
         loop {
             let (profile, request) = match reply.speaker {
@@ -178,14 +209,12 @@ impl Replies {
         }
     }
 
-    /// Builds the request from the profile and the room as they are now.
-    fn for_profile(
+    /// Returns a profile that this machine runs for a requester, and its folder.
+    fn usable_profile(
         &self,
         name: &str,
-        reply: &ReplyRequest<'_>,
         requester: Requester<'_>,
-        may_resume: bool,
-    ) -> Result<(Profile, SendRequest), ApiError> {
+    ) -> Result<(Profile, String), ApiError> {
         let cluster = &self.context.cluster;
         let found = cluster.read_local(|view| profiles::profile(view, name));
         let profile = found.map_err(errors::read_failed)?;
@@ -194,6 +223,18 @@ impl Replies {
         let host = host.ok_or_else(|| ApiError::invalid("its machine was changed"))?;
         let folder = self.programs.homes().resolve_folder(&host.folder).display().to_string();
         self.profiles.check_trusted(&profile, requester)?;
+        Ok((profile, folder))
+    }
+
+    /// Builds the request from the profile and the room as they are now.
+    fn for_profile(
+        &self,
+        name: &str,
+        reply: &ReplyRequest<'_>,
+        requester: Requester<'_>,
+        may_resume: bool,
+    ) -> Result<(Profile, SendRequest), ApiError> {
+        let (profile, folder) = self.usable_profile(name, requester)?;
         self.check_other_machines(reply.machines, requester, &profile, &folder)?;
         let session = self.sessions.find(&profile, reply.room).filter(|_| may_resume);
         let seen = session.as_ref().map_or(0, |session| session.message);

@@ -88,7 +88,8 @@ impl Router {
         let machine_of = request.run_id().and_then(|run| self.remote_runs.machine_of(run));
         let machine = machine.filter(|name| !name.is_empty()).or(machine_of.as_deref());
         let Some(member) = self.peers.find_remote(machine)? else {
-            let requester = Requester { node: self.cluster.node(), by, requests_access };
+            let requester =
+                Requester { requests_access, ..Requester::new(self.cluster.node(), by) };
             return self.dispatcher.answer(requester, request, Audited::Commands).await;
         };
         let is_send = request.starts_run();
@@ -123,7 +124,7 @@ impl Router {
         let RequestEnvelope { by, request, requests_access } = envelope;
         // Limit the caller id, because it is stored and displayed.
         let by: String = by.chars().take(CALLER_CHARS_MAX).collect();
-        let requester = Requester { node: from, by: &by, requests_access };
+        let requester = Requester { requests_access, ..Requester::new(from, &by) };
         let answer = self.dispatcher.answer(requester, request, Audited::All).await;
         serde_json::to_vec(&answer.map_err(PeerError::from))
             .map(Bytes::from)

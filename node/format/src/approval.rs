@@ -22,6 +22,30 @@ const OWN_SERVER: &str = "n2n-nexus";
 const DESCRIPTIVE_FIELDS: [&str; 5] =
     ["codex_approval_kind", "persist", "tool_annotations", "tool_description", "tool_title"];
 
+/// A request to let an agent answer a colleague.
+#[derive(Debug)]
+pub struct Action {
+    /// The question, such as "Let critic answer in the meeting Cache?".
+    pub question: String,
+    /// The effect of a yes.
+    pub effect: String,
+    /// The colleague's text; may be empty.
+    pub message: String,
+}
+
+impl Action {
+    /// Returns the request of an approval that has one, if its machine has sent the details.
+    pub fn of(approval: &ApprovalView) -> Option<Self> {
+        approval.agent_of_action()?;
+        let text = |name: &str| approval.input.get(name)?.as_str();
+        Some(Self {
+            question: one_line(text("question")?),
+            effect: one_line(text("effect")?),
+            message: revealed(text("message")?),
+        })
+    }
+}
+
 /// Returns the requesting agent and its machine, such as `codex@shop on desk`.
 pub fn requester(approval: &ApprovalView) -> String {
     let name = shown_name(&approval.agent, approval.name.as_deref().unwrap_or_default());

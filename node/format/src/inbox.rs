@@ -195,6 +195,12 @@ pub fn link(parts: &[&str]) -> String {
 
 fn approval_item(request: &ApprovalView) -> Item {
     let key = key("approval", &request.id);
+    if let Some(agent) = request.agent_of_action() {
+        let question = approval::Action::of(request).map(|action| action.question);
+        let title = question.as_deref().unwrap_or("Let it answer a colleague?");
+        let (from, at) = (one_line(agent), request.asked_at.clone());
+        return Item { from, at, ..item(ItemKind::Approval, key, title) };
+    }
     let base = if request.tool == QUESTION_TOOL {
         let question = request.input.pointer("/questions/0/question").and_then(|it| it.as_str());
         item(ItemKind::Question, key, question.unwrap_or_default())

@@ -170,13 +170,18 @@ pub(crate) fn titles(inbox: &Inbox) -> BTreeMap<String, String> {
 /// cut to one line.
 fn title(item: &Item, content: &Content<'_>) -> String {
     match content {
+        Content::Pending(Subject::Approval(request)) if request.agent_of_action().is_some() => {
+            reasons::plain(&item.title)
+        }
         Content::Pending(Subject::Approval(_)) if item.kind == ItemKind::Approval => {
             approval::translated_tool(&item.title)
         }
-        Content::Pending(Subject::AccessRequest(request)) if request.access == Access::Read => {
-            strings::access_read().to_owned()
-        }
-        Content::Pending(Subject::AccessRequest(_)) => strings::access_steer().to_owned(),
+        Content::Pending(Subject::AccessRequest(request)) => match request.access {
+            Access::Read => strings::access_read().to_owned(),
+            Access::Send => strings::access_send().to_owned(),
+            Access::Stop => strings::access_stop().to_owned(),
+            Access::Full | Access::Approve | Access::Steer => strings::access_steer().to_owned(),
+        },
         Content::Pending(Subject::Task(task)) if item.tasks.is_empty() => {
             one_line(&reasons::title(task))
         }
@@ -274,6 +279,9 @@ async fn contents(
     content: &Content<'_>,
 ) -> Result<Markup, ApiError> {
     Ok(match content {
+        Content::Pending(Subject::Approval(request)) if request.agent_of_action().is_some() => {
+            approval_card(visit, request)
+        }
         Content::Pending(Subject::Approval(request)) => html! {
             @let agent = format!("{}:{}", request.agent, request.session_id);
             (crate::agents::task_link(visit, &agent)?)

@@ -2,6 +2,7 @@
 //! agent is a script: see `tests/clients/task_agent.sh`.
 #![cfg(target_os = "linux")]
 
+mod action_requests;
 mod approvals;
 mod authorship;
 mod bases;

@@ -12,12 +12,13 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, AccessRequestView, Terms};
 use nexus_contract::{ApiError, Hint, Reason};
 use nexus_domain::command::agents::Grantee;
-use nexus_domain::{agents, cluster};
+use nexus_domain::{NodeId, agents, cluster, consent};
 use nexus_node_core::Context;
 use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
 
 use super::expiries::LocalExpiries;
+use super::meeting_answers::MeetingAnswers;
 use super::permissions::{EVERYBODY, Permissions, terms_from_log};
 use super::requests::{AccessRequest, AccessRequests};
 use crate::peers::Peers;
@@ -36,6 +37,8 @@ pub(crate) struct AccessControl {
     pub(crate) expiries: LocalExpiries,
     /// Pending and recently denied access requests.
     pub(crate) requests: AccessRequests,
+    /// The answers about other machines' invitations to meetings.
+    pub(crate) meeting_answers: MeetingAnswers,
 }
 
 impl AccessControl {
@@ -52,6 +55,7 @@ impl AccessControl {
             configured,
             expiries: LocalExpiries::open(&context.data),
             requests: AccessRequests::default(),
+            meeting_answers: MeetingAnswers::open(&context.cluster, &context.data),
         }
     }
 
@@ -102,8 +106,15 @@ impl AccessControl {
             let configured = self.configured.iter().filter(|(who, _)| applies(who));
             all.extend(configured.map(|(_, terms)| terms.clone()));
         }
+        all.extend(requester.allowed.filter(|_| !self.has_denied(requester.node)).cloned());
         all.retain(|terms| !terms.rights.is_empty());
         Ok(Permissions(all))
+    }
+
+    /// Returns whether this machine has denied another, or cannot tell.
+    pub(crate) fn has_denied(&self, node: NodeId) -> bool {
+        let standing = self.cluster.read_local(|view| consent::standing(view, self.cluster.node()));
+        !standing.is_ok_and(|standing| !standing.denied.contains(&node))
     }
 
     /// Returns this machine's grants in the log that are in force, each with its expiry if it has
@@ -142,7 +153,7 @@ impl AccessControl {
     }
 
     /// Returns the requester's permissions if they include one of `any`, or if `any` is empty.
-    /// Otherwise fails, and may raise an access request for the first one.
+    /// Otherwise fails, and may raise an access request for the first one and nothing more.
     pub(crate) fn check(
         &self,
         requester: Requester<'_>,
@@ -158,14 +169,14 @@ impl AccessControl {
             return Err(self.denied_error(requester, &permissions, missing));
         }
         let (here, there) = (self.peers.own_name(), self.peers.name_of(requester.node));
-        let (access, verb) =
-            if missing == Access::Read { (missing, "see") } else { (Access::Steer, "control") };
-        let request = AccessRequest { node: requester.node, by: requester.by.to_owned(), access };
+        let verb = if missing == Access::Read { "see" } else { "control" };
+        let request =
+            AccessRequest { node: requester.node, by: requester.by.to_owned(), access: missing };
         let narrower = match missing {
-            Access::Send => " (or, for less access, `read,send --folder DIR` instead of `steer`)",
+            Access::Send => " (with `--folder DIR`, its agents may also edit files there)",
             Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
         };
-        let fix = format!("on {here}, run `nexus agents allow {there} {}`", access.as_str());
+        let fix = format!("on {here}, run `nexus agents allow {there} {}`", missing.as_str());
         let text = match self.requests.is_denied_or_raise(&request, requester.requests_access) {
             true => format!("{here} denied your request to {verb} its agents"),
             false if !requester.requests_access => {

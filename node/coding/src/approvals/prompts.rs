@@ -7,7 +7,7 @@ use data_encoding::HEXLOWER;
 use nexus_adapter::hook::permission;
 use nexus_agents::runs::{ApprovalHandler, ApprovalPrompt, Decision};
 use nexus_contract::agents::Run;
-use nexus_contract::approvals::AskCall;
+use nexus_contract::approvals::{ACTION_TOOL, AskCall};
 use nexus_domain::command::agents::End;
 use serde_json::Value;
 
@@ -27,7 +27,10 @@ struct OpenPrompt<'a> {
 impl Drop for OpenPrompt<'_> {
     fn drop(&mut self) {
         let is_run = self.approvals.runs.is_live(self.call.agent, &self.call.session_id);
-        self.approvals.dialogs.end(&self.call.id, if is_run { End::Gone } else { End::Keyboard });
+        let has_keyboard = !is_run && self.call.tool != ACTION_TOOL;
+        self.approvals
+            .dialogs
+            .end(&self.call.id, if has_keyboard { End::Keyboard } else { End::Gone });
     }
 }
 

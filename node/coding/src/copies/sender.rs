@@ -91,7 +91,7 @@ impl CopySender {
             return Err(ApiError::busy(why));
         }
         // Check now: the permission cannot be granted once this machine is offline.
-        let from_keeper = Requester { node: member.id, by, requests_access: false };
+        let from_keeper = Requester::new(member.id, by);
         if self.control.check(from_keeper, &[Access::Steer]).is_err() {
             let (here, there) = (self.peers.own_name(), &member.name);
             let text = format!(
@@ -158,11 +158,7 @@ impl CopySender {
             let keeper =
                 self.peers.find_remote(Some(&copy.keeper)).ok().flatten().map(|member| member.id);
             let is_revoked = |node: &NodeId| {
-                let permissions = self.control.permissions(Requester {
-                    node: *node,
-                    by: &copy.by,
-                    requests_access: false,
-                });
+                let permissions = self.control.permissions(Requester::new(*node, &copy.by));
                 permissions.is_ok_and(|permissions| !permissions.has(Access::Steer))
             };
             let Some(node) = keeper.into_iter().chain(copy.from_node).find(is_revoked) else {
@@ -268,7 +264,7 @@ impl CopySender {
         let known_commits: Vec<String> = decode(known_commits)?;
         let session = Box::new(self.store.origin_of(agent, id).await?.session);
         let node = self.peers.find_remote(Some(keeper))?.ok_or_else(same_machine_error)?.id;
-        let fetcher = Requester { node, by, requests_access: false };
+        let fetcher = Requester::new(node, by);
         let archive =
             Box::new(self.archives.pack(fetcher, agent, id.to_owned(), known_commits).await?);
         // An older node would keep a copy that it cannot open when it is needed.

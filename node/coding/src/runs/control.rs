@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::Run;
 use nexus_contract::coding::{RunUpdate, SendRequest, Stopped};
-use nexus_contract::rights::Access;
+use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, Reason};
 use nexus_domain::NodeId;
 use nexus_node_core::Context;
@@ -36,6 +36,8 @@ struct Submission {
     request_id: String,
     run: String,
     by: String,
+    /// The permission that a person has given for this run alone.
+    allowed: Option<Terms>,
 }
 
 /// Decides which runs start and stop on this machine.
@@ -83,7 +85,12 @@ impl RunControl {
         submissions.retain(|known| self.runs.get(&known.run).is_some());
         push_recent(
             &mut submissions,
-            Submission { request_id: id, run: run.id.clone(), by: requester.by.to_owned() },
+            Submission {
+                request_id: id,
+                run: run.id.clone(),
+                by: requester.by.to_owned(),
+                allowed: requester.allowed.cloned(),
+            },
         );
         Ok(run)
     }
@@ -118,8 +125,12 @@ impl RunControl {
     /// Stops the runs whose senders no longer have permission to start them.
     pub(crate) async fn stop_unauthorized(&self) {
         // Wait for any request that has passed its check to create its run.
-        let _no_submission = self.submissions.lock().await;
-        for (run, permissions) in self.live_runs_of_others() {
+        let submissions = self.submissions.lock().await;
+        for (run, node) in self.live_runs_of_others() {
+            let submission = submissions.iter().find(|known| known.run == run.id);
+            let allowed = submission.and_then(|known| known.allowed.as_ref());
+            let sender = Requester { allowed, ..Requester::new(node, &run.by) };
+            let permissions = self.control.permissions(sender).unwrap_or_default();
             if !permissions.covers(required_for(run.freedom), run.agent, &run.workspace) {
                 self.runs.stop_with_reason(&run.id, Some(PERMISSION_ENDED));
             }
@@ -145,9 +156,13 @@ impl RunControl {
             session_key(run.agent, &run.session_id) == session
                 || (is_unknown && !names_session(run.agent))
         };
+        let may_steer = |run: &Run, node| {
+            let permissions = self.control.permissions(Requester::new(node, &run.by));
+            permissions.is_ok_and(|permissions| permissions.has(Access::Steer))
+        };
         if self
             .live_runs_of_others()
-            .any(|(run, permissions)| may_be_caller(&run) && !permissions.has(Access::Steer))
+            .any(|(run, node)| may_be_caller(&run) && !may_steer(&run, node))
         {
             let text = "this call may come from an agent that was started by a machine without the \
                         `steer` permission, and such an agent cannot use other agents: continue \
@@ -157,15 +172,10 @@ impl RunControl {
         Ok(())
     }
 
-    /// Returns the unfinished runs from other machines, with their senders' current permissions.
-    fn live_runs_of_others(&self) -> impl Iterator<Item = (Run, Permissions)> {
+    /// Returns the unfinished runs from other machines, each with its sender's machine.
+    fn live_runs_of_others(&self) -> impl Iterator<Item = (Run, NodeId)> {
         let live = self.runs.list(usize::MAX).into_iter().filter(|run| run.ended_at.is_none());
-        live.filter_map(|run| {
-            let requester =
-                Requester { node: NodeId(run.from_node?), by: &run.by, requests_access: false };
-            let permissions = self.control.permissions(requester).unwrap_or_default();
-            Some((run, permissions))
-        })
+        live.filter_map(|run| run.from_node.map(|node| (run, NodeId(node))))
     }
 
     /// Checks the limits for restricted callers: agents, and machines without `steer`. Such a

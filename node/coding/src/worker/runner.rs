@@ -156,7 +156,7 @@ impl TaskRunner {
         // Adding a repository permits people to choose its image. An offer does not.
         if profile.settings.image.is_some() && attempt.assignment.work.repo().is_none() {
             let node = self.context.cluster.node();
-            let owner = Requester { node, by: &attempt.by, requests_access: false };
+            let owner = Requester::new(node, &attempt.by);
             let trusted = self.profiles.check_trusted(&profile, owner);
             trusted.map_err(|error| TaskError::Permanent(error.to_string()))?;
         }

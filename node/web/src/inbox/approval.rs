@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::approvals::{AnswerRequest, ApprovalView, QUESTION_TOOL};
 use nexus_contract::coding_tool::CodingAgents;
 use nexus_contract::{ApiError, Tool as _};
-use nexus_node_format::approval::{fields, one_line, tool};
+use nexus_node_format::approval::{Action, fields, one_line, tool};
 use nexus_node_tools::inbox::approval_key;
 use serde_json::{Map, Value};
 
@@ -42,7 +42,9 @@ pub(crate) fn approval_card(visit: &Visit<'_>, approval: &ApprovalView) -> Marku
         div.approval id=(format!("answer-{key}")) {
             form.stack method="post" action="/" {
                 (hidden)
-                @if approval.tool == QUESTION_TOOL && !is_unknown {
+                @if let Some(action) = Action::of(approval) {
+                    (action_form(&action, &approval.device))
+                } @else if approval.tool == QUESTION_TOOL && !is_unknown {
                     (questions(&approval.input))
                     div.actions.approval-buttons {
                         button.primary name="do" value="allow" { (strings::answer()) }
@@ -65,6 +67,22 @@ pub(crate) fn approval_card(visit: &Visit<'_>, approval: &ApprovalView) -> Marku
                     }
                 }
             }))
+        }
+    }
+}
+
+/// Renders a request to let an agent answer a colleague.
+fn action_form(action: &Action, machine: &str) -> Markup {
+    html! {
+        p { strong { (crate::reasons::render(&action.question)) } }
+        @if !action.message.is_empty() { pre.output.approval-text dir="auto" { (action.message) } }
+        p.muted.small { (crate::reasons::render(&action.effect)) }
+        div.approval-origin { (ui::chip(lucide::LuServer, machine)) }
+        div.actions.approval-buttons {
+            button.primary name="do" value="allow" data-key="a" {
+                (strings::allow()) (ui::key("a"))
+            }
+            button name="do" value="deny" data-key="d" { (strings::deny()) (ui::key("d")) }
         }
     }
 }

@@ -77,16 +77,37 @@ async fn approver_grants_others_in_the_web_ui_but_not_themselves() {
     browser.open(&text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));
     browser.open(&format!("{}/permissions", sofa.http().url()));
     browser.wait_for_text("#requests form", "ben at lap");
-    browser.run("window.confirm = (words) => { window.question = words; return false; }; 0");
-    browser.click("#requests button[value=once]");
-    browser.wait_for("window.question?.includes('run any command')");
-    assert_eq!(outcome(&lap, "send", prompt("person:ben")).await, "not_allowed");
-    browser.run("window.confirm = () => true; 0");
     browser.click("#requests button[value=once]");
     browser.wait_for("!document.querySelector('#requests')");
     assert_eq!(outcome(&lap, "send", prompt("person:ben")).await, "ok");
     let grant = get(&desk.node, "/api/coding/grants").await["grants"][0].take();
     assert!(grant["who"] == "lap" && grant["until"].is_string(), "{grant}");
+    assert_eq!(grant["rights"], json!(["send"]), "a yes grants only what was missing");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn request_for_steer_needs_a_confirmation_in_the_web_ui() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("confirming steer", why),
+    };
+    let desk = Desk::start().await;
+    let lap = guest("lap", &desk.node).await;
+    let grants = async || get(&desk.node, "/api/coding/grants").await;
+    drop(desk.node.nexus(&["agents", "allow", "lap", "read"]).await.success());
+    let moved = lap.nexus(&["move", SESSION, "--on", "desk", "--to", "lap"]).await;
+    assert_eq!(grants().await["requests"][0]["access"], "steer", "{moved}");
+    browser.open(&text(&desk.node.nexus(&["open", "--json"]).await.json()["url"]));
+    browser.open(&format!("{}/permissions", desk.node.http().url()));
+    browser.wait_for_text("#requests form", "wants to steer");
+    browser.run("window.confirm = (words) => { window.question = words; return false; }; 0");
+    browser.click("#requests button[value=once]");
+    browser.wait_for("window.question?.includes('run any command')");
+    assert_ne!(grants().await["grants"][0]["access"], "steer");
+    browser.run("window.confirm = () => true; 0");
+    browser.click("#requests button[value=once]");
+    browser.wait_for("!document.querySelector('#requests')");
+    assert_eq!(grants().await["grants"][0]["access"], "steer");
 }
 
 #[tokio::test(flavor = "multi_thread")]

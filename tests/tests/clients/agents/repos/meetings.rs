@@ -153,14 +153,14 @@ async fn ended_agents_are_resumed_with_permission_and_the_decision_becomes_a_tas
     let api = text(&api.unwrap()["id"]);
 
     desk.nexus(&["meeting", "start", "Cart API", "--with", &format!("1,{api}")]).await;
-    wait::until("the refusal in the Inbox", CLIENT_TIMEOUT, async || {
-        let inbox = desk.nexus(&["inbox"]).await;
-        let is_told = inbox.contains("api cannot answer") && inbox.contains("agents allow desk");
-        if is_told { Ok(()) } else { Err(desk.nexus(&["meeting", "show", "cart api"]).await) }
+    let request = wait::until("the request on lap", CLIENT_TIMEOUT, async || {
+        let list = lap.node.http().get("/api/coding/approvals").await.unwrap();
+        let first = &list["approvals"][0];
+        let is_asked = first["input"]["question"] == "Let api answer in the meeting Cart API?";
+        if is_asked { Ok(text(&first["id"])) } else { Err(list) }
     })
     .await;
-    allow(lap, "desk").await;
-    desk.nexus(&["meeting", "invite", "cart api", "api"]).await;
+    lap.nexus(&["agents", "answer", &request, "yes"]).await;
     let output = desk.try_nexus(&["meeting", "follow", "cart api"]).await.success();
     eprintln!("{output}");
     assert!(output.stderr.contains("Endorsed by task-1 and api."), "{output}");
