@@ -3,6 +3,7 @@
 mod acp;
 mod audit;
 mod endpoints;
+mod overview;
 mod permissions;
 
 use nexus_contract::agents::RunStatus;
@@ -32,7 +33,8 @@ Examples:
   nexus agents allow laptop steer       Let the machine laptop control this machine's agents
   nexus agents allow person:anna@laptop read
   nexus agents allow ci read,send --folder /srv/shop --for 7d
-  nexus agents deny laptop              Revoke the permissions of laptop
+  nexus agents permissions              List all that each other machine may do here
+  nexus agents deny laptop              Withdraw all of that from laptop
   nexus agents audit                    Show the audit log
   nexus agents answer 3f2a yes          Approve a request that `nexus agents` lists
   nexus agents add local --url http://localhost:11434/v1 --model qwen3
@@ -61,6 +63,8 @@ enum AgentsVerb {
     /// Revoke the permissions of a machine or person, and your consent to a machine
     #[command(alias = "revoke")]
     Deny(permissions::DenyArgs),
+    /// List all that each other machine may do here
+    Permissions(LocalArgs),
     /// Show the audit log: the use of this machine's agents, approvals, and changes of settings
     Audit(audit::AuditArgs),
     /// Answer an agent's approval request or question, on any machine
@@ -127,6 +131,7 @@ pub async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure> {
         None => show(&args.machine, out).await,
         Some(AgentsVerb::Allow(args)) => permissions::allow(args, out).await,
         Some(AgentsVerb::Deny(args)) => permissions::deny(args, out).await,
+        Some(AgentsVerb::Permissions(local)) => overview::show(&local, out).await,
         Some(AgentsVerb::Audit(args)) => audit::show(&args, out).await,
         Some(AgentsVerb::Answer(given)) => answer(given, out).await,
         Some(AgentsVerb::Search(search)) => search_sessions(&search, out).await,

@@ -1,6 +1,7 @@
 //! Grants of access to this machine's coding agents.
 
 pub(crate) mod enforcement;
+mod overview;
 pub(crate) mod own_machines;
 pub(crate) mod writer;
 

@@ -91,11 +91,7 @@ pub(super) async fn deny(args: DenyArgs, out: &mut Out) -> Result<Exit, Failure>
 /// Shows a machine's grants and access requests. `location` is `here`, or names the machine.
 pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
     for grant in &list.grants {
-        let end = match &grant.until {
-            Some(until) => format!(", until {}", local_text(until)),
-            None if grant.in_settings => ", from agentRights in settings.json".to_owned(),
-            None => String::new(),
-        };
+        let end = describe_end(grant);
         out.line(&format!("Granted to {} {location}: {}{end}", grant.who, grant.describe()));
     }
     for Grant { who, .. } in list.grants.iter().filter(|grant| grant.any_machine) {
@@ -110,6 +106,15 @@ pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
             "{by} on {machine} requests `{word}` access to this machine's agents. To grant it: \
              nexus agents allow {machine} {word}"
         ));
+    }
+}
+
+/// Says when a grant ends, or where it can be revoked, after a comma.
+pub(super) fn describe_end(grant: &Grant) -> String {
+    match &grant.until {
+        Some(until) => format!(", until {}", local_text(until)),
+        None if grant.in_settings => ", from agentRights in settings.json".to_owned(),
+        None => String::new(),
     }
 }
 

@@ -22,6 +22,7 @@ use nexus_contract::coding::{
     PATH_LOGINS, PATH_RUNS, PATH_SEARCH, PATH_SEND, PATH_SESSIONS, PATH_SOCKET, PATH_STOP_RUN,
     RunUpdate, SearchResult, SendRequest, SessionList, StopRequest, Stopped,
 };
+use nexus_contract::colleagues::{PATH_PERMISSIONS, PermissionList};
 use nexus_contract::endpoints::{EndpointView, PATH_ENDPOINTS};
 use nexus_contract::error::coding::{self, CodingCode};
 use nexus_contract::http::{Body, Done};
@@ -82,6 +83,7 @@ pub(crate) fn routes() -> Routes<Arc<Shared>> {
             "Grant permissions (`who`, `rights`, `agents`, `folders`, `seconds`, `device`)",
         )
         .get(PATH_GRANTS, grants, "List permissions")
+        .get(PATH_PERMISSIONS, permissions, "List all that each other machine may do here")
         .post(PATH_GRANTS, grant, "Set an access level (`who`, `access`)")
         .get(PATH_APPROVALS, approvals, "List pending approvals")
         .post(PATH_APPROVALS, answer, "Answer an approval")
@@ -460,6 +462,12 @@ async fn unknown_action() -> RouteError {
 
 async fn grants(State(shared): State<Arc<Shared>>) -> Result<Json<GrantList>, ErrorResponse> {
     Ok(Json(shared.node.agents.grants.list()?))
+}
+
+async fn permissions(
+    State(shared): State<Arc<Shared>>,
+) -> Result<Json<PermissionList>, ErrorResponse> {
+    Ok(Json(shared.node.agents.grants.by_machine()?))
 }
 
 async fn grant(

@@ -1,5 +1,7 @@
-//! The Permissions page: grants for this machine's agents, access requests, and the person's access
-//! to other machines.
+//! The Permissions page: all that other machines may do here, access requests, and the person's
+//! access to other machines.
+
+mod colleagues;
 
 use maud::{Markup, html};
 use nexus_contract::agents::AgentKind;
@@ -40,6 +42,10 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     });
     let requests: Vec<_> = local.chain(remote).collect();
     let may_grant = visit.check_may_grant().is_ok();
+    let list = agents.grants.by_machine()?;
+    let is_empty = grants.grants.is_empty()
+        && !list.trusts_all
+        && !list.machines.iter().any(|machine| machine.has_any() || machine.is_denied);
     let body = html! {
         @if !requests.is_empty() {
             section.section #requests {
@@ -52,15 +58,13 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
         }
         section.section #access {
-            @let is_only_section = grants.grants.is_empty() && others.is_empty();
+            @let is_only_section = is_empty && others.is_empty();
             h2.visually-hidden[is_only_section] { (strings::access_here(ui::isolated(&here))) }
-            @if grants.grants.is_empty() {
+            @if is_empty {
                 (no_grants(may_grant, others.is_empty()))
             } @else {
                 p.muted.small { (strings::about_grants()) }
-                ul.rows.boxed.permission-list {
-                    @for grant in &grants.grants { (grant_row(grant)) }
-                }
+                (colleagues::render(&list))
             }
             @if !may_grant { p.muted.small { (strings::phone_cannot_grant()) } }
         }
@@ -219,12 +223,13 @@ fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>
     let by = ui::isolated(&super::clipped(request.by.strip_prefix(PERSON).unwrap_or(&request.by)));
     let (from, to) =
         (ui::isolated(&request.machine), ui::isolated(on.unwrap_or(&visit.node().name())));
-    let question = if request.access == Access::Read {
-        strings::wants_to_read(by, &from, to)
-    } else {
-        strings::wants_to_steer(by, &from, to)
+    let question = match request.access {
+        Access::Read => strings::wants_to_read(by, &from, to),
+        Access::Send => strings::wants_to_send(by, &from, to),
+        Access::Stop => strings::wants_to_stop(by, &from, to),
+        Access::Full | Access::Approve | Access::Steer => strings::wants_to_steer(by, &from, to),
     };
-    let warning = (request.access != Access::Read).then(strings::confirm_steering);
+    let warning = (request.access == Access::Steer).then(strings::confirm_steering);
     html! {
         form.stack method="post" action=(PATH) {
             p { (question) }
@@ -254,8 +259,7 @@ fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>
 pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let agents = &visit.node().agents;
     let done = Outcome::Redirect(visit.address.path());
-    let access =
-        if form.get("access") == Access::Steer.as_str() { Access::Steer } else { Access::Read };
+    let access = form.get("access").parse().unwrap_or(Access::Read);
     let (machine, device) = (form.get("machine").to_owned(), form.optional("on"));
     let answer = |rights, seconds| RightsRequest {
         who: machine.clone(),
@@ -266,8 +270,8 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     };
     let request = match form.get("do") {
         "ask" => return request_access(visit, &machine).await,
-        "always" => answer(vec![access], None),
-        "once" => answer(vec![access], Some(TEMPORARY_GRANT_SECONDS)),
+        "always" => answer(rights_after_yes(visit, form, access)?, None),
+        "once" => answer(rights_after_yes(visit, form, access)?, Some(TEMPORARY_GRANT_SECONDS)),
         "never" if device.is_some() => answer(Vec::new(), None),
         "never" => {
             let by = form.get("by").to_owned();
@@ -282,6 +286,23 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     let id = form.request_id("access");
     Box::pin(agents.grants.grant(visit.person, request, id.as_deref())).await?;
     Ok(done)
+}
+
+/// Returns the requested permission, with the lasting `read` that it would otherwise replace.
+fn rights_after_yes(
+    visit: &Visit<'_>,
+    form: &Form,
+    access: Access,
+) -> Result<Vec<Access>, ApiError> {
+    let has_read = |grant: &Grant| {
+        grant.who == form.get("machine")
+            && grant.until.is_none()
+            && grant.terms == Access::Read.into()
+    };
+    let keeps_read = !access.includes(Access::Read)
+        && form.optional("on").is_none()
+        && visit.node().agents.grants.list()?.grants.iter().any(has_read);
+    Ok(keeps_read.then_some(Access::Read).into_iter().chain([access]).collect())
 }
 
 /// Asks another machine for its agents, which raises an access request there if it refuses.

@@ -205,9 +205,37 @@ catalogue! {
     wants_to_read(name, from, to) =
         "{name} at {from} wants to see the agents of {to} and read their sessions.",
         "{from} 上的 {name} 请求查看 {to} 上的智能体及其会话。";
+    wants_to_send(name, from, to) =
+        "{name} at {from} wants to send prompts to the agents of {to}, which can then read files \
+         there.",
+        "{from} 上的 {name} 请求向 {to} 上的智能体发送提示词，智能体随后可以读取该机器上的文件。";
+    wants_to_stop(name, from, to) =
+        "{name} at {from} wants to stop runs of the agents of {to}.",
+        "{from} 上的 {name} 请求停止 {to} 上智能体的运行。";
     wants_to_steer(name, from, to) =
-        "{name} at {from} wants to send prompts to the agents of {to}, which run commands there.",
-        "{from} 上的 {name} 请求向 {to} 上的智能体发送提示词，智能体会在该机器上运行命令。";
+        "{name} at {from} wants to steer the agents of {to}, which run any command there.",
+        "{from} 上的 {name} 请求操控 {to} 上的智能体，智能体可在该机器上运行任意命令。";
+    person_on(name, machine) = "{name} on {machine}", "{machine} 上的 {name}";
+    any_machine = "Any machine", "任何机器";
+    withdraw_all = "Withdraw all", "全部撤销";
+    confirm_withdrawing(machine) =
+        "Withdraw all permissions and consent from {machine}? Its tasks here stop, and then need \
+         your consent even in a sandbox.",
+        "要撤销 {machine} 的全部权限和同意吗？它在本机的任务会停止，之后即使在沙箱中运行也需要你的同意。";
+    is_trusted = "Runs tasks as you, changes settings and pushes, without asking",
+        "无需询问即可以你的身份运行任务、更改设置和推送";
+    all_are_trusted = "Needs no consent, unless it is temporary or denied",
+        "无需同意，临时机器和已拒绝的机器除外";
+    is_denied = "Denied: its tasks need your consent even in a sandbox",
+        "已拒绝：它的任务即使在沙箱中运行也需要你的同意";
+    runs_in_sandbox(names) = "Runs tasks in a sandbox without asking, in {names}",
+        "无需询问即可在沙箱中运行 {names} 的任务";
+    has_task_consent(task) = "Has your consent for task {task}", "你已同意任务 {task}";
+    gets_answers(agent, topic) = "Gets answers from {agent} in the meeting {topic}",
+        "{agent} 可在会议 {topic} 中为其作答";
+    has_no_permission = "Has no permission or consent of its own", "没有单独授予的权限或同意";
+    more_task_consents = "Only the first 1,000 unfinished tasks were searched for consents.",
+        "仅在前 1,000 个未完成的任务中查找了同意记录。";
     allow_for_an_hour = "Allow for an hour", "允许一小时";
     always_allow(machine) = "Always allow {machine}", "始终允许 {machine}";
     deny = "Deny", "拒绝";

@@ -1,0 +1,88 @@
+//! The grants and consents on the Permissions page, by the machine that has them.
+
+use maud::{Markup, html};
+use nexus_contract::colleagues::{MachinePermissions, PermissionList};
+
+use super::{PATH, grant_row};
+use crate::more::listed;
+use crate::strings::more as strings;
+use crate::ui::{self, lucide};
+
+pub(super) fn render(list: &PermissionList) -> Markup {
+    html! {
+        @for machine in &list.machines { (machine_block(machine)) }
+        @if list.trusts_all || !list.unbound.is_empty() {
+            div.stack #any-machine {
+                h3 { (strings::any_machine()) }
+                ul.rows.boxed.permission-list {
+                    @for grant in &list.unbound { (grant_row(grant)) }
+                    @if list.trusts_all {
+                        li.row #trusts-all {
+                            (ui::icon(lucide::LuShieldCheck))
+                            div.row-detail { (strings::all_are_trusted()) }
+                            form.row-meta method="post" action=(PATH) {
+                                (ui::hidden("who", "all"))
+                                button.small.danger name="do" value="deny" { (strings::revoke()) }
+                            }
+                        }
+                    }
+                }
+            }
+        }
+        @if list.has_more_tasks { p.muted.small { (strings::more_task_consents()) } }
+    }
+}
+
+fn machine_block(machine: &MachinePermissions) -> Markup {
+    let name = ui::isolated(&machine.machine);
+    let title = match &machine.owner {
+        Some(owner) => strings::person_on(ui::isolated(owner), &name),
+        None => name.clone(),
+    };
+    let lines = consents(machine);
+    html! {
+        div.stack id={ "colleague-" (name) } {
+            h3 { (title) }
+            ul.rows.boxed.permission-list {
+                @for grant in &machine.grants { (grant_row(grant)) }
+                @if !lines.is_empty() {
+                    li.row id={ "consent-" (name) } {
+                        (ui::icon(lucide::LuShieldCheck))
+                        div.row-detail { @for line in &lines { p { (line) } } }
+                    }
+                }
+            }
+            @if machine.has_any() {
+                form.actions.end method="post" action=(PATH) {
+                    (ui::hidden("who", &machine.machine))
+                    button.small.danger name="do" value="deny"
+                        data-confirm=(strings::confirm_withdrawing(&name)) {
+                        (strings::withdraw_all())
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Describes all that a machine may do here, apart from its grants.
+fn consents(machine: &MachinePermissions) -> Vec<String> {
+    let mut lines = Vec::from_iter(machine.is_trusted.then(|| strings::is_trusted().to_owned()));
+    if !machine.sandboxed_repositories.is_empty() {
+        let names = listed(machine.sandboxed_repositories.iter().map(String::as_str));
+        lines.push(strings::runs_in_sandbox(names));
+    }
+    lines.extend(machine.tasks.iter().map(strings::has_task_consent));
+    for meeting in &machine.meetings {
+        lines.push(strings::gets_answers(
+            ui::isolated(&meeting.agent),
+            ui::isolated(&meeting.topic),
+        ));
+    }
+    if machine.is_denied {
+        lines.push(strings::is_denied().to_owned());
+    } else if !machine.has_any() {
+        lines.push(strings::has_no_permission().to_owned());
+    }
+    lines
+}
