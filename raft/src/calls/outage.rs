@@ -69,6 +69,18 @@ impl Status {
     pub fn describe_conflicts(&self) -> Vec<String> {
         let describe = |conflict: &Conflict| {
             let (member, other) = (self.name_of(conflict.member), self.name_of(conflict.other));
+            let is_member = |id| self.members.iter().any(|member| member.id == id);
+            let sides = [(&member, &other, conflict.other), (&other, &member, conflict.member)];
+            let unknown = sides.into_iter().find(|(_, _, id)| !is_member(*id));
+            if let Some((known, stranger, _)) = unknown {
+                return format!(
+                    "{known} has no record that {stranger} has joined, because a data folder was \
+                     copied or restored. Both histories are kept. Stop the side to give up. On the \
+                     side to keep, run `nexus invite` (if it cannot write: first `nexus recover`). \
+                     On the other side, `nexus up --join CODE --discard` then exports what only it \
+                     has"
+                );
+            }
             if conflict.is_fork {
                 return format!(
                     "{member} and {other} have different histories, because a data folder was \

@@ -40,7 +40,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     loop {
         changes.mark_unchanged();
         let (members, unchecked) = (core.peers.others(), conflicts.unchecked());
-        conflicts.retain(&members);
+        core.peers.history.retain_conflicts(&members);
         let has_conflict = !conflicts.is_empty();
         let mut due = unchecked.clone();
         due.extend(members.into_iter().filter(|_| has_conflict));

@@ -181,7 +181,7 @@ impl Core {
             // Removed members are cut off at once, long streams included.
             Ok(gone) => {
                 self.reach.forget(&gone);
-                self.conflicts().retain(&self.peers.others());
+                self.peers.history.retain_conflicts(&self.peers.others());
                 self.peers.clocks().forget(&gone);
                 self.freshness.forget(&gone);
                 gone.into_iter().for_each(|node| self.transport.disconnect(node));

@@ -169,11 +169,14 @@ impl Conflicts {
         self.table.send_if_modified(|table| table.found.remove(&(node, finding)).is_some());
     }
 
-    /// Forgets all nodes except these members.
-    pub(crate) fn retain(&self, members: &[NodeId]) {
+    /// Forgets the nodes that are not members, except for the findings that `keep` accepts. It is
+    /// told whether a finding has not been renewed for a while.
+    pub(crate) fn retain(&self, members: &[NodeId], keep: impl Fn(NodeId, bool) -> bool) {
         self.table.send_if_modified(|table| {
             let before = table.found.len() + table.applied.len();
-            table.found.retain(|(node, _), _| members.contains(node));
+            table.found.retain(|(node, _), seen| {
+                members.contains(node) || keep(*node, self.since(seen.last) > QUIET_TIME)
+            });
             table.applied.retain(|node, _| members.contains(node));
             before != table.found.len() + table.applied.len()
         });

@@ -351,6 +351,15 @@ impl Directory for PeerDirectory {
         }
     }
 
+    fn check_known(&self, node: NodeId) -> Result<(), Refusal> {
+        let is_member = lock(&self.tables).members.contains_key(&node);
+        if is_member { Ok(()) } else { self.history.check_stranger(node) }
+    }
+
+    fn may_have_left(&self, node: NodeId) -> bool {
+        self.history.may_have_left(node)
+    }
+
     fn check_hello(&self, peer: &Hello) -> Result<(), Refusal> {
         let mut tables = lock(&self.tables);
         let recorded = tables.members.get(&peer.node).map(|member| PeerRecord {

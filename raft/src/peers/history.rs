@@ -6,12 +6,13 @@
 //!
 //! - Two members have applied the same entry at each index.
 //! - No member has applied an entry that the only voter lacks.
+//! - A node with a certificate was admitted by the entry whose index is its id.
 //! - A current leader's log contains every entry that this node has applied.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use nexus_domain::{Fault, NodeId};
+use nexus_domain::{Fault, NodeId, cluster};
 use nexus_rt::{Clock, KnownBug, lock};
 use openraft::raft::AppendEntriesRequest;
 
@@ -101,12 +102,48 @@ impl History {
             return Err(self.refuse_old_folder(peer.into(), "its log has lost entries"));
         }
         if self.is_sole_voter() && peer.applied > self.last_index().max(applied) {
-            self.conflicts.record(peer.node, Finding::OutdatedHere);
-            let text = format!("the log of node {} ends before entries that it had", self.node);
-            return Err(Refusal::new(OWN_OLD_FOLDER, text));
+            return Err(self.refuse_as_outdated(peer.node));
         }
         self.conflicts.record_applied(peer.node, peer.applied);
         Ok(())
+    }
+
+    /// Checks that this history has admitted a node that has a certificate, or may still do so.
+    ///
+    /// # Errors
+    /// Returns the refusal, and records the conflict.
+    pub(crate) fn check_stranger(&self, node: NodeId) -> Result<(), Refusal> {
+        let seen = self.state.view(|view| {
+            let is_known =
+                cluster::member(view, node)?.is_some() || cluster::may_have_left(view, node)?;
+            Ok((view.applied()?, is_known))
+        });
+        let (applied, is_known) = seen.map_err(unreadable)?;
+        if is_known || KnownBug::UncomparedHistories.is_on() {
+            Ok(())
+        } else if node.0 <= applied {
+            Err(self.record_fork(node))
+        } else if self.is_sole_voter() && node.0 > self.last_index() {
+            Err(self.refuse_as_outdated(node))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns whether a node that is not a member may have been one.
+    pub(crate) fn may_have_left(&self, node: NodeId) -> bool {
+        self.state.view(|view| cluster::may_have_left(view, node)).unwrap_or(false)
+    }
+
+    /// Ends the conflicts with removed machines.
+    ///
+    /// A machine that only the other side has admitted cannot be removed here. Among several
+    /// voters, its conflict ends when it stops, so that they need no recovery.
+    pub(crate) fn retain_conflicts(&self, members: &[NodeId]) {
+        let is_sole_voter = self.is_sole_voter();
+        self.conflicts.retain(members, |node, is_quiet| {
+            (is_sole_voter || !is_quiet) && !self.may_have_left(node)
+        });
     }
 
     /// Checks an append request against the entries up to `applied`.
@@ -160,12 +197,22 @@ impl History {
 
     fn refuse_fork(&self, peer: Sender) -> Refusal {
         lock(&self.forked).insert(peer.node, peer.nonce);
-        self.conflicts.record(peer.node, Finding::Forked);
+        self.record_fork(peer.node)
+    }
+
+    fn record_fork(&self, node: NodeId) -> Refusal {
+        self.conflicts.record(node, Finding::Forked);
         let text = format!(
-            "nodes {} and {} have different histories: run `nexus status` on both",
-            self.node, peer.node
+            "nodes {} and {node} have different histories: run `nexus status` on both",
+            self.node
         );
         Refusal::new(FORKED, text)
+    }
+
+    fn refuse_as_outdated(&self, node: NodeId) -> Refusal {
+        self.conflicts.record(node, Finding::OutdatedHere);
+        let text = format!("the log of node {} ends before entries that it had", self.node);
+        Refusal::new(OWN_OLD_FOLDER, text)
     }
 
     fn last_index(&self) -> u64 {

@@ -536,6 +536,14 @@ impl Directory for TunnelDirectory {
         self.directory.admit(node, spki, lane)
     }
 
+    fn check_known(&self, node: NodeId) -> Result<(), Refusal> {
+        self.directory.check_known(node)
+    }
+
+    fn may_have_left(&self, node: NodeId) -> bool {
+        self.directory.may_have_left(node)
+    }
+
     fn check_hello(&self, peer: &Hello) -> Result<(), Refusal> {
         self.directory.check_hello(peer)
     }

@@ -352,6 +352,21 @@ pub trait Directory: Send + Sync + 'static {
     /// A [`Refusal`] that the peer is shown.
     fn admit(&self, node: NodeId, spki: &[u8], lane: Lane) -> Result<(), Refusal>;
 
+    /// Checks that a node which connects with a verified certificate is part of this node's
+    /// history. It comes before [`Self::admit`].
+    ///
+    /// # Errors
+    ///
+    /// A [`Refusal`] that the peer is shown.
+    fn check_known(&self, _node: NodeId) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    /// Returns whether a node that is not a member may have been one.
+    fn may_have_left(&self, _node: NodeId) -> bool {
+        true
+    }
+
     /// Checks a peer's hello against the records about the peer. Its node id, cluster and protocol
     /// version have already been checked.
     ///

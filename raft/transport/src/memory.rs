@@ -317,8 +317,10 @@ impl MemoryTransport {
         let (hello, answer): (Hello, Hello) = (ours.directory.hello(), theirs.directory.hello());
         ours.directory.admit(to, &theirs.key, lane)?;
         hello::check(&answer, &hello, self.node)?;
+        let report = |refusal: &Refusal| ours.directory.refused_by(to, refusal);
+        theirs.directory.check_known(self.node).inspect_err(report)?;
         theirs.directory.admit(self.node, &ours.key, lane)?;
-        theirs.directory.check_hello(&hello).inspect_err(|it| ours.directory.refused_by(to, it))?;
+        theirs.directory.check_hello(&hello).inspect_err(report)?;
         hello::check(&hello, &answer, to)?;
         ours.directory.check_hello(&answer)?;
         ours.directory.reached(to, self.net.address(to));

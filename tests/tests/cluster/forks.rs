@@ -230,6 +230,37 @@ async fn both_sides_of_a_fork_are_kept_until_one_is_exported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_folder_from_before_a_join_stops_writing_when_that_machine_calls() {
+    for writes in [0, 20] {
+        let [mut desk] = with_one_voter().await;
+        let backup = copy_of(&desk);
+        let mut lap = Node::join("lap", &desk, &["--learner"]).await;
+        assert!(write(&desk, "on-lap").await);
+        converge(&[&desk, &lap], TIMEOUT).await;
+        lap.kill();
+        desk.kill();
+        replace_folder(backup.data(), desk.data());
+        desk.start(&[]).await;
+        let mut only_on_desk: Vec<_> = (0..writes).map(|it| format!("on-desk-{it}")).collect();
+        only_on_desk.sort();
+        for id in &only_on_desk {
+            assert!(write(&desk, id).await);
+        }
+        lap.start(&[]).await;
+        wait_for_problem(&desk, "desk has no record that node").await;
+        wait_for_problem(&lap, "do not have the same data").await;
+        lap.kill();
+        assert!(!write(&desk, "refused").await);
+        desk.terminate().await;
+
+        drop(lap.nexus(&["recover", "--yes"]).await.success());
+        lap.start(&[]).await;
+        assert_eq!(rejoin(&mut desk, &lap).await, only_on_desk);
+        assert_eq!(documents(&desk).await, ["on-lap", "shared"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cloned_follower_is_reported_while_the_others_write() {
     let nodes = three_voters(["desk", "lap", "mini"]).await;
     write_everywhere(&nodes, "shared").await;

@@ -288,6 +288,7 @@ impl Acceptor {
         let directory = &self.shared.directory;
         let ours = directory.hello();
         hello::check(&ours, &theirs, subject.node)?;
+        directory.check_known(subject.node)?;
         directory.admit(subject.node, &subject.spki, lane)?;
         directory.check_hello(&theirs)?;
         let mut sender = QuicSender::new(sender);

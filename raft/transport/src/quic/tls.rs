@@ -310,8 +310,9 @@ impl Trust {
     /// Returns whether a node may connect although the current authority has not certified it:
     /// either side may not know yet that the authority was replaced.
     ///
-    /// This holds if the membership records the node's key. A non-member with a certificate from an
-    /// earlier authority gets only as far as the refusal that says so.
+    /// This holds if the membership records the node's key. A removed node with a certificate from
+    /// an earlier authority gets only as far as the refusal that says so. It may have that
+    /// authority's key, so the certificate proves nothing about a node that was never admitted.
     fn is_allowed_after_rotation(
         &self,
         subject: &Subject,
@@ -323,7 +324,9 @@ impl Trust {
         }
         let mut former = RootCertStore::empty();
         former.add_parsable_certificates(self.directory.former_roots());
-        self.directory.admit(node, spki, Lane::Log).is_err() && check(&former).is_ok()
+        self.directory.admit(node, spki, Lane::Log).is_err()
+            && self.directory.may_have_left(node)
+            && check(&former).is_ok()
     }
 }
 
