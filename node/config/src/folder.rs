@@ -352,7 +352,7 @@ impl Folder {
             std::fs::rename(&refused, &self.0).ok();
             return Err(file_error(aside, "put back")(error));
         }
-        for file in ["settings.json", TOKEN_FILE, LOCK_FILE] {
+        for file in ["settings.json", TOKEN_FILE, LOCK_FILE, crate::owner::FILE] {
             std::fs::remove_file(refused.join(file)).ok();
         }
         // Any other file was added by the user, so the folder is kept in that case.
