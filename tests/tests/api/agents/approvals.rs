@@ -94,9 +94,8 @@ async fn request_for_steer_needs_a_confirmation_in_the_web_ui() {
     let desk = Desk::start().await;
     let lap = guest("lap", &desk.node).await;
     let grants = async || get(&desk.node, "/api/coding/grants").await;
-    drop(desk.node.nexus(&["agents", "allow", "lap", "read"]).await.success());
-    let moved = lap.nexus(&["move", SESSION, "--on", "desk", "--to", "lap"]).await;
-    assert_eq!(grants().await["requests"][0]["access"], "steer", "{moved}");
+    let refused = lap.http().get("/api/coding/copies?device=desk").await.unwrap_err();
+    assert_eq!(grants().await["requests"][0]["access"], "steer", "{refused}");
     browser.open(&text(&desk.node.nexus(&["open", "--json"]).await.json()["url"]));
     browser.open(&format!("{}/permissions", desk.node.http().url()));
     browser.wait_for_text("#requests form", "wants to steer");

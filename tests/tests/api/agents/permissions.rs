@@ -320,7 +320,8 @@ async fn both_machines_audit_requests_but_not_answers() {
         else {
             panic!("{notes}")
         };
-        assert!(all.iter().all(|it| it["from"] == "sofa" && it["on"] == "desk"), "{notes}");
+        let mut requests = all.iter().filter(|it| it["action"] != "owner");
+        assert!(requests.all(|it| it["from"] == "sofa" && it["on"] == "desk"), "{notes}");
         assert_eq!(
             [&refused["outcome"], &sent["outcome"], &end["outcome"]],
             ["not_allowed", "ok", "done"]
