@@ -15,7 +15,7 @@ use crate::limits::repos::{ORIGIN_ADDRESSES_MAX, ORIGIN_CHARS_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{NodeId, RepoId, cluster, people, tasks, texts};
+use crate::{NodeId, RepoId, cluster, consent, people, tasks, texts};
 
 /// Returns why a machine whose clone has this origin must not use it, with the fix.
 ///
@@ -105,8 +105,11 @@ pub(super) fn choose(
     texts::check_line("origin", &address, ORIGIN_CHARS_MAX)?;
     let mut repo = existing(context.state, id)?;
     check_holder(&repo, context.node)?;
+    if repo.origin.as_ref().is_some_and(|recorded| recorded.contains(&address)) {
+        return Ok(Reply::Done);
+    }
+    check_trusted(context, &repo)?;
     let mut recorded = match (repo.origin.take(), is_alias) {
-        (Some(recorded), _) if recorded.contains(&address) => return Ok(Reply::Done),
         (Some(recorded), true) => recorded,
         (None, true) => {
             let what = "origin: none is recorded yet; first choose one with --origin replace";
@@ -131,6 +134,30 @@ pub(super) fn choose(
     recorded.push(address);
     repo.origin = Some(recorded);
     save_and_reroute(context, &repo)
+}
+
+/// Refuses a change of the origin unless a machine that has it trusts the sender, or none has it.
+fn check_trusted(context: &Context<'_>, repo: &Repository) -> Result<(), CommandError> {
+    let Some(recorded) = &repo.origin else { return Ok(()) };
+    let mut untrusting = None;
+    for holder in permanent_holders(context.state, repo)? {
+        if holder.origin.as_ref().is_some_and(|address| recorded.contains(address)) {
+            if consent::trusts(context.state, holder.node, context.node)? {
+                return Ok(());
+            }
+            untrusting = Some(holder.node);
+        }
+    }
+    let Some(node) = untrusting else { return Ok(()) };
+    let (there, here) = (
+        cluster::display_name(context.state, node)?,
+        cluster::display_name(context.state, context.node)?,
+    );
+    Err(Rejection::forbidden(format!(
+        "{there} has the recorded origin and does not trust this machine; ask its owner to change \
+         the origin there, or to run `nexus consent always {here}`"
+    ))
+    .into())
 }
 
 fn save_and_reroute(context: &mut Context<'_>, repo: &Repository) -> Result<Reply, CommandError> {

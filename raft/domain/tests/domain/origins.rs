@@ -1,7 +1,8 @@
 //! A repository has one recorded origin, and only machines with that origin land on it.
 
+use nexus_domain::command::agents::{Grantee, Level};
 use nexus_domain::command::repos::{AddRepo, LandMode, RepoSettings};
-use nexus_domain::command::{Command, RepoCommand};
+use nexus_domain::command::{AgentCommand, Command, RepoCommand};
 use nexus_domain::{NodeId, repos};
 
 use crate::colleagues::{deny, was_told};
@@ -82,11 +83,20 @@ fn clones_that_differ_from_the_start_land_nothing_until_a_person_chooses() {
 }
 
 #[test]
-fn alias_lets_a_machine_land_but_not_a_denied_or_temporary_one() {
+fn only_a_trusted_machine_changes_the_origin() {
     let mut owners = pushing();
     owners.run(ALPHA, report_origin("/srv/shop"));
     add_worker(&mut owners);
     owners.run(BETA, report_origin("alpha/srv/shop"));
+    for is_alias in [true, false] {
+        owners.refuse(
+            BEN,
+            choose_origin("alpha/srv/shop", is_alias),
+            "does not trust this machine",
+        );
+    }
+    let (who, level) = (Grantee::Member(BETA.0), Level::Steer);
+    owners.run(ANNA, Command::Agents(AgentCommand::Allow { who, level }));
     owners.run(BEN, choose_origin("alpha/srv/shop", true));
     assert_eq!(mergers(&owners), [BETA.0]);
     owners.refuse(GUEST, choose_origin("host/fork", false), "temporary");

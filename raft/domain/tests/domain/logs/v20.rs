@@ -25,7 +25,7 @@ pub(crate) fn log() -> Vec<Entry> {
     owners.run(ALPHA, report_origin("git.example/shop"));
     owners.run(BEN, add(holding()));
     owners.run(BETA, report_origin("git/shop"));
-    owners.run(BEN, choose_origin("git/shop", true));
+    owners.run(ANNA, choose_origin("git/shop", true));
     owners.run(ANNA, configure(RepoSettings { check: Some("make".into()), ..Default::default() }));
     let task = owners.submit(BEN, Some(ANNA));
     owners.run(ANNA, Command::Repo(RepoCommand::Purge { task }));
