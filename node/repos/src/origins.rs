@@ -209,6 +209,9 @@ impl Origins {
         if let Some(why) = self.compare_address(repo).await? {
             return Err(RepoError::Unavailable(why));
         }
+        if let Some(why) = self.compare_push_urls(repo).await? {
+            return Err(RepoError::Unavailable(why));
+        }
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await?;
         let _transfer = self.branch(repo, name).begin("push");

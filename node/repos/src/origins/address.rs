@@ -51,6 +51,36 @@ impl Origins {
         Ok(cluster.read_local(|view| repos::other_origin(view, &found, node, Some(&address)))?)
     }
 
+    /// Returns the addresses to which the clone pushes, but from which it does not fetch.
+    #[boxed]
+    pub(crate) async fn push_addresses(&self, repo: &RepoId) -> Result<Vec<String>, RepoError> {
+        let owner = self.replicas.owner_clone(repo).await?;
+        let read = move || {
+            let urls = owner.fetch_and_push_urls()?;
+            let mut all = urls.iter().map(|url| origin_address(url, owner.root(), ssh_host));
+            let fetched = all.next();
+            Ok(all.filter(|address| Some(address) != fetched.as_ref()).collect())
+        };
+        blocking(&self.context.jobs, read).await
+    }
+
+    /// Returns why this machine must not push, if a push URL is not an address of origin.
+    #[boxed]
+    pub(crate) async fn compare_push_urls(
+        &self,
+        repo: &RepoId,
+    ) -> Result<Option<String>, RepoError> {
+        let recorded = repository(&self.context.cluster, repo)?.origin.unwrap_or_default();
+        let other = self.push_addresses(repo).await?.into_iter().find(|it| !recorded.contains(it));
+        Ok(other.map(|address| {
+            format!(
+                "remote.origin.pushurl leads to {address}, which is not the recorded origin, so \
+                 nothing was pushed. Remove that setting from the clone. If both are one \
+                 repository, run `nexus repo add --origin alias` there"
+            )
+        }))
+    }
+
     /// Makes the first report for each repository that was added before state version 20. Never
     /// returns.
     #[boxed]

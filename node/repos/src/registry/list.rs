@@ -131,6 +131,9 @@ impl Registry {
         {
             return None;
         }
+        if let Ok(Some(text)) = self.origins.compare_push_urls(&entry.id).await {
+            return Some(Problem { text, fix: None });
+        }
         let clone = self.replicas.owner_clone(&entry.id).await.ok()?;
         let has_origin = blocking(&self.context.jobs, move || clone.has_origin()).await.ok()?;
         (!has_origin).then(|| Problem {

@@ -35,11 +35,12 @@ impl Registry {
             return Err(RepoError::Invalid(why.to_owned()).into());
         }
         let is_alias = choice == OriginChoice::Alias;
-        self.propose_as(
-            &request.by,
-            RepoCommand::ChooseOrigin { repo: id.clone(), address, is_alias },
-        )
-        .await
+        let pushed = if is_alias { self.origins.push_addresses(id).await? } else { Vec::new() };
+        for address in std::iter::once(address).chain(pushed) {
+            let choose = RepoCommand::ChooseOrigin { repo: id.clone(), address, is_alias };
+            self.propose_as(&request.by, choose).await?;
+        }
+        Ok(())
     }
 
     /// Waits a few seconds for origin to get the current head. Returns false if the push is still

@@ -1,7 +1,8 @@
 //! `--land push` and `branch`. Origin is a bare repository.
 
-use nexus_tests::process::text;
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::repos::{PROJECT, Team, write_script};
+use nexus_tests::wait;
 
 use super::trap::Trap;
 use super::{ADD_CART, DESK, LAP, MINI, assert_has, head, team_with_clones};
@@ -148,8 +149,19 @@ async fn push_url_of_another_repository_lands_nothing() {
     desk.git(&["remote", "set-url", "--push", "origin", fork.to_str().unwrap()]).await;
     desk.add_repository(&["--land", "push"]).await;
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    let before = origin_tip(&team, "main").await;
+    assert_has(&desk.try_nexus(&["repo", "list"]).await.to_string(), "pushurl leads to");
     team.approve(&id).await;
+    wait::until("the reason", TIMEOUT, async || {
+        let shown = desk.nexus(&["task", "show", &id]).await;
+        if shown.contains("pushurl leads to") { Ok(()) } else { Err(shown) }
+    })
+    .await;
+    assert_eq!(desk.git_in(&fork, &["rev-parse", "main"]).await, before);
+
+    // A wrong alias does not make the task count as landed.
+    desk.add_repository(&["--origin", "alias"]).await;
     let task = team.wait_for_stage(&id, "escalated").await;
     assert!(task.code()["landed"].is_null());
-    assert_has(&desk.nexus(&["task", "show", &id]).await, "remote.origin.pushurl");
+    assert_has(&desk.nexus(&["task", "show", &id]).await, "has not changed");
 }

@@ -203,6 +203,20 @@ impl OwnerClone {
         })
     }
 
+    /// Returns the URL from which git fetches origin, followed by its push URLs. Empty without
+    /// `remote.origin.pushurl`.
+    ///
+    /// # Errors
+    /// If the config cannot be read.
+    pub fn fetch_and_push_urls(&self) -> Result<Vec<String>, GitError> {
+        if self.remote_setting("origin", "pushurl")?.is_none() {
+            return Ok(Vec::new());
+        }
+        let fetched = self.git().text(&["remote", "get-url", "origin"])?;
+        let pushed = self.git().text(&["remote", "get-url", "--push", "--all", "origin"])?;
+        Ok(fetched.lines().chain(pushed.lines()).map(str::to_owned).collect())
+    }
+
     /// Returns the full name of a branch. An invalid name could change the meaning of a refspec.
     fn branch_reference(&self, branch: &str) -> Result<String, GitError> {
         let name = format!("refs/heads/{branch}");
