@@ -22,6 +22,9 @@ pub(super) async fn show(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failu
         let owner = machine.owner.as_ref().map(|owner| format!("{owner} on ")).unwrap_or_default();
         out.line(&format!("{owner}{}:", machine.machine));
         lines(machine).iter().for_each(|line| out.line(&format!("  {line}")));
+        if !list.unbound.is_empty() {
+            out.line("  can also use the grants to any machine, below");
+        }
     }
     let is_shared = list.trusts_all || !list.unbound.is_empty();
     if is_shared {

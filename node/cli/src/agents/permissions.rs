@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::AgentMachine;
+use nexus_contract::colleagues::{MachinePermissions, PATH_PERMISSIONS, PermissionList};
 use nexus_contract::consent::{ConsentList, PATH_CONSENT};
 use nexus_contract::rights::{
     Access, Grant, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
@@ -159,6 +160,11 @@ async fn grant(
     let request = RightsRequest { device: machine.on.clone(), by: by.clone(), ..request };
     let plain =
         GrantRequest { who: request.who.clone(), access: request.rights.first().copied(), by };
+    // An older node has no such route.
+    let before: PermissionList = match machine.on {
+        None => node.get(PATH_PERMISSIONS).await.unwrap_or_default(),
+        Some(_) => PermissionList::default(),
+    };
     // A node that has not restarted since an upgrade only has the older route.
     let list: GrantList = match RightsRequest::from(plain.clone()) == request {
         true => node.post(PATH_GRANTS, &plain).await?,
@@ -171,8 +177,16 @@ async fn grant(
     let location = machine.on.as_ref().map(|name| format!("on {name}"));
     let (who, location) = (request.who.trim(), location.as_deref().unwrap_or("here"));
     let stays = list.grants.iter().any(|it| it.in_settings && it.who.eq_ignore_ascii_case(who));
-    if request.rights.is_empty() && !stays {
+    if request.rights.is_empty() && is_person_without_grant(&before, who) {
+        out.line(&format!("Nothing was granted to {who} {location}."));
+    } else if request.rights.is_empty() && !stays {
         out.line(&format!("Revoked the permissions granted to {who} {location}."));
+    }
+    let was_denied = |it: &MachinePermissions| it.is_denied && it.machine.eq_ignore_ascii_case(who);
+    if !request.rights.is_empty() && before.machines.iter().any(was_denied) {
+        out.line(&format!(
+            "{who} is no longer denied, so its tasks run in a sandbox without asking."
+        ));
     }
     // An older node has no such route, and the permissions are revoked all the same.
     let standing: ConsentList = match request.rights.is_empty() && machine.on.is_none() {
@@ -190,6 +204,14 @@ async fn grant(
             consent::STEERED_MACHINES
         ));
     }
+    if is_listed(&standing.denied) {
+        for Grant { who: shared, .. } in &before.unbound {
+            out.warning(&format!(
+                "{who} can still use the grant to {shared}; to revoke it, run `nexus agents deny \
+                 {shared}`"
+            ));
+        }
+    }
     consent::show_trusted(&standing, out);
     if list.grants.is_empty() && (standing.trusts_all || !standing.trusted.is_empty()) {
         out.line("No permissions are granted, but those machines can run tasks here.");
@@ -205,6 +227,15 @@ async fn grant(
         }
     }
     Ok(Exit::Done)
+}
+
+/// Returns whether `who` is a person that no grant names, as after a typing mistake.
+fn is_person_without_grant(list: &PermissionList, who: &str) -> bool {
+    let who = who.to_lowercase();
+    let mut grants = list.unbound.iter().chain(list.machines.iter().flat_map(|it| &it.grants));
+    who.starts_with(PERSON)
+        && !list.machines.is_empty()
+        && !grants.any(|grant| grant.who.to_lowercase().starts_with(&who))
 }
 
 /// Returns the absolute path of a local folder, expanding a `~` that the shell left quoted.

@@ -510,8 +510,12 @@ async fn answer(
 ) -> Result<Json<Done>, ErrorResponse> {
     let mut request: AnswerRequest = parse_general(body)?;
     let by = caller_or_owner(&shared, request.by.take());
+    let verb = if request.allow { "may" } else { "will not" };
     let answered = shared.node.agents.approver.answer(&by, request, None).await?;
-    let text = format!("your answer was sent to {} on {}", answered.agent, answered.device);
+    let text = match answered.agent_of_action() {
+        Some(name) => format!("{name} {verb} answer on {}", answered.device),
+        None => format!("your answer was sent to {} on {}", answered.agent, answered.device),
+    };
     Ok(Json(Done::new(text)))
 }
 

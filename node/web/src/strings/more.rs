@@ -234,6 +234,8 @@ catalogue! {
     gets_answers(agent, topic) = "Gets answers from {agent} in the meeting {topic}",
         "{agent} 可在会议 {topic} 中为其作答";
     has_no_permission = "Has no permission or consent of its own", "没有单独授予的权限或同意";
+    has_unbound_grants = "Can also use the grants to any machine, below, until you revoke them",
+        "在你撤销之前，还可以使用下方授予任何机器的权限";
     more_task_consents = "Only the first 1,000 unfinished tasks were searched for consents.",
         "仅在前 1,000 个未完成的任务中查找了同意记录。";
     allow_for_an_hour = "Allow for an hour", "允许一小时";

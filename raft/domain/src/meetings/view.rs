@@ -9,7 +9,10 @@ use crate::command::meetings::{Approver, Mode};
 use crate::command::{Category, Client, Status};
 use crate::conversations;
 use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::{NodeId, agents, chat, limits, profiles, tables};
+use crate::{NodeId, agents, chat, limits, people, profiles, tables};
+
+/// The start of an approval's session if a node asks to let an agent answer. The name follows.
+const ACTION_SESSION: &str = "action-";
 
 /// A meeting with everything that belongs to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,11 +136,17 @@ fn full(state: &dyn Read, meeting: Meeting) -> Result<View, Fault> {
     let proposal = approvals::of_draft(state, &meeting)?;
     let turns = turns(state, &meeting)?;
     let requests = if turns.is_empty() { Vec::new() } else { agents::waiting(state)? };
-    let blocked = turns.iter().map(|turn| &turn.member).filter(|member| {
+    let mut blocked = Vec::new();
+    for Turn { member, .. } in turns.iter().filter(|_| !requests.is_empty()) {
         let session = member.session.as_ref().unwrap_or(&member.id).split_once(':');
-        requests.iter().any(|request| session == Some((&request.agent, &request.session)))
-    });
-    let blocked = blocked.map(|member| member.id.clone()).collect();
+        let name = people::name_of(state, &member.id)?;
+        if requests.iter().any(|request| {
+            session == Some((&request.agent, &request.session))
+                || request.session.strip_prefix(ACTION_SESSION) == Some(&name)
+        }) {
+            blocked.push(member.id.clone());
+        }
+    }
     Ok(View { meeting, participants, members, messages, proposal, turns, blocked })
 }
 

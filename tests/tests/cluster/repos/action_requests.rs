@@ -27,9 +27,9 @@ async fn requests(machine: &Machine, count: usize) -> Vec<Value> {
     .await
 }
 
-async fn answer(machine: &Machine, word: &str) {
+async fn answer(machine: &Machine, word: &str) -> String {
     let id = text(&requests(machine, 1).await[0]["id"]);
-    machine.nexus(&["agents", "answer", &id, word]).await;
+    machine.nexus(&["agents", "answer", &id, word]).await
 }
 
 async fn wait_for_output(machine: &Machine, arguments: &[&str], words: &str) {
@@ -66,7 +66,8 @@ async fn yes_lets_a_profile_answer_in_one_meeting_and_grants_nothing() {
     requests(lap, 1).await;
     assert_has(&lap.nexus(&["inbox"]).await, "Let critic answer in the meeting Cache?");
     wait_for_output(desk, &show, "critic answers once a person on lap allows it").await;
-    answer(lap, "yes").await;
+    wait_for_output(desk, &show, "it needs approval to continue").await;
+    assert_has(&answer(lap, "yes").await, "critic may answer");
     wait_for_output(desk, &show, "Use Redis.").await;
 
     let grants = lap.node.http().get("/api/coding/grants").await.unwrap();
@@ -147,4 +148,11 @@ async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do(
         "ben on desk:\n  is denied: its tasks need your consent even in a sandbox\n",
     );
     wait_for_output(desk, &["meeting", "show", &meeting], "critic cannot answer").await;
+
+    assert_has(&lap.nexus(&["agents", "allow", "desk", "read"]).await, "no longer denied");
+    assert_has(&lap.nexus(&["agents", "deny", "person:ben"]).await, "Nothing was granted");
+    lap.nexus(&["agents", "allow", "person:ben", "read"]).await;
+    let denied = lap.try_nexus(&["agents", "deny", "desk"]).await.success();
+    assert_has(&denied.stderr, "desk can still use the grant to person:ben");
+    assert_has(&permissions(lap).await, "can also use the grants to any machine");
 }

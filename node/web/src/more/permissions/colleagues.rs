@@ -10,7 +10,7 @@ use crate::ui::{self, lucide};
 
 pub(super) fn render(list: &PermissionList) -> Markup {
     html! {
-        @for machine in &list.machines { (machine_block(machine)) }
+        @for machine in &list.machines { (machine_block(machine, !list.unbound.is_empty())) }
         @if list.trusts_all || !list.unbound.is_empty() {
             div.stack #any-machine {
                 h3 { (strings::any_machine()) }
@@ -33,13 +33,14 @@ pub(super) fn render(list: &PermissionList) -> Markup {
     }
 }
 
-fn machine_block(machine: &MachinePermissions) -> Markup {
+fn machine_block(machine: &MachinePermissions, has_unbound: bool) -> Markup {
     let name = ui::isolated(&machine.machine);
     let title = match &machine.owner {
         Some(owner) => strings::person_on(ui::isolated(owner), &name),
         None => name.clone(),
     };
-    let lines = consents(machine);
+    let mut lines = consents(machine);
+    lines.extend(has_unbound.then(|| strings::has_unbound_grants().to_owned()));
     html! {
         div.stack id={ "colleague-" (name) } {
             h3 { (title) }
