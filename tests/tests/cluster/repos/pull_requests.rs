@@ -201,7 +201,8 @@ async fn pull_request_that_is_merged_into_another_branch_has_not_landed() {
     let pull = number(&team.land(&id).await);
     shop.call(ADMIN, &format!("PATCH pulls/{pull}"), json!({"base": "staging"})).await;
     let merged = shop.squash(pull).await;
-    let task = team.wait_for_stage(&id, "escalated").await;
+    let task = wait_for_state(&team, &id, "closed").await;
+    assert_eq!(task.stage(), "escalated");
     assert!(task.code()["landed"].is_null());
     assert_has(&desk.nexus(&["task", "show", &id]).await, "branch main does not have it");
 
