@@ -125,6 +125,10 @@ async fn rolling_upgrade_keeps_writes_and_tasks_in_every_stage() {
     setup.nodes.iter_mut().for_each(|node| node.binary = Some(old_binary()));
     let mut team = setup.start_mixed().await;
     team.create_project(&[]).await;
+    // Otherwise the change of the check below would wait for consent.
+    for machine in &team.machines {
+        machine.node.trust_all().await;
+    }
     let [hold, upgraded] = ["hold", "upgraded"].map(|name| team.agent.signal_file(name));
     let check = format!("while [ -e {hold:?} ] && [ ! -e {upgraded:?} ]; do sleep 0.2; done");
     team.add_repository(&["--check", &check]).await;
