@@ -163,7 +163,7 @@ impl Node {
     /// Like [`Self::join_via`], but the machine keeps the owner that the invite gives it.
     ///
     /// # Panics
-    /// When it does not become ready.
+    /// If the node does not become ready.
     pub async fn join_as_colleague(&mut self, inviter: &Node, role: &[&str]) {
         let invite = inviter.invite(role).await;
         let mut arguments = vec!["--join".to_owned(), text(&invite["code"])];
