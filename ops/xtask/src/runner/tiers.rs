@@ -52,11 +52,11 @@ const LIGHT: &[&str] = &[
 /// The clusters in one process, which mostly wait for real timers.
 const TIMERS: &[&str] = &["nexus_raft::", "raft::", "nexus_transport::", "transport_suite::"];
 /// Parts of the names of those that write much, or whose heartbeats must be on time.
-const BUSY_CLUSTERS: &[&str] =
-    &["stalled_state_machine", "under_load", "::delays::", "::retention::"];
-/// Parts of the names of tests that need a core of their own: one reads 100 MB of output, and the
-/// other makes thousands of calls to four nodes.
-const OWN_CORE: &[&str] = &["long_lines_and_floods", "project_tools_reject_bad_input"];
+const BUSY_CLUSTERS: &[&str] = &["under_load", "::delays::", "::retention::"];
+/// Parts of the names of tests that need a core of their own: they read 100 MB of output, make
+/// thousands of calls to four nodes, or send 4,000 writes between heartbeats.
+const OWN_CORE: &[&str] =
+    &["long_lines_and_floods", "project_tools_reject_bad_input", "stalled_state_machine"];
 
 const PREREQUISITES: &[Prerequisite] = &[Prerequisite {
     probe: "bwrap --unshare-all --unshare-user --ro-bind / / --proc /proc true",
