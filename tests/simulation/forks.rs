@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use nexus_raft::{Cluster, EntryId};
 
 use crate::director::Director;
-use crate::faults::network;
+use crate::faults::{membership, network};
 use crate::workload::{Node, Violation};
 
 /// The time in which running machines learn of a commit.
@@ -32,9 +32,19 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
     let leader = director.world().leader();
     let leader = leader.filter(|_| director.chance(0.7));
     let first = leader.or_else(|| director.choose(&all)).unwrap();
-    let (victims, others): (Vec<usize>, Vec<usize>) =
+    let (victims, mut others): (Vec<usize>, Vec<usize>) =
         all.iter().partition(|it| **it == first || director.chance(0.3));
     let mut folders: Vec<_> = victims.iter().map(|it| director.world().copy_folder(*it)).collect();
+    // The copies then know nothing of this machine.
+    let has_joined = director.chance(0.2) && membership::admit(director, first).await;
+    if has_joined {
+        let joined = director.world().machines.len() - 1;
+        let has_state = || director.world().machines[joined].running().is_some_and(has_applied);
+        director.until(CONTACT_MILLIS, has_state).await;
+        director.count("joins after a copy");
+        others.push(joined);
+    }
+    let count = director.world().nodes().len();
     write_some(director, first).await;
     // In a second round, the originals return after their copies have run.
     for _ in 0..director.draw(1..=2) {
@@ -51,11 +61,14 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
             world.start(*machine);
         }
         director.count("folders rolled back");
-        director.until(CONTACT_MILLIS, || director.world().nodes().len() == all.len()).await;
+        director.until(CONTACT_MILLIS, || director.world().nodes().len() == count).await;
         crate::heal::discover(&director.world().nodes());
         if is_cut {
             write_some(director, first).await;
             network::restore(director, &links);
+        }
+        // A copy cannot call a machine that it does not know, and has to be called.
+        if is_cut || has_joined {
             director.wait(CONTACT_MILLIS).await;
         }
         if write(director, first).await {
@@ -77,6 +90,10 @@ fn node(director: &Director, machine: usize) -> Node {
 
 fn last_applied(cluster: &Cluster) -> Option<(EntryId, u32)> {
     cluster.log_entry(cluster.probe().applied?.index)
+}
+
+fn has_applied(node: &Node) -> bool {
+    node.cluster.probe().applied.is_some_and(|id| id.index >= node.cluster.node().0)
 }
 
 fn applied(director: &Director, machines: &[usize]) -> Applied {
