@@ -59,6 +59,7 @@ use nexus_git::preserve::is_folder;
 use nexus_git::{GitError, at, files};
 use nexus_ids::CommitId;
 use private_git::{PrivateGit, Record};
+pub use pulls::Pulled;
 pub use snapshot::Snapshot;
 pub use submodules::MissingSubmodule;
 pub use visits::Visits;

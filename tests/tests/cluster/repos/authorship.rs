@@ -31,6 +31,8 @@ struct Round {
     /// True if the colleague pushes a part of the task's change first.
     has_same_fix: bool,
     is_reverted: bool,
+    /// True if the task builds on another one that has not landed, and changes its file.
+    is_stacked: bool,
 }
 
 impl Round {
@@ -41,6 +43,7 @@ impl Round {
             erasure: [Erasure::Never, Erasure::DuringTurn, Erasure::DuringReview][below(3)],
             has_same_fix: below(2) == 0,
             is_reverted: below(2) == 0,
+            is_stacked: below(2) == 0,
         }
     }
 
@@ -55,12 +58,20 @@ impl Round {
                 colleague.git(&["push", "--force", "origin", "main"]).await;
             }
         };
+        let mut options = vec!["--on", "desk"];
+        let mut below = None;
+        if self.is_stacked {
+            let id = team.add_task("Below", &format!("echo below > {cart}"), &options).await;
+            team.wait_for_stage(&id, "review").await;
+            below = Some(id);
+        }
+        options.extend(below.iter().flat_map(|id| ["--after", id, "--stack"]));
         let script = format!(
             "echo {cart} > {cart}; git add {cart}; git commit -qm {cart}; await pushed{number}; \
              {} && signal pulled{number}; await erased{number}; echo {fix} > {fix}",
             self.pull
         );
-        let id = team.add_task(&cart, &script, &["--on", "desk"]).await;
+        let id = team.add_task(&cart, &script, &options).await;
         team.agent.wait_for_turn(&id, 1).await;
         colleague.commit(&pay, &[(&pay, &pay), (&key, &key)]).await;
         colleague.git(&["push", "origin", "main"]).await;
@@ -75,6 +86,9 @@ impl Round {
             colleague.commit("The same fix", &[(&fix, &format!("{fix}\n"))]).await;
             colleague.git(&["push", "origin", "main"]).await;
         }
+        if let Some(below) = &below {
+            assert_no_failure(&team.land(below).await);
+        }
         assert_no_failure(&team.land(&id).await);
         if self.is_reverted {
             let reverted = desk.try_nexus(&["task", "revert", &id, "--wait"]).await.success();
@@ -82,7 +96,7 @@ impl Round {
         }
         let mut gained = vec![pay];
         gained.extend((self.erasure == Erasure::Never).then_some(key));
-        gained.extend((!self.is_reverted).then_some(cart));
+        gained.extend((!self.is_reverted || self.is_stacked).then_some(cart));
         gained.extend((!self.is_reverted || self.has_same_fix).then_some(fix));
         gained
     }
@@ -98,11 +112,18 @@ async fn origin_gains_and_loses_only_the_own_change_of_a_task() {
     let team = Team::with_project(&[], &["--land", "push"]).await;
     let colleague = &team.machines[MINI];
     let (mut random, seed) = Rng::seeded();
-    let known = [Erasure::DuringReview, Erasure::DuringTurn].map(|erasure| Round {
-        pull: PULLS[0],
+    let known = [
+        (PULLS[0], Erasure::DuringReview, false),
+        (PULLS[0], Erasure::DuringTurn, false),
+        (PULLS[1], Erasure::DuringReview, true),
+        (PULLS[2], Erasure::DuringTurn, true),
+    ];
+    let known = known.map(|(pull, erasure, is_stacked)| Round {
+        pull,
         erasure,
         has_same_fix: true,
         is_reverted: true,
+        is_stacked,
     });
     let drawn = (0..env_number("NEXUS_TEST_ROUNDS").unwrap_or(4)).map(|_| Round::draw(&mut random));
     let mut expected = files_on_origin(colleague).await;

@@ -73,10 +73,10 @@ impl Workspace {
                  intended, set conflict-marker-size for the file in .gitattributes"
             )));
         }
-        let mut notes = match self.check_pulled(&history, &parent, head)? {
-            Ok(note) => Vec::from_iter(note),
-            Err(why) => return Ok(Committed::Refused(why)),
-        };
+        if let Some(why) = self.refuse_pulled(&history, &parent)? {
+            return Ok(Committed::Refused(why));
+        }
+        let mut notes = Vec::new();
         let (git, branch) = (self.private.git(), self.private.required(Record::Branch)?);
         self.private.set_head(&branch, &parent)?;
         if !index::changes(&git, &parent, &tree)?.is_empty() {

@@ -54,11 +54,11 @@ impl Workspace {
         self.private.write(Record::Base, old.as_bytes())?;
         let Staged { tree, withheld } = self.stage(&old)?;
         let unresolved = self.unresolved(&history, &old, &tree)?;
-        let start = self.own_base(&history, &old)?;
+        let start = self.own_base(&history, &old)?.filter(|start| start != new);
         // Undoing a failed merge would lose the withheld changes.
-        if !unresolved.is_empty() || !withheld.is_empty() || start == *new {
+        let Some(start) = start.filter(|_| unresolved.is_empty() && withheld.is_empty()) else {
             return self.moved(old, unresolved);
-        }
+        };
         let own = self.own_messages(&history, [&old, &start])?;
         let message = Message::Fallback(if own.is_empty() { BEFORE_MERGE } else { title });
         let imported = self.import_history(&history, &old)?;

@@ -3,10 +3,11 @@
 //! Origin may drop such a commit before the node has seen it, so the evidence is a reflog in the
 //! agent's own git. An agent that forges it only removes content from its result.
 
-use nexus_git::GitError;
+use nexus_git::{GitError, joined, scratch_folder};
 use nexus_ids::CommitId;
 
 use super::Workspace;
+use super::apply::UNMERGED;
 use super::history::History;
 
 /// The references that the agent's fetches update. Its `origin/BRANCH` is the cluster's head.
@@ -14,11 +15,20 @@ pub(super) const FETCHED: &str = "refs/remotes/origin-fetched";
 
 /// Pulled commits that a base lacks.
 #[derive(Debug)]
-pub(super) enum Pulled {
+pub enum Pulled {
     /// They follow the base, and end at this commit.
     AfterBase(CommitId),
-    /// They end at these commits, and the base has others. Git cannot tell the task's change then.
+    /// They end at these commits, and the base has others, such as those of a dependency.
     BesideBase(Vec<CommitId>),
+}
+
+impl Pulled {
+    fn tips(&self) -> &[CommitId] {
+        match self {
+            Self::AfterBase(tip) => std::slice::from_ref(tip),
+            Self::BesideBase(tips) => tips,
+        }
+    }
 }
 
 impl Workspace {
@@ -33,26 +43,19 @@ impl Workspace {
         self.agent().has("FETCH_HEAD")
     }
 
-    /// Moves the work onto `head` if the agent has pulled commits that `head` lacks, which leaves
-    /// them out. The arguments are those of [`Self::move_to_base`].
+    /// Returns the pulled commits that a result would have. [`Self::move_to_base`] leaves them out.
+    /// The arguments are those of [`Self::commit`].
     ///
     /// # Errors
     /// If the workspace does not exist, or git fails.
-    pub fn drop_pulled_commits(
+    pub fn pulled_commits(
         &self,
         logged: &CommitId,
         head: &CommitId,
-        title: &str,
-    ) -> Result<(), GitError> {
-        let pulled = {
-            let _lock = self.open()?;
-            let (history, base) = self.history_and_base(logged)?;
-            self.pulled(&history, &self.merged_base(&history, &base, head)?)?
-        };
-        if let Some(Pulled::AfterBase(_)) = pulled {
-            self.move_to_base(logged, head, title)?;
-        }
-        Ok(())
+    ) -> Result<Option<Pulled>, GitError> {
+        let _lock = self.open()?;
+        let (history, base) = self.history_and_base(logged)?;
+        self.pulled(&history, &self.merged_base(&history, &base, head)?)
     }
 
     /// Returns the pulled commits of a history that `base` lacks.
@@ -84,38 +87,62 @@ impl Workspace {
         })
     }
 
-    /// Returns the commit from which the agent's own change begins, which is in the replica.
+    /// Returns the commit from which the agent's own change begins: `base` with the pulled commits.
+    /// `None` if those may not leave the workspace.
     pub(super) fn own_base(
         &self,
         history: &History,
         base: &CommitId,
-    ) -> Result<CommitId, GitError> {
-        match self.pulled(history, base)?.zip(history.git.as_ref()) {
-            Some((Pulled::AfterBase(tip), git)) if self.import(git, &tip, base)? => Ok(tip),
-            Some(_) | None => Ok(base.clone()),
+    ) -> Result<Option<CommitId>, GitError> {
+        let Some((pulled, git)) = self.pulled(history, base)?.zip(history.git.as_ref()) else {
+            return Ok(Some(base.clone()));
+        };
+        let mut start = base.clone();
+        for tip in pulled.tips() {
+            if !self.import(git, tip, base)? {
+                return Ok(None);
+            }
+            start = match pulled {
+                Pulled::AfterBase(_) => tip.clone(),
+                Pulled::BesideBase(_) => self.merge_with_markers(&start, tip)?,
+            };
         }
+        Ok(Some(start))
     }
 
-    /// Returns a note on the pulled commits in a result, or refuses those that `head` lacks.
-    pub(super) fn check_pulled(
+    /// Merges two commits outside the workspace's files. Conflicts stay as markers, so that a move
+    /// from the merge asks the agent about any resolution that differs from the new base.
+    fn merge_with_markers(&self, ours: &CommitId, theirs: &CommitId) -> Result<CommitId, GitError> {
+        let scratch = scratch_folder()?;
+        let git = self.private.git().with_index(None)?.0.in_work_tree(scratch.path());
+        git.run(&["read-tree", ours])?;
+        // `merge-tree --write-tree` would need git 2.38.
+        let shared = git.line(&["merge-base", "--all", ours, theirs])?.unwrap_or_default();
+        let mut merge = vec!["merge-recursive"];
+        merge.extend(shared.lines().chain(["--", ours, theirs]));
+        if let Err(error) = git.run(&merge) {
+            let conflicts = git.paths(&UNMERGED)?;
+            if conflicts.is_empty() {
+                return Err(error);
+            }
+            let stage = ["update-index", "--add", "--remove", "-z", "--stdin"];
+            git.run_with_input(&stage, &joined(&conflicts))?;
+        }
+        self.commit_tree(&git.text(&["write-tree"])?, &[ours, theirs], "Merge the pulled commits")
+    }
+
+    /// Returns the reason to refuse a result that still has pulled commits.
+    pub(super) fn refuse_pulled(
         &self,
         history: &History,
         base: &CommitId,
-        head: &CommitId,
-    ) -> Result<Result<Option<String>, String>, GitError> {
-        let tips = match self.pulled(history, base)? {
-            None => return Ok(Ok(None)),
-            Some(Pulled::AfterBase(tip)) => vec![tip],
-            Some(Pulled::BesideBase(tips)) => tips,
-        };
-        for tip in tips {
-            if !self.replica.has(&tip)? || !self.replica.is_ancestor(&tip, head)? {
-                return Ok(Err(format!(
-                    "you have pulled commit {tip}, which the target branch lacks: put only your \
-                     own changes on top of {base}"
-                )));
-            }
-        }
-        Ok(Ok(Some("The diff includes commits that the agent has pulled from origin.".to_owned())))
+    ) -> Result<Option<String>, GitError> {
+        let pulled = self.pulled(history, base)?;
+        Ok(pulled.as_ref().and_then(|it| it.tips().first()).map(|tip| {
+            format!(
+                "you have pulled commit {tip}, which this task's base lacks: put only your own \
+                 changes on top of {base}"
+            )
+        }))
     }
 }

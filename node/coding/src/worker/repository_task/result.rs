@@ -1,7 +1,7 @@
 //! Turns the end of a turn into a checked result, an answer, a question, or a reason for giving up.
 
 use futures::{FutureExt as _, TryFutureExt as _};
-use nexus_agents::repos::{Committed, Isolation, Message};
+use nexus_agents::repos::{Committed, Isolation, Message, Pulled, Workspace};
 use nexus_agents::runs::Fence;
 use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::{Check, Report, Submission};
@@ -144,10 +144,10 @@ impl RepositoryTasks {
         // The agent may quote an untrusted issue.
         let has_issue =
             attempt.assignment.work.change.as_ref().is_some_and(|it| it.issue.is_some());
+        if has_fetched {
+            Box::pin(self.leave_out_pulled_commits(attempt, repo, &own, &head)).await?;
+        }
         let commit = move || {
-            if has_fetched {
-                own.drop_pulled_commits(&base, &head, &message)?;
-            }
             let message = if has_issue {
                 Message::Filtered(&message, without_references)
             } else {
@@ -168,6 +168,33 @@ impl RepositoryTasks {
             }
         }
         Ok(committed)
+    }
+
+    /// Moves the agent's own change to the newest base, if it has pulled other commits.
+    async fn leave_out_pulled_commits(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+        workspace: &Workspace,
+        head: &CommitId,
+    ) -> Result<(), TaskError> {
+        let logged = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
+        let (own, base, tip) = (workspace.clone(), logged.clone(), head.clone());
+        let new =
+            match blocking(&self.context.jobs, move || own.pulled_commits(&base, &tip)).await? {
+                None => return Ok(()),
+                Some(Pulled::AfterBase(_)) => head.clone(),
+                Some(Pulled::BesideBase(_)) => {
+                    match Box::pin(self.choose_base(attempt, repo, &mut Vec::new())).await {
+                        // As before a turn, the task can stay on its old base.
+                        Err(TaskError::Permanent(_)) => logged.clone(),
+                        newest => newest?,
+                    }
+                }
+            };
+        let (own, message) = (workspace.clone(), self.stored_message(attempt)?);
+        blocking(&self.context.jobs, move || own.move_to_base(&logged, &new, &message)).await?;
+        Ok(())
     }
 
     pub(super) async fn check(
