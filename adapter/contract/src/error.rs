@@ -59,6 +59,9 @@ struct Details {
     more: Vec<Violation>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     hint: Option<Hint>,
+    /// True if a person has been asked for the missing permission. Repeating the call keeps asking.
+    #[serde(default, skip_serializing_if = "is_false")]
+    awaits_approval: bool,
 }
 
 impl ApiError {
@@ -190,6 +193,18 @@ impl ApiError {
             self.details.message = format!("{} (did you mean {names}?)", self.details.message);
         }
         self
+    }
+
+    /// Records that a person has been asked for the missing permission.
+    #[must_use]
+    pub fn awaiting_approval(mut self) -> Self {
+        self.details.awaits_approval = true;
+        self
+    }
+
+    /// Returns whether a person has been asked for the missing permission.
+    pub fn awaits_approval(&self) -> bool {
+        self.details.awaits_approval
     }
 
     /// Sets the time to wait.

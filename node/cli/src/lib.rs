@@ -8,6 +8,7 @@
 //! `Verb::json` in `node/src/cli.rs`, and to `GROUPS` in `node/src/cli/help.rs`. Then rewrite the
 //! help snapshot and the reference.
 
+mod access_request;
 mod address;
 pub mod agents;
 pub mod attach;

@@ -7,7 +7,7 @@ use nexus_contract::agents::{
     PermissionMode, Phase, Run, RunEvent, RunEventKind, RunStatus, Session,
 };
 use nexus_contract::coding::{
-    AgentMachine, InterruptRequest, PATH_INTERRUPT, PATH_RUNS, PATH_SEND, PATH_STOP_RUN, RunUpdate,
+    AgentMachine, InterruptRequest, PATH_INTERRUPT, PATH_RUNS, PATH_STOP_RUN, RunUpdate,
     SendRequest, StopRequest, Stopped,
 };
 use nexus_contract::profiles::PROFILE;
@@ -15,7 +15,7 @@ use nexus_rt::boxed;
 
 use crate::machine::MachineArgs;
 use crate::out::{Out, time_cell};
-use crate::{Exit, Failure};
+use crate::{Exit, Failure, access_request};
 
 const AFTER_HELP: &str = "\
 A run is one prompt that nexus gave to an agent, and its result. It continues if you press Ctrl-C.
@@ -178,7 +178,7 @@ async fn start_run(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
         by: Some(args.machine.by()),
         ..SendRequest::default()
     };
-    let run: Run = args.machine.local.node()?.post(PATH_SEND, &request).await?;
+    let run = access_request::send_prompt(&args.machine.local.node()?, &request, out).await?;
     if args.detach {
         if out.is_json() {
             out.value(&run);

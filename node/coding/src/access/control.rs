@@ -177,17 +177,18 @@ impl AccessControl {
             Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
         };
         let fix = format!("on {here}, run `nexus agents allow {there} {}`", missing.as_str());
-        let text = match self.requests.is_denied_or_raise(&request, requester.requests_access) {
-            true => format!("{here} denied your request to {verb} its agents"),
+        let refusal = |text: String| ApiError::because(Reason::NotAllowed, text);
+        Err(match self.requests.is_denied_or_raise(&request, requester.requests_access) {
+            true => refusal(format!("{here} denied your request to {verb} its agents")),
             false if !requester.requests_access => {
-                format!("you need permission to {verb} the agents of {here}: {fix}")
+                refusal(format!("you need permission to {verb} the agents of {here}: {fix}"))
             }
-            false => format!(
+            false => refusal(format!(
                 "you need permission to {verb} the agents of {here}: {fix}{narrower}, or approve \
                  the access request in its web UI"
-            ),
-        };
-        Err(ApiError::because(Reason::NotAllowed, text))
+            ))
+            .awaiting_approval(),
+        })
     }
 
     /// Checks that a permission covers a session, and returns the requester's permissions.

@@ -32,6 +32,16 @@ pub(crate) struct AccessRequest {
     pub(crate) access: Access,
 }
 
+impl AccessRequest {
+    fn is_of(&self, who: &Grantee) -> bool {
+        match who {
+            Grantee::Everybody => true,
+            Grantee::Member(node) => self.node == *node,
+            Grantee::Person(_) | Grantee::PersonAt(..) => who.includes(self.node, Some(&self.by)),
+        }
+    }
+}
+
 /// The state of a request: pending or denied, and its expiry.
 #[derive(Debug, Clone, Copy)]
 struct RequestState {
@@ -82,15 +92,13 @@ impl AccessRequests {
 
     /// Removes the requests of a grantee whose permissions have changed.
     pub(crate) fn remove_for(&self, who: &Grantee) {
-        let concerns = |request: &AccessRequest| match who {
-            Grantee::Everybody => true,
-            Grantee::Member(node) => request.node == *node,
-            Grantee::Person(_) | Grantee::PersonAt(..) => {
-                who.includes(request.node, Some(&request.by))
-            }
-        };
-        nexus_rt::lock(&self.states).retain(|request, _| !concerns(request));
+        nexus_rt::lock(&self.states).retain(|request, _| !request.is_of(who));
         self.changes.send_replace(());
+    }
+
+    /// Denies the pending requests of a grantee, which a waiting caller would raise again.
+    pub(crate) fn deny_for(&self, who: &Grantee) {
+        self.pending().into_iter().filter(|it| it.is_of(who)).for_each(|it| self.deny(it));
     }
 }
 

@@ -149,7 +149,7 @@ impl GrantWriter {
         }
     }
 
-    /// Writes a grant to the log, and clears the grantee's access requests.
+    /// Writes a grant to the log, and answers the grantee's access requests.
     async fn write_grant(
         &self,
         by: &str,
@@ -160,8 +160,13 @@ impl GrantWriter {
         let caller = CallerState::Known(person_caller(by));
         let call =
             Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
+        let is_denial = matches!(command, AgentCommand::Deny { .. });
         self.context.propose(&call, Command::Agents(command)).await?;
-        self.control.requests.remove_for(who);
+        if is_denial {
+            self.control.requests.deny_for(who);
+        } else {
+            self.control.requests.remove_for(who);
+        }
         Ok(())
     }
 }

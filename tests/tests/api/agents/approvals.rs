@@ -4,6 +4,7 @@ use nexus_tests::agent::SESSION;
 use nexus_tests::browser::Browser;
 use nexus_tests::call::Caller;
 use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::terminal::Terminal;
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
@@ -184,4 +185,26 @@ async fn owner_grants_or_denies_access_in_the_web_ui() {
         refused.contains("denied your request to control") && can_read(&sofa).await,
         "{refused}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_prompt_in_a_terminal_waits_for_the_answer_to_its_request() {
+    if let Some(why) = Terminal::missing() {
+        return skip("a prompt that waits for a permission", why);
+    }
+    let desk = Desk::start().await;
+    let binary = nexus_tests::command::binary();
+    let script = "\"$0\" runs start claude 'mend it' --on desk; echo ended $?; read -r line";
+    for (name, answer, outcome) in [
+        ("lap", &["deny", "lap"][..], "denied your request"),
+        ("sofa", &["allow", "sofa", "send"], "ended 0"),
+    ] {
+        let node = guest(name, &desk.node).await;
+        let arguments = ["-c", script, binary.to_str().unwrap()];
+        let terminal = Terminal::start(&node.command_of("/bin/sh".as_ref(), &arguments));
+        terminal.shows("Waiting for the answer").await;
+        assert_eq!(get(&desk.node, "/api/coding").await["runs"], json!([]));
+        drop(desk.node.nexus(&[&["agents"], answer].concat()).await.success());
+        terminal.shows(outcome).await;
+    }
 }
