@@ -142,7 +142,7 @@ enum Verb {
     Backup(backup::BackupArgs),
     /// Create a new cluster from a backup
     Restore(recovery::RestoreArgs),
-    /// Rebuild the cluster after losing most machines for good
+    /// Continue with this machine's data, after a conflict or a loss
     Recover(recovery::RecoverArgs),
     /// Export the cluster's data as plain files
     Export(export::ExportArgs),
@@ -262,7 +262,13 @@ fn without_blank_variables(command: Command) -> Command {
 fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
     let is_daemon = matches!(verb, Verb::Up(_));
     let format = if let Verb::Up(args) = &verb { args.log } else { LogFormat::Text };
-    telemetry::start_log(format, if is_daemon { "info" } else { "error" });
+    let level = if let Verb::Up(args) = &verb {
+        // The log of a join would hide its outcome.
+        if args.rejoining_node().is_some() { "off" } else { "info" }
+    } else {
+        "error"
+    };
+    telemetry::start_log(format, level);
     let is_multi_threaded = is_daemon || matches!(verb, Verb::Bench(_));
     let mut builder = if is_multi_threaded {
         tokio::runtime::Builder::new_multi_thread()

@@ -436,9 +436,27 @@ pub struct ClusterView {
     /// Those of the warnings that are about a member which is refused, is stuck or has other data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
+    /// The machines that refuse each other, because they do not have the same data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<ConflictView>,
     /// Warnings for the user, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+/// Two machines whose histories do not agree.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ConflictView {
+    /// The machine whose data folder is outdated, or one side of a fork.
+    pub machine: String,
+    /// The machine that knows better, or the other side.
+    pub other: String,
+    /// True if each has writes that the other lacks.
+    pub is_fork: bool,
+    /// The side that has continued without the answering machine, if one has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept: Option<String>,
 }
 
 /// The effects of a lost quorum on one machine, as text for people.

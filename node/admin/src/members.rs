@@ -90,7 +90,7 @@ pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Do
         if handle.local_status().conflicts.iter().any(|conflict| conflict.is_fork) {
             let text = format!(
                 "only {} has the key that lets machines join, so nothing was done. To keep this \
-                 machine's data, run `nexus down` and `nexus recover` here",
+                 machine's data, run `nexus recover` here",
                 member.name
             );
             return Err(ApiError::new(ErrorCode::Conflict, text));

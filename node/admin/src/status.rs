@@ -3,9 +3,11 @@
 use nexus_contract::ApiError;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::{
-    ClusterView, DifferenceView, DigestPoint, DigestView, MemberState, MemberView, Role,
+    ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, MemberState, MemberView,
+    Role,
 };
 use nexus_domain::{NodeId, cluster};
+use nexus_node_config::rejoins;
 use nexus_node_core::{Context, errors, problems};
 use nexus_node_format::{health, join_names, time, versions};
 use nexus_raft::{CertificateStatus, Cluster, DigestAt, MemberRole, MemberStatus, Status};
@@ -55,6 +57,14 @@ pub async fn view(context: &Context) -> ClusterView {
             context.data.display()
         ));
     }
+    let awaited = rejoins::awaited(&context.data, &view, context.clock.wall_millis());
+    view.warnings.extend(awaited.iter().map(|machine| {
+        format!(
+            "{} has not joined again since the recovery, and may have writes that the cluster \
+             lacks. `nexus recover` prints the command for that machine",
+            machine.name
+        )
+    }));
     view.outage = health::outage(&view, outbox.is_on());
     view.warnings.extend(damaged_files::warnings(&context.data));
     view
@@ -87,6 +97,12 @@ fn certificate_warning(life: &CertificateStatus, node: &str) -> Option<String> {
 }
 
 fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
+    let conflict_view = |conflict: &nexus_raft::Conflict| ConflictView {
+        machine: status.name_of(conflict.member),
+        other: status.name_of(conflict.other),
+        is_fork: conflict.is_fork,
+        kept: status.kept_side(conflict).map(|id| status.name_of(id)),
+    };
     let mut view = ClusterView {
         cluster: status.cluster.clone(),
         node: status.name_of(own),
@@ -111,6 +127,7 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
             members: difference.members.iter().map(|id| status.name_of(*id)).collect(),
         }),
         problems: problems::describe(status),
+        conflicts: status.conflicts.iter().map(conflict_view).collect(),
         warnings: Vec::new(),
     };
     view.warnings = warnings(status, &view);
@@ -170,8 +187,7 @@ fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
         // The voters are irrelevant to a removed node.
         warnings.push(
             "this machine was removed from the cluster. To rejoin, run `nexus invite` on another \
-             machine. Then run `nexus down` here, followed by the printed command with --discard \
-             added"
+             machine. Then run the printed command here, with --discard added"
                 .to_owned(),
         );
         return warnings;

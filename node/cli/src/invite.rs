@@ -190,9 +190,9 @@ fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
     out.note("\nIf that does not find this machine (some networks block multicast):\n");
     out.line(&format!("  {}", made.seed_command));
     out.note(
-        "\nIf a node already runs on that machine, stop it first with `nexus down`. If that node \
-         has messages\nor belongs to another cluster, add --discard. Its data is kept next to its \
-         data folder.\nIn a source checkout, type `ops/up` instead of `nexus up`.",
+        "\nIf that machine has used nexus before, add --discard, which also works while its node \
+         runs.\nIts data is kept next to its data folder.\nIn a source checkout, type `ops/up` \
+         instead of `nexus up`.",
     );
     out.hint(&format!(
         "`nexus invite list` shows who joined, and `nexus invite revoke {}` revokes the code",

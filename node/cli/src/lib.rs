@@ -16,6 +16,7 @@ pub mod backup;
 pub mod call;
 pub mod chat;
 pub mod completions;
+pub mod conflict;
 pub mod consent;
 pub mod decide;
 pub mod detach;
@@ -37,6 +38,7 @@ pub mod node;
 pub mod notify;
 pub mod open;
 pub mod out;
+pub mod pause;
 pub mod peers;
 pub mod person;
 pub mod principles;
@@ -90,6 +92,11 @@ pub struct LocalArgs {
 }
 
 impl LocalArgs {
+    /// Returns the options for the node of a data folder.
+    pub(crate) fn of(folder: &Folder) -> Self {
+        Self { data: Some(folder.path().to_owned()), endpoint: None }
+    }
+
     /// Returns the data folder.
     ///
     /// # Errors

@@ -74,6 +74,12 @@ pub(super) async fn restart(local: &LocalArgs) -> Result<Option<Health>, Failure
     if local.given_endpoint().is_some() {
         return Ok(None);
     }
+    Ok(Some(await_start(local, before).await?))
+}
+
+/// Waits until a node serves whose start time is not `before`, and returns its health.
+pub(super) async fn await_start(local: &LocalArgs, before: Option<u64>) -> Result<Health, Failure> {
+    let (folder, up) = (local.folder()?, local.source()?.up_command());
     let since = Instant::now();
     loop {
         let now = folder.read_endpoint().map(|endpoint| endpoint.started_at);
@@ -81,7 +87,7 @@ pub(super) async fn restart(local: &LocalArgs) -> Result<Option<Health>, Failure
             // The address may have changed.
             let health: Result<Health, _> = local.node()?.get(PATH_HEALTH).await;
             if let Ok(health) = health {
-                return Ok(Some(health));
+                return Ok(health);
             }
         }
         if since.elapsed() >= RESTART_TIMEOUT {

@@ -4,6 +4,7 @@ mod desktop;
 pub mod folder;
 pub mod owner;
 pub mod predecessor;
+pub mod rejoins;
 mod settings;
 pub mod value;
 
@@ -75,7 +76,8 @@ pub struct Flags {
     /// Create a new cluster even if the settings name a different cluster
     #[arg(long, conflicts_with = "join")]
     pub new: bool,
-    /// With --join: leave the current cluster first. The old data is kept next to the data folder
+    /// With --join: leave the current cluster first, also while its node runs. The old data is kept
+    /// next to the data folder
     #[arg(long, requires = "join")]
     pub discard: bool,
     /// Use a data folder that was copied from a running node. That node must never run again
@@ -88,6 +90,14 @@ pub struct Flags {
 }
 
 impl Flags {
+    /// Adds the addresses of a running node's flags, from its [`Holder::flag_settings`].
+    pub fn inherit(&mut self, settings: &Map<String, Value>) {
+        let address = |key: &str| settings.get(key)?.as_str()?.parse().ok();
+        self.http = self.http.or_else(|| address("http"));
+        self.cluster = self.cluster.or_else(|| address("cluster"));
+        self.no_mdns |= settings.get("mdns") == Some(&Value::Bool(false));
+    }
+
     /// Returns the changes to `settings` with which a start without flags has the same effect.
     fn to_settings(&self, settings: &Settings) -> Map<String, Value> {
         let known = settings.seeds.iter().map(|given| &given.seed);

@@ -393,10 +393,13 @@ impl Parts<'_> {
         } else if was_removed {
             out.note("This machine was removed from its cluster. Joining with the invite code.");
         } else if is_own {
-            out.note(
-                "This machine is already in that cluster, so the invite code is ignored. If it was \
-                 removed, add --discard to join again.",
-            );
+            let advice = match self.config.discard {
+                true => "No machine refuses this one, so the code may be meant for another.",
+                false => "If it was removed, add --discard to join again.",
+            };
+            out.note(&format!(
+                "This machine is already in that cluster, so the invite code is ignored. {advice}"
+            ));
             self.remember(&cluster)?;
             return Ok(Entered { cluster, lock });
         }

@@ -25,10 +25,13 @@ pub(super) async fn export(cluster: &Cluster, aside: &Path, jobs: &Jobs, out: &m
     });
     match async { work.await? }.await {
         Ok(None) => out.note("The cluster has every write of the old data folder."),
-        Ok(Some(())) => out.warning(&format!(
-            "the old data folder has another history: what the cluster lacks is exported to {}",
-            folder.display()
-        )),
+        Ok(Some(counts)) => {
+            out.warning(&format!(
+                "the old data folder has another history: what the cluster lacks is exported to {}",
+                folder.display()
+            ));
+            counts.iter().for_each(|(file, count)| out.note(&format!("  {count} in {file}")));
+        }
         Err(error) => out.warning(&format!(
             "cannot export what only the old data folder has, so do not delete it: {error:#}"
         )),

@@ -1,11 +1,13 @@
 //! `nexus restore` and `nexus recover`: create a new cluster from a backup, or from this machine's
-//! copy. No node may be running in the folder.
+//! copy. Only a recovery from a conflict works while a node runs in the folder.
+
+mod keep_side;
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use nexus_node_cli::out::Out;
-use nexus_node_cli::{Exit, Failure, progress};
+use nexus_node_cli::{Exit, Failure, conflict, progress};
 use nexus_node_config::folder::{Lock, REBUILD_FOLDER};
 use nexus_node_config::{Config, Flags, Folder, FolderError, Settings, value};
 use nexus_node_core::outbox;
@@ -26,6 +28,9 @@ use super::new_folders::NewFolders;
 
 /// The file that lists entries that may never have been acknowledged.
 const TAIL_FILE: &str = "recovered-tail.txt";
+
+/// The hint for a recovery of a folder in which a node runs without a conflict.
+const STOP_FIRST: &str = "stop it first with `nexus down`";
 
 /// The options that `restore` and `recover` share.
 #[derive(Debug, clap::Args)]
@@ -61,12 +66,14 @@ pub(crate) struct RestoreArgs {
 }
 
 const RECOVER_HELP: &str = "\
-Use this only if writes stay blocked, because too many machines are permanently lost or run from old
-data folders. If you can start enough of them again, do that instead, and no data is lost.
+If the machines do not have the same data, run this on the one whose data you want to keep, while
+its node runs. It prints the command with which each other machine exports what only it has, and
+joins again.
 
-This creates a new cluster from this machine's data, with no other machines in it. The old data
-folder is kept next to the new one. Every other machine must join again with
-`nexus up --join CODE --discard`.";
+If writes stay blocked because too many machines are permanently lost, stop the node first. If you
+can start enough of them again, do that instead, and no data is lost. The recovery creates a new
+cluster from this machine's data, with no other machines in it. The old data folder is kept next to
+the new one. Every other machine must join again with `nexus up --join CODE --discard`.";
 
 /// Arguments of `nexus recover`.
 #[derive(Debug, clap::Args)]
@@ -149,6 +156,16 @@ impl NewCluster {
             unconfirmed: None,
             kept: None,
             repositories: NewRepository::all(made, data),
+        }
+    }
+
+    fn recovered(recovered: &Recovered, aside: PathBuf, data: &Path) -> Self {
+        Self {
+            complete: Some(recovered.is_complete),
+            complete_until: recovered.complete_until.map(time::text),
+            unconfirmed: Some(recovered.unconfirmed.len()),
+            kept: Some(aside),
+            ..Self::new(&recovered.cluster, data)
         }
     }
 }
@@ -330,9 +347,12 @@ fn refuse_lost_commits(restored: &Restored, data: &Path) -> anyhow::Result<()> {
 
 /// Runs `nexus recover`.
 pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let mut locked = LockedFolder::open(&args.target, "stop it first with `nexus down`")?;
-    let survey =
-        nexus_raft::summarize_folder(locked.folder.path()).await.map_err(anyhow::Error::new)?;
+    let folder = Folder::find(args.target.data.as_deref())?;
+    if let Some(plan) = conflict::find(&folder).await? {
+        return keep_side::run(&args, &folder, &plan, out).await;
+    }
+    let mut locked = LockedFolder::open(&args.target, STOP_FIRST)?;
+    let survey = summarize(&locked).await?;
     if survey.is_sole_voter() && !survey.has_conflict {
         let data = &locked.data_flag;
         return Err(Failure::Usage(format!(
@@ -355,6 +375,29 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
         }
         return Ok(Exit::Done);
     }
+    let (recovered, aside) = rebuild(&mut locked, &survey, args.drop_tail, out).await?;
+    let (made, data) = (&recovered.cluster, locked.folder.path());
+    if out.is_json() {
+        out.value(&NewCluster::recovered(&recovered, aside, data));
+        return Ok(Exit::Done);
+    }
+    let others = made.members.iter().filter(|name| **name != survey.name);
+    print_next_steps(out, &locked.data_flag, &others.cloned().collect::<Vec<_>>());
+    print_repositories(out, &locked.data_flag, &NewRepository::all(made, data));
+    Ok(Exit::Done)
+}
+
+async fn summarize(locked: &LockedFolder) -> anyhow::Result<FolderSummary> {
+    Ok(nexus_raft::summarize_folder(locked.folder.path()).await?)
+}
+
+/// Replaces a folder's cluster with a new one. Also returns the place of the old data.
+async fn rebuild(
+    locked: &mut LockedFolder,
+    survey: &FolderSummary,
+    drops_tail: bool,
+    out: &mut Out,
+) -> Result<(Recovered, PathBuf), Failure> {
     if !locked.name_given {
         locked.name.clone_from(&survey.name);
     }
@@ -362,7 +405,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     let (_sender, seen) = watch::channel((0, 0));
     let work = async {
         let old = locked.folder.path();
-        let recovered = Box::pin(nexus_raft::recover(&staging, old, args.drop_tail)).await?;
+        let recovered = Box::pin(nexus_raft::recover(&staging, old, drops_tail)).await?;
         link_replicas(old, &staging.data, &recovered.cluster.repositories)
             .context("cannot copy the repositories")?;
         anyhow::Ok(recovered)
@@ -373,24 +416,12 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
     outbox::copy(locked.folder.path(), &staging.data).context("cannot copy the queued messages")?;
     let stamp = file_timestamp(SystemClock.wall_millis());
     let aside = locked.folder.set_aside("recover", &stamp)?;
-    let made = &recovered.cluster;
-    locked.adopt(&aside.join(REBUILD_FOLDER), &made.cluster)?;
-    if out.is_json() {
-        out.value(&NewCluster {
-            complete: Some(recovered.is_complete),
-            complete_until: recovered.complete_until.map(time::text),
-            unconfirmed: Some(recovered.unconfirmed.len()),
-            kept: Some(aside),
-            ..NewCluster::new(made, locked.folder.path())
-        });
-        return Ok(Exit::Done);
+    locked.adopt(&aside.join(REBUILD_FOLDER), &recovered.cluster.cluster)?;
+    if !out.is_json() {
+        print_recovered(out, &recovered, (!drops_tail).then_some(locked.folder.path()));
+        out.line(&format!("The old data folder is kept as {}.", aside.display()));
     }
-    print_recovered(out, &recovered, (!args.drop_tail).then_some(locked.folder.path()));
-    out.line(&format!("The old data folder is kept as {}.", aside.display()));
-    let others = made.members.iter().filter(|name| **name != survey.name);
-    print_next_steps(out, &locked.data_flag, &others.cloned().collect::<Vec<_>>());
-    print_repositories(out, &locked.data_flag, &NewRepository::all(made, locked.folder.path()));
-    Ok(Exit::Done)
+    Ok((recovered, aside))
 }
 
 /// Reports how much of the old cluster was recovered. `folder` holds the list of entries that may

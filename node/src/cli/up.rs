@@ -1,18 +1,19 @@
 //! `nexus up`: runs the node until it stops.
 
 mod join_file;
+mod rejoin;
 
 use std::ffi::OsString;
 use std::pin::pin;
 use std::process::Command;
 
 use nexus_node_cli::out::Out;
-use nexus_node_cli::{Exit, Failure, detach};
-use nexus_node_config::{Config, Flags, Folder, predecessor};
+use nexus_node_cli::{Exit, Failure, detach, pause};
+use nexus_node_config::{Config, Flags, Folder, Holder, predecessor};
 use nexus_rt::console;
 use tokio_util::sync::CancellationToken;
 
-use crate::app::{App, Signals, StopReason, exit_immediately};
+use crate::app::{App, Running, Signals, StopReason, exit_immediately};
 use crate::telemetry::LogFormat;
 
 const AFTER_HELP: &str = "\
@@ -56,9 +57,20 @@ pub(crate) struct UpArgs {
     pub(crate) log: LogFormat,
 }
 
+impl UpArgs {
+    /// Returns the running node for which this command only joins, if there is one.
+    pub(crate) fn rejoining_node(&self) -> Option<Holder> {
+        let folder = Folder::find(self.data.as_deref()).ok().filter(|_| self.flags.discard)?;
+        folder.holder().filter(|holder| holder.http.is_some())
+    }
+}
+
 /// Runs the node.
 pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = Folder::find(args.data.as_deref())?;
+    if let Some(holder) = args.rejoining_node() {
+        return rejoin::run(folder, &holder, args.flags, out).await;
+    }
     if args.detach {
         return detach::run(&folder, out).await;
     }
@@ -66,6 +78,10 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     // Caches the binary's path before an upgrade can replace the file.
     nexus_rt::platform::installed_executable().map_err(anyhow::Error::new)?;
     let mut signals = Signals::listen();
+    tokio::select! {
+        () = pause::wait(&folder) => {}
+        () = signals.next() => return Ok(Exit::Done),
+    }
     let mut flags = args.flags;
     if let Some(file) = args.join_file.filter(|_| flags.join.is_none()) {
         tokio::select! {
@@ -73,13 +89,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
             () = signals.next() => return Ok(Exit::Done),
         }
     }
-    let config = Config::load(folder, flags).map_err(|error| {
-        if error.is_usage() {
-            Failure::Usage(nexus_rt::error_chain(&error))
-        } else {
-            anyhow::Error::new(error).into()
-        }
-    })?;
+    let config = load(folder, flags)?;
     nexus_node_cli::log_file::attach(&config.folder, out);
     let old_data = predecessor::home_warning(config.folder.path());
     for warning in config.warnings.iter().chain(&old_data) {
@@ -89,30 +99,9 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         tracing::warn!("cannot raise the limit of open files: {error}");
     }
     let stop = CancellationToken::new();
-    let built = {
-        let mut build = pin!(App::build(config, out, stop.clone()));
-        tokio::select! {
-            built = &mut build => built,
-            () = signals.next() => {
-                stop.cancel();
-                tracing::info!("stopping once the node has started; a second signal stops at once");
-                tokio::select! {
-                    built = &mut build => built,
-                    () = signals.next() => exit_immediately(),
-                }
-            }
-        }
-    };
-    let running = match built {
-        Ok(app) => app.spawn().map_err(anyhow::Error::new)?,
-        Err(error) => {
-            let (hint, is_usage) = (error.hint(), error.is_usage());
-            out.error(&nexus_rt::error_chain(&error));
-            if let Some(hint) = hint {
-                out.hint(&hint);
-            }
-            return Ok(if is_usage { Exit::Usage } else { Exit::Failed });
-        }
+    let running = match start(config, &stop, &mut signals, out).await? {
+        Ok(running) => running,
+        Err(exit) => return Ok(exit),
     };
     // `nexus logs` tells by this line that its file belongs to the running node.
     tracing::info!(version = env!("CARGO_PKG_VERSION"), "started");
@@ -127,6 +116,50 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         StopReason::Fatal(message) => {
             out.error(&message);
             Ok(Exit::Failed)
+        }
+    }
+}
+
+fn load(folder: Folder, flags: Flags) -> Result<Config, Failure> {
+    Config::load(folder, flags).map_err(|error| {
+        if error.is_usage() {
+            Failure::Usage(nexus_rt::error_chain(&error))
+        } else {
+            anyhow::Error::new(error).into()
+        }
+    })
+}
+
+/// Starts the node, or reports why it cannot start. A signal cancels `stop`.
+async fn start(
+    config: Config,
+    stop: &CancellationToken,
+    signals: &mut Signals,
+    out: &mut Out,
+) -> Result<Result<Running, Exit>, Failure> {
+    let built = {
+        let mut build = pin!(App::build(config, out, stop.clone()));
+        tokio::select! {
+            built = &mut build => built,
+            () = signals.next() => {
+                stop.cancel();
+                tracing::info!("stopping once the node has started; a second signal stops at once");
+                tokio::select! {
+                    built = &mut build => built,
+                    () = signals.next() => exit_immediately(),
+                }
+            }
+        }
+    };
+    match built {
+        Ok(app) => Ok(Ok(app.spawn().map_err(anyhow::Error::new)?)),
+        Err(error) => {
+            let (hint, is_usage) = (error.hint(), error.is_usage());
+            out.error(&nexus_rt::error_chain(&error));
+            if let Some(hint) = hint {
+                out.hint(&hint);
+            }
+            Ok(Err(if is_usage { Exit::Usage } else { Exit::Failed }))
         }
     }
 }

@@ -64,10 +64,26 @@ impl Status {
         member.map_or_else(|| format!("node {id}"), |member| member.name.clone())
     }
 
+    /// Returns the other side of this node's conflict, if that side has continued without it.
+    #[must_use]
+    pub fn kept_side(&self, conflict: &Conflict) -> Option<NodeId> {
+        let sides = [conflict.member, conflict.other];
+        let other = sides.into_iter().find(|id| *id != self.node && sides.contains(&self.node));
+        other.filter(|id| self.is_removed || self.moved_on.contains(id))
+    }
+
     /// Describes each fork and each outdated folder once, with the steps that end it.
     #[must_use]
     pub fn describe_conflicts(&self) -> Vec<String> {
         let describe = |conflict: &Conflict| {
+            if let Some(kept) = self.kept_side(conflict) {
+                return format!(
+                    "{0} has kept its own data, which may lack writes of this machine. Run `nexus \
+                     recover` on {0}: it prints the command that exports them here, and \
+                     joins again",
+                    self.name_of(kept)
+                );
+            }
             let (member, other) = (self.name_of(conflict.member), self.name_of(conflict.other));
             let is_member = |id| self.members.iter().any(|member| member.id == id);
             let sides = [(&member, &other, conflict.other), (&other, &member, conflict.member)];
@@ -75,28 +91,22 @@ impl Status {
             if let Some((known, stranger, _)) = unknown {
                 return format!(
                     "{known} has no record that {stranger} has joined, because a data folder was \
-                     copied or restored. Both histories are kept. Stop the side to give up. On the \
-                     side to keep, run `nexus invite` (if it cannot write: first `nexus recover`). \
-                     On the other side, `nexus up --join CODE --discard` then exports what only it \
-                     has"
+                     copied or restored. Both histories are kept until you run `nexus recover` on \
+                     the machine whose data you want to keep"
                 );
             }
             if conflict.is_fork {
                 return format!(
                     "{member} and {other} have different histories, because a data folder was \
-                     copied or restored. Both are kept until you choose one. If a machine runs \
-                     twice, stop its copy. Otherwise, on the side to keep, remove the other side \
-                     with `nexus node remove NAME --lost` (without a majority: `nexus recover`), \
-                     and run `nexus invite`. On the other side, `nexus up --join CODE --discard` \
-                     then exports what only it has"
+                     copied or restored. Both are kept until you run `nexus recover` on the \
+                     machine whose data you want to keep. If a machine runs twice, stop its copy \
+                     instead"
                 );
             }
             format!(
                 "{member} runs from an old or copied data folder, so {other} refuses it. To keep \
-                 the cluster's data, run `nexus invite` on {other} (if it cannot write either: \
-                 first `nexus recover`). With the refused folder, `nexus up --join CODE --discard` \
-                 then exports what only it has. If a machine runs twice, the refused folder is the \
-                 one that cannot write"
+                 the cluster's data, run `nexus recover` on {other}. If a machine runs twice, the \
+                 refused folder is the one that cannot write"
             )
         };
         let mut seen = BTreeSet::new();
@@ -109,7 +119,7 @@ impl Status {
 #[must_use]
 pub fn rejoin_instructions(name: &str) -> String {
     format!(
-        "to join it, run `nexus invite` on {name}; then run `nexus down` here, followed by the \
-         printed command with --discard added"
+        "to join it, run `nexus invite` on {name} (with --mine if you own both machines); then \
+         run the printed command here, with --discard added"
     )
 }

@@ -184,7 +184,7 @@ impl History {
         self.conflicts.record(peer.node, Finding::OutdatedThere);
         let text = format!(
             "node {}: this folder is older than what this machine told the cluster, or is in use \
-             twice ({why}): remove the node and join again",
+             twice ({why}): run `nexus status`",
             peer.node
         );
         Refusal::new(OLD_FOLDER, text)

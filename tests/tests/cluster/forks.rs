@@ -90,7 +90,19 @@ async fn rejoin(node: &mut Node, to: &Node) -> Vec<String> {
     let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
     node.start(&["--join", &code, "--seed", &seed, "--discard"]).await;
     converge(&[to, node], TIMEOUT).await;
-    let log = node.log();
+    exported_documents(&node.log())
+}
+
+/// Keeps one running node's data, and runs the printed command on the other. Returns the documents
+/// that were exported there.
+async fn keep(kept: &Node, other: &Node) -> Vec<String> {
+    let printed = kept.nexus(&["recover", "--yes"]).await.success().stdout;
+    let command = printed.lines().find_map(|line| line.strip_prefix("  nexus "));
+    let words: Vec<_> = command.unwrap_or_else(|| panic!("{printed}")).split(' ').collect();
+    exported_documents(&other.nexus(&words).await.success().stderr)
+}
+
+fn exported_documents(log: &str) -> Vec<String> {
     let Some((_, rest)) = log.split_once("is exported to ") else {
         assert!(log.contains("The cluster has every write"), "{log}");
         return Vec::new();
@@ -148,15 +160,13 @@ async fn a_voter_and_its_clone_never_both_write() {
     // Unless desk has written since, the clone cannot be told from a restart.
     let is_clone_accepted = write(&clone, "clone").await;
     assert_ne!(write(&desk, "desk").await, is_clone_accepted);
-    let (kept, mut refused) = if is_clone_accepted { (clone, desk) } else { (desk, clone) };
+    let (kept, refused) = if is_clone_accepted { (clone, desk) } else { (desk, clone) };
     wait_for_problem(&refused, "Writes are blocked").await;
     for node in [&lap, &kept] {
         wait_for_problem(node, OUTDATED).await;
     }
-    refused.kill();
-    refused.rename("new");
-    wait_for_status(&lap, "Healthy").await;
-    rejoin(&mut refused, &kept).await;
+    keep(&kept, &refused).await;
+    wait_for_status(&lap, "Healthy: 3 machines online").await;
     assert_eq!(documents(&lap).await, [if is_clone_accepted { "clone" } else { "desk" }, "shared"]);
 }
 
@@ -200,7 +210,16 @@ async fn a_rolled_back_voter_writes_nothing_and_gets_its_writes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn both_sides_of_a_fork_are_kept_until_one_is_exported() {
+async fn a_fork_ends_with_the_side_of_the_voter() {
+    both_sides_of_a_fork_are_kept_until_one_is_exported(true).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fork_ends_with_the_side_that_has_no_vote() {
+    both_sides_of_a_fork_are_kept_until_one_is_exported(false).await;
+}
+
+async fn both_sides_of_a_fork_are_kept_until_one_is_exported(keeps_voter: bool) {
     let mut nodes = with_one_voter().await;
     let backup = copy_of(&nodes[0]);
     write_everywhere(&nodes, "on-lap").await;
@@ -222,11 +241,36 @@ async fn both_sides_of_a_fork_are_kept_until_one_is_exported() {
 
     let without_key = lap.nexus(&["node", "remove", "desk"]).await;
     assert!(without_key.stderr.contains("`nexus recover` here"), "{without_key}");
-    lap.terminate().await;
-    drop(desk.nexus(&["node", "remove", "lap", "--lost"]).await.success());
-    assert_eq!(rejoin(&mut lap, &desk).await, ["on-lap"]);
-    assert_eq!(documents(&lap).await, ["on-desk", "shared"]);
-    wait_for_status(&lap, "Healthy: 2 machines online").await;
+    for (node, step) in [(&desk, "removes lap"), (&lap, "as a new cluster")] {
+        let preview = node.nexus(&["recover"]).await.success().stdout;
+        assert!(preview.starts_with("Nothing was done yet") && preview.contains(step), "{preview}");
+    }
+    let (kept, other) = if keeps_voter { (&desk, &lap) } else { (&lap, &desk) };
+    // Its command is lost, and the other side is not allowed to choose again.
+    drop(kept.nexus(&["recover", "--yes"]).await.success());
+    wait_for_status(kept, &format!("{} has not joined again", other.name())).await;
+    wait_for_problem(other, &format!("{} has kept its own data", kept.name())).await;
+    let second = other.nexus(&["recover", "--yes"]).await;
+    assert!(second.code() == 2 && second.stderr.contains("two separate clusters"), "{second}");
+
+    assert_eq!(keep(kept, other).await, [format!("on-{}", other.name())]);
+    let needless = kept.nexus(&["recover", "--yes"]).await;
+    assert!(needless.code() == 2 && needless.stderr.contains("nothing to recover"), "{needless}");
+    assert_eq!(documents(other).await, [&format!("on-{}", kept.name()), "shared"]);
+    wait_for_status(other, "Healthy: 2 machines online").await;
+    assert!(desk.try_wait().is_none() && lap.try_wait().is_none());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_running_node_keeps_its_data_if_its_join_fails() {
+    let ([mut desk], other) = tokio::join!(with_one_voter(), Node::bootstrap("other"));
+    let invite = other.invite(&[]).await;
+    drop(other.nexus(&["invite", "revoke", &text(&invite["id"])]).await.success());
+    let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
+    let failed = desk.nexus(&["up", "--join", &code, "--seed", &seed, "--discard"]).await;
+    assert!(failed.code() == 1 && failed.stderr.contains("Restored the old"), "{failed}");
+    assert_eq!(documents(&desk).await, ["shared"]);
+    assert!(desk.try_wait().is_none());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -270,6 +314,29 @@ async fn a_cloned_follower_is_reported_while_the_others_write() {
         wait_for_problem(node, &format!("mini {OUTDATED}")).await;
         assert!(write(node, node.name()).await);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rolled_back_follower_returns_under_its_name() {
+    let mut nodes = three_voters(["desk", "lap", "mini"]).await;
+    write_everywhere(&nodes, "shared").await;
+    let backup = copy_of(&nodes[2]);
+    write_everywhere(&nodes, "later").await;
+    nodes[2].kill();
+    replace_folder(backup.data(), nodes[2].data());
+    nodes[2].start(&[]).await;
+    let [desk, _lap, mini] = &nodes;
+    for (node, words) in [(desk, "removes mini"), (mini, "This data folder is outdated")] {
+        wait::until(words, TIMEOUT, async || {
+            let preview = node.nexus(&["recover"]).await;
+            if preview.stdout.contains(words) { Ok(()) } else { Err(preview) }
+        })
+        .await;
+    }
+    assert!(keep(desk, mini).await.is_empty());
+    let shown = wait_for_status(mini, "Healthy: 3 machines online").await;
+    assert!(shown.contains("mini (this machine)"), "{shown}");
+    assert_eq!(documents(mini).await, ["later", "shared"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

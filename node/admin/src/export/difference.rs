@@ -1,6 +1,6 @@
 //! Exports the data that one state has and another lacks, for the side of a fork that is given up.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
@@ -15,18 +15,24 @@ again. The JSON files in this folder list just those items. All other files are 
 ";
 
 /// Writes an export of `old` into a new folder, without the files and items that `kept` has too.
+/// Returns the number of items that are left in each list, by the name of its file.
 ///
 /// # Errors
 /// If a state cannot be read, or a file cannot be written.
-pub fn write(old: &dyn Read, kept: &dyn Read, folder: &Path) -> Result<(), ExportError> {
+pub fn write(
+    old: &dyn Read,
+    kept: &dyn Read,
+    folder: &Path,
+) -> Result<BTreeMap<String, usize>, ExportError> {
     let failed = |source| ExportError::Write { path: folder.into(), source };
     super::write(old, folder)?;
     let scratch = tempfile::tempdir_in(folder.parent().unwrap_or(folder)).map_err(failed)?;
     let other = scratch.path().join("kept");
     super::write(kept, &other)?;
     remove_shared_files(folder, &other).map_err(failed)?;
-    remove_shared_items(folder, &other).map_err(failed)?;
-    fs::write(folder.join("README.md"), format!("{README}\n{NOTE}")).map_err(failed)
+    let counts = remove_shared_items(folder, &other).map_err(failed)?;
+    fs::write(folder.join("README.md"), format!("{README}\n{NOTE}")).map_err(failed)?;
+    Ok(counts)
 }
 
 fn remove_shared_files(folder: &Path, other: &Path) -> io::Result<()> {
@@ -46,7 +52,8 @@ fn remove_shared_files(folder: &Path, other: &Path) -> io::Result<()> {
 }
 
 /// Shortens the lists at the top of an export. An empty one is removed with its Markdown form.
-fn remove_shared_items(folder: &Path, other: &Path) -> io::Result<()> {
+fn remove_shared_items(folder: &Path, other: &Path) -> io::Result<BTreeMap<String, usize>> {
+    let mut counts = BTreeMap::new();
     let read =
         |path: &Path| io::Result::Ok(serde_json::from_slice::<Vec<Value>>(&fs::read(path)?)?);
     for entry in fs::read_dir(folder)?.collect::<io::Result<Vec<_>>>()? {
@@ -65,7 +72,8 @@ fn remove_shared_items(folder: &Path, other: &Path) -> io::Result<()> {
                 .try_for_each(fs::remove_file)?;
         } else {
             fs::write(&path, serde_json::to_vec_pretty(&items)?)?;
+            counts.insert(entry.file_name().to_string_lossy().into_owned(), items.len());
         }
     }
-    Ok(())
+    Ok(counts)
 }

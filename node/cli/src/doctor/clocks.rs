@@ -138,6 +138,7 @@ mod tests {
             queued: 0,
             disk_full: None,
             problems: Vec::new(),
+            conflicts: Vec::new(),
             outage: None,
             warnings: Vec::new(),
         })
