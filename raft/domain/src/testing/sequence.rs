@@ -86,8 +86,10 @@ pub struct Sequence {
     tick: u64,
     at: u64,
     clients: u64,
-    /// True if the log begins with the newest state version rather than with the first.
-    begins_upgraded: bool,
+    /// The state version that the log never exceeds.
+    newest: u32,
+    /// True while the log does nothing but upgrade to that version.
+    is_upgrading: bool,
     nodes: Vec<Node>,
     past: Vec<(NodeId, Proposal)>,
     state: MemoryStore,
@@ -122,11 +124,21 @@ impl Sequence {
             tick: 0,
             at: 1_700_000_000_000,
             clients: 0,
-            begins_upgraded: !seed.is_multiple_of(2),
+            newest: crate::SUPPORTED,
+            is_upgrading: !seed.is_multiple_of(2),
             nodes: vec![first],
             past: Vec::new(),
             state: MemoryStore::default(),
         }
+    }
+
+    /// Makes the next entries upgrade the cluster to a state version, at which it then stays.
+    ///
+    /// The replay depends on such logs. So the commands of a new version must draw no random
+    /// number while the state has an older one.
+    pub fn hold_at(&mut self, version: u32) {
+        self.newest = version;
+        self.is_upgrading = true;
     }
 
     /// Returns the state that the log has made so far; it is never sealed.
@@ -183,10 +195,10 @@ impl Sequence {
         if !matches!(cluster::info(&self.state), Ok(Some(_))) {
             return self.wrap(0, Actor::Node, found());
         }
-        if self.begins_upgraded
-            && let Some(command) = self.next_upgrade()
+        if self.is_upgrading
+            && let Some(proposal) = self.next_upgrade()
         {
-            return self.wrap(0, Actor::Node, command);
+            return proposal;
         }
         if self.is_due() && self.random.chance(20) {
             let member = self.some_member();
@@ -367,7 +379,7 @@ impl Sequence {
                 Command::System(SystemCommand::ClockStep { at })
             }
             48..=50 => {
-                let newest = u64::from(crate::SUPPORTED).saturating_add(1);
+                let newest = u64::from(self.newest).saturating_add(1);
                 let to = u32::try_from(self.random.below(newest)).unwrap_or_default();
                 Command::System(SystemCommand::Upgrade { to })
             }
@@ -404,7 +416,7 @@ impl Sequence {
             2..=3 => known,
             _ => (known.0.saturating_add(1), self.random.number()),
         };
-        let supports = if self.random.chance(90) { crate::SUPPORTED } else { 0 };
+        let supports = if self.random.chance(90) { self.newest } else { 0 };
         Command::System(SystemCommand::Started { boot, nonce, supports, software: "0.1.0".into() })
     }
 

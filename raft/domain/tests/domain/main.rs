@@ -13,6 +13,7 @@ mod overlay;
 mod ownership;
 mod plan_consent;
 mod properties;
+mod replay;
 mod requests;
 mod schedules;
 mod script;

@@ -6,24 +6,29 @@ use alloc::{format, vec};
 use super::Sequence;
 use crate::command::agents::{AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict};
 use crate::command::{Command, SystemCommand};
-use crate::{NodeId, SUPPORTED, agents, cluster, system};
+use crate::entry::Proposal;
+use crate::{NodeId, agents, cluster, system};
 
 impl Sequence {
     /// Returns the next step towards the newest state version, until the cluster has it.
-    pub(super) fn next_upgrade(&mut self) -> Option<Command> {
+    pub(super) fn next_upgrade(&mut self) -> Option<(NodeId, Proposal)> {
         let version = system::state_version(&self.state).ok()?;
-        if version >= SUPPORTED {
-            self.begins_upgraded = false;
+        if version >= self.newest {
+            self.is_upgrading = false;
             return None;
         }
-        let first = cluster::member(&self.state, cluster::FIRST_NODE).ok()??;
-        if first.supports < SUPPORTED {
-            let (boot, nonce) = (first.boot.saturating_add(1), self.random.number());
-            let software = "0.1.0".into();
-            let start = SystemCommand::Started { boot, nonce, supports: SUPPORTED, software };
-            return Some(Command::System(start));
+        let members = cluster::members(&self.state).ok()?;
+        if let Some(older) = members.iter().find(|member| member.supports < self.newest) {
+            let start = SystemCommand::Started {
+                boot: older.boot.saturating_add(1),
+                nonce: self.random.number(),
+                supports: self.newest,
+                software: "0.1.0".into(),
+            };
+            return self.as_node(older.id, Command::System(start));
         }
-        Some(Command::System(SystemCommand::Upgrade { to: version.saturating_add(1) }))
+        let upgrade = SystemCommand::Upgrade { to: version.saturating_add(1) };
+        self.as_node(members.first()?.id, Command::System(upgrade))
     }
 
     /// Generates a node's report about the agents on its machine.

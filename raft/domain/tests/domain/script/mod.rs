@@ -56,6 +56,8 @@ pub(crate) struct Runner {
     repeating: bool,
     is_team: bool,
     shows_hints: bool,
+    /// The entries so far, if they are recorded instead of checked.
+    recorded: Option<Vec<Entry>>,
 }
 
 impl Default for Runner {
@@ -69,6 +71,7 @@ impl Default for Runner {
             repeating: false,
             is_team: false,
             shows_hints: true,
+            recorded: None,
         }
     }
 }
@@ -144,6 +147,13 @@ impl goldenscript::Runner for Runner {
         }
         Ok(output)
     }
+}
+
+/// Returns the entries of a script.
+pub(crate) fn entries(script: &str) -> Vec<Entry> {
+    let mut runner = Runner { recorded: Some(Vec::new()), ..Runner::default() };
+    goldenscript::generate(&mut runner, script).unwrap();
+    runner.recorded.unwrap()
 }
 
 impl Runner {
@@ -284,7 +294,9 @@ impl Runner {
         check_bounds(entry, rows.count(), &outcome);
         let last_notification = team_queries::last_notification(&self.store)?;
         self.store.absorb(changes);
-        if !self.repeating {
+        if let Some(recorded) = &mut self.recorded {
+            recorded.push(entry.clone());
+        } else if !self.repeating {
             let found = invariants::check(&self.store)?;
             assert!(found.is_empty(), "after {entry:?}: {found:#?}");
         }

@@ -1,0 +1,140 @@
+//! The replay: every state version must keep giving the same answers, events and rows.
+//!
+//! `tests/golden/replay/` has a line for each seeded log and each script, with a hash of its entries
+//! and one of their effects. `UPDATE_GOLDENFILES=1` adds lines, and follows an edited script, but
+//! never accepts other effects for the same entries. To find the first entry that differs, compare
+//! the output of `NEXUS_TEST_REPLAY='NAME' ops/test replay::` at two commits.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use nexus_domain::testing::Sequence;
+use nexus_domain::{Entry, MemoryStore, Overlay, SUPPORTED, apply, codec, digest, system};
+use sha2::{Digest as _, Sha256};
+
+use crate::script;
+
+/// The seeds of each version. The log of an even one begins with the version before.
+const SEEDS: [u64; 4] = [1, 2, 3, 4];
+/// The length of a seeded log.
+const ENTRIES: usize = 3_000;
+
+/// The hashes of a log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Record {
+    entries: String,
+    effects: String,
+}
+
+impl Record {
+    /// Applies a log, each entry as a batch of its own.
+    fn of(name: &str, log: &[Entry]) -> Self {
+        let is_shown = std::env::var("NEXUS_TEST_REPLAY").is_ok_and(|shown| shown == name);
+        let mut store = MemoryStore::default();
+        let mut entries = Sha256::new();
+        let mut effects = Sha256::new();
+        for entry in log {
+            let mut overlay = Overlay::new(&store);
+            let mut events = Vec::new();
+            let answer = apply(&mut overlay, entry, &mut events).unwrap();
+            digest::seal(&mut overlay, entry.index).unwrap();
+            store.absorb(overlay.into_changes());
+            let state = digest::read(&store).unwrap();
+            entries.update(entry.index.to_be_bytes());
+            entries.update(codec::encode_entry(&entry.stamp, &entry.proposal));
+            effects.update(answer.as_ref().map_or_else(codec::encode_value, codec::encode_value));
+            effects.update(format!("{events:?}"));
+            effects.update([state.content, state.bookkeeping].concat());
+            if is_shown {
+                println!("{} {entry:?}\n  {answer:?} {events:?}", short(effects.clone()));
+            }
+        }
+        Self { entries: short(entries), effects: short(effects) }
+    }
+}
+
+fn short(hash: Sha256) -> String {
+    format!("{:016x}", u64::from_be_bytes(hash.finalize()[..8].try_into().unwrap()))
+}
+
+fn tests_folder() -> PathBuf {
+    Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("tests")
+}
+
+/// Returns a seed's log for a state version.
+pub(crate) fn seeded_log(version: u32, seed: u64) -> Vec<Entry> {
+    let mut sequence = Sequence::new(seed + 100 * u64::from(version));
+    let mut log = Vec::new();
+    for held in [version - u32::from(seed.is_multiple_of(2)), version] {
+        sequence.hold_at(held.max(1));
+        log.extend(sequence.by_ref().take(ENTRIES / 2));
+    }
+    let reached = system::state_version(sequence.state()).unwrap();
+    assert_eq!((log.len(), reached), (ENTRIES, version), "seed {seed}");
+    log
+}
+
+/// Returns the name and the entries of each script.
+pub(crate) fn script_logs() -> impl Iterator<Item = (String, Vec<Entry>)> {
+    let root = tests_folder().join("scripts");
+    let mut paths = vec![root.clone()];
+    std::iter::from_fn(move || {
+        loop {
+            let path = paths.pop()?;
+            let Ok(inside) = std::fs::read_dir(&path) else {
+                let name = path.strip_prefix(&root).unwrap().to_str().unwrap().to_owned();
+                return Some((name, script::entries(&std::fs::read_to_string(&path).unwrap())));
+            };
+            paths.extend(inside.map(|entry| entry.unwrap().path()));
+        }
+    })
+}
+
+/// Compares records with a golden file. `are_editable` is true if people change the logs.
+fn compare(file: &str, found: &BTreeMap<String, Record>, are_editable: bool) {
+    let path = tests_folder().join("golden/replay").join(file);
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    let mut faults = Vec::new();
+    for line in text.lines() {
+        let [name, entries, effects] = line.split(' ').collect::<Vec<_>>().try_into().unwrap();
+        match found.get(name) {
+            Some(record) if record.entries == entries && record.effects == effects => {}
+            Some(record) if record.entries == entries => {
+                faults.push(format!("{name}: the same entries have other effects"));
+            }
+            Some(_) | None if are_editable => {}
+            Some(_) | None => faults.push(format!("{name}: `apply` or the generator has changed")),
+        }
+    }
+    assert!(faults.is_empty(), "a change needs a new state version:\n{}", faults.join("\n"));
+    let mut current = String::new();
+    for (name, Record { entries, effects }) in found {
+        writeln!(current, "{name} {entries} {effects}").unwrap();
+    }
+    if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(&path, current).unwrap();
+    } else {
+        let new: Vec<_> = current.lines().filter(|line| !text.contains(line)).collect();
+        assert!(current == text, "{file} is outdated, so run `fix`: {new:#?}");
+    }
+}
+
+#[test]
+fn every_state_version_keeps_its_effects() {
+    let mut found = BTreeMap::new();
+    for version in 1..=SUPPORTED {
+        for seed in SEEDS {
+            let name = format!("v{version:02}/{seed}");
+            found.insert(name.clone(), Record::of(&name, &seeded_log(version, seed)));
+        }
+    }
+    compare("seeds.txt", &found, false);
+}
+
+#[test]
+fn every_script_keeps_its_effects() {
+    let found = script_logs().map(|(name, log)| (name.clone(), Record::of(&name, &log)));
+    compare("scripts.txt", &found.collect(), true);
+}
