@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{Actor, Command, Fault, NodeId, digest};
+use nexus_domain::{Actor, Command, Fault, NodeId, Rule, digest};
 use nexus_rt::{boxed, lock};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{broadcast, watch};
@@ -296,7 +296,7 @@ impl Cluster {
     #[boxed]
     pub async fn remove_lost(&self, node: NodeId) -> Result<(), ProposeError> {
         let needs_trust = self.read_local(|view| {
-            Ok(nexus_domain::system::state_version(view)? >= nexus_domain::VERSION_OWNERS
+            Ok(Rule::ErasingNeedsTrust.holds_in(view)?
                 && !nexus_domain::consent::trusts(view, node, self.node())?)
         });
         if needs_trust.unwrap_or(false) {

@@ -3,8 +3,8 @@
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::Done;
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
-use nexus_domain::NodeId;
 use nexus_domain::cluster::{self, Member};
+use nexus_domain::{NodeId, Rule};
 use nexus_node_config::value;
 use nexus_node_core::machines::require_permanent;
 use nexus_node_core::{Context, errors, owner};
@@ -121,7 +121,7 @@ pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Do
         member.name
     );
     let version = handle.read_local(|view| nexus_domain::system::state_version(view));
-    if version.is_ok_and(|version| version >= nexus_domain::VERSION_CONSENT) {
+    if version.is_ok_and(|version| Rule::RemovalsAreRemembered.holds_at(version)) {
         report.push_str(
             " Its webhooks and pending settings are deleted, and its unfinished tasks need \
              consent.",

@@ -20,7 +20,7 @@ use nexus_domain::command::{Room, Status};
 use nexus_domain::limits::moderation::DRAFTS_MAX;
 use nexus_domain::limits::profiles::FAILURE_CHARS_MAX;
 use nexus_domain::meetings::{self, Member, Turn};
-use nexus_domain::{Command, Event, Fault, MeetingCommand, NodeId, Read};
+use nexus_domain::{Command, Event, Fault, MeetingCommand, NodeId, Read, Rule};
 use nexus_domain::{conversations, people, profiles, rooms, tasks};
 use nexus_node_core::{Context, errors};
 use nexus_raft::Hint;
@@ -299,7 +299,7 @@ fn meeting_of(event: &Event) -> Option<&String> {
 fn unanswered(state: &dyn Read, id: &str, node: NodeId) -> Result<Vec<Turn>, Fault> {
     let mut found = Vec::new();
     let Some(meeting) = meetings::meeting(state, id)? else { return Ok(found) };
-    if nexus_domain::system::state_version(state)? < nexus_domain::VERSION_INVITATIONS {
+    if !Rule::MeetingsAreModerated.holds_in(state)? {
         return Ok(found);
     }
     for turn in meetings::turns(state, &meeting)? {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use nexus_contract::ApiError;
 use nexus_contract::browsers::PERSON;
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{Actor, Command, NodeId, VERSION_OWNERS, cluster, system};
+use nexus_domain::{Actor, Command, NodeId, Rule, cluster};
 use nexus_raft::{Hint, Request};
 use nexus_rt::{CancellationToken, boxed};
 
@@ -73,7 +73,7 @@ pub async fn follow(context: Context, token: CancellationToken) {
 async fn claim(context: &Context) -> Result<(), ApiError> {
     let is_due = context.cluster.read_local(|view| {
         let member = cluster::member(view, context.cluster.node())?;
-        Ok(system::state_version(view)? >= VERSION_OWNERS
+        Ok(Rule::MachinesHaveOwners.holds_in(view)?
             && member.is_some_and(|member| member.owner.is_none()))
     });
     if is_due.map_err(errors::read_failed)? {

@@ -33,7 +33,7 @@ pub use marks::Marks;
 use marks::MeetingMarksQueue;
 use nexus_domain::command::{Client, Status};
 use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
-use nexus_domain::{VERSION_REVISIONS, mail, system, tokens};
+use nexus_domain::{Rule, mail, tokens};
 use nexus_raft::{Cluster, View};
 use nexus_rt::Clock;
 pub use open_reads::OpenReads;
@@ -384,8 +384,7 @@ impl Presence {
 
     /// Returns whether the state version supports conversations of clients without hooks.
     pub(crate) fn supports_hookless_clients(&self) -> bool {
-        let version = self.cluster.read_local(|view| system::state_version(view));
-        version.is_ok_and(|version| version >= VERSION_REVISIONS)
+        self.cluster.read_local(|view| Rule::ClientsNeedNoHooks.holds_in(view)).unwrap_or(false)
     }
 
     /// Returns the id of a conversation's current run, if a hook reported its start.

@@ -12,9 +12,7 @@ use nexus_domain::command::repos::Stored;
 use nexus_domain::limits::team::SCAN_MAX;
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{
-    Actor, Command, Event, Fault, NodeId, Read, RepoId, VERSION_CONSENT, consent, system,
-};
+use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read, RepoId, Rule, consent};
 use nexus_node_core::Context;
 use nexus_raft::Request;
 use nexus_rt::Backoff;
@@ -239,7 +237,7 @@ fn may_change_need(event: &Event) -> bool {
 
 /// Returns the repositories that a machine has added; none below state version 16.
 fn added(state: &dyn Read, node: NodeId) -> Result<Vec<Repository>, Fault> {
-    if system::state_version(state)? < VERSION_CONSENT {
+    if !Rule::MachinesConsent.holds_in(state)? {
         return Ok(Vec::new());
     }
     let mut all = repos::all(state)?;

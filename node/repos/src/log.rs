@@ -3,10 +3,7 @@
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::repos::{self, Repository, Target};
 use nexus_domain::tasks::Outcome;
-use nexus_domain::{
-    Actor, Command, Event, Fault, NodeId, Read, RepoId, TaskId, VERSION_CHANGES, VERSION_CONSENT,
-    VERSION_HISTORY, system,
-};
+use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read, RepoId, Rule, TaskId};
 use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, Hint, Request, View};
 use nexus_rt::{boxed, secrets, terminal};
@@ -23,7 +20,7 @@ use crate::error::RepoError;
 #[boxed]
 pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), RepoError> {
     let mut command = command;
-    if !has_version(cluster, VERSION_HISTORY) {
+    if !has_rule(cluster, Rule::ProblemsHaveCauses) {
         command.forget_cause();
     }
     let step = if let RepoCommand::Report { task, report, .. } = &mut command {
@@ -58,16 +55,16 @@ fn subjects(recipient: TaskId, report: &Report) -> Vec<TaskId> {
 
 /// Returns whether all machines can land tasks as changes, which needs state version 15.
 pub fn lands_changes(cluster: &Cluster) -> bool {
-    has_version(cluster, VERSION_CHANGES)
+    has_rule(cluster, Rule::TasksLandAsChanges)
 }
 
 /// Returns whether the cluster has state version 16.
 pub(crate) fn has_consent_version(cluster: &Cluster) -> bool {
-    has_version(cluster, VERSION_CONSENT)
+    has_rule(cluster, Rule::MachinesConsent)
 }
 
-pub(crate) fn has_version(cluster: &Cluster, wanted: u32) -> bool {
-    cluster.read_local(|view| system::state_version(view)).is_ok_and(|version| version >= wanted)
+pub(crate) fn has_rule(cluster: &Cluster, rule: Rule) -> bool {
+    cluster.read_local(|view| rule.holds_in(view)).unwrap_or(false)
 }
 
 /// Removes the fields of state version 15 from a report that older machines know.

@@ -8,6 +8,7 @@ mod modules;
 mod platform;
 mod security;
 mod text;
+mod versions;
 
 use crate::{Finding, Tree};
 
@@ -17,7 +18,7 @@ pub(crate) const COLUMNS_MAX: usize = 100;
 /// Returns the findings of all rules, sorted by path and line.
 #[must_use]
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    let rules: [fn(&Tree) -> Vec<Finding>; 13] = [
+    let rules: [fn(&Tree) -> Vec<Finding>; 14] = [
         text::sizes,
         text::leftovers,
         text::ignored_tests,
@@ -31,6 +32,7 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         docs::modules,
         docs::pages_and_limits,
         security::check,
+        versions::check,
     ];
     let mut findings: Vec<Finding> = rules.iter().flat_map(|rule| rule(tree)).collect();
     findings.sort();

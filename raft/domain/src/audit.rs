@@ -25,7 +25,7 @@ use crate::limits::audit::{
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{AUDIT, REFUSALS, Table};
-use crate::{NodeId, RepoId, TaskId, VERSION_CONSENT, cluster, people, repos, tasks, texts};
+use crate::{NodeId, RepoId, Rule, TaskId, cluster, people, repos, tasks, texts};
 
 /// One record of the audit log. Its texts have no control characters.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -90,7 +90,7 @@ pub(crate) fn record_by(
     subject: &str,
     detail: &str,
 ) -> Result<(), Fault> {
-    if context.version < VERSION_CONSENT {
+    if !context.has(Rule::ActionsAreAudited) {
         return Ok(());
     }
     let record = new_record(context, by, [action, subject, detail])?;
@@ -101,7 +101,7 @@ pub(crate) fn record_by(
 
 /// Records a command that has succeeded, if commands of its kind are audited.
 pub(crate) fn record_command(context: &mut Context<'_>, command: &Command) -> Result<(), Fault> {
-    if context.version < VERSION_CONSENT {
+    if !context.has(Rule::ActionsAreAudited) {
         return Ok(());
     }
     let Some((action, subject, detail)) = describe(context.state, command)? else { return Ok(()) };
@@ -114,7 +114,7 @@ pub(crate) fn is_audited_refusal(
     command: &Command,
     refusal: &Rejection,
 ) -> Result<bool, Fault> {
-    Ok(context.version >= VERSION_CONSENT
+    Ok(context.has(Rule::ActionsAreAudited)
         && matches!(refusal, Rejection::Forbidden { .. })
         && describe(context.state, command)?.is_some())
 }

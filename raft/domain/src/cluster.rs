@@ -19,10 +19,10 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::NodeId;
 pub use crate::cluster::former::may_have_left;
 pub(crate) use crate::cluster::former::remember_removals_above;
 pub(crate) use crate::cluster::invites::expire_invite;
+use crate::{NodeId, Rule};
 
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::invites::timers;
@@ -354,7 +354,7 @@ fn admit(
     let name = free_name(&members, machine.name, None)?;
     let mut member = machine.member(context, NodeId(context.index), name.clone(), invite.role);
     member.invited_by = Some(invite.by);
-    member.needs_new_owner = (context.version >= crate::VERSION_OWNERS).then_some(true);
+    member.needs_new_owner = (context.has(Rule::MachinesHaveOwners)).then_some(true);
     member.temporary = invite.reusable.map(|reusable| Temporary {
         invite: invite.id.clone(),
         absence_ticks_max: reusable.limits.absence_ticks_max,
@@ -410,7 +410,7 @@ fn describe(
         tables::MEMBERS.put(context.state, context.node, &member)?;
         context.events.push(Event::Members { node: context.node });
     }
-    if member.name != before.name && context.version >= crate::VERSION_REPOSITORIES {
+    if member.name != before.name && context.has(Rule::TasksNameMachines) {
         // A task may wait for a machine with this name.
         crate::tasks::schedule_assignment(context)?;
     }

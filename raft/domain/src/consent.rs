@@ -43,7 +43,7 @@ use crate::event::Event;
 use crate::reply::Reply;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
-use crate::{NodeId, RepoId, TaskId, VERSION_CONSENT, tasks};
+use crate::{NodeId, RepoId, Rule, TaskId, tasks};
 
 /// Returns the sources of a subject that lack a machine's consent. If there are none, the machine
 /// may proceed. For settings, this concerns those in force.
@@ -175,7 +175,7 @@ fn set_confined(
 
 /// Makes the scheduler, the merge queues and the nodes look again after a change of consent.
 pub(crate) fn reroute(context: &mut Context<'_>) -> Result<(), Fault> {
-    if context.version < VERSION_CONSENT {
+    if !context.has(Rule::MachinesConsent) {
         return Ok(());
     }
     context.events.push(Event::Team);
@@ -187,7 +187,7 @@ pub(crate) fn reroute(context: &mut Context<'_>) -> Result<(), Fault> {
 
 /// Forgets the choices of a removed member and those about it, and withdraws its settings.
 pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
-    if context.version < VERSION_CONSENT {
+    if !context.has(Rule::MachinesConsent) {
         return Ok(());
     }
     trust::forget(context.state, node)?;

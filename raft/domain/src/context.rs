@@ -11,7 +11,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Store};
 use crate::wording::{self, Text};
-use crate::{NodeId, VERSION_INVITATIONS};
+use crate::{NodeId, Rule};
 
 /// The context in which a command runs. If the command is refused, its writes and events are
 /// discarded.
@@ -40,9 +40,14 @@ impl<'a> Context<'a> {
         self.caller.ok_or(Rejection::NotHere { home: NodeId(0) })
     }
 
+    /// Returns whether the cluster's state version has a rule.
+    pub(crate) fn has(&self, rule: Rule) -> bool {
+        rule.holds_at(self.version)
+    }
+
     /// Returns the name under which the caller appears in a stored text.
     pub(crate) fn signature(&self, caller: &CallerRow) -> Result<String, Fault> {
-        if self.version < VERSION_INVITATIONS || caller.name.is_empty() {
+        if !self.has(Rule::AgentsHaveAddresses) || caller.name.is_empty() {
             return Ok(caller.name.clone());
         }
         shown_address(self.state, caller)

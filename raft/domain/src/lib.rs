@@ -19,7 +19,8 @@
 //! 3. [`apply`](mod@apply): the fixed order of checks; [`requests`]: one effect for each request
 //!    id; `context`: the environment of a command; [`senders`]: the permissions of temporary
 //!    machines, tokens and approvers; [`audit`]: the record of approvals, settings and refusals.
-//! 4. [`clock`], [`due`], [`system`]: ticks, timers, state versions.
+//! 4. [`clock`], [`due`], [`system`]: ticks, timers, upgrades; `compat`: the state versions, and
+//!    the [`Rule`]s that each has added.
 //! 5. The families: [`cluster`], [`conversations`], [`chat`], [`events`], [`projects`],
 //!    [`documents`], [`meetings`], [`tasks`], [`mail`], [`notices`] and [`agents`]; and [`bodies`],
 //!    which holds long texts and files. Pending information for a conversation is in one of three
@@ -39,10 +40,10 @@
 //! # How to add a command
 //!
 //! 1. Define it in [`command`], in its family's file: a variant with the next number, who may
-//!    propose it (`origin`), its name in logs (`kind`), and the state version that it needs
-//!    (`needs`). If clusters with the current version are in use, that has to be a new version:
-//!    raise [`SUPPORTED`], so that no node gets a command that it does not know. If temporary
-//!    machines or tokens need the command, list it in [`senders`].
+//!    propose it (`origin`), and its name in logs (`kind`). Give it a state version in
+//!    `compat/needs.rs`. If clusters with the current version are in use, that has to be a new
+//!    version: raise [`SUPPORTED`], so that no node gets a command that it does not know. If
+//!    temporary machines or tokens need the command, list it in [`senders`].
 //! 2. Give it storage, if it needs any: a table in `tables`, with an unused number from the range
 //!    of the content or of the bookkeeping, and a bound with its reason in [`limits`] for
 //!    everything that can grow.
@@ -86,6 +87,7 @@ pub mod clock;
 pub mod cluster;
 pub mod codec;
 pub mod command;
+mod compat;
 pub mod consent;
 mod context;
 pub mod conversations;
@@ -139,6 +141,14 @@ pub use command::{
     AgentCommand, ChatCommand, ClusterCommand, Command, ConversationCommand, DocumentCommand,
     MailCommand, MeetingCommand, ProjectCommand, SystemCommand, TaskCommand,
 };
+pub use compat::Rule;
+pub use compat::versions::{
+    FIRST_VERSION, SUPPORTED, VERSION_AGENTS, VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES,
+    VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS, VERSION_HISTORY, VERSION_INVITATIONS,
+    VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS,
+    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_REPOSITORIES, VERSION_REVISIONS, VERSION_SIGNERS,
+    VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
+};
 pub use entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 pub use event::Event;
 pub use nexus_ids::{CommitId, Epoch, NodeId, RepoId, TaskId};
@@ -149,84 +159,3 @@ pub use reply::Reply;
 #[cfg(feature = "testing")]
 pub use store::MemoryStore;
 pub use store::{Direction, Fault, KeyRange, Overlay, Read, Store};
-
-/// The state version of a cluster that was never upgraded.
-pub const FIRST_VERSION: u32 = 1;
-
-/// The state version that guards against lost updates. A change can name the content that it
-/// expects to replace, and is told whose text it replaced; a file is not replaced by one of another
-/// name; readers are told of pruned messages; a message without a meeting goes to one that its
-/// sender has joined; a task has a title and a text; a conversation can run in a client without
-/// hooks, and a new run of one is recorded before its first call.
-pub const VERSION_REVISIONS: u32 = 2;
-
-/// The state version that records the signers, and can replace the authority.
-pub const VERSION_SIGNERS: u32 = 3;
-
-/// The state version that adds access levels and approvals for a machine's coding agents.
-pub const VERSION_AGENTS: u32 = 4;
-
-/// The state version of teams: named rooms, mentions and rate limits, the board, decisions,
-/// reminders and principles.
-pub const VERSION_TEAMS: u32 = 5;
-
-/// The state version that adds fine-grained permissions for a machine's coding agents, and their
-/// scopes.
-pub const VERSION_PERMISSIONS: u32 = 6;
-
-/// The state version that adds temporary grants, and grants to a person on one machine. It also
-/// rejects Chinese acknowledgements as evidence.
-pub const VERSION_TEMPORARY_GRANTS: u32 = 7;
-
-/// The state version in which a project file is replaced only under its original name, unless the
-/// upload has a precondition.
-pub const VERSION_ASSET_NAMES: u32 = 8;
-
-/// The state version that adds replicated repositories, the merge queue, editing tasks, and
-/// reworded notifications.
-pub const VERSION_REPOSITORIES: u32 = 9;
-
-/// The state version that adds notification targets, task events in the activity log, and checks
-/// of submitted commits before their review.
-pub const VERSION_NOTIFICATIONS: u32 = 10;
-
-/// The state version that adds agent tokens, reusable invites, containers for tasks, profiles,
-/// broadcasts and retention settings.
-pub const VERSION_CONTAINERS: u32 = 11;
-
-/// The state version that indexes meetings by member, and instances apart from conversations.
-pub const VERSION_CALLER_INDEXES: u32 = 12;
-
-/// The state version in which a submission can be a question and have warnings, and a prompt to a
-/// task's session resumes the task.
-pub const VERSION_OUTCOMES: u32 = 13;
-
-/// The state version in which meetings have invitees and limits, and agents are named after their
-/// task or machine.
-pub const VERSION_INVITATIONS: u32 = 14;
-
-/// The state version in which tasks land as changes and in batches, origin decides what has landed,
-/// and pull requests are followed.
-pub const VERSION_CHANGES: u32 = 15;
-
-/// The state version in which a machine's owner consents to the code of other machines, temporary
-/// machines and tokens have fewer permissions, and approvals and settings are audited.
-pub const VERSION_CONSENT: u32 = 16;
-
-/// The state version in which to-dos can be started, and tasks have priorities, keys, plans and
-/// schedules.
-pub const VERSION_PLANS: u32 = 17;
-
-/// The state version in which the history records questions, replies and pauses, problems have
-/// causes, a schedule's tasks take turns, and subtasks build on the dependencies of their plan.
-pub const VERSION_HISTORY: u32 = 18;
-
-/// The state version in which a person's edits and prompts also resume the task of an offer.
-pub const VERSION_OFFER_FOLLOW_UPS: u32 = 19;
-
-/// The state version in which people own machines, erasing needs its owner's trust, and a
-/// repository records its origin.
-pub const VERSION_OWNERS: u32 = 20;
-
-/// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_OWNERS;

@@ -37,7 +37,6 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
-use crate::chat;
 use crate::command::meetings::{Approver, MeetingCommand, Mode, Opinion};
 use crate::command::{Category, Room};
 use crate::context::{CommandError, Context};
@@ -63,7 +62,8 @@ use crate::rejection::parts::MeetingConflict;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{VERSION_REVISIONS, limits, rooms, tables};
+use crate::{Rule, chat};
+use crate::{limits, rooms, tables};
 
 /// The phases of a meeting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -498,7 +498,7 @@ fn given_or_default(context: &Context<'_>, given: &str) -> Result<String, Comman
         return Ok(given.into());
     }
     let state = &*context.state;
-    if context.version >= VERSION_REVISIONS
+    if context.has(Rule::PostsGoToOwnMeeting)
         && let Some(own) = own_meeting(state, &context.caller()?.id)?
     {
         return Ok(own);

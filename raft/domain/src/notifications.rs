@@ -19,9 +19,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
-use crate::{
-    NodeId, VERSION_CONSENT, cluster, consent, conversations, people, system, tally, texts, visits,
-};
+use crate::{NodeId, Rule, cluster, consent, conversations, people, tally, texts, visits};
 
 /// A person's webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -178,14 +176,13 @@ pub fn sender(state: &dyn Read, target: &Target) -> Result<Option<NodeId>, Fault
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn may_send(state: &dyn Read, node: NodeId, target: &Target) -> Result<bool, Fault> {
-    Ok(system::state_version(state)? < VERSION_CONSENT
-        || consent::trusts(state, node, target.node)?)
+    Ok(!Rule::WebhooksNeedTrust.holds_in(state)? || consent::trusts(state, node, target.node)?)
 }
 
 /// Deletes the webhooks that a removed machine has added.
 pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     for target in targets(context.state)? {
-        if context.version >= VERSION_CONSENT && target.node == node {
+        if context.has(Rule::WebhooksNeedTrust) && target.node == node {
             delete(context, target.id)?;
         }
     }
@@ -246,7 +243,7 @@ fn delete(context: &mut Context<'_>, id: u64) -> Result<(), Fault> {
 
 /// Checks that the proposing machine may change a person's webhooks.
 fn check_machine(context: &Context<'_>, person: &str) -> Result<(), CommandError> {
-    if context.version >= VERSION_CONSENT
+    if context.has(Rule::WebhooksNeedTrust)
         && let Some(own) = people::own_machine(context.state, person)?
         && !consent::trusts(context.state, own, context.node)?
     {

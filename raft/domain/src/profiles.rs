@@ -27,7 +27,9 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{MEMBERS, PROFILES};
-use crate::{NodeId, RepoId, chat, cluster, consent, events, people, repos, tasks, texts, tokens};
+use crate::{
+    NodeId, RepoId, Rule, chat, cluster, consent, events, people, repos, tasks, texts, tokens,
+};
 
 /// The prefix of the id under which a profile posts and reviews. No client can register such an id.
 pub const PREFIX: &str = "profile:";
@@ -71,7 +73,7 @@ pub struct Author {
 
 impl Author {
     fn of(context: &Context<'_>) -> Result<Self, CommandError> {
-        let is_source = context.version >= crate::VERSION_CONSENT;
+        let is_source = context.has(Rule::MachinesConsent);
         let changed = is_source.then_some((context.index, context.now.at));
         Ok(Self { person: people::check_person(context)?.into(), node: context.node, changed })
     }

@@ -66,7 +66,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::{NodeId, VERSION_PLANS, codec, limits, tables};
+use crate::{NodeId, Rule, codec, limits, tables};
 
 /// If more counters than this have to be swept, they are scanned rather than looked up one by one.
 const POINT_SWEEP_MAX: u64 = 512;
@@ -269,7 +269,9 @@ pub(crate) fn check_capacity(
             let actor = actor_key(&entry.proposal.actor, entry.stamp.node);
             let kept = tables::CLIENT_COUNTS.get(state, &actor)?.unwrap_or_default();
             if kept >= limits::OLD_CLIENT_IDS_MAX
-                && tables::VERSION.get(state, ())? >= Some(VERSION_PLANS)
+                && tables::VERSION
+                    .get(state, ())?
+                    .is_some_and(|it| Rule::RequestIdsArePaced.holds_at(it))
             {
                 // After `TooManyRequests`, nodes and clients would repeat the call without its id.
                 let what = "requestId: this caller has reached its limit of 100,000 writes in 24 \
@@ -423,7 +425,7 @@ pub(crate) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
     let (changed, more) = forget_hour(context.state, hour)?;
     if more {
         let mut next = due.again();
-        if context.version >= VERSION_PLANS {
+        if context.has(Rule::RequestIdsArePaced) {
             next.due = context.now.tick.saturating_add(EXPIRY_PAUSE_TICKS);
         }
         due::arm(context.state, &next, context.events)?;

@@ -11,7 +11,7 @@ use crate::command::revisions::{Expected, Revise, Revision};
 use crate::context::{CommandError, Context};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::{VERSION_REVISIONS, documents, projects};
+use crate::{Rule, documents, projects};
 
 /// The last write to a text or file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ fn changed(current: Option<Written>) -> Rejection {
 pub(crate) fn time(context: &Context<'_>, replaced: Option<u64>) -> u64 {
     let now = context.now.at;
     match replaced {
-        Some(at) if context.version >= VERSION_REVISIONS => now.max(at.saturating_add(1)),
+        Some(at) if context.has(Rule::WritesHaveRevisions) => now.max(at.saturating_add(1)),
         _ => now,
     }
 }
@@ -75,7 +75,7 @@ pub(crate) fn answer(
     answer: Reply,
 ) -> Reply {
     match replaced {
-        Some(old) if context.version >= VERSION_REVISIONS && old.by != by => {
+        Some(old) if context.has(Rule::WritesHaveRevisions) && old.by != by => {
             Reply::Replaced { at: old.at, by: old.by }
         }
         _ => answer,

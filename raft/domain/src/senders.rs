@@ -26,8 +26,7 @@ pub use crate::senders::erasing::is_denied_by_most;
 pub(crate) use crate::senders::erasing::tell_of_purge;
 use crate::store::{Fault, Read};
 use crate::{
-    NodeId, RepoId, TaskId, VERSION_CONSENT, cluster, conversations, people, repos, rooms, system,
-    tasks, tokens,
+    NodeId, RepoId, Rule, TaskId, cluster, conversations, people, repos, rooms, tasks, tokens,
 };
 
 /// The command kinds for messages and tasks, which tokens and temporary machines may propose.
@@ -79,7 +78,7 @@ type Denial = Option<&'static str>;
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn is_restricted(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
-    Ok(is_temporary(state, node)? && system::state_version(state)? >= VERSION_CONSENT)
+    Ok(is_temporary(state, node)? && Rule::SendersAreRestricted.holds_in(state)?)
 }
 
 /// Returns whether a machine may push directly to the target branches of a repository.
@@ -96,7 +95,7 @@ pub(crate) fn refusal(
     command: &Command,
 ) -> Result<Option<Rejection>, Fault> {
     // The leader accepts no forwarded command that is reserved for itself.
-    if context.version < VERSION_CONSENT || command.origin() == Origin::Leader {
+    if !context.has(Rule::SendersAreRestricted) || command.origin() == Origin::Leader {
         return Ok(None);
     }
     if matches!(context.actor, Actor::Caller(id) if tokens::token_of(id).is_some())

@@ -14,9 +14,8 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::{
-    FIRST_VERSION, NodeId, SUPPORTED, VERSION_CALLER_INDEXES, agents, alarms, bodies, chat,
-    cluster, conversations, decisions, events, limits, mail, meetings, profiles, requests,
-    retention, tables, tasks,
+    FIRST_VERSION, NodeId, SUPPORTED, agents, alarms, bodies, chat, cluster, compat, conversations,
+    decisions, events, limits, mail, meetings, profiles, requests, retention, tables, tasks,
 };
 
 /// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.
@@ -193,16 +192,7 @@ fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
         return Err(too_old(context.state, to)?.into());
     }
     tables::VERSION.put(context.state, (), &to)?;
-    if to == VERSION_CALLER_INDEXES {
-        meetings::begin_index(context.state)?;
-    }
-    if to == crate::VERSION_CHANGES || to == crate::VERSION_CONSENT {
-        // The rule for choosing a merger changes.
-        tasks::schedule_failover(context)?;
-    }
-    if to == crate::VERSION_OWNERS {
-        cluster::remember_removals_above(context, NodeId(context.index))?;
-    }
+    compat::on_upgrade(context, to)?;
     let detail = format!("state version {has} to {to}");
     events::record(context, "cluster.upgrade", None, Some(detail))?;
     context.events.push(Event::Version);

@@ -14,7 +14,7 @@ use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{TASKS, VISITS, WORK_DONE};
 use crate::tasks::{Stage, Task};
-use crate::{TaskId, VERSION_PLANS};
+use crate::{Rule, TaskId};
 
 /// The work of all tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -128,7 +128,7 @@ pub(crate) fn count(
     after: &Task,
 ) -> Result<(), Fault> {
     let added = totals_of(after).minus(before.map(totals_of).unwrap_or_default());
-    if context.version < VERSION_PLANS || added == WorkTotals::default() {
+    if !context.has(Rule::WorkIsCounted) || added == WorkTotals::default() {
         return Ok(());
     }
     let mut row = work_done(context.state)?;

@@ -15,7 +15,7 @@ mod tasks;
 
 use alloc::string::String;
 
-use crate::VERSION_REPOSITORIES;
+use crate::Rule;
 pub(crate) use crate::wording::changes::ChangeText;
 use crate::wording::legacy::Legacy;
 pub(crate) use crate::wording::repos::{Absence, RepoText, absent_machine, assigned_machine};
@@ -34,6 +34,6 @@ pub(crate) trait Text: Legacy {
 
 /// Words a text for a state version.
 pub(crate) fn render(version: u32, text: &impl Text) -> String {
-    let legacy = if version < VERSION_REPOSITORIES { text.legacy() } else { None };
+    let legacy = if !Rule::TextsAreReworded.holds_at(version) { text.legacy() } else { None };
     legacy.unwrap_or_else(|| text.current())
 }

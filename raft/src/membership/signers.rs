@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use nexus_domain::cluster::{ClusterInfo, Signers};
 use nexus_domain::command::{ClusterCommand, Role};
-use nexus_domain::{Actor, Command, NodeId, VERSION_SIGNERS};
+use nexus_domain::{Actor, Command, NodeId, Rule};
 use nexus_rt::{error_chain, lock, next_aligned_tick};
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout_at;
@@ -96,7 +96,7 @@ impl Core {
     /// Takes the next step towards having enough signers with the current authority's key.
     async fn reconcile_signers(&self, data: &Path) -> Result<(), String> {
         let Some((info, signers)) = self.signers()? else { return Ok(()) };
-        if info.state_version < VERSION_SIGNERS {
+        if !Rule::SignersAreRecorded.holds_at(info.state_version) {
             return Ok(());
         }
         if self.leads() {

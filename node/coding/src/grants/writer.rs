@@ -7,7 +7,7 @@ use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents as logged;
 use nexus_domain::command::agents::{AgentCommand, Grantee, Level};
-use nexus_domain::{Command, VERSION_TEMPORARY_GRANTS, agents, limits, system};
+use nexus_domain::{Command, Rule, agents, limits, system};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, errors};
 
@@ -83,7 +83,7 @@ impl GrantWriter {
     /// Returns whether the cluster's state version has expiries and bound grants in the log.
     pub(crate) fn has_logged_expiry(&self) -> Result<bool, ApiError> {
         let version = self.context.cluster.read_local(|view| system::state_version(view));
-        Ok(version.map_err(errors::read_failed)? >= VERSION_TEMPORARY_GRANTS)
+        Ok(Rule::GrantsExpire.holds_at(version.map_err(errors::read_failed)?))
     }
 
     /// Brings the log in line with the local expiries; a failure is retried by the next call.

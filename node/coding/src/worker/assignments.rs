@@ -9,9 +9,7 @@ use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::tasks::{self, Stage, StepKind, Task, Work};
-use nexus_domain::{
-    Actor, Command, Event, Fault, Read, Rejection, VERSION_REPOSITORIES, people, system,
-};
+use nexus_domain::{Actor, Command, Event, Fault, Read, Rejection, Rule, people};
 use nexus_node_core::Context;
 use nexus_node_repos::RepoError;
 use nexus_raft::{Cluster, Hint, ProposeError, Request};
@@ -189,7 +187,7 @@ impl Assignments {
     /// Reports the tokens that a stopped agent has used since its last report. State version 17.
     pub(crate) async fn report_final_cost(&self, assignment: &Assignment) {
         let found = self.context.cluster.read_local(|view| {
-            let is_supported = system::state_version(view)? >= nexus_domain::VERSION_PLANS;
+            let is_supported = Rule::FinalCostsCount.holds_in(view)?;
             let work = tasks::task(view, assignment.task.id)?.and_then(|task| task.work);
             let work = work.filter(|it| is_supported && it.epoch == assignment.work.epoch);
             Ok(work.and_then(|it| Some((it.owner?, it.latest_tokens))))
@@ -219,14 +217,12 @@ impl Assignments {
 
 /// Returns whether the cluster's state version has replicated repositories.
 pub(crate) fn has_repositories(cluster: &Cluster) -> bool {
-    let version = cluster.read_local(|view| system::state_version(view));
-    version.is_ok_and(|version| version >= VERSION_REPOSITORIES)
+    cluster.read_local(|view| Rule::RepositoriesAreReplicated.holds_in(view)).unwrap_or(false)
 }
 
 /// Returns whether the cluster's state version has questions, warnings and follow-ups.
 pub(crate) fn has_outcomes(cluster: &Cluster) -> bool {
-    let version = cluster.read_local(|view| system::state_version(view));
-    version.is_ok_and(|version| version >= nexus_domain::VERSION_OUTCOMES)
+    cluster.read_local(|view| Rule::TurnsHaveOutcomes.holds_in(view)).unwrap_or(false)
 }
 
 /// Returns a delay that doubles with each failure, up to a maximum.

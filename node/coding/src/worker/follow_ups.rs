@@ -11,7 +11,7 @@ use nexus_agents::repos::{Visits, Workspace};
 use nexus_agents::runs::Runs;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::tasks::{self, Code, Stage, Task, Work};
-use nexus_domain::{CommitId, Event, TaskId, VERSION_OFFER_FOLLOW_UPS, system};
+use nexus_domain::{CommitId, Event, Rule, TaskId};
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_node_repos::{RepoError, Repos, blocking, propose};
@@ -160,8 +160,7 @@ impl FollowUps {
 
     fn offer_takes_follow_ups(&self, work: &Work) -> bool {
         let takes = self.context.cluster.read_local(|view| {
-            Ok(system::state_version(view)? >= VERSION_OFFER_FOLLOW_UPS
-                && tasks::moved_to(view, work)?.is_none())
+            Ok(Rule::OffersTakeFollowUps.holds_in(view)? && tasks::moved_to(view, work)?.is_none())
         });
         work.code.is_some() && takes.unwrap_or(false)
     }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use nexus_domain::command::repos::RepoCommand;
-use nexus_domain::{Event, Fault, NodeId, Read, RepoId, VERSION_OWNERS, repos, system};
+use nexus_domain::{Event, Fault, NodeId, Read, RepoId, Rule, repos};
 use nexus_rt::{boxed, lock};
 
 use super::Origins;
 use crate::error::{RepoError, blocking};
 use crate::forges::{origin_address, ssh_host};
 use crate::jobs::run_due;
-use crate::log::{has_version, propose, repository};
+use crate::log::{has_rule, propose, repository};
 
 /// The delay before a failed first report is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ impl Origins {
     pub(crate) async fn compare_address(&self, repo: &RepoId) -> Result<Option<String>, RepoError> {
         let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
         let holder = repository(cluster, repo)?.holder(node).cloned();
-        let is_recorded = has_version(cluster, VERSION_OWNERS);
+        let is_recorded = has_rule(cluster, Rule::OriginIsRecorded);
         let Some(holder) = holder.filter(|it| it.is_added && is_recorded) else { return Ok(None) };
         let address = self.address(repo).await?;
         if holder.origin.as_ref() != Some(&address) {
@@ -106,7 +106,7 @@ impl Origins {
 }
 
 fn unreported(state: &dyn Read, node: NodeId) -> Result<Vec<RepoId>, Fault> {
-    if system::state_version(state)? < VERSION_OWNERS {
+    if !Rule::OriginIsRecorded.holds_in(state)? {
         return Ok(Vec::new());
     }
     let mut all = repos::all(state)?;

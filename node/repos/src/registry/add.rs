@@ -13,9 +13,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::landing::Follow;
 use nexus_domain::command::repos::{AddRepo, Approver, LandMode, RepoCommand, RepoSettings};
 use nexus_domain::repos::Target;
-use nexus_domain::{
-    CommitId, Rejection, RepoId, VERSION_NOTIFICATIONS, VERSION_REPOSITORIES, system, tasks,
-};
+use nexus_domain::{CommitId, Rejection, RepoId, Rule, system, tasks};
 use nexus_node_core::{errors, names};
 use nexus_raft::ProposeError;
 use nexus_rt::boxed;
@@ -151,7 +149,7 @@ impl Registry {
         let current = own.or_else(|| target.map(|it| it.settings.clone())).unwrap_or_default();
         let settings = choices::settings(request, approvers, &current);
         let changes_land = settings.as_ref().is_some_and(|new| new.land != current.land);
-        if changes_land && version < VERSION_NOTIFICATIONS {
+        if changes_land && !Rule::QueueKeepsItsLandMode.holds_at(version) {
             check_queue_is_empty(target)?;
         }
         Ok(settings)
@@ -206,8 +204,9 @@ impl Registry {
         let all = self.current_entries().await?;
         let has = self.context.cluster.read_local(|view| system::state_version(view));
         let has = has.map_err(errors::read_failed)?;
-        if has < VERSION_REPOSITORIES {
-            let too_new = Rejection::VersionTooNew { needs: VERSION_REPOSITORIES, has };
+        if !Rule::RepositoriesAreReplicated.holds_at(has) {
+            let too_new =
+                Rejection::VersionTooNew { needs: Rule::RepositoriesAreReplicated.version(), has };
             return Err(errors::write_failed(COMMAND, ProposeError::Rejected(too_new)));
         }
         let (request, data) = (request.clone(), self.context.data.to_path_buf());

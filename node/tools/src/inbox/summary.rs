@@ -2,7 +2,7 @@
 
 use nexus_contract::ApiError;
 use nexus_contract::inbox::{FinishedTask, Summary};
-use nexus_domain::{VERSION_PLANS, system, visits};
+use nexus_domain::{Rule, system, visits};
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 
@@ -27,7 +27,7 @@ impl Inbox {
             id: task.id.to_string(),
             title: task.title.unwrap_or_default(),
         });
-        Ok((version >= VERSION_PLANS).then(|| Summary {
+        Ok((Rule::WorkIsCounted.holds_at(version)).then(|| Summary {
             since: since.map(time::text),
             finished: work.done,
             tasks: tasks.collect(),

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::board::{Placement, Priority, Risk};
 use nexus_contract::tasks::{CreateTask, CreateTaskInput};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::{VERSION_PLANS, system};
+use nexus_domain::{Rule, system};
 use nexus_node_core::errors::read_failed;
 use nexus_node_tools::work::tasks::overview::Choices;
 
@@ -103,7 +103,7 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         other => return Err(pages::unknown_action(other)),
     };
     let version = visit.node().cluster.read_local(|view| system::state_version(view));
-    let has_plans = version.map_err(read_failed)? >= VERSION_PLANS;
+    let has_plans = Rule::TasksHavePlans.holds_at(version.map_err(read_failed)?);
     let has_criteria = input.criteria.is_some() || input.issue.is_some();
     if mode != "todo" && form.optional("every").is_some() {
         input.every = form.optional("every");

@@ -12,7 +12,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Direction;
-use crate::{VERSION_REVISIONS, conversations, events, limits, tables};
+use crate::{Rule, conversations, events, limits, tables};
 
 /// The only room that can be pruned.
 const ROOM: Room = Room::Global;
@@ -41,7 +41,7 @@ fn remove(context: &mut Context<'_>, action: &str, count: u64) -> Result<Reply, 
     if removed > 0 {
         let after = RoomState { pruned: Some(upto), ..before };
         tables::ROOMS.put(context.state, room_key(&ROOM), &after)?;
-        if context.version >= VERSION_REVISIONS {
+        if context.has(Rule::PruningIsRecorded) {
             tables::PRUNING.put(context.state, (), &Pruning { by, at: context.now.at })?;
         }
         // If an earlier pruning is still being swept, its timer takes care of this one, too.

@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::limits::consent::FORMER_NAMES_MAX;
 use crate::store::{Fault, Read};
-use crate::{NodeId, VERSION_OWNERS, tables};
+use crate::{NodeId, Rule, tables};
 
 /// Returns whether a node that is not a member may have been one. If not, and it has a certificate,
 /// it was admitted by an entry that this state lacks.
@@ -31,7 +31,7 @@ pub(super) fn remember(context: &mut Context<'_>, node: NodeId, name: &str) -> R
     let mut names = tables::FORMER_NAMES.get(context.state, ())?.unwrap_or_default();
     if names.len() >= FORMER_NAMES_MAX {
         let (forgotten, _) = names.remove(0);
-        if context.version >= VERSION_OWNERS {
+        if context.has(Rule::StrangersAreDetected) {
             remember_removals_above(context, forgotten)?;
         }
     }

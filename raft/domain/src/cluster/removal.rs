@@ -21,8 +21,8 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault};
 use crate::{
-    NodeId, VERSION_CONSENT, VERSION_OWNERS, agents, audit, consent, conversations, events, mail,
-    people, repos, requests, tables, tasks, tokens,
+    NodeId, Rule, agents, audit, consent, conversations, events, mail, people, repos, requests,
+    tables, tasks, tokens,
 };
 
 /// Removes a member, and records that as the event `action`.
@@ -43,12 +43,12 @@ pub(super) fn remove(
         );
         return Err(Rejection::conflict(what).into());
     }
-    if context.version >= VERSION_CONSENT {
+    if context.has(Rule::RemovalsAreRemembered) {
         former::remember(context, node, &member.name)?;
         // The leader proposes an expiry, but does not choose it.
         if action == "node.remove" {
             audit::record(context, "remove", &member.name, "")?;
-            if context.version >= VERSION_OWNERS {
+            if context.has(Rule::MachinesHaveOwners) {
                 announce(context, &member)?;
             } else {
                 warn_if_denied(context, node, &member.name)?;

@@ -17,7 +17,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{NodeId, VERSION_SIGNERS, events, limits, tables};
+use crate::{NodeId, Rule, events, limits, tables};
 
 /// The signers of the cluster, and its former authorities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -131,7 +131,7 @@ pub(super) fn replace(
 
 /// Removes a former member from the signers, and marks the key as exposed.
 pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
-    if context.version < VERSION_SIGNERS {
+    if !context.has(Rule::SignersAreRecorded) {
         return Ok(());
     }
     let mut signers = signers(context.state)?;

@@ -285,17 +285,6 @@ pub enum AgentCommand {
 }
 
 impl AgentCommand {
-    /// Returns whether the command needs state version 7.
-    pub(super) fn needs_temporary_grants_version(&self) -> bool {
-        matches!(
-            self,
-            Self::AllowFor { .. }
-                | Self::Allow { who: Grantee::PersonAt(..), .. }
-                | Self::Permit { who: Grantee::PersonAt(..), .. }
-                | Self::Deny { who: Grantee::PersonAt(..) }
-        )
-    }
-
     /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {

@@ -464,43 +464,6 @@ impl BoardCommand {
         }
     }
 
-    /// Returns whether the command sets or clears a task's profile, which needs state version 11.
-    pub(super) fn names_profile(&self) -> bool {
-        let has_profile = |placement: &Placement| placement.profile.is_some();
-        matches!(self, Self::Create(plan) if plan.placement.as_ref().is_some_and(has_profile))
-            || matches!(self, Self::Edit { edit, .. } if edit.placement.iter().any(has_profile))
-    }
-
-    /// Returns whether the command needs state version 17.
-    pub(super) fn needs_plans_version(&self) -> bool {
-        matches!(self, Self::Start { .. })
-            || matches!(self, Self::Create(it) if it.priority.is_some() || it.key.is_some())
-            || matches!(self, Self::ConfirmPlan { .. })
-            || matches!(self, Self::Observe { what: Observation::Proposed { .. }, .. })
-            || matches!(self, Self::Create(it) if it.is_planned.is_some())
-            || matches!(self, Self::Schedule { .. })
-            || matches!(self, Self::Create(it) if it.repeat.is_some())
-            || matches!(self, Self::Edit { edit, .. } if edit.repeat.is_some())
-            || matches!(self, Self::Create(it) if it.is_to_do.is_some())
-            || matches!(self, Self::Edit { edit, .. } if edit.priority.is_some())
-    }
-
-    /// Returns whether the command needs state version 9.
-    pub(super) fn needs_repositories_version(&self) -> bool {
-        match self {
-            Self::Create(plan) => plan.placement.is_some(),
-            Self::Offer(offer) => offer.repo.is_some() || offer.other_agents.is_some(),
-            Self::Edit { .. } | Self::Comment { .. } => true,
-            Self::Move { .. }
-            | Self::Observe { .. }
-            | Self::Schedule { .. }
-            | Self::ConfirmPlan { .. }
-            | Self::Start { .. }
-            | Self::SetTokenLimit(_)
-            | Self::SetOverBudget(_) => false,
-        }
-    }
-
     /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {

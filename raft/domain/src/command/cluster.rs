@@ -254,28 +254,6 @@ impl ClusterCommand {
         }
     }
 
-    /// Returns the state version that this command needs.
-    pub(super) fn needs(&self) -> u32 {
-        match self {
-            Self::ClaimOwner { .. } | Self::SetOwner { .. } | Self::RemoveLost { .. } => {
-                crate::VERSION_OWNERS
-            }
-            Self::InviteReusable { .. } | Self::Expire { .. } => crate::VERSION_CONTAINERS,
-            Self::Appoint { .. } | Self::HoldKey { .. } | Self::ReplaceAuthority { .. } => {
-                crate::VERSION_SIGNERS
-            }
-            Self::Found { .. }
-            | Self::Invite { .. }
-            | Self::Withdraw { .. }
-            | Self::Admit { .. }
-            | Self::Describe { .. }
-            | Self::Remove { .. }
-            | Self::SetTiming { .. }
-            | Self::Burn { .. }
-            | Self::Voters { .. } => crate::FIRST_VERSION,
-        }
-    }
-
     /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {

@@ -132,19 +132,6 @@ impl ConversationCommand {
         }
     }
 
-    /// Returns whether the command uses features of state version 2: a resumed run, or a client
-    /// without hooks.
-    pub(super) fn needs_revisions_version(&self) -> bool {
-        match self {
-            Self::Register { client, .. } => *client == Client::Other,
-            Self::Report { reports } => reports.iter().any(|report| report.is_resumed.is_some()),
-            Self::Transition { .. }
-            | Self::SetProfile { .. }
-            | Self::Listen { .. }
-            | Self::Nodes { .. } => false,
-        }
-    }
-
     /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {

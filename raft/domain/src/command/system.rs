@@ -147,17 +147,6 @@ impl SystemCommand {
         }
     }
 
-    /// Returns whether the command needs state version 4.
-    pub(super) fn needs_agents_version(&self) -> bool {
-        matches!(self, Self::Fire { kind: DueKind::Approval, .. })
-    }
-
-    /// Returns whether the command needs state version 5.
-    pub(super) fn needs_teams_version(&self) -> bool {
-        use DueKind::{Alarm, AssignTasks, Decision};
-        matches!(self, Self::Fire { kind: AssignTasks | Decision | Alarm, .. })
-    }
-
     /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {

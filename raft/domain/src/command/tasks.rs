@@ -200,17 +200,6 @@ pub enum TaskCommand {
 }
 
 impl TaskCommand {
-    /// Returns whether the command sets a title or a text, which state version 1 does not store.
-    pub(super) fn has_title_or_text(&self) -> bool {
-        match self {
-            Self::Create { title, text, .. }
-            | Self::Update { change: TaskChange { title, text, .. }, .. } => {
-                title.is_some() || text.is_some()
-            }
-            Self::Cancel { .. } => false,
-        }
-    }
-
     /// Returns the command's name for logs, without its contents.
     pub(super) fn kind(&self) -> &'static str {
         match self {

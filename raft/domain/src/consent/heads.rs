@@ -12,7 +12,7 @@ use crate::context::{CommandError, Context};
 use crate::limits::consent::CHANGE_CHARS_MAX;
 use crate::repos::{self, Holder, Repository, Target};
 use crate::store::{Fault, Read};
-use crate::{CommitId, NodeId, RepoId, TaskId, VERSION_CONSENT, texts};
+use crate::{CommitId, NodeId, RepoId, Rule, TaskId, texts};
 
 /// The cause of a head's move.
 #[derive(Clone, Copy)]
@@ -78,7 +78,7 @@ pub(crate) fn record_move(
     branch: Option<&str>,
     movers: &[Mover],
 ) -> Result<(), CommandError> {
-    if context.version < VERSION_CONSENT {
+    if !context.has(Rule::MachinesConsent) {
         return Ok(());
     }
     let before = repos::existing(context.state, &repo.id)?;

@@ -18,7 +18,7 @@ use crate::profiles::{self, Profile};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::TASK_SOURCES;
 use crate::tasks::{self, Stage, Work};
-use crate::{NodeId, TaskId, VERSION_CONSENT, conversations, people, tokens};
+use crate::{NodeId, Rule, TaskId, conversations, people, tokens};
 
 /// The group in the index of sources for the waiting tasks that a machine has declined.
 pub(crate) const DECLINED: &str = "declined";
@@ -341,7 +341,7 @@ pub(crate) fn machine_of(state: &dyn Read, id: &str) -> Result<Option<NodeId>, F
 }
 
 fn ledger_of<'a>(context: &Context<'_>, work: &'a mut Work) -> Option<&'a mut Ledger> {
-    if context.version < VERSION_CONSENT {
+    if !context.has(Rule::MachinesConsent) {
         return None;
     }
     Some(work.consent.get_or_insert_default().as_mut())

@@ -24,7 +24,7 @@ use crate::limits::consent::{INFORMED_MAX, SETTLED_MAX};
 use crate::reply::Reply;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
-use crate::{NodeId, RepoId, VERSION_CONSENT, VERSION_OWNERS, audit, cluster, mail, system};
+use crate::{NodeId, RepoId, Rule, audit, cluster, mail};
 
 /// The id of the timer that puts pending settings in force.
 pub(crate) const TIMER: &str = "settings";
@@ -147,7 +147,7 @@ pub(super) fn waiting_for(
             found.push(node);
         }
     }
-    if system::state_version(state)? >= VERSION_OWNERS
+    if Rule::ConsentStopsOneMachine.holds_in(state)?
         && listed == proposed.wanted.settings.listed_approvers()
     {
         let working = working_owners(state, trust, repo)?;
@@ -187,7 +187,7 @@ pub(crate) fn on_add(
     before: &Repository,
     add: &AddRepo,
 ) -> Result<(), Fault> {
-    if context.version < VERSION_CONSENT {
+    if !context.has(Rule::MachinesConsent) {
         return Ok(());
     }
     if let Some(holder) = repo.holders.iter_mut().find(|it| it.node == context.node) {
@@ -327,7 +327,7 @@ pub(super) fn answer(
         let undo = declining.find_map(|owner| ProposedSettings::undo(context, &repo, owner));
         // While another worker accepts the settings, a decline stops only the declining machines.
         let accepts = |node| backlog(&repo, node).is_none_or(|it| it.block(&trust, node).is_none());
-        let can_work_continue = context.version >= VERSION_OWNERS
+        let can_work_continue = context.has(Rule::ConsentStopsOneMachine)
             && working_owners(context.state, &trust, &repo)?.into_iter().any(accepts);
         if let Some(undo) = undo.filter(|_| trust.is_permanent(context.node) && !can_work_continue)
             && let Some(other) = repo.proposed.replace(Box::new(undo))

@@ -13,7 +13,7 @@ use crate::context::{CommandError, Context};
 use crate::limits::consent::DEPARTURES_MAX;
 use crate::store::{Fault, Read, Store};
 use crate::tables::{MEMBERS, TRUST};
-use crate::{NodeId, VERSION_CONSENT, agents, audit, notifications, system};
+use crate::{NodeId, Rule, agents, audit, notifications};
 
 /// The stored choices of one machine's owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -64,7 +64,7 @@ pub(crate) struct Trust {
 
 impl Trust {
     pub(crate) fn load(state: &dyn Read) -> Result<Self, Fault> {
-        if system::state_version(state)? < VERSION_CONSENT {
+        if !Rule::MachinesConsent.holds_in(state)? {
             return Ok(Self::default());
         }
         let choices = TRUST.get(state, ())?.unwrap_or_default();
@@ -251,7 +251,7 @@ pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Res
     else {
         return Ok(());
     };
-    if context.version < VERSION_CONSENT {
+    if !context.has(Rule::MachinesConsent) {
         return Ok(());
     }
     match (who, matches!(command, AgentCommand::Deny { .. })) {

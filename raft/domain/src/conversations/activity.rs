@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use super::CallerRow;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tables::{ACTIVITY, INSTANCE_ACTIVITY};
-use crate::{VERSION_CALLER_INDEXES, limits, system, tables};
+use crate::{Rule, limits, tables};
 
 /// The tick of a caller's last activity, and its id.
 pub(super) type Position = (u64, String);
@@ -20,7 +20,7 @@ fn is_instance(id: &str) -> bool {
 
 /// Adds a caller to the index.
 pub(super) fn add(state: &mut dyn Store, row: &CallerRow) -> Result<(), Fault> {
-    let is_apart = is_instance(&row.id) && system::state_version(state)? >= VERSION_CALLER_INDEXES;
+    let is_apart = is_instance(&row.id) && Rule::CallersAreIndexed.holds_in(state)?;
     let table = if is_apart { INSTANCE_ACTIVITY } else { ACTIVITY };
     table.put(state, (row.last_active_tick, &row.id), &())
 }

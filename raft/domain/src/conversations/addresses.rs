@@ -12,7 +12,7 @@ use super::{CallerRow, by_name, caller_row, node_state, peers};
 use crate::command::presence::NodeState;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{CALLERS, NAMES};
-use crate::{TaskId, VERSION_INVITATIONS, cluster, limits, names, people, system, tasks, tokens};
+use crate::{Rule, TaskId, cluster, limits, names, people, tasks, tokens};
 
 /// The number of namesakes among which [`shown_address`] looks for another machine. Lists call it
 /// for every row.
@@ -57,7 +57,7 @@ pub fn by_address(state: &dyn Read, address: &str) -> Result<Option<CallerRow>, 
     let (holder, task) = (by_name(state, address)?, task_number(address));
     // A name comes first, except that an earlier agent of a task may still hold `task-12`.
     let is_name = holder.as_ref().is_some_and(|row| task.is_none() || workspace_task(row) != task);
-    if is_name || system::state_version(state)? < VERSION_INVITATIONS {
+    if is_name || !Rule::AgentsHaveAddresses.holds_in(state)? {
         return Ok(holder);
     }
     let Some(id) = task else { return on_machine(state, address) };

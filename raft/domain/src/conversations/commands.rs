@@ -15,7 +15,9 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Read;
-use crate::{chat, cluster, events, limits, mail, names, people, tables, tasks, texts, tokens};
+use crate::{
+    Rule, chat, cluster, events, limits, mail, names, people, tables, tasks, texts, tokens,
+};
 
 pub(crate) fn run(
     context: &mut Context<'_>,
@@ -78,7 +80,7 @@ fn register(
         return Err(Rejection::forbidden("caller: must be an agent or person").into());
     };
     check_client(id, registration.client)?;
-    if context.version >= crate::VERSION_CONTAINERS && id.starts_with(crate::profiles::PREFIX) {
+    if context.has(Rule::ProfileIdsAreReserved) && id.starts_with(crate::profiles::PREFIX) {
         let rule = "must not begin with profile:, which is reserved for `nexus profile`";
         return Err(Rejection::invalid("caller", rule).into());
     }
@@ -90,7 +92,7 @@ fn register(
         Some(before) => (updated_row(context, before, registration)?, before.home),
         None => (new_row(context, id, registration)?, context.node),
     };
-    if context.version >= crate::VERSION_CONSENT && from != after.home && people::is_person(id) {
+    if context.has(Rule::PeopleKeepTheirMachine) && from != after.home && people::is_person(id) {
         after.first_home = people::own_machine(context.state, id)?;
     }
     save(context.state, context.caller, &after)?;

@@ -24,7 +24,7 @@ use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{NodeId, VERSION_NOTIFICATIONS, cluster, events, limits, mail, tables, tasks};
+use crate::{NodeId, Rule, cluster, events, limits, mail, tables, tasks};
 
 /// The stored liveness of a node. A node without a row has always been up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -172,7 +172,7 @@ fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), Fault> {
         after.away = before.away(context.now.tick);
     }
     put(context.state, node, &after)?;
-    if context.version >= VERSION_NOTIFICATIONS {
+    if context.has(Rule::ActivityIsLogged) {
         let action = match now {
             NodeState::Up => "node.online",
             NodeState::Down => "node.offline",

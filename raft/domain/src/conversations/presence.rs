@@ -11,7 +11,7 @@ use crate::conversations::{CallerRow, activity, addresses, closed, turns};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{NodeId, VERSION_INVITATIONS, limits, mail, names, people, tables, texts, tokens};
+use crate::{NodeId, Rule, limits, mail, names, people, tables, texts, tokens};
 
 /// Writes a caller's row with its index rows; `before` is the present row.
 pub(super) fn save(
@@ -67,7 +67,7 @@ pub(crate) fn mark_active<'a>(
     if !offline && !is_stale(before, context.now) {
         return Ok(Cow::Borrowed(before));
     }
-    if offline && context.version >= VERSION_INVITATIONS {
+    if offline && context.has(Rule::AgentsHaveAddresses) {
         // An earlier step of this command may have brought the caller online. Doing that again
         // would give the caller a second name.
         let current = tables::CALLERS.require(context.state, &before.id)?;
@@ -156,7 +156,7 @@ pub(super) fn default_name(version: u32, client: Client, id: &str, cwd: &str) ->
         Client::Instance => return String::new(),
         Client::Other => id.split(':').next().unwrap_or_default(),
     };
-    if version >= VERSION_INVITATIONS
+    if Rule::AgentsHaveAddresses.holds_at(version)
         && !people::is_person(id)
         && let Some(name) = addresses::workspace_name(cwd)
     {

@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 use crate::bodies::{self, Body};
 use crate::context::Context;
 use crate::store::{Fault, Read};
-use crate::{VERSION_NOTIFICATIONS, limits, tables};
+use crate::{Rule, limits, tables};
 
 /// The id under which the strategy's revisions are kept. No document has it.
 pub const STRATEGY: &str = "";
@@ -46,7 +46,7 @@ pub(super) fn keep(
     at: u64,
     by: &str,
 ) -> Result<(), Fault> {
-    if context.version < VERSION_NOTIFICATIONS {
+    if !context.has(Rule::DocumentsHaveHistory) {
         return Ok(());
     }
     let fits = body.size <= limits::REVISIONS_BYTES_MAX;

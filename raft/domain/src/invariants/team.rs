@@ -12,11 +12,11 @@ use crate::decisions::{self, Decision, Phase};
 use crate::limits::team;
 use crate::principles::{self, Rank};
 use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::{VERSION_TEAMS, reminders, system, tables};
+use crate::{Rule, reminders, tables};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let all = KeyRange { start: tables::TALLY.all().start, ..tables::BROADCAST_ORDER.all() };
-    if system::state_version(state)? < VERSION_TEAMS
+    if !Rule::RoomsHaveTeams.holds_in(state)?
         && state.scan(all, Direction::Forward).next().is_some()
     {
         found.push("team: has rows before its state version".into());

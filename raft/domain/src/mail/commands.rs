@@ -8,7 +8,6 @@ use super::inbox::save;
 use super::{
     Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, broadcasts, numbers,
 };
-use crate::chat;
 use crate::command::mail::MailCommand;
 use crate::command::{Client, Status};
 use crate::context::{CommandError, Context};
@@ -18,6 +17,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::{IdRange, Reply};
 use crate::store::{Direction, Fault, Read};
 use crate::wording::Refusal;
+use crate::{Rule, chat};
 use crate::{limits, tables, texts};
 
 pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
@@ -199,7 +199,7 @@ fn reply(
     };
     let mut answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
     if answered.subject.is_some()
-        || (context.version >= crate::VERSION_CONSENT && answered.from == chat::CLUSTER)
+        || (context.has(Rule::NoticesTakeNoReplies) && answered.from == chat::CLUSTER)
     {
         let rule = "is a notice from nexus, which does not read replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());

@@ -41,7 +41,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
 use crate::wording::{ApproverChange, Named, RoomText};
-use crate::{VERSION_REVISIONS, limits, people, rooms, tables, texts};
+use crate::{Rule, limits, people, rooms, tables, texts};
 
 /// Posts a message to the caller's own meeting, or to the global chat if it has joined none. State
 /// version 1 uses the default meeting, regardless of its members.
@@ -50,7 +50,7 @@ pub(super) fn post(
     text: &str,
     category: Category,
 ) -> Result<Reply, CommandError> {
-    let meeting = if context.version >= VERSION_REVISIONS {
+    let meeting = if context.has(Rule::PostsGoToOwnMeeting) {
         super::own_meeting(context.state, &context.caller()?.id)?
     } else {
         super::default_meeting(context.state)?

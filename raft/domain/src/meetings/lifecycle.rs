@@ -14,7 +14,7 @@ use crate::rejection::Rejection;
 use crate::rejection::parts::MeetingConflict;
 use crate::reply::Reply;
 use crate::store::{Fault, Store};
-use crate::{VERSION_CONTAINERS, conversations, events, limits, tables, texts};
+use crate::{Rule, conversations, events, limits, tables, texts};
 
 /// Starts a meeting; returns its id.
 pub(super) fn start(context: &mut Context<'_>, topic: &str) -> Result<String, CommandError> {
@@ -138,7 +138,7 @@ pub(super) fn close(
     meeting.phase = Phase::Closed;
     meeting.ended = context.index;
     meeting.ended_at = Some(context.now.at);
-    meeting.ended_tick = (context.version >= VERSION_CONTAINERS).then_some(context.now.tick);
+    meeting.ended_tick = (context.has(Rule::MeetingsExpire)).then_some(context.now.tick);
     meeting.ended_by = Some(by.to_owned());
     meeting.ending = ending;
     write(context.state, Some(&before), meeting)?;

@@ -20,11 +20,11 @@ use crate::limits::moderation as limits;
 use crate::people::{self, is_person};
 use crate::reply::Reply;
 use crate::store::Fault;
-use crate::{VERSION_INVITATIONS, conversations, rooms, tables};
+use crate::{Rule, conversations, rooms, tables};
 
 /// Moderates the meetings that the current command has changed.
 pub(crate) fn moderate_changed(context: &mut Context<'_>) -> Result<(), CommandError> {
-    if context.version < VERSION_INVITATIONS {
+    if !context.has(Rule::MeetingsAreModerated) {
         return Ok(());
     }
     let mut changed = BTreeSet::new();

@@ -18,7 +18,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
 use crate::store::{Direction, Fault, Read};
-use crate::{VERSION_REVISIONS, conversations, events, limits, tables};
+use crate::{Rule, conversations, events, limits, tables};
 
 /// An asset.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -228,7 +228,7 @@ pub(super) fn target(
 
 /// Returns a file's original name, if this state version records it.
 fn recorded_name<'a>(context: &Context<'_>, given: &'a str) -> Option<&'a str> {
-    (context.version >= VERSION_REVISIONS).then_some(given)
+    (context.has(Rule::FilesKeepTheirNames)).then_some(given)
 }
 
 pub(super) fn put(
@@ -345,7 +345,7 @@ pub(super) fn delete(
     let name = &check_name(given)?;
     let mut head = existing(context.state, project)?;
     let found = tables::ASSETS.get(context.state, (head.number, name))?;
-    let is_meant = |asset: &Asset| context.version < VERSION_REVISIONS || asset.has_name(given);
+    let is_meant = |asset: &Asset| !context.has(Rule::FilesKeepTheirNames) || asset.has_name(given);
     let Some(asset) = found.filter(is_meant) else {
         return Err(Rejection::not_found(EntityKind::Asset, name).into());
     };

@@ -14,14 +14,14 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::revisions::{self, Written};
 use crate::store::{Fault, Read, Store};
-use crate::{VERSION_ASSET_NAMES, VERSION_REVISIONS, conversations, events, limits, tables};
+use crate::{Rule, conversations, events, limits, tables};
 
 /// Runs a command that does not say which revision it expects to replace.
 pub(crate) fn run_unconditional(
     context: &mut Context<'_>,
     command: &ProjectCommand,
 ) -> Result<Reply, CommandError> {
-    if context.version >= VERSION_ASSET_NAMES {
+    if context.has(Rule::FileNamesCollide) {
         let collision = if let ProjectCommand::PutAsset { project, name, .. } = command {
             assets::name_collision(context.state, project, name)?
         } else if let ProjectCommand::CommitAsset { upload } = command {
@@ -144,7 +144,7 @@ fn write(
     head.updated_by = by.into();
     let created_at = before.map_or(context.now.at, |before| before.details.created_at);
     let mut details = manifest::details(manifest, docs, created_at);
-    if context.version >= VERSION_REVISIONS {
+    if context.has(Rule::WritesHaveRevisions) {
         let before = before.map(|before| before.written().at);
         details.written_at = Some(revisions::time(context, before));
         details.written_by = Some(by.into());

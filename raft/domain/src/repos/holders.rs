@@ -20,10 +20,7 @@ use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{
-    NodeId, RepoId, VERSION_CHANGES, VERSION_NOTIFICATIONS, VERSION_OWNERS, cluster, consent,
-    events, people, tables, tasks, texts,
-};
+use crate::{NodeId, RepoId, Rule, cluster, consent, events, people, tables, tasks, texts};
 
 pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
@@ -53,7 +50,7 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
         containers::apply(&mut repo, context.node, choice);
     }
     consent::on_add(context, &mut repo, &before, add)?;
-    if context.version >= VERSION_CHANGES {
+    if context.has(Rule::TasksLandAsChanges) {
         follow_settings(&mut repo, &before, context.index);
     }
     save(context, &repo)?;
@@ -69,7 +66,7 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
         other_agents: Some(add.other_agents.clone()),
     };
     let reply = tasks::replace_offer(context, by, offer)?;
-    if context.version >= VERSION_OWNERS {
+    if context.has(Rule::ConsentStopsOneMachine) {
         // A machine that has just become a worker can put its own settings in force.
         consent::schedule_settling(context, &existing(context.state, &add.repo)?)?;
     }
@@ -143,7 +140,7 @@ fn set_target(
     }
     let Some(settings) = &add.settings else { return Ok(()) };
     // Queued tasks were approved under the current mode.
-    if version >= VERSION_NOTIFICATIONS
+    if Rule::QueueKeepsItsLandMode.holds_at(version)
         && settings.land != target.settings.land
         && let Some(task) = queued
     {
@@ -241,7 +238,7 @@ pub(super) fn set_problem(
     update_holder(&mut repo, context.node, |holder| holder.problem = problem);
     save(context, &repo)?;
     tasks::schedule_assignment(context)?;
-    if context.version >= VERSION_CHANGES {
+    if context.has(Rule::TasksLandAsChanges) {
         tasks::schedule_failover(context)?;
     }
     Ok(Reply::Done)

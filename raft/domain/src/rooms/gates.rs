@@ -19,7 +19,7 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::reply::{IdRange, Reply};
 use crate::store::{Direction, Fault, Read};
-use crate::{VERSION_TEAMS, conversations, events, meetings, people, tables, tally};
+use crate::{Rule, conversations, events, meetings, people, tables, tally};
 
 /// The reason why a message is held, in the order of the checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -219,7 +219,7 @@ pub(crate) fn check_message(
     text: &str,
 ) -> Result<Option<Reply>, CommandError> {
     // A node posts for a member only when a meeting has asked for its turn.
-    if context.version < VERSION_TEAMS || *context.actor == crate::Actor::Node {
+    if !context.has(Rule::RoomsHaveTeams) || *context.actor == crate::Actor::Node {
         return Ok(None);
     }
     let from = &context.caller()?.id;

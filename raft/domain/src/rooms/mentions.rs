@@ -14,7 +14,7 @@ use crate::mail::{self, Subject};
 use crate::profiles::{self, Sender};
 use crate::store::{Fault, Read};
 use crate::wording::RoomText;
-use crate::{VERSION_TEAMS, names, people, tables, texts};
+use crate::{Rule, names, people, tables, texts};
 
 /// Notifies the callers that a message mentions, and starts the profiles.
 pub(crate) fn notify(
@@ -24,7 +24,7 @@ pub(crate) fn notify(
     id: u64,
     text: &str,
 ) -> Result<(), CommandError> {
-    if context.version < VERSION_TEAMS {
+    if !context.has(Rule::RoomsHaveTeams) {
         return Ok(());
     }
     let from = sender.id;

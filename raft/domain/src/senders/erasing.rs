@@ -17,7 +17,7 @@ use crate::limits::consent::INFORMED_MAX;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Read};
 use crate::tasks::{self, Task};
-use crate::{NodeId, TaskId, VERSION_OWNERS, agents, cluster, mail, people, tokens};
+use crate::{NodeId, Rule, TaskId, agents, cluster, mail, people, tokens};
 
 /// The command kinds that delete or redirect everybody's data, which a denied machine may not send.
 #[rustfmt::skip]
@@ -31,7 +31,7 @@ pub(super) fn refusal(
     context: &Context<'_>,
     command: &Command,
 ) -> Result<Option<Rejection>, Fault> {
-    if context.version < VERSION_OWNERS {
+    if !context.has(Rule::ErasingNeedsTrust) {
         return Ok(None);
     }
     let (state, sender): (&dyn Read, _) = (&*context.state, context.node);
@@ -142,7 +142,7 @@ fn author_machine(state: &dyn Read, task: &Task) -> Result<Option<NodeId>, Fault
 /// Tells a task's author and approvers that another person has purged it. For an agent's task, the
 /// owner of its machine is told.
 pub(crate) fn tell_of_purge(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
-    let Some(caller) = context.caller.filter(|_| context.version >= VERSION_OWNERS) else {
+    let Some(caller) = context.caller.filter(|_| context.has(Rule::ErasingNeedsTrust)) else {
         return Ok(());
     };
     let mut told = Vec::from([task.created_by.clone()]);

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use super::{Stage, StepKind, Task};
 use crate::context::Context;
 use crate::store::Fault;
-use crate::{NodeId, VERSION_NOTIFICATIONS, cluster, events, tables};
+use crate::{NodeId, Rule, cluster, events, tables};
 
 /// Records the events for a change of a task; `before` is absent for a new task.
 pub(super) fn record(
@@ -19,7 +19,7 @@ pub(super) fn record(
     before: Option<&Task>,
     after: &Task,
 ) -> Result<(), Fault> {
-    if context.version < VERSION_NOTIFICATIONS {
+    if !context.has(Rule::ActivityIsLogged) {
         return Ok(());
     }
     let target = || Some(after.id.to_string());

@@ -30,9 +30,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tables::PROPOSED_PLANS;
-use crate::{
-    Epoch, TaskId, VERSION_HISTORY, consent, conversations, people, senders, texts, wording,
-};
+use crate::{Epoch, Rule, TaskId, consent, conversations, people, senders, texts, wording};
 
 /// The phase of a plan. A finished parent keeps its last one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -229,7 +227,7 @@ fn add_submission(
     (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
     let text = texts::truncate(&output, team::NOTE_CHARS_MAX);
     let evidence = Some(Evidence { output, ..Evidence::default() });
-    let detail = (context.version >= VERSION_HISTORY).then_some(detail);
+    let detail = (context.has(Rule::StepsHaveDetails)).then_some(detail);
     let step = Step { evidence, detail, ..card.step(context, StepKind::Submitted, &text)? };
     card.push_step(context.state, &step)
 }
@@ -275,7 +273,8 @@ pub(super) fn confirm(
     (breakdown.phase, breakdown.subtasks, breakdown.total) = (Phase::Running, ids, count(&plan));
     // From now on, only its subtasks decide when the parent continues.
     let needs = core::mem::take(&mut card.work.needs);
-    breakdown.needs = (context.version >= VERSION_HISTORY && !needs.is_empty()).then_some(needs);
+    breakdown.needs =
+        (context.has(Rule::SubtasksBuildOnParent) && !needs.is_empty()).then_some(needs);
     card.work.former.clear();
     card.enter(Stage::Waiting, context.now.tick);
     card.add_detailed_step(context, (StepKind::Confirmed, Some(StepDetail::Plan)), text)?;

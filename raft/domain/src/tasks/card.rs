@@ -21,10 +21,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tasks::{self, Task};
-use crate::{
-    Epoch, Problem, TaskId, VERSION_HISTORY, VERSION_REPOSITORIES, chat, consent, people, repos,
-    tables, tally,
-};
+use crate::{Epoch, Problem, Rule, TaskId, chat, consent, people, repos, tables, tally};
 
 /// A task with criteria.
 pub(super) struct Card {
@@ -104,7 +101,7 @@ impl Card {
         (kind, detail): (StepKind, Option<StepDetail>),
         text: &str,
     ) -> Result<(), Fault> {
-        let detail = detail.filter(|_| context.version >= VERSION_HISTORY);
+        let detail = detail.filter(|_| context.has(Rule::StepsHaveDetails));
         let step = Step { detail, ..self.step(context, kind, text)? };
         self.push_step(context.state, &step)
     }
@@ -146,7 +143,7 @@ impl Card {
 
     /// Returns the name of the caller's machine; `None` if nexus acts, or before state version 16.
     pub(super) fn machine(&self, context: &Context<'_>) -> Result<Option<String>, Fault> {
-        let is_recorded = context.version >= crate::VERSION_CONSENT
+        let is_recorded = context.has(Rule::ActionsAreAudited)
             && context.caller.is_some_and(|caller| caller.id == self.by);
         is_recorded.then(|| crate::cluster::display_name(context.state, context.node)).transpose()
     }
@@ -214,7 +211,7 @@ impl Card {
     /// Assigns the task to a conversation or person.
     pub(super) fn assign_to(&mut self, context: &mut Context<'_>, to: &str) -> Result<(), Fault> {
         (self.work.owner, self.work.started, self.work.refusals) = (Some(to.into()), None, 0);
-        if context.version >= crate::VERSION_NOTIFICATIONS {
+        if context.has(Rule::PushedResultsAreChecked) {
             self.work.check_failures = None;
         }
         code::bind_by_project(context.state, &mut self.work)?;
@@ -234,7 +231,7 @@ impl Card {
             return Ok(());
         }
         self.enter(Stage::Ready, context.now.tick);
-        if context.version >= crate::VERSION_CONSENT {
+        if context.has(Rule::MachinesConsent) {
             // A task from an earlier state version may build on tasks that have sources.
             self.work.consent.get_or_insert_default();
         }
@@ -251,7 +248,7 @@ impl Card {
             self.work.stage = Stage::Waiting;
         }
         if self.work.stage == Stage::Ready
-            && context.version >= VERSION_REPOSITORIES
+            && context.has(Rule::TasksInheritProjects)
             && let Some(project) = code::inherited_project(context.state, &self.work)?
         {
             self.work.project = project;

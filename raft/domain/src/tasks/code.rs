@@ -21,10 +21,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::wording::RepoText;
-use crate::{
-    CommitId, NodeId, RepoId, TaskId, VERSION_CHANGES, VERSION_NOTIFICATIONS, cluster, repos,
-    tables, tasks,
-};
+use crate::{CommitId, NodeId, RepoId, Rule, TaskId, cluster, repos, tables, tasks};
 
 /// The repository and commits of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -276,7 +273,8 @@ pub(super) fn reopen(context: &Context<'_>, work: &mut Work) -> Result<(), Fault
         // The base and the result stay, so that the same change lands again.
         code.landed = None;
     }
-    if context.version >= VERSION_CHANGES && (code.landed.is_some() || code.has_open_pull_request())
+    if context.has(Rule::TasksLandAsChanges)
+        && (code.landed.is_some() || code.has_open_pull_request())
     {
         // The published result is the base of further work, so no worker applies it again.
         code.base = code.result.take().or(code.base.take());
@@ -362,7 +360,7 @@ pub(crate) fn push_result(
     check_stored(context.state, code, result)?;
     code.set_result(base, result);
     code.change = None;
-    code.pushed_from = (context.version >= VERSION_NOTIFICATIONS && may_check).then_some(pusher);
+    code.pushed_from = (context.has(Rule::PushedResultsAreChecked) && may_check).then_some(pusher);
     code.retire_checkpoint(task);
     crate::consent::record_work(context, &mut card.work, pusher);
     leases::renew(&mut card, context.now.tick);
@@ -371,7 +369,7 @@ pub(crate) fn push_result(
 
 /// Returns whether a diff of a person or open agent is in no commit of its repository's task.
 fn is_unpushed(context: &Context<'_>, work: &Work, diff: &str) -> Result<bool, Fault> {
-    Ok(context.version >= crate::VERSION_CONSENT
+    Ok(context.has(Rule::DiffsMustBePushed)
         && work.started.is_none()
         && !diff.trim().is_empty()
         && !work.code.as_ref().is_some_and(Code::has_changes)
@@ -400,7 +398,7 @@ pub(super) fn check_submission_is_pushed(
     context: &Context<'_>,
     card: &Card,
 ) -> Result<(), CommandError> {
-    if context.version < crate::VERSION_CONSENT {
+    if !context.has(Rule::DiffsMustBePushed) {
         return Ok(());
     }
     let step = tasks::last_submission(context.state, card.task.id)?;

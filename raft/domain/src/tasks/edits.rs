@@ -15,7 +15,7 @@ use crate::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{Epoch, TaskId, consent, conversations, people, tasks, texts, wording};
+use crate::{Epoch, Rule, TaskId, consent, conversations, people, tasks, texts, wording};
 
 /// Changes the given fields. If they already have these values, nothing is recorded.
 pub(super) fn edit(
@@ -221,7 +221,7 @@ pub(super) fn comment(
     let step = Step { file: comment.file.clone(), line: comment.line, ..step };
     card.push_step(context.state, &step)?;
     consent::record_instructions(context, &mut card.work)?;
-    if context.version >= crate::VERSION_PLANS
+    if context.has(Rule::CommentsGetATurn)
         && card.is_by_person()
         && card.work.epoch != Epoch(0)
         && matches!(

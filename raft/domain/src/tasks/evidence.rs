@@ -6,7 +6,7 @@ use alloc::string::String;
 use crate::command::board::Evidence;
 use crate::limits::team;
 use crate::rejection::Rejection;
-use crate::{VERSION_TEMPORARY_GRANTS, texts};
+use crate::{Rule, texts};
 
 /// The words that make up a bare acknowledgement.
 const FILLER_WORDS: &str = "a ack all complete completed do done finished good got i is it later n \
@@ -49,7 +49,8 @@ pub(super) fn check(evidence: &Evidence) -> Result<(), Rejection> {
 pub(super) fn shows_something(evidence: &Evidence, version: u32) -> bool {
     let parts = evidence.files.iter().chain([&evidence.diff, &evidence.output]);
     let is_empty = |line: &str| {
-        is_filler(line) || (version >= VERSION_TEMPORARY_GRANTS && is_chinese_filler(line))
+        is_filler(line)
+            || (Rule::ChineseFillerIsNoEvidence.holds_at(version) && is_chinese_filler(line))
     };
     parts.flat_map(|part| part.lines()).any(|line| !is_empty(line))
 }
@@ -104,7 +105,7 @@ fn is_filler(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::VERSION_PERMISSIONS;
+    use crate::{VERSION_PERMISSIONS, VERSION_TEMPORARY_GRANTS};
 
     fn shows(output: &str, version: u32) -> bool {
         shows_something(&Evidence { output: output.into(), ..Evidence::default() }, version)

@@ -20,7 +20,7 @@ use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tables::WORKER_CONFIGS;
 use crate::wording::{Absence, RepoText};
-use crate::{NodeId, TaskId, VERSION_CONSENT, agents, cluster, consent, repos, tally};
+use crate::{NodeId, Rule, TaskId, agents, cluster, consent, repos, tally};
 
 /// The id of the timer. Those of `holds`, `subtasks` and pending settings have the same kind.
 const TIMER: &str = "repos";
@@ -44,7 +44,7 @@ pub(crate) fn fail_over(context: &mut Context<'_>, due: &Due) -> Result<Reply, C
     if due.id != TIMER {
         return holds::fire(context, due);
     }
-    if context.version >= VERSION_CONSENT {
+    if context.has(Rule::MachinesConsent) {
         // Holds for consent and pending settings also depend on the machines that are up.
         holds::schedule_release(context)?;
         for repo in repos::all(context.state)? {

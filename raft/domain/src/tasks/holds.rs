@@ -21,7 +21,7 @@ use crate::limits::team::SCAN_MAX;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::wording::ChangeText;
-use crate::{CommitId, TaskId, VERSION_CHANGES, repos};
+use crate::{CommitId, Rule, TaskId, repos};
 
 /// The id of the timer of all holds. Its generation is the first task to look at.
 const HOLDS: &str = "holds";
@@ -47,7 +47,7 @@ fn timer(id: String, generation: u64) -> Due {
 
 /// Schedules a look at all holds, if there are any.
 pub(crate) fn schedule_release(context: &mut Context<'_>) -> Result<(), Fault> {
-    if context.version < VERSION_CHANGES || held(context.state).next().transpose()?.is_none() {
+    if !context.has(Rule::TasksLandAsChanges) || held(context.state).next().transpose()?.is_none() {
         return Ok(());
     }
     context.arm(&timer(HOLDS.into(), 0))
@@ -55,7 +55,8 @@ pub(crate) fn schedule_release(context: &mut Context<'_>) -> Result<(), Fault> {
 
 /// Sets the timers for the tasks that may wait for a task which has just been written.
 pub(super) fn on_saved(context: &mut Context<'_>, card: &Card) -> Result<(), Fault> {
-    if context.version < VERSION_CHANGES || (card.work.code.is_none() && card.work.parent.is_none())
+    if !context.has(Rule::TasksLandAsChanges)
+        || (card.work.code.is_none() && card.work.parent.is_none())
     {
         return Ok(());
     }

@@ -16,7 +16,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Fault;
 use crate::wording::Reason;
-use crate::{Epoch, TaskId, conversations, tally, texts};
+use crate::{Epoch, Rule, TaskId, conversations, tally, texts};
 
 /// Checks that an assignment is the latest.
 pub(super) fn check_epoch(card: &Card, epoch: Epoch) -> Result<(), Rejection> {
@@ -114,7 +114,7 @@ pub(super) fn observe(
 ) -> Result<Reply, CommandError> {
     let mut card = Card::load(context, task)?;
     check_epoch(&card, epoch)?;
-    if context.version >= crate::VERSION_PLANS
+    if context.has(Rule::FinalCostsCount)
         && matches!(what, Observation::Cost)
         && card.work.stage != Stage::InProgress
         && card.work.started.is_some()

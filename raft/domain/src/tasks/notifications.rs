@@ -14,7 +14,7 @@ use crate::mail::{self, Subject};
 use crate::store::{Fault, Read};
 use crate::tasks::{self, Task};
 use crate::wording::{self, Brief, ChangeText, TaskNews, TaskNotification};
-use crate::{chat, people, system, texts};
+use crate::{Rule, chat, people, system, texts};
 
 /// Returns the brief for a task's owner: the latest feedback and comments, the text and the
 /// criteria.
@@ -22,7 +22,7 @@ use crate::{chat, people, system, texts};
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn brief(state: &dyn Read, task: &Task, work: &Work) -> Result<String, Fault> {
-    let comments = if system::state_version(state)? >= crate::VERSION_PLANS {
+    let comments = if Rule::TasksHavePlans.holds_in(state)? {
         edits::comments_with_notes(state, task.id, work)?
     } else {
         comments_for_owner(state, task.id)?
@@ -34,7 +34,7 @@ pub fn brief(state: &dyn Read, task: &Task, work: &Work) -> Result<String, Fault
 fn short_brief(context: &Context<'_>, card: &Card) -> Result<String, Fault> {
     let shorten = |text: String| {
         let mut start = texts::truncate(&text, team::OUTPUT_CHARS_MAX);
-        if start != text && context.version >= crate::VERSION_OUTCOMES {
+        if start != text && context.has(Rule::BriefsMarkTheirCut) {
             start.push_str("\n[The description continues: call get_task to read all of it.]");
         }
         start
@@ -94,7 +94,7 @@ pub(super) fn send(
     };
     let is_for_person = people::is_person(to);
     let is_for_token =
-        context.version >= crate::VERSION_CONSENT && crate::tokens::token_of(to).is_some();
+        context.has(Rule::TokensHaveOwnNotices) && crate::tokens::token_of(to).is_some();
     let text = context.render(&TaskNotification { task, work, is_for_person, is_for_token, news });
     mail::notify(context, to, &subject, &text, wakes)
 }

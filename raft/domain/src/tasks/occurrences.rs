@@ -7,7 +7,7 @@
 use super::{Stage, Task, Work, in_stage, task};
 use crate::limits::team::SCAN_MAX;
 use crate::store::{Fault, Read};
-use crate::{TaskId, VERSION_HISTORY, system};
+use crate::{Rule, TaskId};
 
 /// A task that a schedule has created. Its subtasks belong to it.
 #[derive(Clone, Copy)]
@@ -34,7 +34,7 @@ pub fn overlapping_task(
     work: &Work,
 ) -> Result<Option<TaskId>, Fault> {
     let Some(own) = occurrence_of(state, task, work)? else { return Ok(None) };
-    if system::state_version(state)? < VERSION_HISTORY {
+    if !Rule::OccurrencesTakeTurns.holds_in(state)? {
         return Ok(None);
     }
     for other in in_stage(state, Stage::InProgress).take(SCAN_MAX) {

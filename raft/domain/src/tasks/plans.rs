@@ -15,9 +15,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tasks::{self, NewTask};
-use crate::{
-    TaskId, VERSION_CHANGES, VERSION_PLANS, consent, people, repos, tables, texts, tokens,
-};
+use crate::{Rule, TaskId, consent, people, repos, tables, texts, tokens};
 
 pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();
@@ -99,7 +97,8 @@ pub(super) fn depend(
     card.check_stage(Action::Depend, "dependencies can only be changed before a task starts")?;
     super::schedules::check_needs(&card.task, given)?;
     card.work.needs = needs(context, card.task.id, given)?;
-    if context.version >= VERSION_CHANGES && stacks::builds_on(context.state, given, card.task.id)?
+    if context.has(Rule::TasksLandAsChanges)
+        && stacks::builds_on(context.state, given, card.task.id)?
     {
         let rule = "has a task that builds on this one's result, so this would create a cycle";
         return Err(Rejection::invalid("depends_on", rule).into());
@@ -223,7 +222,7 @@ fn needs(
         }
         let missing = || Rejection::not_found(EntityKind::Dependency, needed);
         let other = tasks::task(state, *needed)?;
-        let other = other.filter(|it| it.work.is_some() || context.version >= VERSION_PLANS);
+        let other = other.filter(|it| it.work.is_some() || context.has(Rule::ToDosHaveSettings));
         let other = other.ok_or_else(missing)?;
         if other.live_schedule().is_some() {
             return refuse(format!(

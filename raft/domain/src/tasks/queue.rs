@@ -23,7 +23,7 @@ use crate::rejection::Rejection;
 use crate::repos::{self, Repository, Target};
 use crate::store::{Fault, Read};
 use crate::wording::RepoText;
-use crate::{NodeId, TaskId, VERSION_CHANGES, chat, system, tables, tally, texts};
+use crate::{NodeId, Rule, TaskId, chat, tables, tally, texts};
 
 /// Returns the tasks of a queue that have no hold, in order.
 pub(super) fn unheld<'a>(
@@ -94,7 +94,7 @@ pub(super) fn enqueue(
     let code = code::of(card)?;
     (code.approval, code.merge_timeouts) = (Some(approval), 0);
     card.add_step(context, StepKind::Queued, text, None)?;
-    if context.version >= VERSION_CHANGES {
+    if context.has(Rule::TasksLandAsChanges) {
         holds::hold_for_dependency(context, card)?;
     }
     Ok(())
@@ -156,7 +156,7 @@ pub(super) fn advance(
 ) -> Result<(), CommandError> {
     let mut card = Card { by: chat::CLUSTER.into(), ..Card::load(context, id)? };
     let merger = previous.work.as_ref().and_then(|work| merger_of(work.code.as_ref()));
-    if let Some(merger) = merger.filter(|_| context.version >= VERSION_CHANGES) {
+    if let Some(merger) = merger.filter(|_| context.has(Rule::TasksLandAsChanges)) {
         // Saving replaces a merger that is no longer fit.
         choose_merger(&mut card, &[merger], context.now.tick);
     }
@@ -200,7 +200,7 @@ pub(crate) fn mergers(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>
         }
     }
     let is_healthy = |node: &NodeId| repo.workspace_problem(*node).is_none();
-    if up.iter().any(is_healthy) && system::state_version(state)? >= VERSION_CHANGES {
+    if up.iter().any(is_healthy) && Rule::TasksLandAsChanges.holds_in(state)? {
         up.retain(is_healthy);
     }
     Ok(up)

@@ -12,7 +12,7 @@ use crate::context::{CommandError, Context};
 use crate::problem::Cause;
 use crate::reply::Reply;
 use crate::wording::RepoText;
-use crate::{Epoch, RepoId, TaskId, VERSION_OFFER_FOLLOW_UPS, consent, repos};
+use crate::{Epoch, RepoId, Rule, TaskId, consent, repos};
 
 /// Applies a report from a task's worker, checker or merger.
 pub(crate) fn report(
@@ -125,7 +125,7 @@ fn follow_up(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(
     }
     let is_here = card.work.started.as_ref().is_some_and(|it| it.node == context.node);
     // The agent of an offer takes its folder along when it moves.
-    let has_worktree = context.version >= VERSION_OFFER_FOLLOW_UPS
+    let has_worktree = context.has(Rule::OffersTakeFollowUps)
         && card.work.code.as_ref().is_some_and(|code| code.is_offered)
         && super::moved_to(context.state, &card.work)?.is_none();
     if !is_here || (card.work.repo().is_none() && !has_worktree) {

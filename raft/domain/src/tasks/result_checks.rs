@@ -16,7 +16,7 @@ use crate::rejection::Rejection;
 use crate::repos::Repository;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::wording::{ChangeText, RepoText};
-use crate::{CommitId, NodeId, TaskId, VERSION_NOTIFICATIONS, repos, tables, tally};
+use crate::{CommitId, NodeId, Rule, TaskId, repos, tables, tally};
 
 impl Work {
     /// Returns whether the task is in review, and its result has yet to be checked.
@@ -64,7 +64,7 @@ pub(super) fn checkers(
 
 /// Requests the check of a result that is being submitted, unless a worker has made it.
 pub(super) fn request(work: &mut Work, version: u32) {
-    if version >= VERSION_NOTIFICATIONS
+    if Rule::PushedResultsAreChecked.holds_at(version)
         && work.started.is_none()
         && let Some(code) = work.code.as_mut().filter(|it| !it.is_offered && it.has_changes())
     {

@@ -17,9 +17,7 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::store::Fault;
 use crate::wording::{Approval, ChangeText, Reason, RepoText};
-use crate::{
-    VERSION_CHANGES, VERSION_HISTORY, VERSION_NOTIFICATIONS, consent, people, tally, tokens,
-};
+use crate::{Rule, consent, people, tally, tokens};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -58,8 +56,8 @@ pub(super) fn submit(
     (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
     let step = card.step(context, StepKind::Submitted, text)?;
     let commits = card.work.code.as_ref().and_then(Code::commits);
-    let commits = commits.filter(|_| context.version >= VERSION_NOTIFICATIONS);
-    let detail = card.work.outcome().detail().filter(|_| context.version >= VERSION_HISTORY);
+    let commits = commits.filter(|_| context.has(Rule::StepsHaveCommits));
+    let detail = card.work.outcome().detail().filter(|_| context.has(Rule::StepsHaveDetails));
     let step =
         Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, detail, ..step };
     card.push_step(context.state, &step)?;
@@ -87,7 +85,7 @@ pub(super) fn ask_approver(
     let author = Some(&card.task.created_by).filter(|id| id.contains(':') && **id != card.by);
     let author = author.filter(|id| tokens::token_at_version(context.version, id).is_none());
     card.work.reviewer = card.work.approver.as_ref().or(author).cloned();
-    if context.version >= crate::VERSION_CONSENT
+    if context.has(Rule::SendersAreRestricted)
         && let Some(reviewer) = &card.work.reviewer
         && !crate::senders::can_review(context.state, &card.task, &card.work, reviewer)?
     {
@@ -161,7 +159,7 @@ pub(super) fn accept(
     if card.work.stage == Stage::Escalated {
         plans::drop_cancelled_needs(context.state, &mut card.work)?;
     }
-    if context.version >= VERSION_CHANGES {
+    if context.has(Rule::TasksLandAsChanges) {
         let (by, reason) = (people::name_of(context.state, &card.by)?, approval.clone());
         let machine = card.machine(context)?;
         let node = machine.is_some().then_some(context.node);
@@ -281,7 +279,7 @@ pub(super) fn give_back(context: &mut Context<'_>, card: &mut Card) -> Result<()
     if let Some(why) = leases::over_limit(&card.work) {
         return card.escalate(context, &why);
     }
-    if context.version >= VERSION_CHANGES
+    if context.has(Rule::TasksLandAsChanges)
         && card.work.owner.is_none()
         && card.work.started.is_none()
     {

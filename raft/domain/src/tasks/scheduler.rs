@@ -25,7 +25,7 @@ use crate::limits::team;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::wording::Reason;
-use crate::{TaskId, VERSION_TEAMS, cluster, people, tables, tally};
+use crate::{Rule, TaskId, cluster, people, tables, tally};
 
 /// The folder in which machines keep the worktrees of tasks. An agent that works there was started
 /// for one task, and gets no other.
@@ -53,7 +53,7 @@ pub(super) fn schedule_assignment_from(
 }
 
 fn schedule_at(context: &mut Context<'_>, first: Position) -> Result<(), Fault> {
-    if context.version < VERSION_TEAMS || List::Ready.first(context.state, first)?.is_none() {
+    if !context.has(Rule::TasksAreScheduled) || List::Ready.first(context.state, first)?.is_none() {
         return Ok(());
     }
     let range = tables::DUE.prefix_range::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));

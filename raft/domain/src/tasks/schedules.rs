@@ -24,7 +24,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Overlay, Read};
 use crate::tables::{SCHEDULES, TASKS};
-use crate::{TaskId, VERSION_HISTORY, chat, cluster, people, tasks, texts};
+use crate::{Rule, TaskId, chat, cluster, people, tasks, texts};
 
 /// The time in the index of a schedule that waits for an occurrence, or that a person has paused.
 const IDLE: u64 = u64::MAX;
@@ -449,7 +449,7 @@ fn schedule_of(task: &Task) -> Result<Schedule, Rejection> {
 
 /// Writes a task with another schedule, and returns the new row.
 fn write(context: &mut Context<'_>, before: &Task, mut schedule: Schedule) -> Result<Task, Fault> {
-    if let Some(old) = before.schedule.as_deref().filter(|_| context.version >= VERSION_HISTORY) {
+    if let Some(old) = before.schedule.as_deref().filter(|_| context.has(Rule::PausesAreRecorded)) {
         record_pause_change(context, old, &mut schedule)?;
     }
     let updated_at = tasks::next_updated_at(before, context.now);

@@ -16,7 +16,7 @@ use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{TaskId, VERSION_PLANS, chat, consent, conversations, people, tables, tasks, tokens};
+use crate::{Rule, TaskId, chat, consent, conversations, people, tables, tasks, tokens};
 
 impl Task {
     /// Returns the stage by which dependent tasks wait. A failed to-do counts as cancelled.
@@ -28,7 +28,7 @@ impl Task {
 impl Card {
     /// Like [`Card::load`], but from state version 17 on also loads a to-do with its draft.
     pub(super) fn load_any(context: &Context<'_>, id: TaskId) -> Result<Self, CommandError> {
-        if context.version < VERSION_PLANS {
+        if !context.has(Rule::ToDosHaveSettings) {
             return Self::load(context, id);
         }
         let task = tasks::task(context.state, id)?;
@@ -67,7 +67,7 @@ impl Card {
             let missing = || Rejection::invalid("title", "is missing; give the task one first");
             self.work.criteria.push(self.task.title.clone().ok_or_else(missing)?);
         }
-        if context.version >= VERSION_PLANS
+        if context.has(Rule::ToDosHaveSettings)
             && let Some(placement) = self.work.placement.as_mut().filter(|it| it.profile.is_some())
         {
             // The profile may have changed since the settings were stored.
@@ -108,7 +108,7 @@ fn settings(context: &Context<'_>, task: &Task) -> Result<Work, Fault> {
 
 /// Records the source of a to-do that has just been created without settings.
 pub(super) fn add_draft(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
-    if context.version < VERSION_PLANS {
+    if !context.has(Rule::ToDosHaveSettings) {
         return Ok(());
     }
     let mut draft = empty_draft(task);
@@ -123,7 +123,7 @@ pub(super) fn record_update(
     task: &mut Task,
     change: &TaskChange,
 ) -> Result<(), Fault> {
-    if context.version < VERSION_PLANS || task.work.is_some() {
+    if !context.has(Rule::ToDosHaveSettings) || task.work.is_some() {
         return Ok(());
     }
     let mut draft = settings(context, task)?;
@@ -150,7 +150,10 @@ pub(super) fn update_dependents(
     after: &Task,
 ) -> Result<(), CommandError> {
     let ending = |task: &Task| task.status.is_finished().then_some(task.status);
-    if context.version < VERSION_PLANS || after.work.is_some() || ending(before) == ending(after) {
+    if !context.has(Rule::ToDosHaveSettings)
+        || after.work.is_some()
+        || ending(before) == ending(after)
+    {
         return Ok(());
     }
     Card::enqueue_dependents(context, after.id)

@@ -17,9 +17,7 @@ use crate::reply::Reply;
 use crate::store::Read;
 use crate::tasks::Task;
 use crate::wording::Reason;
-use crate::{
-    Epoch, TaskId, VERSION_OUTCOMES, consent, conversations, people, repos, tables, texts,
-};
+use crate::{Epoch, Rule, TaskId, consent, conversations, people, repos, tables, texts};
 
 pub(super) fn run(
     context: &mut Context<'_>,
@@ -135,7 +133,7 @@ fn confirm(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(),
     }
     card.work.is_confirmed = true;
     // The agent that wrote the task may have exited by the time of the review.
-    if context.version >= VERSION_OUTCOMES
+    if context.has(Rule::ConfirmerApproves)
         && !people::is_person(&card.task.created_by)
         && (card.work.approver.is_none() && card.work.owner.is_none())
         && repos::by_name(context.state, &card.work.project)?.is_some()

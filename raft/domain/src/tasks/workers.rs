@@ -19,7 +19,7 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::WORKER_CONFIGS;
-use crate::{NodeId, RepoId, VERSION_REPOSITORIES, conversations, events, people, repos, texts};
+use crate::{NodeId, RepoId, Rule, conversations, events, people, repos, texts};
 
 /// The configuration of a worker machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -108,7 +108,7 @@ pub(crate) fn replace_offer(
     let known = config.offers.iter().find(|known| known.project == offer.project);
     if let Some(known) = known.filter(|known| known.repo.is_none() && known.folder != offer.folder)
         && !is_withdrawal
-        && context.version >= VERSION_REPOSITORIES
+        && context.has(Rule::OffersKeepTheirFolder)
     {
         return Err(Rejection::conflict(format!(
             "project: another folder is offered under this name, so withdraw that offer first: {}",

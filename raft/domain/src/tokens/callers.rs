@@ -13,7 +13,7 @@ use crate::limits::tokens as limits;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{CALLERS, NAMES, TOKEN_CALLERS, TOKEN_PROCESSES};
-use crate::{VERSION_CONTAINERS, people};
+use crate::{Rule, people};
 
 /// The text between the id that a client claims and the name of its token.
 const SEPARATOR: &str = "~token.";
@@ -35,7 +35,7 @@ pub fn token_of(id: &str) -> Option<&str> {
 
 /// Like [`token_of`], for a command: before state version 11, such an id has no special meaning.
 pub(crate) fn token_at_version(version: u32, id: &str) -> Option<&str> {
-    token_of(id).filter(|_| version >= VERSION_CONTAINERS)
+    token_of(id).filter(|_| Rule::AgentsHaveTokens.holds_at(version))
 }
 
 /// Returns the agents of a token that are not offline. They are named `NAME`, `NAME#2` and so on.

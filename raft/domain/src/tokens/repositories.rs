@@ -10,7 +10,7 @@ use crate::rejection::Rejection;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
 use crate::tasks::{Stage, Work};
-use crate::{NodeId, VERSION_CONSENT, system};
+use crate::{NodeId, Rule};
 
 /// The maximum number of repositories of a token.
 const REPOS_MAX: usize = 32;
@@ -74,7 +74,7 @@ pub(crate) fn refuse_task(
     work: &Work,
 ) -> Result<Option<Rejection>, Fault> {
     if let Some(token) = token_of(caller)
-        && system::state_version(state)? >= VERSION_CONSENT
+        && Rule::SendersAreRestricted.holds_in(state)?
         && let Some(repo) = work.repository(state)?
     {
         return refuse_repository(state, token, &repo);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::schedules::{Repeat, ScheduleAction};
 use nexus_domain::tasks::{self, Schedule};
-use nexus_domain::{Actor, Command, Event, Fault, Read, TaskId, VERSION_HISTORY, system};
+use nexus_domain::{Actor, Command, Event, Fault, Read, Rule, TaskId, system};
 use nexus_node_core::Context;
 use nexus_node_core::machines::Machines;
 use nexus_node_repos::wait_for_event;
@@ -120,8 +120,9 @@ async fn fire(
                 return false;
             }
             let version = cluster.read_local(|view| system::state_version(view));
-            let latest_clock = Some(cluster.latest_wall_millis())
-                .filter(|clock| *clock >= next && version.is_ok_and(|it| it >= VERSION_HISTORY));
+            let latest_clock = Some(cluster.latest_wall_millis()).filter(|clock| {
+                *clock >= next && version.is_ok_and(|it| Rule::SchedulesCatchUpOnce.holds_at(it))
+            });
             ScheduleAction::Fire { due, next, latest_clock }
         }
         Err(why) => {

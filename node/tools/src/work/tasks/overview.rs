@@ -8,8 +8,8 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::{ASSIGNEE, Task, TaskStatus};
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::{
-    Fault, Read, TaskId, VERSION_PLANS, agents, cluster, conversations, people, profiles, repos,
-    rooms, system, tasks,
+    Fault, Read, Rule, TaskId, agents, cluster, conversations, people, profiles, repos, rooms,
+    tasks,
 };
 use nexus_node_core::caller::participant;
 
@@ -412,7 +412,7 @@ pub fn choices(state: &dyn Read) -> Result<Choices, Fault> {
         folders: folders.filter(|name| !name.is_empty()).map(str::to_owned).collect(),
         workers: workers.collect(),
         offline,
-        has_plans: system::state_version(state)? >= VERSION_PLANS,
+        has_plans: Rule::TasksHavePlans.holds_in(state)?,
         machines: members.into_iter().map(|member| member.name).collect(),
         profiles: profiles::all(state)?.into_iter().map(|profile| profile.name).collect(),
         rooms: rooms::list(state)?.into_iter().map(|room| room.id).collect(),

@@ -5,7 +5,7 @@ use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_domain::command::board as command;
 use nexus_domain::tasks::{self, Task};
-use nexus_domain::{Fault, Read, TaskId, VERSION_PLANS, system};
+use nexus_domain::{Fault, Read, Rule, TaskId, system};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_repos::PullRequests;
 
@@ -52,14 +52,14 @@ fn is_refusal_of_input(error: &ApiError) -> bool {
 /// Returns whether the cluster's to-dos can have settings, comments and dependents.
 pub(super) fn have_settings(context: &Context) -> Result<bool, ApiError> {
     let version = context.cluster.read_local(|view| system::state_version(view));
-    Ok(version.map_err(errors::read_failed)? >= VERSION_PLANS)
+    Ok(Rule::ToDosHaveSettings.holds_at(version.map_err(errors::read_failed)?))
 }
 
 /// Returns whether a task is a to-do that can be started.
 pub(super) fn can_start(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
     Ok(task.work.is_none()
         && task.stage() == tasks::Stage::Ready
-        && system::state_version(state)? >= VERSION_PLANS)
+        && Rule::ToDosHaveSettings.holds_in(state)?)
 }
 
 /// Converts the settings of a to-do; `None` if all have their defaults.

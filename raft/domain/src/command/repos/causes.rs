@@ -7,7 +7,7 @@ use crate::command::landing::{PullRequestNews, Verdict};
 #[expect(clippy::wildcard_enum_match_arm, reason = "most commands have no problem")]
 impl RepoCommand {
     /// Returns whether the command has a problem with a cause.
-    pub(in crate::command) fn names_cause(&self) -> bool {
+    pub(crate) fn names_cause(&self) -> bool {
         let problem = match self {
             Self::Follow(follow) => follow.rescue.as_ref(),
             Self::SetOrigin { problem, .. }

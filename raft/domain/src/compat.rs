@@ -1,0 +1,12 @@
+//! State versions, and the behaviour that only older ones have.
+//!
+//! A change to what `apply` does needs a new version. Add it to `versions`, name the change as a
+//! [`Rule`], and keep the old behaviour where `Context::has` does not find that rule.
+
+mod needs;
+mod rules;
+mod upgrades;
+pub(crate) mod versions;
+
+pub use rules::Rule;
+pub(crate) use upgrades::on_upgrade;
