@@ -5,8 +5,10 @@
 
 mod needs;
 mod rules;
+mod timers;
 mod upgrades;
 pub(crate) mod versions;
 
 pub use rules::Rule;
+pub(crate) use timers::Timer;
 pub(crate) use upgrades::on_upgrade;

@@ -32,7 +32,7 @@ pub(crate) use crate::consent::ledger::{
 pub use crate::consent::ledger::{Ledger, given_for_tasks};
 pub use crate::consent::requests::{Request, requests};
 pub use crate::consent::settings::{Pending, ProposedSettings, pending_settings};
-pub(crate) use crate::consent::settings::{TIMER, on_add, schedule_settling, settle_some};
+pub(crate) use crate::consent::settings::{on_add, schedule_settling, settle_some};
 pub use crate::consent::shared_settings::SharedSettings;
 pub(crate) use crate::consent::trust::{
     Choices, Trust, inherit, inherited_by, on_grant, record_departure,

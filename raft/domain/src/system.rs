@@ -224,7 +224,7 @@ fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
         DueKind::AssignTasks => tasks::assign_ready(context, due),
         DueKind::Decision => decisions::expire(context, due),
         DueKind::Alarm => alarms::fire(context),
-        DueKind::Failover => tasks::fail_over(context, due),
+        DueKind::Failover => tasks::fire_timer(context, due),
         DueKind::Retention => retention::step(context),
         DueKind::Mention => profiles::expire(context, due),
         DueKind::Agenda => meetings::check_time(context, due),

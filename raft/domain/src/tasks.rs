@@ -111,10 +111,10 @@ pub(crate) use crate::tasks::commands::{NewTask, answer, new, next_updated_at, r
 pub use crate::tasks::edits::{comments_for_owner, comments_for_prompt, plan_notes};
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::expiry::timer;
-pub(crate) use crate::tasks::expiry::{expire, remove, save};
+pub(crate) use crate::tasks::expiry::{expire, fire_timer, remove, save};
+pub(crate) use crate::tasks::failover::schedule_failover;
 #[cfg(feature = "testing")]
 pub(crate) use crate::tasks::failover::stranded;
-pub(crate) use crate::tasks::failover::{fail_over, schedule_failover};
 pub use crate::tasks::first_review::first_review_machine;
 pub(crate) use crate::tasks::first_review::report_first_review;
 pub use crate::tasks::holds::held;

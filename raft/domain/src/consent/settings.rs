@@ -14,20 +14,16 @@ use minicbor::{Decode, Encode};
 
 use super::backlog::follow_inviters;
 use super::{Backlog, SharedSettings, Trust, reroute};
-use crate::command::DueKind;
 use crate::command::presence::NodeState;
 use crate::command::repos::{AddRepo, ContainerChoice, RepoSettings};
+use crate::compat::Timer;
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
-use crate::due::Due;
 use crate::limits::consent::{INFORMED_MAX, SETTLED_MAX};
 use crate::reply::Reply;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
 use crate::{NodeId, RepoId, Rule, audit, cluster, mail};
-
-/// The id of the timer that puts pending settings in force.
-pub(crate) const TIMER: &str = "settings";
 
 /// A change of the shared settings that is not in force yet. A newer one replaces it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -285,7 +281,7 @@ pub(crate) fn schedule_settling(context: &mut Context<'_>, repo: &Repository) ->
     if !is_due(context.state, repo)? {
         return Ok(());
     }
-    context.arm(&Due { due: 0, kind: DueKind::Failover, id: TIMER.into(), generation: 1 })
+    context.arm(&Timer::Settings.due())
 }
 
 /// Handles the timer. Rerouting sets it again if more settings are due.

@@ -3,14 +3,17 @@
 use alloc::string::ToString;
 
 use super::commands::next_updated_at;
-use super::{Stage, Task, activity, awaits_pull_request, card, leases, number, task};
+use super::{
+    Stage, Task, activity, awaits_pull_request, card, failover, holds, leases, number, task,
+};
 use crate::command::DueKind;
+use crate::compat::Timer;
 use crate::context::{CommandError, Context};
 use crate::due::{self, Due};
 use crate::event::Event;
 use crate::reply::Reply;
 use crate::store::Fault;
-use crate::{chat, limits, repos, tables};
+use crate::{chat, consent, limits, repos, tables};
 
 /// Returns the timer that a task must have: for the end of its time to live or of its lease, or for
 /// its deletion.
@@ -90,6 +93,17 @@ pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
     save(context, Some(&before), &after)?;
     super::todos::update_dependents(context, &before, &after)?;
     Ok(Reply::fired(1))
+}
+
+/// Handles a [`Timer`].
+pub(crate) fn fire_timer(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    match Timer::of(due) {
+        Timer::Failover => failover::fail_over(context),
+        Timer::Holds(first) => holds::release_some(context, first),
+        Timer::Dependents(task) => holds::update_dependents(context, task, due),
+        Timer::Plan(parent) => super::subtasks::fire(context, parent),
+        Timer::Settings => consent::settle_some(context),
+    }
 }
 
 /// Starts the retention of a finished task again.

@@ -10,11 +10,10 @@ use alloc::vec::Vec;
 use super::card::Card;
 use super::machines::Machines;
 use super::{Stage, Started, StepKind, Work, holds, moved_to, queue, routing};
-use crate::command::DueKind;
 use crate::command::presence::NodeState;
+use crate::compat::Timer;
 use crate::context::{CommandError, Context};
 use crate::conversations::node_state;
-use crate::due::Due;
 use crate::limits::team;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
@@ -22,28 +21,16 @@ use crate::tables::WORKER_CONFIGS;
 use crate::wording::{Absence, RepoText};
 use crate::{NodeId, Rule, TaskId, agents, cluster, consent, repos, tally};
 
-/// The id of the timer. Those of `holds`, `subtasks` and pending settings have the same kind.
-const TIMER: &str = "repos";
-
 /// Schedules a search for stranded tasks, if any repository is added.
 pub(crate) fn schedule_failover(context: &mut Context<'_>) -> Result<(), Fault> {
     if repos::all(context.state)?.iter().all(|repo| repo.target.is_none()) {
         return Ok(());
     }
-    context.arm(&Due { due: 0, kind: DueKind::Failover, id: TIMER.into(), generation: 1 })
+    context.arm(&Timer::Failover.due())
 }
 
 /// Moves a batch of stranded tasks, and sets the timer again if there are more.
-pub(crate) fn fail_over(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
-    if due.id == consent::TIMER {
-        return consent::settle_some(context);
-    }
-    if due.id == super::subtasks::TIMER {
-        return super::subtasks::fire(context, due);
-    }
-    if due.id != TIMER {
-        return holds::fire(context, due);
-    }
+pub(super) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     if context.has(Rule::MachinesConsent) {
         // Holds for consent and pending settings also depend on the machines that are up.
         holds::schedule_release(context)?;

@@ -5,7 +5,7 @@
 //! entry compares the holds with the state, a few at a time. A second timer does the same for the
 //! dependents of one task, because those of a whole batch would not fit an entry.
 
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::card::Card;
@@ -13,7 +13,7 @@ use super::change::Group;
 use super::{
     Hold, Stage, StepKind, Task, Work, code, dependents, queue, review, routing, scheduler, stacks,
 };
-use crate::command::DueKind;
+use crate::compat::Timer;
 use crate::context::{CommandError, Context};
 use crate::due::Due;
 use crate::limits::repos::RELEASED_MAX;
@@ -22,9 +22,6 @@ use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::wording::ChangeText;
 use crate::{CommitId, Rule, TaskId, repos};
-
-/// The id of the timer of all holds. Its generation is the first task to look at.
-const HOLDS: &str = "holds";
 
 /// The next step of a task whose hold is over.
 pub(crate) enum Release {
@@ -41,16 +38,12 @@ pub fn held(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
     Group::Held.tasks(state, TaskId(0))
 }
 
-fn timer(id: String, generation: u64) -> Due {
-    Due { due: 0, kind: DueKind::Failover, id, generation }
-}
-
 /// Schedules a look at all holds, if there are any.
 pub(crate) fn schedule_release(context: &mut Context<'_>) -> Result<(), Fault> {
     if !context.has(Rule::TasksLandAsChanges) || held(context.state).next().transpose()?.is_none() {
         return Ok(());
     }
-    context.arm(&timer(HOLDS.into(), 0))
+    context.arm(&Timer::Holds(TaskId(0)).due())
 }
 
 /// Sets the timers for the tasks that may wait for a task which has just been written.
@@ -73,7 +66,7 @@ pub(super) fn on_saved(context: &mut Context<'_>, card: &Card) -> Result<(), Fau
         scheduler::schedule_assignment(context)?;
     }
     if !outdated_dependents(context.state, card.task.id)?.is_empty() {
-        context.arm(&timer(card.task.id.to_string(), 1))?;
+        context.arm(&Timer::Dependents(card.task.id).due())?;
     }
     schedule_release(context)
 }
@@ -94,9 +87,12 @@ fn outdated_dependents(state: &dyn Read, task: TaskId) -> Result<Vec<TaskId>, Fa
     Ok(found)
 }
 
-/// Handles the timer of all holds, or that of a task's dependents.
-pub(super) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
-    let Ok(task) = due.id.parse() else { return release_some(context, TaskId(due.generation)) };
+/// Corrects the first outdated dependents of a task, and sets `due` again if there may be more.
+pub(super) fn update_dependents(
+    context: &mut Context<'_>,
+    task: TaskId,
+    due: &Due,
+) -> Result<Reply, CommandError> {
     let outdated = outdated_dependents(context.state, task)?;
     for id in &outdated {
         let mut card = Card::load(context, *id)?;
@@ -112,12 +108,16 @@ pub(super) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
     Ok(Reply::fired(outdated.len()))
 }
 
-fn release_some(context: &mut Context<'_>, mut first: TaskId) -> Result<Reply, CommandError> {
+/// Ends the first holds that are over, from the task `first` on.
+pub(super) fn release_some(
+    context: &mut Context<'_>,
+    mut first: TaskId,
+) -> Result<Reply, CommandError> {
     let mut released = 0_usize;
     for scanned in 0..=SCAN_MAX {
         let Some(task) = Group::Held.tasks(context.state, first).next().transpose()? else { break };
         if scanned >= SCAN_MAX || released >= RELEASED_MAX {
-            context.arm(&timer(HOLDS.into(), task.id.0))?;
+            context.arm(&Timer::Holds(task.id).due())?;
             break;
         }
         first = TaskId(task.id.0.saturating_add(1));

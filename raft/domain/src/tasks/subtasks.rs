@@ -13,17 +13,13 @@ use super::{
     Phase, Stage, StepKind, Task, Work, breakdown, failover, leases, notifications, scheduler,
     stacks, task,
 };
-use crate::command::DueKind;
+use crate::compat::Timer;
 use crate::context::{CommandError, Context};
-use crate::due::Due;
 use crate::limits::PROGRESS_MAX;
 use crate::limits::repos::RELEASED_MAX;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::{TaskId, wording};
-
-/// The id of the timers of plans. A timer's generation is its parent's number.
-pub(super) const TIMER: &str = "plan";
 
 /// The next step that a parent's timer takes.
 pub(crate) enum PlanStep {
@@ -110,7 +106,7 @@ fn schedule(context: &mut Context<'_>, id: TaskId, parent: &Work) -> Result<(), 
     if next_plan_step(context.state, parent)?.is_none() {
         return Ok(());
     }
-    context.arm(&Due { due: 0, kind: DueKind::Failover, id: TIMER.into(), generation: id.0 })
+    context.arm(&Timer::Plan(id).due())
 }
 
 /// Returns the next step of a parent's timer; `None` if the parent and its subtasks are in step.
@@ -151,8 +147,7 @@ fn is_unattended(work: &Work) -> bool {
 }
 
 /// Handles a parent's timer. Each step sets the timer again if another one follows.
-pub(super) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
-    let parent = TaskId(due.generation);
+pub(super) fn fire(context: &mut Context<'_>, parent: TaskId) -> Result<Reply, CommandError> {
     for taken in 0..RELEASED_MAX {
         let work = stacks::work_of(context.state, parent)?.unwrap_or_default();
         let Some(step) = next_plan_step(context.state, &work)? else {
