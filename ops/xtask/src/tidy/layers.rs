@@ -1,7 +1,7 @@
 //! Import cycles inside a crate.
 //!
-//! A crate opts in with a line in its `lib.rs`: `//! Layers: a → b, c → d.` A module may then use
-//! only the modules in later layers, and only the methods that those define.
+//! A crate or a module opts in with a line in its header: `//! Layers: a → b, c → d.` A module
+//! below it may then use only the modules in later layers, and only the methods that those define.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,14 @@ use crate::{Finding, Tree};
 
 /// Finds modules that use one in their own layer or a higher one.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    tree.rust().flat_map(|(path, text)| check_crate(tree, path, text)).collect()
+    tree.rust().flat_map(|(path, text)| check_root(tree, path, text)).collect()
 }
 
-/// Checks a crate, if this file is its `lib.rs` and declares layers.
-fn check_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
-    let Some(sources) = root.strip_suffix("lib.rs") else { return Vec::new() };
+/// Checks the modules below a file, if it declares layers.
+fn check_root(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
     let Some(layers) = layers(text) else { return Vec::new() };
+    let (sources, prefix) = folder_and_prefix(root);
+    let is_crate = prefix == "crate::";
     let mut findings = Vec::new();
     for (line, module) in (1..).zip(text.lines().map(declared_module)) {
         if let Some(module) = module.filter(|module| !layers.contains_key(module)) {
@@ -30,7 +31,7 @@ fn check_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
     }
     let modules = || {
         tree.rust().filter_map(|(path, text)| {
-            let inside = path.strip_prefix(sources)?;
+            let inside = path.strip_prefix(&sources)?;
             let module = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs");
             Some((path, text, module, layers.get(module)?))
         })
@@ -55,7 +56,15 @@ fn check_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
                     "move the method to this module, or to a lower layer",
                 ));
             }
-            for other in used_modules(text).filter(|other| *other != module) {
+            if !is_crate && goes_through_root(text, &prefix, &layers) {
+                findings.push(Finding::new(
+                    path,
+                    line,
+                    format!("{module} uses a name that {root} exports, which hides its layer"),
+                    "import it from the module that defines it",
+                ));
+            }
+            for other in used_modules(text, &prefix).filter(|other| *other != module) {
                 if layers.get(other).is_some_and(|other| other <= layer) {
                     findings.push(Finding::new(
                         path,
@@ -68,6 +77,32 @@ fn check_crate(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Returns the folder of a file's modules, and the start of their paths in code.
+fn folder_and_prefix(root: &str) -> (String, String) {
+    if let Some(folder) = root.strip_suffix("lib.rs") {
+        return (folder.to_owned(), "crate::".to_owned());
+    }
+    let module = root.trim_end_matches(".rs");
+    let inside = module.rsplit_once("src/").map_or(module, |(_, inside)| inside);
+    (format!("{module}/"), format!("crate::{}::", inside.replace('/', "::")))
+}
+
+/// Returns whether a line of code reaches an item through the module that declares the layers.
+fn goes_through_root(line: &str, prefix: &str, layers: &BTreeMap<&str, usize>) -> bool {
+    let code = without_comment(line);
+    let relative = prefix.trim_start_matches("crate::");
+    let is_relative = code.match_indices(relative).any(|(at, _)| {
+        !code.split_at(at).0.ends_with(|last| last == ':' || is_identifier_char(last))
+    });
+    is_relative
+        || code.contains("super::super::")
+        || used_modules(code, prefix).any(|name| !name.is_empty() && !layers.contains_key(name))
+}
+
+fn without_comment(line: &str) -> &str {
+    if line.trim_start().starts_with("//") { "" } else { line }
 }
 
 fn join(names: &BTreeSet<&str>) -> String {
@@ -83,8 +118,7 @@ fn defined_function(line: &str) -> Option<&str> {
 
 /// Returns the methods that a line of code calls on `self`.
 fn called_on_self(line: &str) -> impl Iterator<Item = &str> {
-    let code = if line.trim_start().starts_with("//") { "" } else { line };
-    code.split("self.").skip(1).filter_map(|rest| {
+    without_comment(line).split("self.").skip(1).filter_map(|rest| {
         let (name, _) = rest.split_once('(')?;
         name.chars().all(is_identifier_char).then_some(name)
     })
@@ -94,9 +128,9 @@ fn is_identifier_char(character: char) -> bool {
     character == '_' || character.is_alphanumeric()
 }
 
-/// Returns the layer of each module, from the crate's documentation.
+/// Returns the layer of each module, from a file's header.
 fn layers(text: &str) -> Option<BTreeMap<&str, usize>> {
-    let (_, layers) = text.split_once("//! Layers: ")?;
+    let (_, layers) = text.split_once("\n//! Layers: ")?;
     let (layers, _) = layers.split_once('.')?;
     let layers = layers.split('→').enumerate();
     Some(
@@ -111,10 +145,9 @@ fn trim_name(name: &str) -> &str {
     name.trim_matches(|character: char| character.is_whitespace() || "/!`".contains(character))
 }
 
-/// Returns the modules of its own crate that a line of code names.
-fn used_modules(line: &str) -> impl Iterator<Item = &str> {
-    let code = if line.trim_start().starts_with("//") { "" } else { line };
-    code.split("crate::").skip(1).flat_map(|rest| {
+/// Returns the names that follow `prefix` in a line of code.
+fn used_modules<'a>(line: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+    without_comment(line).split(prefix).skip(1).flat_map(|rest| {
         let listed = rest.strip_prefix('{').map(|list| list.split('}').next().unwrap_or(list));
         listed.unwrap_or(rest).split(',').take(if listed.is_some() { usize::MAX } else { 1 }).map(
             move |name| {

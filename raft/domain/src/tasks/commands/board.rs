@@ -1,0 +1,41 @@
+//! Dispatches the commands about tasks with criteria, and about worker machines.
+
+use crate::command::BoardCommand;
+use crate::context::{CommandError, Context};
+use crate::reply::Reply;
+use crate::tasks::commands::{creation, edits, moves, observations, todos};
+use crate::tasks::plans::parents;
+use crate::tasks::schedules;
+use crate::tasks::scheduling::workers;
+
+/// Applies a command about tasks with criteria, or about worker machines.
+pub(crate) fn run_board(
+    context: &mut Context<'_>,
+    command: &BoardCommand,
+) -> Result<Reply, CommandError> {
+    match command {
+        BoardCommand::Create(plan) => creation::create(context, plan),
+        BoardCommand::Move { task, epoch, text, what } => {
+            moves::run(context, *task, *epoch, text, what)
+        }
+        BoardCommand::Observe { task, epoch, tokens, what } => {
+            observations::observe(context, *task, *epoch, *tokens, what)
+        }
+        BoardCommand::Edit { task, epoch, edit } => edits::edit(context, *task, *epoch, edit),
+        BoardCommand::Comment { task, epoch, comment } => {
+            edits::comment(context, *task, *epoch, comment)
+        }
+        BoardCommand::Start { task, owner, edit } => {
+            todos::start(context, *task, owner.as_deref(), edit)
+        }
+        BoardCommand::ConfirmPlan { task, revision, subtasks, note } => {
+            parents::confirm_plan(context, *task, *revision, subtasks.as_deref(), note.as_deref())
+        }
+        BoardCommand::Schedule { task, what } => schedules::run(context, *task, what),
+        BoardCommand::Offer(offer) => workers::offer(context, offer),
+        BoardCommand::SetTokenLimit(tokens) => workers::set_token_limit(context, *tokens),
+        BoardCommand::SetOverBudget(is_over_budget) => {
+            workers::set_over_budget(context, *is_over_budget)
+        }
+    }
+}

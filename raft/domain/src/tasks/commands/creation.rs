@@ -1,0 +1,103 @@
+//! Creates a task with criteria, and replaces its dependencies.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::command::board::Plan;
+use crate::context::{CommandError, Context};
+use crate::limits::{TASK_TITLE_CHARS_MAX, team};
+use crate::rejection::{EntityKind, Rejection};
+use crate::reply::Reply;
+use crate::tasks::model::{Action, Breakdown, Stage, Work};
+use crate::tasks::queries::{lookup, priorities, stacks};
+use crate::tasks::schedules;
+use crate::tasks::updates::new_tasks::{self, NewTask};
+use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::{keys, timers};
+use crate::tasks::validation::settings;
+use crate::{Rule, TaskId, consent, people, tables, texts, tokens};
+
+pub(crate) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
+    let by = context.caller()?.id.clone();
+    if let Some(id) = keys::find(context.state, plan.key.as_deref())? {
+        return Ok(Reply::Numbered { id: id.0 });
+    }
+    let omits_criteria = plan.is_to_do.is_some() && plan.criteria.is_empty();
+    let title = texts::trimmed_line("title", &plan.title, TASK_TITLE_CHARS_MAX)?;
+    let named = |part, name: &Option<String>| {
+        name.as_ref().map(|name| people::resolve(context.state, part, name)).transpose()
+    };
+    let work = Work {
+        criteria: if omits_criteria { Vec::new() } else { settings::criteria(&plan.criteria)? },
+        project: settings::project("project", &plan.project)?,
+        placement: settings::placement(context.state, plan.placement.as_ref())?,
+        owner: named(EntityKind::Owner, &plan.owner)?,
+        approver: named(EntityKind::Approver, &plan.approver)?,
+        is_risky: plan.is_risky,
+        is_confirmed: people::is_person(&by),
+        lease_ticks: plan.lease_ticks.unwrap_or(team::LEASE_TICKS),
+        tokens_max: plan.tokens_max,
+        priority: plan.priority.and_then(priorities::stored),
+        change: settings::change(plan.change.as_ref())?,
+        breakdown: (plan.is_planned == Some(true)).then(Breakdown::default),
+        ..Work::default()
+    };
+    settings::check_owner(&work, work.owner.as_deref())?;
+    let approver = work.approver.as_deref().unwrap_or_default();
+    if tokens::token_at_version(context.version, approver).is_some() {
+        let rule = "uses an agent token, which cannot review tasks; choose another approver";
+        return Err(Rejection::invalid("approver", rule).into());
+    }
+    settings::check_lease(work.lease_ticks)?;
+    let wanted = NewTask {
+        source_meeting: plan.room.as_deref(),
+        metadata: plan.metadata.as_ref(),
+        ttl: None,
+        title: Some(title),
+        text: plan.text.as_deref(),
+    };
+    let mut card = Card { task: new_tasks::new(context, &wanted)?, work, by };
+    let id = card.task.id;
+    card.work.needs = settings::needs(context, id, &plan.needs)?;
+    settings::check_plan_settings(context.state, &mut card.work)?;
+    keys::assign(context.state, &mut card.task, plan.key.as_deref())?;
+    consent::record_creation(context, &mut card.work)?;
+    if let Some(repeat) = &plan.repeat {
+        schedules::create(context, &mut card, repeat)?;
+    }
+    if plan.is_to_do == Some(true) || plan.repeat.is_some() {
+        card.save_any(context)?;
+    } else {
+        card.launch(context)?;
+    }
+    Ok(lookup::answer(context.state, &tables::TASKS.require(context.state, id)?)?)
+}
+
+/// Replaces a task's dependencies.
+pub(crate) fn depend(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    given: &[TaskId],
+) -> Result<(), CommandError> {
+    card.check_can_manage()?;
+    card.check_stage(Action::Depend, "dependencies can only be changed before a task starts")?;
+    schedules::check_needs(&card.task, given)?;
+    card.work.needs = settings::needs(context, card.task.id, given)?;
+    if context.has(Rule::TasksLandAsChanges)
+        && stacks::builds_on(context.state, given, card.task.id)?
+    {
+        let rule = "has a task that builds on this one's result, so this would create a cycle";
+        return Err(Rejection::invalid("depends_on", rule).into());
+    }
+    if card.is_to_do() {
+        return Ok(());
+    }
+    if matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
+        card.enqueue_and_begin(context)?;
+    }
+    if card.work.consent.is_some() {
+        // A removed dependency may have been the one that needed consent.
+        timers::schedule_assignment_from(context, card.task.id)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,246 @@
+//! Edits of a task, and comments on it. Neither changes the task's stage.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::command::board::{Comment, Edit, Placement};
+use crate::context::{CommandError, Context};
+use crate::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::Read;
+use crate::tasks::model::{Stage, Step, StepKind};
+use crate::tasks::queries::{briefs, lookup, priorities};
+use crate::tasks::schedules;
+use crate::tasks::updates::task_update::{self, Card};
+use crate::tasks::updates::{lifecycle, notifications, rows, timers};
+use crate::tasks::validation::settings;
+use crate::{Epoch, Rule, TaskId, consent, conversations, people, texts};
+
+/// Changes the given fields. If they already have these values, nothing is recorded.
+pub(crate) fn edit(
+    context: &mut Context<'_>,
+    task: TaskId,
+    epoch: Option<Epoch>,
+    given: &Edit,
+) -> Result<Reply, CommandError> {
+    let edit = validated(given)?;
+    let mut card = Card::load_any(context, task)?;
+    epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&card, epoch))?;
+    check_editor(context, &card, &edit)?;
+    let mut changed = Vec::from_iter(set_project(&mut card, edit.project)?);
+    if !changed.is_empty() {
+        settings::check_plan_settings(context.state, &mut card.work)?;
+    }
+    changed.extend(set_placement(context.state, &mut card, edit.placement.unwrap_or_default())?);
+    changed.extend(schedules::edit(context, &mut card, edit.repeat.as_ref())?);
+    let is_unstarted = !card.is_to_do() && matches!(card.work.stage, Stage::Waiting | Stage::Ready);
+    if is_unstarted && card.work.is_stacked() && changed.contains(&"project") {
+        // A task stacks only on dependencies in its own repository.
+        card.enqueue(context)?;
+    }
+    if is_unstarted && !changed.is_empty() && card.work.stage == Stage::Ready {
+        if let Some(project) = lifecycle::inherited_project(context.state, &card.work)? {
+            card.work.project = project;
+        }
+        timers::schedule_assignment_from(context, task)?;
+    }
+    conversations::mark_active(context)?;
+    let old_details = lookup::text(context.state, task)?.unwrap_or_default();
+    let details = edit.details.filter(|details| *details != old_details);
+    rows::save_text(context.state, task, details.as_deref())?;
+    if edit.criteria.as_ref().is_some_and(|criteria| *criteria != card.work.criteria) {
+        card.work.withdraw_approval();
+    }
+    let priority = edit.priority.map(priorities::stored);
+    let changes = [
+        ("title", replace(&mut card.task.title, edit.title.map(Some))),
+        ("description", details.is_some()),
+        ("acceptance criteria", replace(&mut card.work.criteria, edit.criteria)),
+        ("idle timeout", replace(&mut card.work.lease_ticks, edit.lease_ticks)),
+        ("token budget", replace(&mut card.work.tokens_max, edit.tokens_max.map(Some))),
+        ("priority", replace(&mut card.work.priority, priority)),
+    ];
+    changed.extend(changed_names(changes));
+    if ["title", "description", "acceptance criteria"].iter().any(|it| changed.contains(it)) {
+        task_update::check_goal_is_editable(&card)?;
+    }
+    if changed.is_empty() {
+        return Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch });
+    }
+    schedules::check_retry(context.state, &card)?;
+    let mut summary = changed.join(", ");
+    if !edit.reason.is_empty() {
+        summary.push_str(&format!(" ({})", edit.reason));
+    }
+    card.add_step(context, StepKind::Edited, &summary, None)?;
+    if changed.contains(&"priority") {
+        // The task may have moved ahead of a scheduler run that is under way.
+        timers::schedule_assignment(context)?;
+    }
+    // The priority is no part of the agent's instructions.
+    if changed != ["priority"] {
+        consent::record_instructions(context, &mut card.work)?;
+        notifications::notify_edited(context, &card, &summary)?;
+    }
+    card.save_any(context)
+}
+
+/// Checks the fields as for a new task, and returns them trimmed.
+fn validated(given: &Edit) -> Result<Edit, Rejection> {
+    if *given == (Edit { reason: given.reason.clone(), ..Edit::default() }) {
+        let rule = "must change at least one of title, details, criteria, lease, max_tokens, \
+                    project, agent, model and machine";
+        return Err(Rejection::invalid("edit", rule));
+    }
+    let title = given.title.as_deref();
+    let title = title.map(|title| texts::trimmed_line("title", title, TASK_TITLE_CHARS_MAX));
+    let title = title.transpose()?.map(String::from);
+    let details = given.details.as_deref().unwrap_or_default();
+    texts::check_length("details", details, TASK_TEXT_CHARS_MAX)?;
+    let criteria = given.criteria.as_deref().map(settings::criteria).transpose()?;
+    given.lease_ticks.map_or(Ok(()), settings::check_lease)?;
+    texts::check_length("text", &given.reason, team::NOTE_CHARS_MAX)?;
+    let reason = given.reason.trim_matches(texts::is_blank).into();
+    let project =
+        given.project.as_deref().map(|it| settings::project("project", it)).transpose()?;
+    Ok(Edit { title, criteria, reason, project, ..given.clone() })
+}
+
+/// Sets the project, and returns the field's name if it changed.
+fn set_project(card: &mut Card, given: Option<String>) -> Result<Option<&'static str>, Rejection> {
+    if !replace(&mut card.work.project, given) {
+        return Ok(None);
+    }
+    if card.work.epoch > Epoch(0) {
+        let why = "its project cannot change after work has begun, so add a new task";
+        return Err(card.conflict(why));
+    }
+    Ok(Some("project"))
+}
+
+/// Sets the given parts of the placement, and returns the names of those that changed.
+fn set_placement(
+    state: &dyn Read,
+    card: &mut Card,
+    given: Placement,
+) -> Result<Vec<&'static str>, CommandError> {
+    if given.is_empty() {
+        return Ok(Vec::new());
+    }
+    let old = card.work.placement.clone().unwrap_or_default();
+    let part = |given: Option<String>, old: &Option<String>| {
+        given.or_else(|| old.clone()).filter(|value| !value.is_empty())
+    };
+    let profile = part(given.profile, &old.profile);
+    // A profile brings its own agent, and takes it along when it is cleared.
+    let own_agent = old.agent.clone().filter(|_| profile.is_none() && old.profile.is_none());
+    let wanted = Placement {
+        agent: part(given.agent, &own_agent),
+        model: part(given.model, &old.model),
+        machine: part(given.machine, &old.machine),
+        profile,
+    };
+    card.work.placement = settings::placement(state, Some(&wanted))?;
+    let new = card.work.placement.clone().unwrap_or_default();
+    if new != old && card.work.started.is_some() {
+        if card.work.stage == Stage::InProgress {
+            let why = "its agent, model and machine cannot change while an agent runs";
+            return Err(card.conflict(why).into());
+        }
+        // An escalated task is reassigned next, which chooses a machine again.
+        let is_pinned = card.work.repo().is_none() && card.work.stage != Stage::Escalated;
+        if is_pinned && (new.agent != old.agent || new.machine != old.machine) {
+            let why = "a task of `nexus task offer` stays with its agent and machine";
+            return Err(card.conflict(why).into());
+        }
+    }
+    let changes = [
+        ("agent", new.agent != old.agent),
+        ("model", new.model != old.model),
+        ("machine", new.machine != old.machine),
+        ("profile", new.profile != old.profile),
+    ];
+    Ok(changed_names(changes).collect())
+}
+
+fn changed_names<const N: usize>(
+    fields: [(&'static str, bool); N],
+) -> impl Iterator<Item = &'static str> {
+    fields.into_iter().filter_map(|(name, is_changed)| is_changed.then_some(name))
+}
+
+fn check_editor(context: &Context<'_>, card: &Card, edit: &Edit) -> Result<(), Rejection> {
+    card.check_can_manage()?;
+    if card.work.stage.status().is_finished() {
+        return Err(card.conflict("a finished task cannot be edited"));
+    }
+    // Workers start agents only for what a person has written or confirmed.
+    if card.work.is_confirmed && !card.is_by_person() {
+        return Err(Rejection::forbidden(
+            "caller: only a person may edit a task that a person wrote or confirmed; add a comment \
+             instead",
+        ));
+    }
+    if edit.tokens_max.is_some() {
+        people::check_person(context)?;
+    }
+    Ok(())
+}
+
+/// Replaces a field if a value is given, and returns whether the field changed.
+fn replace<T: PartialEq>(field: &mut T, value: Option<T>) -> bool {
+    let Some(value) = value.filter(|value| *value != *field) else { return false };
+    *field = value;
+    true
+}
+
+/// Adds a comment to the history. A person's comment on a parent also goes to its open subtasks.
+pub(crate) fn comment(
+    context: &mut Context<'_>,
+    task: TaskId,
+    epoch: Option<Epoch>,
+    comment: &Comment,
+) -> Result<Reply, CommandError> {
+    settings::check_comment(comment)?;
+    let mut card = Card::load_any(context, task)?;
+    epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&card, epoch))?;
+    if card.work.owner.as_ref() != Some(&card.by) && card.check_can_manage().is_err() {
+        let what = "caller: only a person or the task's author, approver or owner may comment";
+        return Err(Rejection::forbidden(what).into());
+    }
+    if briefs::comments_left(context.state, task)? == 0 {
+        return Err(Rejection::full(format!(
+            "task {task}: has 25 comments since its latest submission, which is the limit; send a \
+             message instead"
+        ))
+        .into());
+    }
+    conversations::mark_active(context)?;
+    let text = comment.text.trim_matches(texts::is_blank);
+    let step = card.step(context, StepKind::Commented, text)?;
+    let step = Step { file: comment.file.clone(), line: comment.line, ..step };
+    card.push_step(context.state, &step)?;
+    consent::record_instructions(context, &mut card.work)?;
+    if context.has(Rule::CommentsGetATurn)
+        && card.is_by_person()
+        && card.work.epoch != Epoch(0)
+        && matches!(
+            card.work.stage,
+            Stage::Waiting | Stage::Ready | Stage::InProgress | Stage::Escalated
+        )
+    {
+        card.work.has_new_comment = Some(true);
+    }
+    notifications::notify_commented(context, &card, &step)?;
+    let mut open = lookup::subtasks(context.state, &card.work)?;
+    open.retain(|it| {
+        card.is_by_person() && !it.status.is_finished() && it.stage() != Stage::Merging
+    });
+    let reply = card.save_any(context)?;
+    for subtask in open {
+        self::comment(context, subtask.id, None, comment)?;
+    }
+    Ok(reply)
+}

@@ -1,0 +1,94 @@
+//! Handles the timers of tasks. Leases run on ticks, so a wrong wall clock cannot end one.
+
+use crate::compat::Timer;
+use crate::context::{CommandError, Context};
+use crate::due::Due;
+use crate::limits::team;
+use crate::reply::Reply;
+use crate::tasks::landing::{holds, queue};
+use crate::tasks::model::{self, Stage};
+use crate::tasks::plans::subtasks;
+use crate::tasks::queries::{lookup, plan_steps};
+use crate::tasks::review::{first_review, submissions};
+use crate::tasks::scheduling::{failover, releases};
+use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::{notifications, rows, saving};
+use crate::wording::Reason;
+use crate::{TaskId, chat, consent, tally};
+
+/// Handles a task's timer: an open task fails, a finished one is deleted.
+pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    let Ok(id) = due.id.parse() else {
+        return Err(due.misnamed("a task").into());
+    };
+    let Some(before) = lookup::task(context.state, id)? else { return Ok(Reply::fired(0)) };
+    if before.finished_tick.is_some() {
+        if lookup::awaits_pull_request(context.state, &before)? {
+            rows::keep_longer(context, &before)?;
+        } else {
+            rows::forget(context, &before)?;
+        }
+        return Ok(Reply::fired(1));
+    }
+    if before.work.is_some() {
+        return end_lease(context, id, due);
+    }
+    let now = context.now;
+    let mut after = before.clone();
+    after.set_stage(Stage::Failed, now);
+    after.error_message = Some("TTL expired".into());
+    after.updated_at = model::next_updated_at(&before, now);
+    after.updated_by = chat::CLUSTER.into();
+    after.updated_by_name.clear();
+    rows::save(context, Some(&before), &after)?;
+    saving::update_dependents(context, &before, &after)?;
+    Ok(Reply::fired(1))
+}
+
+/// Handles a [`Timer`].
+pub(crate) fn fire_timer(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    match Timer::of(due) {
+        Timer::Failover => failover::fail_over(context),
+        Timer::Holds(first) => holds::release_some(context, first),
+        Timer::Dependents(task) => holds::update_dependents(context, task, due),
+        Timer::Plan(parent) => subtasks::fire(context, parent),
+        Timer::Settings => consent::settle_some(context),
+    }
+}
+
+/// Handles the timer of a task that is not finished.
+pub(crate) fn end_lease(
+    context: &mut Context<'_>,
+    id: TaskId,
+    due: &Due,
+) -> Result<Reply, CommandError> {
+    let (mut card, tick) = (Card::load(context, id)?, context.now.tick);
+    if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !card.work.is_deadline_extended {
+        // The cluster was stalled, so no lease could have been renewed.
+        card.set_deadline(tick);
+        card.work.is_deadline_extended = true;
+    } else if card.work.stage == Stage::InProgress {
+        let why = context.render(&Reason::TimedOut);
+        tally::count(context.state, "leases_ended")?;
+        card.record_outcome(context.state, false)?;
+        notifications::notify_unassigned(context, &card, &why)?;
+        releases::release(context, &mut card, &why)?;
+    } else if card.work.stage == Stage::Merging {
+        queue::expire(context, &mut card)?;
+    } else if card.work.first_reviewer.is_some() {
+        first_review::expire(context, &mut card)?;
+    } else if card.work.stage == Stage::Review {
+        let why = context.render(&Reason::ReviewTimedOut);
+        submissions::open_review_to_people(context, &mut card, &why)?;
+    } else if plan_steps::stopped_by(context.state, &card.work)?.is_some()
+        || card.overlapping_task(context.state)?.is_some()
+    {
+        // The parent is in the Inbox already, or the other task has a lease of its own.
+        card.set_deadline(tick);
+    } else {
+        let why = context.render(&Reason::NotTakenOver);
+        card.escalate(context, &why)?;
+    }
+    card.save(context)?;
+    Ok(Reply::fired(1))
+}

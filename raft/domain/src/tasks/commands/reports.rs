@@ -1,0 +1,214 @@
+//! Reports from the machine that runs a task's agent in a repository: its workspace, its
+//! checkpoints, and its checked result.
+
+use crate::command::repos::{Checkpoint, Report, Stored, Submission};
+use crate::context::{CommandError, Context};
+use crate::problem::Cause;
+use crate::reply::Reply;
+use crate::tasks::landing::{batches, commits, holds, queue, result_checks};
+use crate::tasks::model::{Action, Code, Hold, Outcome, Stage, StepDetail, StepKind};
+use crate::tasks::queries::whereabouts;
+use crate::tasks::review::submissions;
+use crate::tasks::scheduling::failover;
+use crate::tasks::updates::task_update::{self, Card, code_of};
+use crate::tasks::updates::{lifecycle, timers};
+use crate::tasks::validation::settings;
+use crate::wording::RepoText;
+use crate::{Epoch, RepoId, Rule, TaskId, consent, repos};
+
+/// Applies a report from a task's worker, checker or merger.
+pub(crate) fn report(
+    context: &mut Context<'_>,
+    task: TaskId,
+    epoch: Epoch,
+    tokens: Option<u64>,
+    report: &Report,
+) -> Result<Reply, CommandError> {
+    let mut card = Card::load(context, task)?;
+    task_update::check_epoch(&card, epoch)?;
+    if let Report::FollowedUp { text } = report {
+        follow_up(context, &mut card, text)?;
+        return card.save(context);
+    }
+    if let Report::Passed(batch) = report {
+        return batches::passed(context, card, batch);
+    }
+    if let Report::Publishing { task, result, branch } = report {
+        return batches::publishing(context, &card, (*task, result), branch.as_deref());
+    }
+    if let Report::Decided { task, result, onto, verdict } = report {
+        return batches::decided(context, card, (*task, result), onto, verdict);
+    }
+    if let Report::Checked { check: Some(check) } = report
+        && check.passed()
+        && matches!(card.work.hold(), Some(Hold::RedBase(base)) if *base == check.commit)
+    {
+        let repo = repos::existing(context.state, &code_of(&mut card)?.repo)?;
+        repos::check_holder(&repo, context.node)?;
+        holds::resume(context, &mut card)?;
+        return card.save(context);
+    }
+    if card.work.stage == Stage::Merging {
+        queue::report(context, &mut card, report)?;
+        return card.save(context);
+    }
+    if card.work.awaits_check() {
+        result_checks::report(context, &mut card, report)?;
+        return card.save(context);
+    }
+    card.check_stage(Action::Renew, "nobody is working on it")?;
+    if card.work.started.as_ref().is_none_or(|started| started.node != context.node) {
+        return Err(card.conflict("its agent is not on this machine").into());
+    }
+    card.work.latest_tokens = card.work.latest_tokens.max(tokens);
+    from_worker(context, &mut card, report)?;
+    card.save(context)
+}
+
+fn from_worker(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    report: &Report,
+) -> Result<(), CommandError> {
+    if matches!(report, Report::Checkpoint(_) | Report::Submitted(_)) {
+        consent::record_work(context, &mut card.work, context.node);
+    }
+    match report {
+        Report::Prepared { repo, base, notes } => {
+            if prepare(context, card, repo, base)? || !notes.is_empty() {
+                let text = context.render(&RepoText::Prepared { base: &base.commit, notes });
+                card.add_step(context, StepKind::Prepared, &text, None)?;
+            }
+            lifecycle::renew(card, context.now.tick);
+        }
+        Report::Checkpoint(checkpoint) => save_checkpoint(context, card, checkpoint)?,
+        Report::Submitted(submission) => submit(context, card, submission)?,
+        Report::NotCommitted { why } => {
+            let detail = (why.cause() == Some(Cause::Hook)).then_some(StepDetail::HookRefusal);
+            card.add_detailed_step(context, (StepKind::Refused, detail), why)?;
+            result_checks::try_again(context, card)?;
+        }
+        Report::Blocked { why } => {
+            if let Some(code) = &mut card.work.code {
+                code.blocked.clone_from(why);
+            }
+            lifecycle::renew(card, context.now.tick);
+        }
+        Report::Interrupted { why } => {
+            failover::interrupt(context, card, why.clone())?;
+            if let Some(code) = &mut card.work.code {
+                code.is_handed_over = true;
+            }
+        }
+        Report::NeedsPerson { why } => card.escalate(context, why)?,
+        Report::Landed { .. }
+        | Report::Conflict { .. }
+        | Report::MergeCheckFailed { .. }
+        | Report::Passed(_)
+        | Report::Publishing { .. }
+        | Report::Decided { .. } => {
+            return Err(card.conflict("it is not in the merge queue").into());
+        }
+        Report::Checked { .. } => return Err(card.conflict("it waits for no check").into()),
+        Report::FollowedUp { text } => follow_up(context, card, text)?,
+    }
+    Ok(())
+}
+
+/// Returns a task to the machine in whose workspace the work has resumed. An approval ends.
+fn follow_up(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(), CommandError> {
+    if !matches!(card.work.stage, Stage::Review | Stage::Merging | Stage::Escalated)
+        && card.work.hold().is_none()
+    {
+        return Err(card.conflict("it takes no follow-up now").into());
+    }
+    if card.work.breakdown.is_some() {
+        return Err(card.conflict("its agent only plans, so reply to the task instead").into());
+    }
+    let is_here = card.work.started.as_ref().is_some_and(|it| it.node == context.node);
+    // The agent of an offer takes its folder along when it moves.
+    let has_worktree = context.has(Rule::OffersTakeFollowUps)
+        && card.work.code.as_ref().is_some_and(|code| code.is_offered)
+        && whereabouts::moved_to(context.state, &card.work)?.is_none();
+    if !is_here || (card.work.repo().is_none() && !has_worktree) {
+        return Err(card.conflict("its workspace is not on this machine").into());
+    }
+    card.add_detailed_step(context, (StepKind::Returned, Some(StepDetail::FollowUp)), text)?;
+    card.work.check_failures = None;
+    card.work.withdraw_approval();
+    consent::record_instructions(context, &mut card.work)?;
+    card.begin(context)?;
+    code_of(card)?.is_follow_up = Some(true);
+    // The machine may have stopped being a worker during the review.
+    Ok(timers::schedule_failover(context)?)
+}
+
+/// Records the base of a task's workspace, and returns whether that has changed.
+fn prepare(
+    context: &Context<'_>,
+    card: &mut Card,
+    repo: &RepoId,
+    base: &Stored,
+) -> Result<bool, CommandError> {
+    if card.work.repo().is_some_and(|own| own != repo) {
+        return Err(card.conflict("it belongs to another repository").into());
+    }
+    // The history of an offer's folder is not known until now.
+    card.work.code.take_if(|code| code.repo != *repo);
+    let offered = || Code { repo: repo.clone(), is_offered: true, ..Code::default() };
+    let code = card.work.code.get_or_insert_with(offered);
+    commits::check_stored(context.state, code, base)?;
+    let is_new = code.base.as_ref().is_none_or(|known| known.commit != base.commit);
+    if is_new {
+        // A result means nothing against another base.
+        (code.base, code.result) = (Some(base.clone()), None);
+    }
+    code.blocked = None;
+    card.work.base = Some(base.commit.clone());
+    Ok(is_new)
+}
+
+fn save_checkpoint(
+    context: &Context<'_>,
+    card: &mut Card,
+    checkpoint: &Checkpoint,
+) -> Result<(), CommandError> {
+    checkpoint.session.as_deref().map_or(Ok(()), |it| repos::check_commit("session", it))?;
+    let code = code_of(card)?;
+    commits::check_stored(context.state, code, &checkpoint.files)?;
+    code.is_checkpoint_newer |=
+        code.checkpoint.as_ref().is_none_or(|old| old.files.commit != checkpoint.files.commit);
+    (code.checkpoint, code.checkpoint_at) = (Some(checkpoint.clone()), Some(context.now.at));
+    lifecycle::renew(card, context.now.tick);
+    Ok(())
+}
+
+/// Records a result. It goes to review if its check has passed, and otherwise back to the agent.
+fn submit(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    submission: &Submission,
+) -> Result<(), CommandError> {
+    let Submission { base, result, check, text, evidence, remarks, change } = submission;
+    change.as_ref().map_or(Ok(()), settings::check_change)?;
+    repos::check_commit("base", base)?;
+    check.as_ref().map_or(Ok(()), |check| repos::check_commit("check", &check.commit))?;
+    let code = code_of(card)?;
+    commits::check_stored(context.state, code, result)?;
+    code.set_result(base, result);
+    code.remarks.clone_from(remarks);
+    // A question or an answer keeps the stored message for the next result.
+    let is_result = remarks.as_ref().is_none_or(|remarks| remarks.outcome == Outcome::Result);
+    if change.is_some() || (is_result && code.has_changes()) {
+        code.change.clone_from(change);
+    }
+    card.work.base = Some(base.clone());
+    if let Some(check) = check.as_ref().filter(|check| !check.passed()) {
+        return result_checks::fail(context, card, check);
+    }
+    card.work.check_failures = None;
+    if let Some(owner) = &card.work.owner {
+        card.by.clone_from(owner);
+    }
+    submissions::submit(context, card, text, evidence, check.as_ref())
+}

@@ -1,0 +1,151 @@
+//! The check of a task's result. A worker checks its agent's result before it submits it. From
+//! state version 10 on, a result that a person or open agent has pushed is checked during its
+//! review. Either failure goes back to the task's owner.
+
+use crate::command::repos::{Check, Report};
+use crate::context::{CommandError, Context};
+use crate::limits::repos::CHECK_FAILURES_MAX;
+use crate::rejection::Rejection;
+use crate::store::{Direction, Fault, Store};
+use crate::tasks::landing::holds;
+use crate::tasks::model::{self, Stage, StepKind, Work};
+use crate::tasks::queries::reviewers;
+use crate::tasks::scheduling::scheduler;
+use crate::tasks::updates::task_update::{Card, code_of};
+use crate::wording::{ChangeText, RepoText};
+use crate::{CommitId, Rule, TaskId, repos, tables, tally};
+
+/// Requests the check of a result that is being submitted, unless a worker has made it.
+pub(crate) fn request(work: &mut Work, version: u32) {
+    if Rule::PushedResultsAreChecked.holds_at(version)
+        && work.started.is_none()
+        && let Some(code) = work.code.as_mut().filter(|it| !it.is_offered && it.has_changes())
+    {
+        code.is_check_pending = Some(true);
+    }
+}
+
+/// Applies a report on a task that awaits its check.
+pub(crate) fn report(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    report: &Report,
+) -> Result<(), CommandError> {
+    if reviewers::checker(context.state, &card.work)? != Some(context.node) {
+        return Err(card.conflict("this machine does not check it").into());
+    }
+    if let Report::Blocked { why } = report {
+        code_of(card)?.blocked.clone_from(why);
+        return Ok(());
+    }
+    let Report::Checked { check } = report else {
+        return Err(card.conflict("nobody is working on it").into());
+    };
+    let code = code_of(card)?;
+    (code.is_check_pending, code.blocked) = (None, None);
+    let Some(check) = check else { return Ok(()) };
+    if code.result.as_ref().is_none_or(|result| result.commit != check.commit) {
+        return Err(Rejection::invalid("check", "must be of the task's result").into());
+    }
+    if !check.passed() {
+        return fail(context, card, check);
+    }
+    card.work.check_failures = None;
+    Ok(add_to_submission(context.state, card.task.id, check)?)
+}
+
+/// Stores a check with the latest submission, where a worker's check is too.
+fn add_to_submission(state: &mut dyn Store, task: TaskId, check: &Check) -> Result<(), Fault> {
+    let range = tables::STEPS.prefix_range::<TaskId>(task);
+    let latest = tables::STEPS
+        .rows(&*state, range, Direction::Reverse)
+        .find(|row| !row.as_ref().is_ok_and(|(_, step)| step.kind != StepKind::Submitted))
+        .transpose()?;
+    let Some(((_, number), mut step)) = latest else { return Ok(()) };
+    step.check = Some(check.clone());
+    tables::STEPS.put(state, (task, number), &step)
+}
+
+/// Records a failed check, and returns the task to its owner.
+pub(crate) fn fail(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    check: &Check,
+) -> Result<(), CommandError> {
+    tally::count(context.state, "checks_failed")?;
+    if let Some(base) = check.red_base.as_ref().filter(|_| card.work.repo().is_some()) {
+        return fail_on_red_base(context, card, check, base);
+    }
+    let why = context.render(&RepoText::CheckFailed { check });
+    card.add_check_step(context, StepKind::CheckFailed, &why, Some(check))?;
+    try_again(context, card)
+}
+
+/// Records a check that fails on the base too, without counting it. The owner is told once, since
+/// the task may be the fix. After that the task waits.
+pub(crate) fn fail_on_red_base(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    check: &Check,
+    base: &CommitId,
+) -> Result<(), CommandError> {
+    repos::check_commit("red_base", base)?;
+    let tracking = code_of(card)?.tracking.get_or_insert_default();
+    let was_told = core::mem::replace(&mut tracking.knows_red_base, true);
+    let text = if was_told {
+        context.render(&ChangeText::StillRedBase { check, base })
+    } else {
+        context.render(&ChangeText::RedBase { check, base })
+    };
+    card.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
+    if was_told && card.work.stage == Stage::Review {
+        // No worker updates the base of a pushed result, so the merge queue's check decides.
+        Ok(add_to_submission(context.state, card.task.id, check)?)
+    } else if was_told {
+        holds::hold_on_red_base(context, card, base)
+    } else if card.work.stage == Stage::Merging {
+        code_of(card)?.must_merge_head = true;
+        Ok(scheduler::give_back(context, card)?)
+    } else {
+        next_turn(context, card)
+    }
+}
+
+/// Gives the owner another turn after a failed check or commit, or else asks a person.
+pub(crate) fn try_again(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
+    let failures = card.work.check_failures.unwrap_or_default().saturating_add(1);
+    card.work.check_failures = Some(failures);
+    if failures > CHECK_FAILURES_MAX {
+        card.work.check_failures = None;
+        card.record_outcome(context.state, false)?;
+        let why = context.render(&RepoText::CheckFailedTooOften);
+        return Ok(card.escalate(context, &why)?);
+    }
+    next_turn(context, card)
+}
+
+/// Gives a started agent another turn instead of a review, if a person has commented during its
+/// assignment. Only a prompt is sure to reach the agent. Returns whether the review has to wait.
+pub(crate) fn deliver_comments(
+    context: &mut Context<'_>,
+    card: &mut Card,
+) -> Result<bool, CommandError> {
+    if card.work.has_new_comment.take().is_none() || card.work.started.is_none() {
+        return Ok(false);
+    }
+    if let Some(code) = &mut card.work.code {
+        (code.remarks, code.interruption) = (None, None);
+    }
+    next_turn(context, card).map(|()| true)
+}
+
+fn next_turn(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
+    if let Some(code) = &mut card.work.code {
+        code.is_recheck = None;
+    }
+    match model::over_limit(&card.work) {
+        Some(why) => card.escalate(context, &why)?,
+        None => card.begin(context)?,
+    }
+    Ok(())
+}

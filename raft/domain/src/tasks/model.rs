@@ -1,0 +1,26 @@
+//! The stored types of tasks, and the facts that follow from one row alone.
+
+mod code_change;
+mod history;
+mod landing_state;
+mod plan;
+mod remarks;
+mod schedule;
+mod stages;
+mod task;
+mod worker_config;
+mod workflow;
+
+pub use code_change::Code;
+pub use history::{Commits, Step, StepDetail, StepKind};
+pub use landing_state::{Approved, Hold, PullRequest, PullRequestState, Tracking};
+pub use plan::{Breakdown, Phase};
+pub use remarks::{Outcome, Remarks};
+pub(crate) use schedule::{FAILED, IDLE};
+pub use schedule::{PauseCause, PauseChange, Schedule};
+pub use stages::{Action, Stage};
+pub use task::Task;
+pub(crate) use task::{TaskTotals, next_updated_at, number};
+pub use worker_config::WorkerConfig;
+pub(crate) use workflow::{History, machine, over_limit};
+pub use workflow::{Promise, PromiseStatus, Started, Work};

@@ -1,0 +1,62 @@
+//! The facts that a worker adds to a submission for its reviewer.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::{StepDetail, Work};
+
+/// The way in which an agent's turn has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Outcome {
+    /// The agent has changed files, and considers the work done.
+    #[n(0)]
+    #[default]
+    Result,
+    /// The agent has answered without changing a file.
+    #[n(1)]
+    Answer,
+    /// The agent needs a reply to continue.
+    #[n(2)]
+    Question,
+    /// The agent cannot do the task.
+    #[n(3)]
+    GaveUp,
+}
+
+impl Outcome {
+    /// Returns the detail of a submission's step; `None` for an ordinary result.
+    pub(crate) fn detail(self) -> Option<StepDetail> {
+        match self {
+            Self::Result => None,
+            Self::Answer => Some(StepDetail::Answer),
+            Self::Question => Some(StepDetail::Question),
+            Self::GaveUp => Some(StepDetail::GaveUp),
+        }
+    }
+}
+
+/// The outcome of a turn, and warnings about its result.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Remarks {
+    /// The outcome. Only a result is checked.
+    #[n(0)]
+    pub outcome: Outcome,
+    /// Sentences on deleted tests, work outside the commit, and the like.
+    #[n(1)]
+    pub warnings: Vec<String>,
+    /// The hosts that the sandbox did not let the task reach.
+    #[n(2)]
+    pub refused_hosts: Vec<String>,
+}
+
+impl Work {
+    /// Returns the outcome of the latest submission.
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        let remarks = self.code.as_ref().and_then(|code| code.remarks.as_ref());
+        remarks.map(|remarks| remarks.outcome).unwrap_or_default()
+    }
+}

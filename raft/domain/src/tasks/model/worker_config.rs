@@ -1,0 +1,61 @@
+//! The configuration of a worker machine.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::RepoId;
+use crate::command::board::Offer;
+use crate::command::repos::Pause;
+
+/// The configuration of a worker machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct WorkerConfig {
+    /// The repositories in which the machine starts agents.
+    #[n(0)]
+    pub offers: Vec<Offer>,
+    /// The person who last changed the configuration.
+    #[n(1)]
+    pub by: String,
+    /// The daily token budget, after which the machine gets no more tasks.
+    #[n(2)]
+    pub tokens_a_day: Option<u64>,
+    /// True if the daily budget is used up.
+    #[n(3)]
+    pub is_over_budget: bool,
+    /// The agents that the machine does not start for now, if there are any. State version 9.
+    #[n(4)]
+    pub pauses: Option<Vec<Pause>>,
+}
+
+impl WorkerConfig {
+    /// Returns the offer for a project. A task without a project matches only if the machine has
+    /// exactly one offer.
+    #[must_use]
+    pub fn offer_for(&self, project: &str) -> Option<&Offer> {
+        match self.offers.as_slice() {
+            [only] if project.is_empty() => Some(only),
+            all => all.iter().find(|offer| offer.project == project),
+        }
+    }
+
+    /// Returns the offer for an added repository, by the repository's id.
+    #[must_use]
+    pub fn offer_in(&self, repo: &RepoId) -> Option<&Offer> {
+        self.offers.iter().find(|offer| offer.repo.as_deref() == Some(repo))
+    }
+
+    /// Returns the pause of an agent.
+    #[must_use]
+    pub fn pause_of(&self, agent: &str) -> Option<&Pause> {
+        self.pauses.iter().flatten().find(|pause| pause.agent.eq_ignore_ascii_case(agent))
+    }
+
+    /// Removes and returns all pauses, except that of one agent, which ends.
+    pub(crate) fn take_other_pauses(&mut self, agent: &str) -> Vec<Pause> {
+        let mut pauses = self.pauses.take().unwrap_or_default();
+        pauses.retain(|pause| !pause.agent.eq_ignore_ascii_case(agent));
+        pauses
+    }
+}

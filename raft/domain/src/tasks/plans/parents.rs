@@ -1,0 +1,198 @@
+//! The parent task of a plan: its proposal, the confirmation, and its combined answer.
+//!
+//! The parent's agent only reads, so the parent never lands anything.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::command::board::{Evidence, Placement, Subtask};
+use crate::command::landing::ChangePlan;
+use crate::context::{CommandError, Context};
+use crate::limits::team;
+use crate::rejection::Rejection;
+use crate::reply::Reply;
+use crate::store::Fault;
+use crate::tables::PROPOSED_PLANS;
+use crate::tasks::model::{self, Code, Outcome, Phase, Stage, StepDetail, StepKind, Work};
+use crate::tasks::queries::lookup;
+use crate::tasks::updates::lifecycle;
+use crate::tasks::updates::new_tasks::{self, NewTask};
+use crate::tasks::updates::task_update::Card;
+use crate::tasks::validation::plan_checks;
+use crate::{Rule, TaskId, consent, conversations, people, senders, texts, wording};
+
+/// Stores the proposal of a parent's agent, and asks a person to confirm it.
+pub(crate) fn propose(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    text: &str,
+    given: &[Subtask],
+) -> Result<(), CommandError> {
+    let Some(plan) = card.work.breakdown.as_mut().filter(|it| it.phase == Phase::Planning) else {
+        return Err(Rejection::invalid("subtasks", "the task is not being planned").into());
+    };
+    let checked = plan_checks::check_plan(context.state, &card.work.project, given)??;
+    (plan.phase, plan.revision) = (Phase::Proposed, plan.revision.saturating_add(1));
+    plan.total = count(&checked);
+    PROPOSED_PLANS.put(context.state, card.task.id, &checked)?;
+    consent::record_instructions(context, &mut card.work)?;
+    if let Some(owner) = &card.work.owner {
+        card.by.clone_from(owner);
+    }
+    lifecycle::add_submission(
+        context,
+        card,
+        StepDetail::Plan,
+        texts::truncate(text, team::OUTPUT_CHARS_MAX),
+    )?;
+    card.enter(Stage::Review, context.now.tick);
+    let asked = card.work.approver.as_ref().unwrap_or(&card.task.created_by);
+    // Without a reviewer, the plan appears in every person's Inbox.
+    if people::is_person(asked)
+        && senders::can_review(context.state, &card.task, &card.work, asked)?
+    {
+        card.work.reviewer = Some(asked.clone());
+    }
+    Ok(())
+}
+
+fn count(plan: &[Subtask]) -> u32 {
+    u32::try_from(plan.len()).unwrap_or(u32::MAX)
+}
+
+/// Confirms a plan, as it was proposed or with a person's edits.
+pub(crate) fn confirm_plan(
+    context: &mut Context<'_>,
+    task: TaskId,
+    revision: u32,
+    edited: Option<&[Subtask]>,
+    note: Option<&str>,
+) -> Result<Reply, CommandError> {
+    let note = note.unwrap_or_default();
+    texts::check_length("text", note, team::NOTE_CHARS_MAX)?;
+    let mut card = Card::load(context, task)?;
+    let Some(plan) = card.work.breakdown.as_ref().filter(|_| card.work.has_proposal()) else {
+        return Err(card.conflict("it has no proposed plan to confirm").into());
+    };
+    if plan.revision != revision {
+        let now = plan.revision;
+        let why = format!("its plan has changed (revision {now}, not {revision}): read it again");
+        return Err(card.conflict(&why).into());
+    }
+    conversations::mark_active(context)?;
+    confirm(context, &mut card, note.trim_matches(texts::is_blank), edited)?;
+    card.save(context)
+}
+
+/// Creates the subtasks of a proposed plan, and makes the parent wait for them.
+pub(crate) fn confirm(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    text: &str,
+    edited: Option<&[Subtask]>,
+) -> Result<(), CommandError> {
+    people::check_person(context)?;
+    let proposed = lookup::proposal(context.state, card.task.id)?;
+    let plan =
+        plan_checks::check_plan(context.state, &card.work.project, edited.unwrap_or(&proposed))??;
+    consent::record_instructions(context, &mut card.work)?;
+    let ids = create_subtasks(context, card, &plan)?;
+    PROPOSED_PLANS.delete(context.state, card.task.id)?;
+    let breakdown = card.work.breakdown.get_or_insert_default();
+    (breakdown.phase, breakdown.subtasks, breakdown.total) = (Phase::Running, ids, count(&plan));
+    // From now on, only its subtasks decide when the parent continues.
+    let needs = core::mem::take(&mut card.work.needs);
+    breakdown.needs =
+        (context.has(Rule::SubtasksBuildOnParent) && !needs.is_empty()).then_some(needs);
+    card.work.former.clear();
+    card.enter(Stage::Waiting, context.now.tick);
+    card.add_detailed_step(context, (StepKind::Confirmed, Some(StepDetail::Plan)), text)?;
+    card.work.breakdown.get_or_insert_default().confirmed_step = Some(card.work.steps);
+    Ok(())
+}
+
+/// Numbers the subtasks in the order of the plan, and queues each after its dependencies.
+fn create_subtasks(
+    context: &mut Context<'_>,
+    parent: &Card,
+    plan: &[Subtask],
+) -> Result<Vec<TaskId>, CommandError> {
+    let (mut cards, mut ids) = (BTreeMap::new(), BTreeMap::new());
+    for (position, subtask) in (1_u32..).zip(plan) {
+        let wanted = NewTask {
+            source_meeting: None,
+            metadata: None,
+            ttl: None,
+            title: Some(&subtask.title),
+            text: Some(subtask.text.as_str()).filter(|text| !text.is_empty()),
+        };
+        let card = new_tasks::derive(context, &parent.by, &wanted, settings(parent, subtask))?;
+        ids.insert(position, card.task.id);
+        cards.insert(position, (card, &subtask.after));
+    }
+    for position in plan_checks::dependency_order(plan)? {
+        let Some((mut card, after)) = cards.remove(&position) else { continue };
+        card.work.needs = after.iter().filter_map(|needed| ids.get(needed).copied()).collect();
+        consent::record_creation(context, &mut card.work)?;
+        card.launch(context)?;
+    }
+    Ok(ids.into_values().collect())
+}
+
+/// Returns the settings of a subtask.
+fn settings(parent: &Card, subtask: &Subtask) -> Work {
+    let (work, is_same_repo) = (&parent.work, subtask.project.is_empty());
+    let placement = work.placement.clone().map(|given| Placement { machine: None, ..given });
+    let branch = work.branch().filter(|_| is_same_repo).map(String::from);
+    // A subtask's author is a person, whose choice of an agent as approver lets it land changes.
+    let is_chosen =
+        |id: &String| people::is_person(id) || people::is_person(&parent.task.created_by);
+    Work {
+        criteria: subtask.criteria.clone(),
+        project: if is_same_repo { work.project.clone() } else { subtask.project.clone() },
+        placement: placement.filter(|placement| !placement.is_empty()),
+        change: Some(ChangePlan { branch, is_stacked: true, ..ChangePlan::default() }),
+        approver: work.approver.clone().filter(is_chosen),
+        breakdown: None,
+        parent: Some(parent.task.id),
+        ..work.inherited()
+    }
+}
+
+/// Checks a submission of a parent. Returns `true` if that was its combined answer, which finishes
+/// the parent without a review.
+pub(crate) fn take_answer(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    text: &str,
+    evidence: &Evidence,
+) -> Result<bool, CommandError> {
+    let Some(phase) = card.work.phase() else { return Ok(false) };
+    if card.work.code.as_ref().is_some_and(Code::has_changes) {
+        return Err(Rejection::invalid("result", "a planning agent cannot change files").into());
+    }
+    if phase != Phase::Combining {
+        return Ok(false);
+    }
+    let answer = [evidence.output.trim(), text.trim()].into_iter().find(|it| !it.is_empty());
+    match answer.filter(|_| card.work.outcome() != Outcome::GaveUp) {
+        Some(answer) => lifecycle::finish_with_answer(context, card, answer.into())?,
+        None => lifecycle::finish_with_list(context, card, &wording::plans::no_answer())?,
+    }
+    Ok(true)
+}
+
+/// Gives the parent's agent its last turn, if the budget allows it.
+pub(crate) fn combine(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
+    card.work.set_phase(Phase::Combining);
+    for subtask in lookup::subtasks(context.state, &card.work)?.into_iter().filter_map(|it| it.work)
+    {
+        consent::record_subtask_authors(context, &mut card.work, &subtask);
+    }
+    match model::over_limit(&card.work) {
+        Some(why) => lifecycle::finish_with_list(context, card, &why),
+        None => card.enqueue(context),
+    }
+}

@@ -1,0 +1,56 @@
+//! Takes the steps of a parent's timer, a few at a time, because all subtasks would not fit one
+//! entry.
+
+use alloc::format;
+
+use crate::context::{CommandError, Context};
+use crate::limits::repos::RELEASED_MAX;
+use crate::reply::Reply;
+use crate::store::Fault;
+use crate::tasks::model::{Phase, Stage, StepKind};
+use crate::tasks::plans::parents;
+use crate::tasks::queries::lookup;
+use crate::tasks::queries::plan_steps::{self, PlanStep};
+use crate::tasks::scheduling::failover;
+use crate::tasks::updates::notifications;
+use crate::tasks::updates::task_update::Card;
+use crate::{TaskId, wording};
+
+/// Handles a parent's timer. Each step sets the timer again if another one follows.
+pub(crate) fn fire(context: &mut Context<'_>, parent: TaskId) -> Result<Reply, CommandError> {
+    for taken in 0..RELEASED_MAX {
+        let work = lookup::work_of(context.state, parent)?.unwrap_or_default();
+        let Some(step) = plan_steps::next_plan_step(context.state, &work)? else {
+            return Ok(Reply::fired(taken));
+        };
+        let id = if let PlanStep::Cancel(id) | PlanStep::Stop(id) = step { id } else { parent };
+        let mut card = Card::load(context, id)?;
+        match step {
+            PlanStep::Cancel(_) => cancel(context, &mut card, parent)?,
+            PlanStep::EndCancellation => {
+                card.work.breakdown.get_or_insert_default().is_cancelling = false;
+            }
+            PlanStep::Combine => parents::combine(context, &mut card)?,
+            PlanStep::Wait => {
+                card.work.set_phase(Phase::Running);
+                card.enqueue(context)?;
+            }
+            PlanStep::Escalate(why) => card.escalate(context, &why)?,
+            PlanStep::Stop(_) => {
+                failover::interrupt(context, &mut card, wording::plans::stopped_at_budget(parent))?;
+            }
+        }
+        card.save_in_batch(context)?;
+    }
+    Ok(Reply::fired(RELEASED_MAX))
+}
+
+/// Cancels a subtask, which keeps its commits. No failure is counted for its owner.
+fn cancel(context: &mut Context<'_>, card: &mut Card, parent: TaskId) -> Result<(), Fault> {
+    let why = wording::plans::parent_cancelled(parent);
+    notifications::notify_unassigned(context, card, &format!("it was cancelled: {why}"))?;
+    card.enter(Stage::Cancelled, context.now.tick);
+    card.add_step(context, StepKind::Cancelled, &why, None)?;
+    card.work.reason = Some(why);
+    Ok(())
+}

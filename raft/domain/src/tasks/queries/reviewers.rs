@@ -1,0 +1,78 @@
+//! The machines that check a submitted result, and that make its first review.
+
+use alloc::vec::Vec;
+
+use crate::command::board::Placement;
+use crate::command::presence::NodeState;
+use crate::conversations::node_state;
+use crate::repos::{self, Repository};
+use crate::store::{Fault, Read};
+use crate::tasks::model::Work;
+use crate::tasks::queries::machines::{Machines, Obstacle};
+use crate::tasks::queries::routing::{self, Candidate, Gate};
+use crate::{NodeId, profiles};
+
+/// Returns the machine that has to check a task's result now, if there is one.
+///
+/// The check runs code that nobody has reviewed. So a worker runs it only for a task that a person
+/// has added or confirmed, and otherwise the machine from which the code was pushed.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn checker(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+    let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(None) };
+    let Some(repo) = repos::repository(state, &code.repo)? else { return Ok(None) };
+    let all = routing::judge(state, &repo, work, &checkers(state, &repo, work)?)?;
+    Ok(all.into_iter().find(Candidate::consents).map(|candidate| candidate.node))
+}
+
+/// Returns the machines that could check a task's result now if they consent, the best one first.
+pub(crate) fn checkers(
+    state: &dyn Read,
+    repo: &Repository,
+    work: &Work,
+) -> Result<Vec<NodeId>, Fault> {
+    let mut found = Vec::new();
+    let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(found) };
+    let mut nodes = if work.is_confirmed { repos::workers(state, &repo.id)? } else { Vec::new() };
+    nodes.sort_by_key(|node| code.pushed_from != Some(*node));
+    for node in nodes.into_iter().chain(code.pushed_from) {
+        // A check needs no agent.
+        let has_workspaces = repo.holder(node).is_some_and(|holder| {
+            holder.is_added && holder.problem.as_ref().is_none_or(|it| it.agent.is_some())
+        });
+        if has_workspaces && node_state(state, node)? == NodeState::Up {
+            found.push(node);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the machine that has to make a task's first review now, if there is one: a worker that
+/// has the profile's agent, preferably the task's own.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn first_review_machine(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+    choose_machine(state, work, work)
+}
+
+/// Chooses the machine of a first review among those that consent to `judged`.
+pub(crate) fn choose_machine(
+    state: &dyn Read,
+    work: &Work,
+    judged: &Work,
+) -> Result<Option<NodeId>, Fault> {
+    let (Some(name), Some(repo)) = (&work.first_reviewer, work.repo()) else { return Ok(None) };
+    let Some(profile) = profiles::profile(state, name)? else { return Ok(None) };
+    let placement = Placement { agent: Some(profile.settings.agent), ..Placement::default() };
+    let wanted = Work { placement: Some(placement), ..Work::default() };
+    let (machines, own) = (Machines::load(state)?, work.started.as_ref().map(|it| it.node));
+    let gate = Gate::new(state, &machines.trust, judged)?;
+    // A review does not count towards a worker's agents, or it would wait behind every task.
+    let able = (machines.all.iter()).filter(|machine| {
+        matches!(machine.check(&wanted, Some(repo)), Ok(_) | Err(Obstacle::Busy))
+            && gate.worker(machine.node, machines.repository(Some(repo))).consents()
+    });
+    Ok(able.map(|machine| machine.node).min_by_key(|node| (own != Some(*node), *node)))
+}

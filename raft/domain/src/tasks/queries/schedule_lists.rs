@@ -1,0 +1,60 @@
+//! Lists of schedules, from their index by time.
+
+use alloc::vec::Vec;
+
+use crate::TaskId;
+use crate::store::{Direction, Fault, Read};
+use crate::tables::{SCHEDULES, TASKS};
+use crate::tasks::model::{FAILED, IDLE, Schedule, Stage, Task};
+use crate::tasks::queries::lookup;
+
+/// Returns all schedules by their next time. Those without one come last.
+pub fn schedules(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
+    let keys = SCHEDULES.keys(state, SCHEDULES.all(), Direction::Forward);
+    keys.map(move |key| TASKS.require(state, key?.1))
+}
+
+/// Returns the schedules that nexus has paused.
+pub fn failed_schedules(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
+    let keys = SCHEDULES.keys(state, SCHEDULES.prefix_range::<u64>(FAILED), Direction::Forward);
+    keys.map(move |key| TASKS.require(state, key?.1))
+}
+
+/// Returns the schedules that wait for an unfinished occurrence, and are not paused.
+pub fn blocked_schedules(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
+    let keys = SCHEDULES.keys(state, SCHEDULES.prefix_range::<u64>(IDLE), Direction::Forward);
+    let is_paused = |task: &Task| task.live_schedule().is_some_and(|it| it.pause.is_some());
+    keys.map(move |key| TASKS.require(state, key?.1))
+        .filter(move |task| !task.as_ref().is_ok_and(is_paused))
+}
+
+/// Returns the schedules that have missed a time by `now`, and whose occurrence waits for a worker.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn stalled_schedules(state: &dyn Read, now: u64) -> Result<Vec<Task>, Fault> {
+    let mut found = Vec::new();
+    for task in blocked_schedules(state) {
+        let task = task?;
+        let overdue = task.live_schedule().filter(|it| it.repeat.next <= now);
+        let Some(id) = overdue.and_then(|it| it.open.first().copied()) else { continue };
+        let Some(work) = lookup::work_of(state, id)? else { continue };
+        let subtasks = lookup::subtasks(state, &work)?;
+        let has =
+            |stage: Stage| work.stage == stage || subtasks.iter().any(|it| it.stage() == stage);
+        if has(Stage::Ready) && !has(Stage::InProgress) {
+            found.push(task);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the schedule that is due first, perhaps in the future.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn next_schedule(state: &dyn Read) -> Result<Option<(TaskId, Schedule)>, Fault> {
+    let first = SCHEDULES.keys(state, SCHEDULES.all(), Direction::Forward).next().transpose()?;
+    let Some((_, id)) = first.filter(|(time, _)| *time < FAILED) else { return Ok(None) };
+    Ok(TASKS.require(state, id)?.schedule.map(|schedule| (id, *schedule)))
+}

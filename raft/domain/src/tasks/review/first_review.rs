@@ -1,0 +1,147 @@
+//! The first review: a repository's read-only profile reviews a submission before its approver is
+//! asked. From state version 11 on.
+//!
+//! The task is in review meanwhile, so a person can decide at any time. The profile can send the
+//! task back twice, and never approves it. Every other outcome, including a failure and a timeout,
+//! adds a step to the history and asks the approver.
+
+use alloc::format;
+
+use crate::command::board::Comment;
+use crate::command::profiles::{FirstReview, Verdict};
+use crate::context::{CommandError, Context};
+use crate::limits::{profiles as limits, team};
+use crate::reply::Reply;
+use crate::store::Fault;
+use crate::tasks::model::{self, Code, Step, StepKind, Work};
+use crate::tasks::queries::{briefs, lookup, reviewers};
+use crate::tasks::review::submissions;
+use crate::tasks::scheduling::scheduler;
+use crate::tasks::updates::task_update::{self, Card};
+use crate::tasks::validation::settings;
+use crate::{Epoch, TaskId, chat, consent, profiles, repos, tally, texts, tokens};
+
+/// Requests the first review of a task that was just submitted. Returns `false` if there is none.
+pub(crate) fn request(context: &mut Context<'_>, card: &mut Card) -> Result<bool, Fault> {
+    let has_changes = card.work.code.as_ref().is_some_and(Code::has_changes);
+    let Some(repo) = card.work.repo().filter(|_| has_changes) else { return Ok(false) };
+    let target = repos::repository(context.state, repo)?.and_then(|repo| repo.target);
+    let Some(name) = target.and_then(|target| target.reviewer) else { return Ok(false) };
+    card.work.first_reviewer = Some(name.clone());
+    let why = if !card.work.is_confirmed {
+        "workers start agents only for tasks that a person has added or confirmed"
+    } else if tokens::token_of(&card.by).is_some() {
+        "it was submitted with an agent token, which cannot start agents"
+    } else if reviewers::first_review_machine(context.state, &card.work)?.is_none() {
+        let without_reviewer = Work { first_reviewer: None, ..card.work.clone() };
+        if reviewers::choose_machine(context.state, &card.work, &without_reviewer)?.is_some() {
+            "an untrusted machine changed the profile; accept it with `nexus profile trust` on a \
+             worker"
+        } else {
+            "no worker that has its agent is available"
+        }
+    } else {
+        card.work.until_tick = Some(context.now.tick.saturating_add(limits::REVIEW_TICKS));
+        return Ok(true);
+    };
+    card.work.first_reviewer = None;
+    record_failure(context, card, &name, why)?;
+    Ok(false)
+}
+
+/// Applies the result of a first review.
+pub(crate) fn report_first_review(
+    context: &mut Context<'_>,
+    task: TaskId,
+    epoch: Epoch,
+    result: &FirstReview,
+) -> Result<Reply, CommandError> {
+    let mut card = Card::load(context, task)?;
+    task_update::check_epoch(&card, epoch)?;
+    let is_here = reviewers::first_review_machine(context.state, &card.work)? == Some(context.node);
+    let Some(name) = card.work.first_reviewer.clone().filter(|_| is_here) else {
+        return Err(card.conflict("it waits for no first review by this machine").into());
+    };
+    let text = texts::truncate(result.text.trim_matches(texts::is_blank), team::NOTE_CHARS_MAX);
+    if result.verdict == Verdict::Failed {
+        record_failure(context, &mut card, &name, &text)?;
+        ask_approver(context, &mut card)?;
+        return card.save(context);
+    }
+    card.by = profiles::id_of(&name);
+    let has_comments = add_comments(context, &mut card, &result.comments)?;
+    if result.verdict == Verdict::ChangesRequested && text.is_empty() && !has_comments {
+        record_failure(context, &mut card, &name, "it requested changes without naming any")?;
+        ask_approver(context, &mut card)?;
+        return card.save(context);
+    }
+    if has_comments || result.verdict == Verdict::ChangesRequested {
+        consent::record_work(context, &mut card.work, context.node);
+    }
+    let returns = card.work.first_review_returns.unwrap_or_default();
+    let may_return =
+        returns < limits::REVIEW_RETURNS_MAX && model::over_limit(&card.work).is_none();
+    if result.verdict == Verdict::ChangesRequested && may_return {
+        card.work.first_review_returns = Some(returns.saturating_add(1));
+        tally::count(context.state, "tasks_returned")?;
+        let text = if text.is_empty() { "see the comments" } else { text.as_str() };
+        card.add_step(context, StepKind::Returned, text, None)?;
+        card.work.withdraw_approval();
+        scheduler::give_back(context, &mut card)?;
+        return card.save(context);
+    }
+    let conclusion = if result.verdict == Verdict::Passed {
+        "No objections."
+    } else {
+        "Recommends changes, but may not send the task back."
+    };
+    card.add_step(context, StepKind::Reviewed, format!("{conclusion} {text}").trim_end(), None)?;
+    ask_approver(context, &mut card)?;
+    card.save(context)
+}
+
+/// Handles the deadline of a first review.
+pub(crate) fn expire(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
+    let name = card.work.first_reviewer.clone().unwrap_or_default();
+    record_failure(context, card, &name, "it did not finish within 20 minutes")?;
+    ask_approver(context, card)
+}
+
+/// Adds the valid comments for which the history has room. Returns whether it added any.
+fn add_comments(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    comments: &[Comment],
+) -> Result<bool, Fault> {
+    let room = briefs::comments_left(context.state, card.task.id)?.min(limits::REVIEW_COMMENTS_MAX);
+    let mut has_added = false;
+    for comment in comments.iter().filter(|it| settings::check_comment(it).is_ok()).take(room) {
+        let step = card.step(context, StepKind::Commented, &comment.text)?;
+        let step = Step { file: comment.file.clone(), line: comment.line, ..step };
+        card.push_step(context.state, &step)?;
+        has_added = true;
+    }
+    Ok(has_added)
+}
+
+fn record_failure(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    name: &str,
+    why: &str,
+) -> Result<(), Fault> {
+    let text = format!("No first review: {}.", why.trim_end_matches('.'));
+    let step = card.step(context, StepKind::Reviewed, &text)?;
+    card.push_step(context.state, &Step { by: profiles::id_of(name), ..step })
+}
+
+/// Ends the first review, and does what a submission without one does at once.
+fn ask_approver(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
+    let work = &mut card.work;
+    (work.first_reviewer, work.until_tick, work.is_deadline_extended) = (None, None, false);
+    card.by = work.owner.clone().unwrap_or_else(|| chat::CLUSTER.into());
+    let submission = lookup::last_submission(context.state, card.task.id)?;
+    let (text, evidence, check) =
+        submission.map(|step| (step.text, step.evidence, step.check)).unwrap_or_default();
+    submissions::ask_approver(context, card, &text, &evidence.unwrap_or_default(), check.as_ref())
+}

@@ -1,0 +1,59 @@
+//! Applies a machine's answer to the question whether it consents to a task.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::vec::Vec;
+
+use crate::command::presence::NodeState;
+use crate::consent::Ledger;
+use crate::context::{CommandError, Context};
+use crate::conversations::node_state;
+use crate::store::Fault;
+use crate::tasks::model::{Stage, Task};
+use crate::tasks::queries::routing::{Candidate, Routing};
+use crate::tasks::updates::task_update::Card;
+use crate::{TaskId, cluster, mail};
+
+/// Stores the ledger with a new answer. A task that every candidate has declined needs a person,
+/// unless it already waits for a review.
+pub(crate) fn save_answer(
+    context: &mut Context<'_>,
+    id: TaskId,
+    ledger: Ledger,
+) -> Result<(), CommandError> {
+    let mut card = Card::load(context, id)?;
+    card.work.consent = Some(Box::new(ledger));
+    let all = Routing::load(context.state)?.candidates(context.state, &card.task, &card.work)?;
+    if card.work.stage != Stage::Review && all.iter().all(Candidate::has_declined_task) {
+        let name = cluster::display_name(context.state, context.node)?;
+        let why = format!("consent was declined on {name}, and no other machine can take it");
+        card.escalate(context, &why)?;
+    } else if all.iter().any(Candidate::has_declined_task) {
+        report_offline_wait(context, &card.task, &all)?;
+    }
+    card.save(context).map(drop)
+}
+
+/// Tells a task's author if all candidates that have not declined are offline.
+fn report_offline_wait(
+    context: &mut Context<'_>,
+    task: &Task,
+    candidates: &[Candidate],
+) -> Result<(), Fault> {
+    let mut offline = Vec::new();
+    for candidate in candidates.iter().filter(|it| !it.has_declined_task()) {
+        if node_state(context.state, candidate.node)? == NodeState::Up {
+            return Ok(());
+        }
+        offline.push(cluster::display_name(context.state, candidate.node)?);
+    }
+    if offline.is_empty() {
+        return Ok(());
+    }
+    let (id, name) = (task.id, cluster::display_name(context.state, context.node)?);
+    let text = format!(
+        "Task {id} waits until {} is online, because consent was declined on {name}.",
+        offline.join(" or ")
+    );
+    mail::notify(context, &task.created_by, &mail::Subject::Task(id), &text, false)
+}

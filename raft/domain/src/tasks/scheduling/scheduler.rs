@@ -1,0 +1,207 @@
+//! The scheduler: a ready task goes to the best matching conversation that is waiting for messages,
+//! or else to a worker machine that starts an agent for it. A task of a repository, or one with a
+//! placement, goes to a conversation only if that is its owner.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use crate::command::presence::NodeState;
+use crate::context::{CommandError, Context};
+use crate::conversations::{self, CallerRow, node_state};
+use crate::due::Due;
+use crate::limits::team;
+use crate::reply::Reply;
+use crate::store::{Fault, Read};
+use crate::tasks::model::{self, History, Stage, Started, StepKind, Work};
+use crate::tasks::queries::machines::{self, Machines};
+use crate::tasks::queries::priorities::{List, Position};
+use crate::tasks::queries::routing::{self, Gate};
+use crate::tasks::queries::{lookup, open_agents, whereabouts};
+use crate::tasks::scheduling::failover;
+use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::timers;
+use crate::wording::Reason;
+use crate::{Rule, cluster, tables, tally};
+
+/// Gives a task back to its previous owner. Returns `false` if that needs an agent for which no
+/// machine has capacity now, or another task of its schedule is in progress.
+pub(crate) fn resume(
+    context: &mut Context<'_>,
+    card: &mut Card,
+    machines: &Machines,
+) -> Result<bool, Fault> {
+    if card.overlapping_task(context.state)?.is_some() {
+        return Ok(false);
+    }
+    if card.work.started.is_some() && card.work.repo().is_some() {
+        return failover::resume(context, card, machines);
+    }
+    match find_capacity(context.state, machines, &mut card.work)? {
+        None => {
+            let why = context.render(&Reason::NoWorker);
+            card.escalate(context, &why)?;
+        }
+        Some(true) => card.begin(context)?,
+        Some(false) => return Ok(false),
+    }
+    Ok(true)
+}
+
+/// Moves a task to the machine where its started agent is, and returns whether that machine has
+/// capacity; `None` if the machine does not offer the project. A task without a started agent needs
+/// no capacity.
+pub(crate) fn find_capacity(
+    state: &dyn Read,
+    machines: &Machines,
+    work: &mut Work,
+) -> Result<Option<bool>, Fault> {
+    let moved = whereabouts::moved_to(state, work)?;
+    let Some(started) = &mut work.started else { return Ok(Some(true)) };
+    started.node = moved.unwrap_or(started.node);
+    let Some(machine) = machines.get(started.node) else { return Ok(None) };
+    let offer = machine.config.offer_for(&started.project);
+    let consents = routing::may_run(state, &machines.trust, work, machine.node)?;
+    Ok(offer.map(|offer| consents && machine.check_capacity(work, offer).is_ok()))
+}
+
+/// Starts a new agent for a task. Returns `false` if no machine can do that now.
+fn start(context: &mut Context<'_>, card: &mut Card, machines: &Machines) -> Result<bool, Fault> {
+    if !card.work.is_confirmed || card.work.owner.is_some() {
+        return Ok(false);
+    }
+    let Some((node, offer)) = machines.choose(context.state, &card.work, None)? else {
+        return Ok(false);
+    };
+    if let Some(repo) = &offer.repo {
+        card.work.bind(repo, &offer.project);
+    }
+    let started = Started { node, project: offer.project.clone() };
+    (card.work.started, card.work.refusals) = (Some(started), 0);
+    card.work.check_failures = None;
+    let text = format!("to a new agent on {}", cluster::display_name(context.state, node)?);
+    card.add_step(context, StepKind::Assigned, &text, None)?;
+    card.begin(context)?;
+    Ok(true)
+}
+
+/// Assigns a batch of tasks, by priority and age, and sets the timer again if more are ready.
+pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    let mut candidates = Candidates::load(context.state)?;
+    let (mut first, mut assigned) = (Position::from_generation(due.generation), 0_usize);
+    for scanned in 0..=team::SCAN_MAX {
+        let among = if candidates.is_any_free() { List::Ready } else { List::Placed };
+        let Some(position) = among.first(context.state, first)? else { break };
+        if scanned >= team::SCAN_MAX || assigned >= team::ASSIGNED_MAX {
+            timers::schedule_at(context, position)?;
+            break;
+        }
+        first = position.after();
+        let mut card = Card::load(context, position.id)?;
+        if card.work.started.is_some() {
+            if !resume(context, &mut card, &candidates.machines)? {
+                continue;
+            }
+        } else if card.overlapping_task(context.state)?.is_some() {
+            continue;
+        } else if let Some(owner) = candidates.conversation_for(context.state, &card)? {
+            card.assign_to(context, &owner)?;
+        } else if !start(context, &mut card, &candidates.machines)? {
+            continue;
+        }
+        if card.work.stage == Stage::InProgress {
+            tally::count(context.state, "tasks_handed_out")?;
+        }
+        card.save(context)?;
+        assigned = assigned.saturating_add(1);
+        candidates = Candidates::load(context.state)?;
+    }
+    Ok(Reply::fired(assigned))
+}
+
+/// The candidates for a task, each with its number of tasks in progress.
+struct Candidates {
+    /// The idle conversations, best score first.
+    conversations: Vec<(CallerRow, usize)>,
+    machines: Machines,
+}
+
+impl Candidates {
+    fn load(state: &dyn Read) -> Result<Self, Fault> {
+        let machines = Machines::load(state)?;
+        let is_open = |node| {
+            let is_over_budget = machines.get(node).is_some_and(|it| it.config.is_over_budget);
+            Ok::<_, Fault>(!is_over_budget && node_state(state, node)? == NodeState::Up)
+        };
+        let mut scored = Vec::new();
+        for row in conversations::peers(state, None, usize::MAX)? {
+            if open_agents::is_idle(&row) && is_open(row.home)? {
+                let history = tables::HISTORIES.get(state, &row.id)?.unwrap_or_default();
+                let load = lookup::load(state, &row.id)?;
+                scored.push((Reverse(score(load, &history)), row, load));
+            }
+        }
+        scored.sort_by(|one, other| (one.0, &one.1.id).cmp(&(other.0, &other.1.id)));
+        let conversations = scored.into_iter().map(|(_, row, load)| (row, load)).collect();
+        Ok(Self { conversations, machines })
+    }
+
+    fn is_any_free(&self) -> bool {
+        self.conversations.iter().any(|(_, load)| *load == 0) || self.machines.is_any_free()
+    }
+
+    /// Returns the conversation that gets a task. A task that was given up does not wait for an
+    /// idle one.
+    fn conversation_for(&self, state: &dyn Read, card: &Card) -> Result<Option<String>, Fault> {
+        let Card { task, work, .. } = card;
+        if let Some(owner) = &work.owner {
+            let may_begin = !machines::is_machine_over_budget(state, owner)?
+                && Gate::new(state, &self.machines.trust, work)?.admits(state, owner)?;
+            return Ok(may_begin.then(|| owner.clone()));
+        }
+        if self.machines.needs_worker(work) {
+            return Ok(None);
+        }
+        let gate = Gate::new(state, &self.machines.trust, work)?;
+        for (row, load) in &self.conversations {
+            let is_free =
+                if work.former.is_empty() { *load == 0 } else { *load < team::IN_PROGRESS_MAX };
+            if is_free
+                && open_agents::suits(state, task, work, row)?
+                && gate.admits(state, &row.id)?
+            {
+                return Ok(Some(row.id.clone()));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns 100 − 10 · load + 10 · success, in hundredths. Without a history, success is a half.
+fn score(load: usize, history: &History) -> u64 {
+    let (done, failed) = (u64::from(history.done), u64::from(history.failed));
+    let success =
+        done.saturating_mul(1_000).checked_div(done.saturating_add(failed)).unwrap_or(500);
+    let burden = u64::try_from(load).unwrap_or(u64::MAX).saturating_mul(1_000);
+    success.saturating_add(10_000).saturating_sub(burden)
+}
+
+/// Gives a submitted task back to its owner, or makes it wait for a machine that can resume it.
+pub(crate) fn give_back(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
+    if let Some(why) = model::over_limit(&card.work) {
+        return card.escalate(context, &why);
+    }
+    if context.has(Rule::TasksLandAsChanges)
+        && card.work.owner.is_none()
+        && card.work.started.is_none()
+    {
+        // A revert has no owner until it needs one.
+        return card.enqueue(context);
+    }
+    let machines = Machines::load(context.state)?;
+    if !resume(context, card, &machines)? {
+        card.enter(Stage::Ready, context.now.tick);
+    }
+    Ok(())
+}

@@ -1,0 +1,49 @@
+//! When a started agent moves to another machine, its task moves too, and continues under that
+//! machine's offer.
+
+use alloc::format;
+
+use crate::context::{CommandError, Context};
+use crate::tasks::model::{Stage, StepKind};
+use crate::tasks::queries::machines::Machines;
+use crate::tasks::queries::{routing, whereabouts};
+use crate::tasks::scheduling::{failover, scheduler};
+use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::{lifecycle, timers};
+use crate::{NodeId, cluster};
+
+/// Continues a session's task on the machine to which the session has just moved, or queues it
+/// until that machine has capacity. The task of a repository may then go to any of its workers.
+pub(crate) fn follow_session(
+    context: &mut Context<'_>,
+    (agent, session): (&str, &str),
+    to: NodeId,
+) -> Result<(), CommandError> {
+    let Some(task) = whereabouts::started_for(context.state, agent, session)? else {
+        return Ok(());
+    };
+    let mut card = Card::load(context, task.id)?;
+    let machine_name = cluster::display_name(context.state, to)?;
+    card.add_step(
+        context,
+        StepKind::Assigned,
+        &format!("to {machine_name}, where its agent has moved"),
+        None,
+    )?;
+    let machines = Machines::load(context.state)?;
+    let has_capacity = if card.work.repo().is_some() {
+        failover::follow(&machines, &mut card.work, to)
+            && routing::may_run(context.state, &machines.trust, &card.work, to)?
+    } else {
+        scheduler::find_capacity(context.state, &machines, &mut card.work)? == Some(true)
+    };
+    if has_capacity {
+        // Late reports from the old machine must not count, but tokens and time keep accumulating.
+        card.work.epoch = card.work.epoch.next();
+        lifecycle::renew(&mut card, context.now.tick);
+    } else {
+        card.enter(Stage::Ready, context.now.tick);
+    }
+    card.save(context)?;
+    Ok(timers::schedule_assignment(context)?)
+}

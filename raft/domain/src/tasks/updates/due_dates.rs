@@ -1,0 +1,68 @@
+//! Ends a promise as kept or broken when its task is saved.
+
+use alloc::vec::Vec;
+
+use crate::alarms::{self, Alarm};
+use crate::context::Context;
+use crate::limits::team;
+use crate::store::Fault;
+use crate::tally;
+use crate::tasks::model::{Promise, PromiseStatus, Stage, StepKind};
+use crate::tasks::queries::lookup;
+use crate::tasks::updates::notifications;
+use crate::tasks::updates::task_update::Card;
+use crate::wording::TaskNews;
+
+/// Ends the promise of a task that is being saved, if it is kept or broken now, and sets its alarm.
+pub(crate) fn settle(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
+    let Some(mut promise) = card.work.promise.clone() else { return Ok(()) };
+    let (is_over, stage) = (context.now.at >= promise.at, card.work.stage);
+    let was_submitted = card.task.work.as_ref().is_some_and(|work| work.stage.is_submitted());
+    let status = match (promise.status, stage) {
+        (PromiseStatus::Asked, _) if is_over || stage.status().is_finished() => PromiseStatus::Void,
+        (PromiseStatus::Confirmed, Stage::Cancelled) => PromiseStatus::Void,
+        (PromiseStatus::Confirmed, Stage::Done) => PromiseStatus::Kept,
+        // The promiser has no control over how long a review or a merge takes.
+        (PromiseStatus::Confirmed, Stage::Review | Stage::Merging) if was_submitted => {
+            PromiseStatus::Confirmed
+        }
+        (PromiseStatus::Confirmed, _) if is_over => PromiseStatus::Broken,
+        (status, _) => status,
+    };
+    if status != promise.status {
+        (promise.status, promise.alarm_at) = (status, None);
+        if status == PromiseStatus::Kept {
+            tally::count(context.state, "promises_kept")?;
+        } else if status == PromiseStatus::Broken {
+            tally::count(context.state, "promises_broken")?;
+            card.add_step(context, StepKind::Promised, "broken", None)?;
+            notify_broken(context, card, &mut promise)?;
+        }
+    }
+    promise.alarm_at = promise.alarm_at.filter(|_| !stage.status().is_finished());
+    let before = card.task.work.as_ref().and_then(|work| work.promise.as_ref()?.alarm_at);
+    alarms::set(context, Alarm::Promise, card.task.id.0, before, promise.alarm_at)?;
+    card.work.promise = Some(promise);
+    Ok(())
+}
+
+/// Reports a broken promise, and repeats that later if other tasks are waiting.
+pub(crate) fn notify_broken(
+    context: &mut Context<'_>,
+    card: &Card,
+    promise: &mut Promise,
+) -> Result<(), Fault> {
+    let mut waiting = Vec::new();
+    for other in lookup::dependents(context.state, card.task.id)? {
+        if lookup::stage_of(context.state, other)? == Some(Stage::Waiting) {
+            waiting.push(other);
+        }
+    }
+    promise.reminders_sent = promise.reminders_sent.saturating_add(1);
+    if !waiting.is_empty() {
+        let next = context.now.at.saturating_add(team::PROMISE_REMINDER_MILLIS);
+        promise.alarm_at = (promise.reminders_sent < team::PROMISE_REMINDERS_MAX).then_some(next);
+    }
+    let news = TaskNews::DueDateMissed { at: promise.at, waiting: &waiting };
+    notifications::send(context, card, &promise.by, news)
+}

@@ -1,0 +1,104 @@
+//! Keeps a merge queue, and its merger, in step with the stages and holds of its tasks.
+
+use alloc::vec::Vec;
+
+use crate::context::{CommandError, Context};
+use crate::repos::{self, Target};
+use crate::store::{Fault, Read};
+use crate::tasks::model::{Hold, Stage, Task};
+use crate::tasks::queries::{mergers, routing};
+use crate::tasks::updates::task_update::{Card, code_of};
+use crate::tasks::updates::timers;
+use crate::{NodeId, Rule, TaskId, chat, tables};
+
+/// Makes the queue follow the stage and hold of a task that is being saved, and corrects the task's
+/// merger. Returns the task that has become first in its place.
+pub(crate) fn follow_task(
+    context: &mut Context<'_>,
+    card: &mut Card,
+) -> Result<Option<TaskId>, Fault> {
+    let was_queued = card.task.stage() == Stage::Merging;
+    let is_queued = card.work.stage == Stage::Merging;
+    let Some(id) = card.work.repo().filter(|_| was_queued || is_queued) else { return Ok(None) };
+    let mut repo = tables::REPOS.require(context.state, id)?;
+    let Ok(Target { queue, .. }) = repo.target_mut(card.work.branch()) else { return Ok(None) };
+    let (task, can_merge) = (card.task.id, is_queued && card.work.hold().is_none());
+    let before = mergers::unheld(context.state, queue).take(2).collect::<Result<Vec<_>, _>>()?;
+    let first = before.first().copied().unwrap_or(task);
+    if !is_queued {
+        queue.retain(|queued| *queued != task);
+    } else if !was_queued {
+        queue.push(task);
+    } else if can_merge {
+        keep_ahead(queue, first, task);
+    }
+    repos::save(context, &repo)?;
+    if first == task && is_queued {
+        let candidates = if can_merge {
+            routing::mergers(context.state, &repo, &card.work)?
+        } else {
+            Vec::new()
+        };
+        if can_merge && candidates.is_empty() && routing::needs_hold(context.state, &card.work)? {
+            // A timer holds the task, because every task behind it may need the same.
+            timers::schedule_failover(context)?;
+        }
+        if !mergers::is_fitting(mergers::merger_of(card.work.code.as_ref()), &candidates) {
+            choose_merger(card, &candidates, context.now.tick);
+        }
+    }
+    Ok(before.get(1).copied().filter(|_| first == task && !can_merge))
+}
+
+/// Moves the task that is being merged ahead of a released one, so that its check is not lost.
+fn keep_ahead(queue: &mut [TaskId], first: TaskId, released: TaskId) {
+    let position = |task| queue.iter().position(|queued| *queued == task);
+    if let (Some(start), Some(end)) = (position(released), position(first))
+        && start < end
+        && let Some(part) = queue.get_mut(start..=end)
+    {
+        part.rotate_right(1);
+    }
+}
+
+/// Gives a merger to the task that has become first. From state version 15 on that is the merger of
+/// the `previous` one, which may have checked this task already.
+pub(crate) fn advance(
+    context: &mut Context<'_>,
+    id: TaskId,
+    previous: &Task,
+) -> Result<(), CommandError> {
+    let mut card = Card { by: chat::CLUSTER.into(), ..Card::load(context, id)? };
+    let merger = previous.work.as_ref().and_then(|work| mergers::merger_of(work.code.as_ref()));
+    if let Some(merger) = merger.filter(|_| context.has(Rule::TasksLandAsChanges)) {
+        // Saving replaces a merger that is no longer fit.
+        choose_merger(&mut card, &[merger], context.now.tick);
+    }
+    card.save(context).map(drop)
+}
+
+/// Begins a new merge. In this order, it prefers a machine other than the current merger, the
+/// task's own machine, and one that has the result.
+pub(crate) fn choose_merger(card: &mut Card, candidates: &[NodeId], tick: u64) {
+    let work = &mut card.work;
+    let own = work.started.as_ref().map(|started| started.node);
+    let Some(code) = &mut work.code else { return };
+    let merger = candidates.iter().copied().min_by_key(|node| {
+        let has_result = code.result.as_ref().is_some_and(|result| result.copies.contains(node));
+        (code.merger == Some(*node), own != Some(*node), !has_result, *node)
+    });
+    (code.merger, code.blocked) = (merger, None);
+    (work.until_tick, work.is_deadline_extended) = (None, false);
+    if merger.is_some() {
+        (work.epoch, work.began_tick) = (work.epoch.next(), tick);
+        card.set_deadline(tick);
+    }
+}
+
+/// Holds a queued task that no machine may merge, so that it does not block the tasks behind it.
+pub(crate) fn hold_for_consent(state: &dyn Read, card: &mut Card) -> Result<(), CommandError> {
+    if card.work.hold().is_none() && routing::needs_hold(state, &card.work)? {
+        code_of(card)?.hold = Some(Hold::Consent);
+    }
+    Ok(())
+}

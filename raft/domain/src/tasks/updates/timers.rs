@@ -1,0 +1,74 @@
+//! Sets the timers of the scheduler, of failover and of holds, each only while it has work. An idle
+//! board therefore writes no entries.
+
+use crate::command::DueKind;
+use crate::compat::Timer;
+use crate::context::Context;
+use crate::conversations::CallerRow;
+use crate::due::{self, Due};
+use crate::store::{Direction, Fault};
+use crate::tasks::queries::priorities::{List, Position};
+use crate::tasks::queries::{lists, open_agents};
+use crate::{Rule, TaskId, repos, tables};
+
+/// Schedules a scheduler run, if any task is ready.
+pub(crate) fn schedule_assignment(context: &mut Context<'_>) -> Result<(), Fault> {
+    schedule_at(context, Position::START)
+}
+
+/// Schedules a scheduler run that starts at the task `first`.
+pub(crate) fn schedule_assignment_from(
+    context: &mut Context<'_>,
+    first: TaskId,
+) -> Result<(), Fault> {
+    let first = Position::of(context.state, first)?;
+    schedule_at(context, first)
+}
+
+pub(crate) fn schedule_at(context: &mut Context<'_>, first: Position) -> Result<(), Fault> {
+    if !context.has(Rule::TasksAreScheduled) || List::Ready.first(context.state, first)?.is_none() {
+        return Ok(());
+    }
+    let range = tables::DUE.prefix_range::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
+    let set = tables::DUE.keys(context.state, range, Direction::Forward).next().transpose()?;
+    match set {
+        Some((.., from)) if Position::from_generation(from) <= first => return Ok(()),
+        Some((.., from)) => due::disarm(context.state, &assignment_timer(from))?,
+        None => {}
+    }
+    context.arm(&assignment_timer(first.generation()))
+}
+
+/// Schedules a run if a conversation has begun to wait for messages, or now waits in another place.
+pub(crate) fn on_status_change(
+    context: &mut Context<'_>,
+    before: &CallerRow,
+    after: &CallerRow,
+) -> Result<(), Fault> {
+    let is_new =
+        !open_agents::is_idle(before) || (before.home, &before.cwd) != (after.home, &after.cwd);
+    if open_agents::is_idle(after) && is_new { schedule_assignment(context) } else { Ok(()) }
+}
+
+/// Returns the timer that assigns tasks from this one on. It is due immediately.
+fn assignment_timer(first: u64) -> Due {
+    Due { due: 0, kind: DueKind::AssignTasks, id: "board".into(), generation: first }
+}
+
+/// Schedules a search for stranded tasks, if any repository is added.
+pub(crate) fn schedule_failover(context: &mut Context<'_>) -> Result<(), Fault> {
+    if repos::all(context.state)?.iter().all(|repo| repo.target.is_none()) {
+        return Ok(());
+    }
+    context.arm(&Timer::Failover.due())
+}
+
+/// Schedules a look at all holds, if there are any.
+pub(crate) fn schedule_release(context: &mut Context<'_>) -> Result<(), Fault> {
+    if !context.has(Rule::TasksLandAsChanges)
+        || lists::held(context.state).next().transpose()?.is_none()
+    {
+        return Ok(());
+    }
+    context.arm(&Timer::Holds(TaskId(0)).due())
+}
