@@ -6,7 +6,7 @@
 use nexus_agents::GitError;
 use nexus_agents::repos::{LoggedCommit, Replica};
 use nexus_domain::CommitId;
-use nexus_domain::tasks::{Code, Commits};
+use nexus_domain::tasks::{CodeChange, Commits};
 
 /// The number of a branch's commits that are searched for a rebased copy.
 const SEARCHED_MAX: usize = 10_000;
@@ -14,7 +14,7 @@ const SEARCHED_MAX: usize = 10_000;
 /// A landed task.
 pub(crate) struct Landed<'a> {
     pub(crate) replica: &'a Replica,
-    pub(crate) code: &'a Code,
+    pub(crate) code: &'a CodeChange,
     pub(crate) title: &'a str,
 }
 
@@ -155,12 +155,12 @@ mod tests {
         let second_copy = git.pick(&first_copy, &second);
         let change = |landed: &CommitId, head: &CommitId, has_pull: bool| {
             let pull = PullRequest { tip: stored(&second), ..PullRequest::default() };
-            let code = Code {
+            let code = CodeChange {
                 base: Some(stored(&first)),
                 result: Some(stored(&second)),
                 landed: Some(landed.clone()),
                 pull: has_pull.then_some(pull),
-                ..Code::default()
+                ..CodeChange::default()
             };
             let task = Landed { replica: &git.replica, code: &code, title: "Total" };
             task.change(head, true).unwrap().map(|it| [it.base, it.result])

@@ -56,9 +56,9 @@ pub(crate) use landing::commits::{keep_rescued, push_result};
 pub(crate) use landing::holds::release_of;
 pub(crate) use landing::pull_requests::observe_pull_request;
 pub use model::{
-    Action, Approved, Breakdown, Code, Commits, Hold, Outcome, PauseCause, PauseChange, Phase,
-    Promise, PromiseStatus, PullRequest, PullRequestState, Remarks, Schedule, Stage, Started, Step,
-    StepDetail, StepKind, Task, Tracking, Work, WorkerConfig,
+    Action, Approved, Breakdown, CodeChange, Commits, Hold, LandingNotes, Outcome, PauseCause,
+    PauseChange, Phase, Promise, PromiseStatus, PullRequest, PullRequestState, Remarks, Schedule,
+    Stage, Started, Step, StepDetail, StepKind, Task, WorkerConfig, Workflow,
 };
 pub(crate) use model::{History, TaskTotals};
 pub use queries::briefs::{brief, comments_for_owner, comments_for_prompt, plan_notes};

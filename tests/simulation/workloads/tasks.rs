@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use nexus_domain::command::repos::LandMode;
-use nexus_domain::tasks::{PullRequestState, Stage, Work};
+use nexus_domain::tasks::{PullRequestState, Stage, Workflow};
 use nexus_domain::{CommitId, Event};
 use nexus_raft::Hint;
 use nexus_rt::lock;
@@ -83,7 +83,7 @@ impl Workload for Tasks {
     }
 }
 
-fn is_unfinished(work: &Work) -> bool {
+fn is_unfinished(work: &Workflow) -> bool {
     let pull = work.code.as_ref().and_then(|code| code.pull.as_ref());
     let is_proposed = pull.is_some_and(|pull| pull.state != PullRequestState::Merged)
         && work.code.as_ref().is_some_and(|code| code.landed.is_none());

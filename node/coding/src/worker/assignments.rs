@@ -8,7 +8,7 @@ use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::conversations::caller_row;
-use nexus_domain::tasks::{self, Stage, StepKind, Task, Work};
+use nexus_domain::tasks::{self, Stage, StepKind, Task, Workflow};
 use nexus_domain::{Actor, Command, Event, Fault, Read, Rejection, Rule, people};
 use nexus_node_core::Context;
 use nexus_node_repos::RepoError;
@@ -31,7 +31,7 @@ const LIMITED_REPORT_MILLIS_MAX: u64 = 5_000;
 #[derive(Clone)]
 pub(crate) struct Assignment {
     pub(crate) task: Task,
-    pub(crate) work: Work,
+    pub(crate) work: Workflow,
 }
 
 impl Assignment {

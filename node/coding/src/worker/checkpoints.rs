@@ -21,7 +21,7 @@ use departure::Departure;
 use nexus_agents::repos::Workspace;
 use nexus_agents::runs::{Fence, Runs};
 use nexus_domain::command::repos::{Checkpoint, RepoCommand, Report};
-use nexus_domain::tasks::{self, Code, Stage};
+use nexus_domain::tasks::{self, CodeChange, Stage};
 use nexus_node_core::Context;
 use nexus_node_repos::{ConsentGate, Replicas, RepoError, hold_lease, propose};
 use nexus_rt::Timings;
@@ -237,7 +237,7 @@ impl Checkpoints {
     }
 
     /// Returns the latest commits and the owner of an assignment's task, unless it is over.
-    fn current(&self, assignment: &Assignment) -> Result<(Code, Option<String>), RepoError> {
+    fn current(&self, assignment: &Assignment) -> Result<(CodeChange, Option<String>), RepoError> {
         let id = assignment.task.id;
         let task = self.context.cluster.read_local(|view| tasks::task(view, id))?;
         let work = task.and_then(|task| task.work);

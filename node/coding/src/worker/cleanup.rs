@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nexus_agents::repos::{Visits, Workspace, is_worktree};
 use nexus_agents::worktrees::FinalTip;
-use nexus_domain::tasks::{self, Stage, Task, Work};
+use nexus_domain::tasks::{self, Stage, Task, Workflow};
 use nexus_domain::{CommitId, Event, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
@@ -179,7 +179,7 @@ impl Cleanup {
     }
 
     /// Brings a task's result into the offered folder, if that is possible now.
-    async fn fetch_result(&self, work: &Work, project: &str) -> Option<CommitId> {
+    async fn fetch_result(&self, work: &Workflow, project: &str) -> Option<CommitId> {
         let (settings, code) = (self.settings.own(), work.code.as_ref()?);
         let (offer, result) = (settings.offer_for(project)?, code.result.as_ref()?);
         let cluster = &self.context.cluster;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use nexus_domain::command::repos::Stored;
-use nexus_domain::tasks::{self, Stage, Task, Work};
+use nexus_domain::tasks::{self, Stage, Task, Workflow};
 use nexus_domain::{Fault, NodeId, Read, RepoId, TaskId};
 
 use super::prompt::{self, shortened};
@@ -17,7 +17,7 @@ const DEPENDENCIES_MAX: usize = 64;
 /// An earlier task that has changed files.
 pub(crate) struct Dependency {
     pub(crate) task: Task,
-    pub(crate) work: Work,
+    pub(crate) work: Workflow,
     /// The submitted diff; empty if it was too large.
     pub(crate) diff: String,
     /// The machine whose worktree has the result, unless its agent has moved.
@@ -51,7 +51,7 @@ impl Dependency {
 }
 
 /// Returns the direct and indirect dependencies of a task, in the order of their approval.
-pub(crate) fn of(state: &dyn Read, work: &Work) -> Result<Vec<Dependency>, Fault> {
+pub(crate) fn of(state: &dyn Read, work: &Workflow) -> Result<Vec<Dependency>, Fault> {
     Ok(with_gaps(state, work, None)?.0)
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn of(state: &dyn Read, work: &Work) -> Result<Vec<Dependency>, Fault
 /// commit of a later one in `repo` contains them.
 pub(crate) fn with_gaps(
     state: &dyn Read,
-    work: &Work,
+    work: &Workflow,
     repo: Option<&RepoId>,
 ) -> Result<(Vec<Dependency>, Vec<TaskId>), Fault> {
     let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
@@ -95,7 +95,7 @@ pub(crate) fn with_gaps(
 }
 
 /// Returns a paragraph with the final answer of each direct dependency.
-pub(crate) fn answers(state: &dyn Read, work: &Work) -> Result<String, Fault> {
+pub(crate) fn answers(state: &dyn Read, work: &Workflow) -> Result<String, Fault> {
     let mut text = String::new();
     for id in &work.needs {
         let title = tasks::task(state, *id)?.as_ref().map(prompt::title).unwrap_or_default();

@@ -10,7 +10,7 @@ use nexus_agents::GitError;
 use nexus_agents::repos::{Visits, Workspace};
 use nexus_agents::runs::Runs;
 use nexus_domain::command::repos::{RepoCommand, Report};
-use nexus_domain::tasks::{self, Code, Stage, Task, Work};
+use nexus_domain::tasks::{self, CodeChange, Stage, Task, Workflow};
 use nexus_domain::{CommitId, Event, Rule, TaskId};
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
@@ -158,7 +158,7 @@ impl FollowUps {
             && (work.repo().is_some() || self.offer_takes_follow_ups(work))
     }
 
-    fn offer_takes_follow_ups(&self, work: &Work) -> bool {
+    fn offer_takes_follow_ups(&self, work: &Workflow) -> bool {
         let takes = self.context.cluster.read_local(|view| {
             Ok(Rule::OffersTakeFollowUps.holds_in(view)? && tasks::moved_to(view, work)?.is_none())
         });
@@ -239,7 +239,7 @@ impl FollowUps {
     /// Returns a workspace's snapshot if its files, stashes or branches are not in its checkpoint.
     async fn workspace_edits(
         &self,
-        code: &Code,
+        code: &CodeChange,
         folder: &Path,
     ) -> Result<Option<CommitId>, RepoError> {
         let Some(base) = code.base.as_ref().map(|base| base.commit.clone()) else {

@@ -2,7 +2,7 @@
 //! their answers.
 
 use nexus_domain::limits::plans::SUBTASKS_MAX;
-use nexus_domain::tasks::{self, Phase, Stage, Work};
+use nexus_domain::tasks::{self, Phase, Stage, Workflow};
 use nexus_domain::{Fault, Read, TaskId};
 use nexus_node_format::plans::proposal;
 
@@ -49,7 +49,7 @@ pub(super) fn planning() -> String {
 }
 
 /// Returns the text that follows the brief of a parent or a subtask; empty for other tasks.
-pub(super) fn background(state: &dyn Read, task: TaskId, work: &Work) -> Result<String, Fault> {
+pub(super) fn background(state: &dyn Read, task: TaskId, work: &Workflow) -> Result<String, Fault> {
     match (work.phase(), work.parent) {
         (Some(Phase::Combining), _) => answers(state, work),
         (Some(_), _) => earlier_proposal(state, task),
@@ -84,7 +84,7 @@ fn goal(state: &dyn Read, parent: TaskId) -> Result<String, Fault> {
     Ok(text)
 }
 
-fn answers(state: &dyn Read, work: &Work) -> Result<String, Fault> {
+fn answers(state: &dyn Read, work: &Workflow) -> Result<String, Fault> {
     let (subtasks, mut text) = (tasks::subtasks(state, work)?, String::new());
     for task in &subtasks {
         text += &format!("\n\nTask {} ({}) ", task.id, prompt::title(task));

@@ -23,7 +23,7 @@ use nexus_agents::runs::Fence;
 use nexus_agents::worktrees::FinalTip;
 use nexus_contract::agents::Run;
 use nexus_domain::command::repos::Report;
-use nexus_domain::tasks::{self, Code, Phase};
+use nexus_domain::tasks::{self, CodeChange, Phase};
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
@@ -351,7 +351,7 @@ impl RepositoryTasks {
     }
 
     /// Returns the task's commits as the log has them now.
-    fn code(&self, attempt: &Attempt) -> Result<Code, TaskError> {
+    fn code(&self, attempt: &Attempt) -> Result<CodeChange, TaskError> {
         let current = self.assignments.reload(&attempt.assignment);
         current.and_then(|current| current.work.code).ok_or(TaskError::Abandoned)
     }

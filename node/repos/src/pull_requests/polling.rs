@@ -9,7 +9,7 @@ use nexus_agents::repos::is_object_id;
 use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::{LandMode, RepoCommand};
 use nexus_domain::limits::repos::{FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX};
-use nexus_domain::tasks::{self, PullRequest, PullRequestState, Stage, Task, Work};
+use nexus_domain::tasks::{self, PullRequest, PullRequestState, Stage, Task, Workflow};
 use nexus_domain::{Cause, CommitId, Event, Fault, NodeId, Problem, Read, RepoId, TaskId, repos};
 use nexus_rt::Timings;
 
@@ -154,7 +154,7 @@ impl PullRequests {
             Some(pull) if pull.state == PullRequestState::Merged => {
                 // Dependent tasks start on the head, which therefore needs the merge first.
                 let target =
-                    self.origins.sync(repo, task.work.as_ref().and_then(Work::branch)).await?;
+                    self.origins.sync(repo, task.work.as_ref().and_then(Workflow::branch)).await?;
                 let commit = Some(CommitId(pull.merge_commit)).filter(|it| is_object_id(it));
                 let merged = commit.clone().unwrap_or(CommitId(pull.head));
                 if self.origins.has_commit(repo, &target, merged).await? {

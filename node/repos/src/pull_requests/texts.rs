@@ -4,7 +4,7 @@ use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::TASK_TITLE_CHARS_MAX;
 use nexus_domain::limits::team::{LINE_CHARS_MAX, OUTPUT_CHARS_MAX};
-use nexus_domain::tasks::{self, StepKind, Task, Work};
+use nexus_domain::tasks::{self, StepKind, Task, Workflow};
 use nexus_domain::{Cause, Fault, Problem, Read};
 
 use crate::forges::{Feedback, Issue};
@@ -58,7 +58,7 @@ pub(super) fn description(
 }
 
 /// Names the approver, and the pull requests of the task's dependencies.
-fn approval(state: &dyn Read, task: &Task, work: &Work) -> Result<String, Fault> {
+fn approval(state: &dyn Read, task: &Task, work: &Workflow) -> Result<String, Fault> {
     let approved = work.code.as_ref().and_then(|code| code.approved.as_ref());
     let by = approved.map(|approved| format!(" by {}", approved.by)).unwrap_or_default();
     let machine = approved.and_then(|approved| approved.machine.as_ref());

@@ -7,7 +7,7 @@ use nexus_contract::ApiError;
 use nexus_contract::repos::{self as contract, Problem, RepoList, RepoMachine, RepoView};
 use nexus_domain::command::repos::LandMode;
 use nexus_domain::repos::{self, Holder, Target};
-use nexus_domain::tasks::{self, Stage, Work};
+use nexus_domain::tasks::{self, Stage, Workflow};
 use nexus_domain::{Fault, NodeId, Read, RepoId, TaskId, consent};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::machines::{Machines, temporary_members};
@@ -195,7 +195,7 @@ fn blocked_tasks(state: &dyn Read, repo: &RepoId) -> Result<Vec<Problem>, Fault>
     let mut problems = Vec::new();
     for task in repos::tasks_of(state, repo) {
         let task = task?;
-        let is_active = |work: &Work| matches!(work.stage, Stage::InProgress | Stage::Merging);
+        let is_active = |work: &Workflow| matches!(work.stage, Stage::InProgress | Stage::Merging);
         if let Some(why) = task.work.filter(is_active).and_then(|work| work.code?.blocked) {
             let text = format!("task {} is waiting: {why}", task.id);
             problems.push(Problem { text, fix: None });

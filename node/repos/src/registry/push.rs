@@ -211,7 +211,7 @@ impl Registry {
         token: Option<String>,
     ) -> Result<RepoCommand, RepoError> {
         let found = self.context.cluster.read_local(|view| tasks::task(view, task))?;
-        let is_here = |work: &tasks::Work| {
+        let is_here = |work: &tasks::Workflow| {
             work.repo().map_or_else(|| entry.is_named(&work.project), |repo| *repo == entry.id)
         };
         let Some(work) = found.and_then(|task| task.work).filter(is_here) else {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nexus_agents::repos::{LoggedRefs, TaskRefs};
 use nexus_domain::command::repos::Stored;
 use nexus_domain::repos::{self, Repository};
-use nexus_domain::tasks::{self, Code, Outcome, Stage, Task, Work};
+use nexus_domain::tasks::{self, CodeChange, Outcome, Stage, Task, Workflow};
 use nexus_domain::{CommitId, Fault, NodeId, Read, RepoId, TaskId, cluster};
 
 use super::withheld::is_withheld;
@@ -129,7 +129,7 @@ fn may_have_dropped_commits(task: &Task, row: &Repository) -> bool {
 
 /// Returns the commit of a task's branch. An agent that asks or gives up submits only the base, so
 /// the branch shows its checkpoint, unless the task is in progress and may be pushed to.
-fn tip_of(work: &Work) -> Option<&Stored> {
+fn tip_of(work: &Workflow) -> Option<&Stored> {
     let is_unfinished = matches!(work.outcome(), Outcome::Question | Outcome::GaveUp)
         && !matches!(work.stage, Stage::InProgress | Stage::Merging | Stage::Done);
     let code = work.code.as_ref().filter(|code| is_unfinished && !code.has_changes());
@@ -137,12 +137,12 @@ fn tip_of(work: &Work) -> Option<&Stored> {
 }
 
 /// Returns a task's code, if it belongs to this repository.
-pub(super) fn code_in(task: Task, repo: &RepoId) -> Option<Code> {
+pub(super) fn code_in(task: Task, repo: &RepoId) -> Option<CodeChange> {
     task.work?.code.filter(|code| code.repo == *repo)
 }
 
 /// Returns a task's refs, without its branch. Only a worker's replica has the session.
-pub(super) fn task_refs(code: &Code, is_worker: bool) -> TaskRefs {
+pub(super) fn task_refs(code: &CodeChange, is_worker: bool) -> TaskRefs {
     let commit = |stored: &Stored| stored.commit.clone();
     let checkpoint = code.checkpoint.as_ref();
     let pushed = code.pull.as_ref().map(|pull| commit(&pull.tip));
@@ -182,13 +182,13 @@ fn target_commits(row: &Repository) -> impl Iterator<Item = &Stored> {
 }
 
 /// Returns a task's commits whose copies the log records.
-fn commits_of(code: &Code) -> impl Iterator<Item = &Stored> {
+fn commits_of(code: &CodeChange) -> impl Iterator<Item = &Stored> {
     let checkpoint = code.checkpoint.as_ref().map(|checkpoint| &checkpoint.files);
     let rescued = code.rescued.iter().map(|(_, stored)| stored);
     let pushed = code.pull.as_ref().map(|pull| &pull.tip);
     code.base.iter().chain(checkpoint).chain(&code.result).chain(rescued).chain(pushed)
 }
 
-fn approved_commits(code: &Code) -> impl Iterator<Item = CommitId> {
+fn approved_commits(code: &CodeChange) -> impl Iterator<Item = CommitId> {
     code.approved.iter().flat_map(|it| [it.commits.base.clone(), it.commits.result.clone()])
 }

@@ -6,7 +6,7 @@ use nexus_contract::{ApiError, Listing};
 use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::limits::team::DIFF_BYTES_MAX;
-use nexus_domain::tasks::{self, Code, Commits, Stage, StepKind};
+use nexus_domain::tasks::{self, CodeChange, Commits, Stage, StepKind};
 use nexus_domain::{Reply, TaskId};
 use nexus_node_core::errors;
 use nexus_rt::boxed;
@@ -61,7 +61,7 @@ impl Repos {
     async fn inverse(
         &self,
         task: TaskId,
-        code: &Code,
+        code: &CodeChange,
         branch: Option<&str>,
         message: &str,
     ) -> Result<Commits, RepoError> {
@@ -121,7 +121,7 @@ impl Repos {
 }
 
 /// Older releases did not follow pull requests, so theirs may have been merged.
-fn has_landed(stage: Stage, code: &Code) -> bool {
+fn has_landed(stage: Stage, code: &CodeChange) -> bool {
     code.landed.is_some()
         || (stage == Stage::Done && code.pull_request.is_some() && code.pull.is_none())
         || (stage == Stage::Cancelled && code.has_merged_pull_request())

@@ -17,7 +17,7 @@ use crate::limits::team::SCAN_MAX;
 use crate::profiles::{self, Profile};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::TASK_SOURCES;
-use crate::tasks::{self, Stage, Work};
+use crate::tasks::{self, Stage, Workflow};
 use crate::{NodeId, Rule, TaskId, conversations, people, tokens};
 
 /// The group in the index of sources for the waiting tasks that a machine has declined.
@@ -180,7 +180,7 @@ pub(crate) struct TaskSources {
 }
 
 impl TaskSources {
-    pub(crate) fn load(state: &dyn Read, work: &Work) -> Result<Self, Fault> {
+    pub(crate) fn load(state: &dyn Read, work: &Workflow) -> Result<Self, Fault> {
         let mut below = Vec::new();
         // A merge applies only the task's own change to the head.
         if work.consent.is_some() && work.stage != Stage::Merging {
@@ -340,7 +340,7 @@ pub(crate) fn machine_of(state: &dyn Read, id: &str) -> Result<Option<NodeId>, F
     }
 }
 
-fn ledger_of<'a>(context: &Context<'_>, work: &'a mut Work) -> Option<&'a mut Ledger> {
+fn ledger_of<'a>(context: &Context<'_>, work: &'a mut Workflow) -> Option<&'a mut Ledger> {
     if !context.has(Rule::MachinesConsent) {
         return None;
     }
@@ -353,7 +353,7 @@ fn sender(context: &Context<'_>) -> Result<NodeId, Fault> {
 }
 
 /// Records the machine and the first source of a new task.
-pub(crate) fn record_creation(context: &Context<'_>, work: &mut Work) -> Result<(), Fault> {
+pub(crate) fn record_creation(context: &Context<'_>, work: &mut Workflow) -> Result<(), Fault> {
     if let Some(ledger) = ledger_of(context, work) {
         ledger.created_on = Some(context.node);
     }
@@ -361,7 +361,7 @@ pub(crate) fn record_creation(context: &Context<'_>, work: &mut Work) -> Result<
 }
 
 /// Records that the command's sender has changed what a task's agent is told.
-pub(crate) fn record_instructions(context: &Context<'_>, work: &mut Work) -> Result<(), Fault> {
+pub(crate) fn record_instructions(context: &Context<'_>, work: &mut Workflow) -> Result<(), Fault> {
     if let Some(ledger) = ledger_of(context, work) {
         ledger.add(context, sender(context)?, true);
     }
@@ -369,7 +369,11 @@ pub(crate) fn record_instructions(context: &Context<'_>, work: &mut Work) -> Res
 }
 
 /// Records the caller `by` as an author of a to-do from before state version 17.
-pub(crate) fn record_author(context: &Context<'_>, work: &mut Work, by: &str) -> Result<(), Fault> {
+pub(crate) fn record_author(
+    context: &Context<'_>,
+    work: &mut Workflow,
+    by: &str,
+) -> Result<(), Fault> {
     if let Some(ledger) = ledger_of(context, work) {
         ledger.add(context, machine_of(context.state, by)?.unwrap_or(UNKNOWN), true);
     }
@@ -378,7 +382,11 @@ pub(crate) fn record_author(context: &Context<'_>, work: &mut Work, by: &str) ->
 
 /// Records the machines that have changed a subtask as authors of its parent, whose last prompt
 /// quotes the subtask.
-pub(crate) fn record_subtask_authors(context: &Context<'_>, parent: &mut Work, subtask: &Work) {
+pub(crate) fn record_subtask_authors(
+    context: &Context<'_>,
+    parent: &mut Workflow,
+    subtask: &Workflow,
+) {
     let (Some(ledger), Some(other)) = (ledger_of(context, parent), &subtask.consent) else {
         return;
     };
@@ -390,14 +398,14 @@ pub(crate) fn record_subtask_authors(context: &Context<'_>, parent: &mut Work, s
 }
 
 /// Records that a machine has produced a task's checkpoint, result or feedback.
-pub(crate) fn record_work(context: &Context<'_>, work: &mut Work, machine: NodeId) {
+pub(crate) fn record_work(context: &Context<'_>, work: &mut Workflow, machine: NodeId) {
     if let Some(ledger) = ledger_of(context, work) {
         ledger.add(context, machine, false);
     }
 }
 
 /// Records the machine on which the caller `by` approves a task.
-pub(crate) fn record_approval(context: &Context<'_>, work: &mut Work, by: &str) {
+pub(crate) fn record_approval(context: &Context<'_>, work: &mut Workflow, by: &str) {
     let Some(ledger) = ledger_of(context, work) else { return };
     ledger.approval = Some((context.node, context.index));
     ledger.revision = (context.index, context.now.at);
@@ -410,14 +418,14 @@ pub(crate) fn record_approval(context: &Context<'_>, work: &mut Work, by: &str) 
 }
 
 /// Records that the caller `by` has chosen the task as it is now.
-pub(crate) fn record_claim(context: &Context<'_>, work: &mut Work, by: &str) {
+pub(crate) fn record_claim(context: &Context<'_>, work: &mut Workflow, by: &str) {
     if let Some(ledger) = ledger_of(context, work) {
         ledger.claim = Some((by.into(), context.index));
     }
 }
 
 /// Returns a task's row in the index of sources, if the task may come to wait for consent.
-pub(crate) fn index_key(id: TaskId, work: &Work) -> Option<Vec<u8>> {
+pub(crate) fn index_key(id: TaskId, work: &Workflow) -> Option<Vec<u8>> {
     let is_active = work.stage != Stage::Waiting && !work.stage.status().is_finished();
     let ledger = work.consent.as_ref().filter(|_| is_active)?;
     if matches!(work.stage, Stage::Ready | Stage::Merging)

@@ -17,7 +17,7 @@ use crate::rejection::Rejection;
 use crate::repos::{self, Repository};
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::TASK_SOURCES;
-use crate::tasks::{self, Code, Routing, Task, Work};
+use crate::tasks::{self, CodeChange, Routing, Task, Workflow};
 use crate::{NodeId, TaskId, audit, cluster, profiles};
 
 /// A question to a machine's owner.
@@ -228,7 +228,7 @@ impl Asked<'_> {
 fn describe_task(
     state: &dyn Read,
     task: &Task,
-    work: &Work,
+    work: &Workflow,
     is_push: bool,
 ) -> Result<String, Fault> {
     let (id, code, mut lines) = (task.id, work.code.as_ref(), Vec::new());
@@ -243,7 +243,7 @@ fn describe_task(
         let commit = &tip.commit;
         lines.push(format!("Its code is commit {commit:.7}: see `nexus task show {id} --diff`."));
     }
-    if code.is_some_and(Code::has_changes)
+    if code.is_some_and(CodeChange::has_changes)
         && let Some(evidence) = tasks::last_submission(state, id)?.and_then(|step| step.evidence)
         && !evidence.files.is_empty()
     {

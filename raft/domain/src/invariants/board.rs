@@ -9,7 +9,7 @@ use super::{rows, timers};
 use crate::command::DueKind;
 use crate::limits::team;
 use crate::store::{Direction, Fault, Read};
-use crate::tasks::{self, PromiseStatus, Stage, Work};
+use crate::tasks::{self, PromiseStatus, Stage, Workflow};
 use crate::{Epoch, TaskId, people, tables};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
@@ -51,7 +51,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     assignments(state, found)
 }
 
-fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
+fn broken_rules(work: &Workflow) -> impl Iterator<Item = &'static str> {
     let is_finished = work.stage.status().is_finished();
     let judges = [&work.approver, &work.reviewer];
     let is_timed = work.until_tick.is_some();
@@ -97,7 +97,7 @@ fn broken_rules(work: &Work) -> impl Iterator<Item = &'static str> {
 /// Checks that a task waits exactly while a dependency is unmet, or that a timer will correct it.
 fn readiness(
     state: &dyn Read,
-    all: &BTreeMap<TaskId, Work>,
+    all: &BTreeMap<TaskId, Workflow>,
     found: &mut Vec<String>,
 ) -> Result<(), Fault> {
     let timers = timers(state, DueKind::Failover)?;
@@ -118,7 +118,7 @@ fn readiness(
     Ok(())
 }
 
-fn dependencies(all: &BTreeMap<TaskId, Work>, found: &mut Vec<String>) {
+fn dependencies(all: &BTreeMap<TaskId, Workflow>, found: &mut Vec<String>) {
     let mut dependents: BTreeMap<TaskId, usize> = BTreeMap::new();
     for work in all.values() {
         for needed in &work.needs {

@@ -12,7 +12,7 @@ use crate::limits::repos::{PUSHES_MAX, QUEUE_MAX, REPOS_MAX, RESCUED_MAX};
 use crate::repos::{self, Repository};
 use crate::store::{Direction, Fault, Read};
 use crate::tables;
-use crate::tasks::{self, Hold, Stage, Work};
+use crate::tasks::{self, Hold, Stage, Workflow};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all = BTreeMap::new();
@@ -103,7 +103,7 @@ fn queue(state: &dyn Read, repo: &Repository, found: &mut Vec<String>) -> Result
 }
 
 /// Checks a task against its added repository, if that exists.
-fn broken_rules(work: &Work, repo: Option<&Repository>) -> Vec<&'static str> {
+fn broken_rules(work: &Workflow, repo: Option<&Repository>) -> Vec<&'static str> {
     let is_merging = work.stage == Stage::Merging;
     let Some(code) = &work.code else {
         return Vec::from_iter(is_merging.then_some("it is merged without commits"));

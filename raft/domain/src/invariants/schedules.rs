@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::rows;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{SCHEDULES, TASKS};
-use crate::tasks::{Stage, Work};
+use crate::tasks::{Stage, Workflow};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let (mut keys, mut listed, mut open) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
@@ -22,7 +22,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
             }
         }
         if let Some(by) = task.scheduled_by
-            && task.work.as_ref().is_some_and(Work::blocks_schedule)
+            && task.work.as_ref().is_some_and(Workflow::blocks_schedule)
             && TASKS.get(state, by)?.is_some_and(|it| it.live_schedule().is_some())
         {
             open.insert((by, id));

@@ -17,7 +17,7 @@ use crate::context::{CommandError, Context};
 use crate::limits::repos::APPROVERS_MAX;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Read};
-use crate::tasks::{self, Code, Task, Work};
+use crate::tasks::{self, CodeChange, Task, Workflow};
 use crate::{NodeId, RepoId, TaskId, cluster, conversations, people, repos};
 
 /// Returns the refusal of a command that needs an approver, if its sender is none.
@@ -44,7 +44,7 @@ pub(super) fn refusal(
 pub(crate) fn can_review(
     state: &dyn Read,
     task: &Task,
-    work: &Work,
+    work: &Workflow,
     caller: &str,
 ) -> Result<bool, Fault> {
     if let Some(row) = conversations::caller_row(state, caller)?
@@ -131,8 +131,8 @@ fn refuse_new_list(
 }
 
 /// Returns whether an approval would land a change although no person chose this caller.
-fn needs_person(settings: &RepoSettings, task: &Task, work: &Work, caller: &str) -> bool {
-    let has_changes = work.code.as_ref().is_some_and(Code::has_changes);
+fn needs_person(settings: &RepoSettings, task: &Task, work: &Workflow, caller: &str) -> bool {
+    let has_changes = work.code.as_ref().is_some_and(CodeChange::has_changes);
     // Only a task's author can name an agent as its approver.
     let is_chosen = people::is_person(&task.created_by) && work.approver.as_deref() == Some(caller);
     has_changes && settings.land != LandMode::Branch && !people::is_person(caller) && !is_chosen

@@ -11,9 +11,9 @@ mod task;
 mod worker_config;
 mod workflow;
 
-pub use code_change::Code;
+pub use code_change::CodeChange;
 pub use history::{Commits, Step, StepDetail, StepKind};
-pub use landing_state::{Approved, Hold, PullRequest, PullRequestState, Tracking};
+pub use landing_state::{Approved, Hold, LandingNotes, PullRequest, PullRequestState};
 pub use plan::{Breakdown, Phase};
 pub use remarks::{Outcome, Remarks};
 pub(crate) use schedule::{FAILED, IDLE};
@@ -23,4 +23,4 @@ pub use task::Task;
 pub(crate) use task::{TaskTotals, next_updated_at, number};
 pub use worker_config::WorkerConfig;
 pub(crate) use workflow::{History, machine, over_limit};
-pub use workflow::{Promise, PromiseStatus, Started, Work};
+pub use workflow::{Promise, PromiseStatus, Started, Workflow};

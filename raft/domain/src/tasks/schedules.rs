@@ -18,17 +18,17 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Overlay, Read};
 use crate::tables::SCHEDULES;
-use crate::tasks::model::{self, FAILED, PauseCause, Schedule, Stage, Task, Work};
+use crate::tasks::model::{self, FAILED, PauseCause, Schedule, Stage, Task, Workflow};
 use crate::tasks::queries::lookup;
 use crate::tasks::updates::new_tasks::{self, NewTask};
 use crate::tasks::updates::schedule_rows;
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::{TaskId, people, texts};
 
 /// Makes a new to-do a schedule.
 pub(crate) fn create(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     repeat: &Repeat,
 ) -> Result<(), CommandError> {
     people::check_person(context)?;
@@ -39,24 +39,24 @@ pub(crate) fn create(
         return Err(Rejection::full(what).into());
     }
     let schedule = Schedule { repeat: repeat.clone(), ..Schedule::default() };
-    card.task = schedule_rows::write(context, &card.task, schedule)?;
-    Ok(check_needs(&card.task, &card.work.needs)?)
+    update.task = schedule_rows::write(context, &update.task, schedule)?;
+    Ok(check_needs(&update.task, &update.work.needs)?)
 }
 
 /// Sets a schedule's times, and returns the field's name if they changed.
 pub(crate) fn edit(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     given: Option<&Repeat>,
 ) -> Result<Option<&'static str>, CommandError> {
     let Some(repeat) = given else { return Ok(None) };
-    let old = schedule_of(&card.task)?;
+    let old = schedule_of(&update.task)?;
     check_repeat(repeat)?;
     if old.repeat.every == repeat.every && old.repeat.time_zone == repeat.time_zone {
         return Ok(None);
     }
-    card.task =
-        schedule_rows::write(context, &card.task, Schedule { repeat: repeat.clone(), ..old })?;
+    update.task =
+        schedule_rows::write(context, &update.task, Schedule { repeat: repeat.clone(), ..old })?;
     Ok(Some("schedule"))
 }
 
@@ -148,7 +148,7 @@ fn create_occurrence(context: &mut Context<'_>, task: &Task) -> Result<TaskId, C
     let draft = task.settings().cloned().unwrap_or_default();
     let owner =
         draft.owner.as_ref().map(|id| people::resolve(context.state, EntityKind::Owner, id));
-    let work = Work {
+    let work = Workflow {
         owner: owner.transpose()?,
         is_risky: draft.is_risky,
         tokens_max: draft.tokens_max,
@@ -164,23 +164,23 @@ fn create_occurrence(context: &mut Context<'_>, task: &Task) -> Result<TaskId, C
         title: task.title.as_deref(),
         text: text.as_deref(),
     };
-    let mut card = new_tasks::derive(context, &task.created_by, &wanted, work)?;
-    card.task.scheduled_by = Some(task.id);
-    new_tasks::copy_comments(context, task.id, &mut card)?;
-    let id = card.task.id;
-    card.launch(context).map(|_| id)
+    let mut update = new_tasks::derive(context, &task.created_by, &wanted, work)?;
+    update.task.scheduled_by = Some(task.id);
+    new_tasks::copy_comments(context, task.id, &mut update)?;
+    let id = update.task.id;
+    update.launch(context).map(|_| id)
 }
 
 /// Refuses to retry or reopen an occurrence while its schedule has another unfinished one.
-pub(crate) fn check_retry(state: &dyn Read, card: &Card) -> Result<(), CommandError> {
+pub(crate) fn check_retry(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
     // A plan that has stopped at its budget continues as soon as the budget is raised.
-    let has_budget_again = card.work.stage == Stage::Escalated
-        && !card.work.subtask_ids().is_empty()
-        && model::over_limit(&card.work).is_none();
-    let resumes = card.task.work.as_ref().is_some_and(|before| !before.blocks_schedule())
-        && (card.work.blocks_schedule() || has_budget_again)
-        && card.work.stage != Stage::Merging;
-    let Some(id) = card.task.scheduled_by.filter(|_| resumes) else { return Ok(()) };
+    let has_budget_again = update.work.stage == Stage::Escalated
+        && !update.work.subtask_ids().is_empty()
+        && model::over_limit(&update.work).is_none();
+    let resumes = update.task.work.as_ref().is_some_and(|before| !before.blocks_schedule())
+        && (update.work.blocks_schedule() || has_budget_again)
+        && update.work.stage != Stage::Merging;
+    let Some(id) = update.task.scheduled_by.filter(|_| resumes) else { return Ok(()) };
     let task = lookup::task(state, id)?;
     Ok(task.as_ref().and_then(Task::live_schedule).map_or(Ok(()), |it| check_free(id, it))?)
 }

@@ -9,7 +9,7 @@ use crate::context::{CommandError, Context};
 use crate::rejection::Rejection;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
-use crate::tasks::{Stage, Work};
+use crate::tasks::{Stage, Workflow};
 use crate::{NodeId, Rule};
 
 /// The maximum number of repositories of a token.
@@ -34,7 +34,7 @@ pub(super) fn check_list(state: &dyn Read, spec: &TokenSpec) -> Result<(), Comma
 pub fn claimed_repository(
     state: &dyn Read,
     token: &str,
-    work: &Work,
+    work: &Workflow,
 ) -> Result<Result<Repository, Rejection>, Fault> {
     let Some(repo) = work.repository(state)? else {
         return Ok(Err(Rejection::conflict("task: belongs to no repository, so it has no code")));
@@ -58,7 +58,7 @@ pub fn claimed_repository(
 pub(crate) fn check_push(
     context: &Context<'_>,
     name: &str,
-    work: &Work,
+    work: &Workflow,
 ) -> Result<NodeId, CommandError> {
     super::check_name(name)?;
     let valid = by_name(context.state, name)?.filter(|token| token.is_valid(context.now.at));
@@ -71,7 +71,7 @@ pub(crate) fn check_push(
 pub(crate) fn refuse_task(
     state: &dyn Read,
     caller: &str,
-    work: &Work,
+    work: &Workflow,
 ) -> Result<Option<Rejection>, Fault> {
     if let Some(token) = token_of(caller)
         && Rule::SendersAreRestricted.holds_in(state)?

@@ -9,7 +9,7 @@ use super::repos::check_outcome;
 use crate::command::board::Evidence;
 use crate::command::repos::Check;
 use crate::limits::team;
-use crate::tasks::{Code, Outcome, Step, StepDetail, StepKind, Task, Work};
+use crate::tasks::{CodeChange, Outcome, Step, StepDetail, StepKind, Task, Workflow};
 use crate::{TaskId, calendar, texts};
 
 /// The length of a task's title in the first line of a notification.
@@ -18,7 +18,7 @@ const TITLE_CHARS_MAX: usize = 40;
 /// A notification about a task.
 pub(crate) struct TaskNotification<'a> {
     pub(crate) task: &'a Task,
-    pub(crate) work: &'a Work,
+    pub(crate) work: &'a Workflow,
     /// True if the reader is a person, who needs no advice about tools.
     pub(crate) is_for_person: bool,
     /// True if the reader delivers commits with an agent token. State version 16.
@@ -161,7 +161,7 @@ impl TaskNotification<'_> {
 
 /// Returns a paragraph that names the commit under review. A person or open agent writes the
 /// evidence, and may not have pushed the work that it shows.
-fn pushed_paragraph(task: TaskId, code: &Code) -> String {
+fn pushed_paragraph(task: TaskId, code: &CodeChange) -> String {
     match code.result.as_ref().filter(|_| code.has_changes()) {
         Some(result) => format!(
             "\n\nAn approval applies to commit {:.7} on the branch task/{task}, so review that \
@@ -281,7 +281,7 @@ impl Text for Reason<'_> {
 /// The summary that is stored with an approved task.
 pub(crate) struct Approval<'a> {
     pub(crate) task: &'a Task,
-    pub(crate) work: &'a Work,
+    pub(crate) work: &'a Workflow,
     pub(crate) by: &'a str,
     /// The approver's reason, on one line and without a full stop.
     pub(crate) why: &'a str,

@@ -4,7 +4,7 @@ use nexus_domain::command::board::{Comment, Edit, Move, Observation, Plan, Subta
 use nexus_domain::command::consent::{Answer, Subject};
 use nexus_domain::command::repos::AddRepo;
 use nexus_domain::command::{BoardCommand, Command, ConsentCommand, SystemCommand};
-use nexus_domain::tasks::{self, Stage, Work};
+use nexus_domain::tasks::{self, Stage, Workflow};
 use nexus_domain::{TaskId, consent, due};
 
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, add, holding, step};
@@ -24,7 +24,7 @@ fn run(owners: &mut Owners, sender: Sender, command: Command) {
     panic!("the timers do not end");
 }
 
-fn work(owners: &Owners, task: TaskId) -> Work {
+fn work(owners: &Owners, task: TaskId) -> Workflow {
     tasks::task(&owners.store, task).unwrap().unwrap().work.unwrap()
 }
 

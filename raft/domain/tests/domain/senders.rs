@@ -13,7 +13,7 @@ use nexus_domain::command::{
     BoardCommand, BusCommand, ClusterCommand, Command, Origin, ProjectCommand, RepoCommand,
 };
 use nexus_domain::limits::audit::REFUSALS_PER_MACHINE_MAX;
-use nexus_domain::tasks::{self, Action, StepKind, Work};
+use nexus_domain::tasks::{self, Action, StepKind, Workflow};
 use nexus_domain::{TaskId, audit, consent, digest, repos};
 
 use crate::logs;
@@ -60,7 +60,7 @@ fn names(text: &str) -> BTreeSet<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
-fn work(owners: &Owners, task: TaskId) -> Work {
+fn work(owners: &Owners, task: TaskId) -> Workflow {
     tasks::task(&owners.store, task).unwrap().unwrap().work.unwrap()
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nexus_domain::tasks::{Code, Work};
+use nexus_domain::tasks::{CodeChange, Workflow};
 use nexus_domain::{CommitId, NodeId, TaskId};
 
 /// The first commit, which every clone has. It is also the repository's id.
@@ -81,8 +81,8 @@ impl Commits {
     }
 
     /// Returns the change of a task's latest result.
-    pub(super) fn change_of(&self, work: &Work) -> Edits {
-        let commits = work.code.as_ref().and_then(Code::commits);
+    pub(super) fn change_of(&self, work: &Workflow) -> Edits {
+        let commits = work.code.as_ref().and_then(CodeChange::commits);
         commits.map(|it| self.change(&it.base, &it.result)).unwrap_or_default()
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use nexus_domain::command::repos::Stored;
-use nexus_domain::tasks::{Code, Stage, Work};
+use nexus_domain::tasks::{CodeChange, Stage, Workflow};
 use nexus_domain::{CommitId, Epoch, Reply, TaskId};
 
 use super::commits::{Commits, Edits};
@@ -85,7 +85,13 @@ impl Invariants {
         }
     }
 
-    fn check_on_origin(&mut self, commits: &Commits, origin: &Origin, task: TaskId, work: &Work) {
+    fn check_on_origin(
+        &mut self,
+        commits: &Commits,
+        origin: &Origin,
+        task: TaskId,
+        work: &Workflow,
+    ) {
         let Some(code) = &work.code else { return };
         if code.purged_at.is_some() {
             self.ended.insert(task, "nothing purged is published");
@@ -113,7 +119,7 @@ impl Invariants {
     }
 
     /// Checks that the log knows a task's open pull request.
-    fn check_followed(&mut self, origin: &Origin, task: TaskId, work: &Work) {
+    fn check_followed(&mut self, origin: &Origin, task: TaskId, work: &Workflow) {
         let Some((number, _)) = origin.open_proposal(task) else { return };
         let pull = work.code.as_ref().and_then(|code| code.pull.as_ref());
         if pull.is_none_or(|pull| pull.number != number) {
@@ -192,7 +198,7 @@ impl Invariants {
     }
 }
 
-fn refs(code: &Code) -> impl Iterator<Item = &Stored> {
+fn refs(code: &CodeChange) -> impl Iterator<Item = &Stored> {
     let checkpoint = code.checkpoint.iter().map(|checkpoint| &checkpoint.files);
     code.base.iter().chain(checkpoint).chain(&code.result)
 }

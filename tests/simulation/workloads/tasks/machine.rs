@@ -7,7 +7,7 @@ use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{Check, LandMode, RepoCommand, Report, Stored};
 use nexus_domain::repos::{self, Repository};
-use nexus_domain::tasks::{self, Stage, Work};
+use nexus_domain::tasks::{self, Stage, Workflow};
 use nexus_domain::{Actor, Command, CommitId, Epoch, Fault, NodeId, Read, Reply, TaskId};
 use nexus_raft::{ProposeError, Request};
 use nexus_rt::lock;
@@ -52,7 +52,7 @@ impl World {
 /// The repository and its tasks in one state of the log.
 pub(super) struct Board {
     pub(super) repo: Option<Repository>,
-    pub(super) tasks: BTreeMap<TaskId, Work>,
+    pub(super) tasks: BTreeMap<TaskId, Workflow>,
     /// The tasks that the merger may land now.
     pub(super) mergeable: Vec<TaskId>,
     /// True if the Inbox says that the repository is stuck.
@@ -87,7 +87,7 @@ impl Board {
     }
 
     /// Returns the task of an assignment that is still current.
-    pub(super) fn work_of(&self, assignment: Assignment) -> Option<&Work> {
+    pub(super) fn work_of(&self, assignment: Assignment) -> Option<&Workflow> {
         let work = self.tasks.get(&assignment.task)?;
         (Assignment::of(assignment.task, work) == Some(assignment)).then_some(work)
     }
@@ -104,7 +104,7 @@ pub(super) struct Assignment {
 
 impl Assignment {
     /// Returns a task's current assignment, if it has one.
-    pub(super) fn of(task: TaskId, work: &Work) -> Option<Self> {
+    pub(super) fn of(task: TaskId, work: &Workflow) -> Option<Self> {
         let is_merge = work.stage == Stage::Merging;
         let node = if is_merge {
             work.code.as_ref()?.merger?

@@ -5,7 +5,7 @@ use nexus_domain::command::board::{Move, Plan};
 use nexus_domain::command::consent::{Answer, ConsentCommand, Subject};
 use nexus_domain::command::landing::ChangePlan;
 use nexus_domain::command::repos::{AddRepo, LandMode, RepoCommand, RepoSettings, Stored};
-use nexus_domain::tasks::{Stage, Work};
+use nexus_domain::tasks::{Stage, Workflow};
 use nexus_domain::{Command, TaskId, consent};
 
 use super::colleague;
@@ -116,7 +116,12 @@ async fn give_consent(machine: &Machine) -> Result<(), String> {
 }
 
 /// Answers a task's Inbox item, if it has one. Rarely, cancels or purges the task instead.
-async fn handle(machine: &Machine, board: &Board, task: TaskId, work: &Work) -> Result<(), String> {
+async fn handle(
+    machine: &Machine,
+    board: &Board,
+    task: TaskId,
+    work: &Workflow,
+) -> Result<(), String> {
     // The time between a push and the record of its pull request is short.
     let is_pushing = work.code.as_ref().is_some_and(|code| code.unrecorded_branch.is_some());
     let is_unwanted = machine.has_setback(if is_pushing { 15 } else { 1 });

@@ -4,7 +4,7 @@ use nexus_domain::CommitId;
 use nexus_domain::command::board::{Evidence, Observation};
 use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::{Checkpoint, Report, Submission};
-use nexus_domain::tasks::{Code, Stage, Work};
+use nexus_domain::tasks::{CodeChange, Stage, Workflow};
 
 use super::commits::ROOT;
 use super::machine::{Assignment, Board, Machine};
@@ -64,7 +64,7 @@ async fn choose_base(
     machine: &Machine,
     assignment: Assignment,
     board: &Board,
-    work: &Work,
+    work: &Workflow,
 ) -> Result<CommitId, String> {
     if let Some(tip) = machine.fetch_proposal(assignment.task) {
         return Ok(tip);
@@ -85,7 +85,7 @@ async fn choose_base(
 async fn prepare(
     machine: &Machine,
     assignment: Assignment,
-    code: &Code,
+    code: &CodeChange,
     base: &CommitId,
 ) -> Result<CommitId, String> {
     if let Some(checkpoint) = &code.checkpoint {

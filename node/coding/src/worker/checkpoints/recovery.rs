@@ -8,7 +8,7 @@ use nexus_agents::repos::Workspace;
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::command::repos::{RepoCommand, Stored};
-use nexus_domain::tasks::{self, Code, Task};
+use nexus_domain::tasks::{self, CodeChange, Task};
 use nexus_domain::{CommitId, TaskId};
 use nexus_node_repos::{RepoError, propose};
 use tokio::time::{sleep, timeout};
@@ -158,7 +158,7 @@ impl Checkpoints {
     async fn resume_session(
         &self,
         locked: &Locked<'_>,
-        code: &Code,
+        code: &CodeChange,
         (owner, agent): (&str, &str),
         resumed: &mut Resumed,
     ) -> Result<(), RepoError> {

@@ -2,7 +2,9 @@
 //! unlanded dependencies, or the branch of its open pull request.
 
 use nexus_agents::repos::Merged;
-use nexus_domain::tasks::{self, Code, Commits, PullRequest, PullRequestState, Stage, Task, Work};
+use nexus_domain::tasks::{
+    self, CodeChange, Commits, PullRequest, PullRequestState, Stage, Task, Workflow,
+};
 use nexus_domain::{CommitId, Fault, Read, RepoId};
 use nexus_node_repos::{RepoError, blocking, repository, target_of};
 
@@ -150,7 +152,7 @@ impl RepositoryTasks {
         Ok(changes)
     }
 
-    fn depends_on(&self, work: &Work, task: &Task) -> Result<bool, TaskError> {
+    fn depends_on(&self, work: &Workflow, task: &Task) -> Result<bool, TaskError> {
         let all = self.context.cluster.read_local(|view| dependencies::of(view, work))?;
         Ok(all.iter().any(|dependency| dependency.task.id == task.id))
     }
@@ -183,7 +185,7 @@ impl RepositoryTasks {
 }
 
 /// Returns a task's pull request while it is open.
-pub(super) fn open_pull_request(code: &Code) -> Option<&PullRequest> {
+pub(super) fn open_pull_request(code: &CodeChange) -> Option<&PullRequest> {
     code.pull.as_ref().filter(|pull| pull.state == PullRequestState::Open)
 }
 
@@ -191,7 +193,7 @@ pub(super) fn open_pull_request(code: &Code) -> Option<&PullRequest> {
 /// each dependency that is left out.
 fn tasks_below(
     state: &dyn Read,
-    work: &Work,
+    work: &Workflow,
     repo: &RepoId,
     project: &str,
     own_branch: &str,
@@ -222,7 +224,7 @@ fn tasks_below(
 }
 
 /// Returns whether an approved result was left for a person to merge, as with `--land branch`.
-fn is_only_on_its_branch(code: &Code) -> bool {
+fn is_only_on_its_branch(code: &CodeChange) -> bool {
     code.landed.is_none() && code.pull.is_none()
 }
 

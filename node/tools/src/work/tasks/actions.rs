@@ -84,7 +84,7 @@ pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiEr
     let (id, has_workspace) = (task.id, task.work.as_ref().is_some_and(|it| it.repo().is_some()));
     if request.what == Move::Cancel {
         let code = task.work.filter(|work| work.stage == Stage::Done).and_then(|work| work.code);
-        let open = code.filter(tasks::Code::has_open_pull_request);
+        let open = code.filter(tasks::CodeChange::has_open_pull_request);
         let Some(url) = open.and_then(|code| code.pull_request) else { return error };
         let text = format!(
             "task {id} has an open pull request: close {url} first, and cancel the task once it \

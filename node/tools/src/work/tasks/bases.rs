@@ -5,7 +5,7 @@
 
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::repos::LandMode;
-use nexus_domain::tasks::{self, Code, Stage, Task, Work};
+use nexus_domain::tasks::{self, CodeChange, Stage, Task, Workflow};
 use nexus_domain::{Fault, Read, TaskId, repos};
 use nexus_node_core::{Context, errors};
 use nexus_node_format::tasks::unapproved_base_warning;
@@ -21,12 +21,12 @@ pub(super) struct Below {
 /// Examines the base of a result in review, in a repository that lands changes in this mode.
 pub(super) fn review(
     state: &dyn Read,
-    work: &Work,
+    work: &Workflow,
     land: Option<LandMode>,
 ) -> Result<Below, Fault> {
     let mut below = Below::default();
     let has_result =
-        work.stage == Stage::Review && work.code.as_ref().is_some_and(Code::has_changes);
+        work.stage == Stage::Review && work.code.as_ref().is_some_and(CodeChange::has_changes);
     let Some(land) = land.filter(|_| has_result) else { return Ok(below) };
     let mut unlanded = tasks::unlanded_below(state, work)?;
     if land != LandMode::Branch {
@@ -56,7 +56,7 @@ pub(super) fn review(
 
 /// Returns whether a dependency's change was replaced or cancelled after a task's latest assignment
 /// began, which is when its base was chosen.
-fn has_changed_since(state: &dyn Read, dependency: &Task, work: &Work) -> Result<bool, Fault> {
+fn has_changed_since(state: &dyn Read, dependency: &Task, work: &Workflow) -> Result<bool, Fault> {
     let is_same_repo = dependency.work.as_ref().is_some_and(|other| other.repo() == work.repo());
     let submitted = tasks::last_submission(state, dependency.id)?;
     let Some(step) = submitted.filter(|it| is_same_repo && it.commits.is_some()) else {
@@ -88,9 +88,9 @@ pub(super) async fn check_approval(context: &Context, id: TaskId) -> Result<(), 
 }
 
 /// Returns a task's work if its repository leaves approved tasks on their branches.
-fn on_own_branch(state: &dyn Read, id: TaskId) -> Result<Option<Work>, Fault> {
+fn on_own_branch(state: &dyn Read, id: TaskId) -> Result<Option<Workflow>, Fault> {
     let work = tasks::task(state, id)?.and_then(|task| task.work);
-    let Some(repo) = work.as_ref().and_then(Work::repo) else { return Ok(None) };
+    let Some(repo) = work.as_ref().and_then(Workflow::repo) else { return Ok(None) };
     let target = repos::repository(state, repo)?.and_then(|repo| repo.target);
     Ok(work.filter(|_| target.is_some_and(|it| it.settings.land == LandMode::Branch)))
 }

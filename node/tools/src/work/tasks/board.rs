@@ -283,8 +283,8 @@ pub(crate) fn waiting_for(
     stuck: &mut StuckTasks,
 ) -> Result<tasks::Page, Fault> {
     let is_with_first_reviewer =
-        |work: &tasks::Work| matches!(tasks::first_review_machine(state, work), Ok(Some(_)));
-    let waits = |work: &tasks::Work| {
+        |work: &tasks::Workflow| matches!(tasks::first_review_machine(state, work), Ok(Some(_)));
+    let waits = |work: &tasks::Workflow| {
         let is_own = work.owner.as_deref() == Some(person);
         let is_asked = work.reviewer.as_ref().is_none_or(|reviewer| reviewer == person);
         if work.stage == Stage::Review {
@@ -356,7 +356,7 @@ pub(super) fn stage_page(
 /// Returns whether a task is done, except that its pull request is not merged yet.
 pub(super) fn awaits_pull_request(task: &tasks::Task) -> bool {
     let code = task.work.as_ref().and_then(|work| work.code.as_ref());
-    task.stage() == Stage::Done && code.is_some_and(tasks::Code::has_open_pull_request)
+    task.stage() == Stage::Done && code.is_some_and(tasks::CodeChange::has_open_pull_request)
 }
 
 fn list(state: &dyn Read) -> Result<BoardOutput, Fault> {

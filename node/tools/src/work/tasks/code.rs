@@ -2,7 +2,7 @@
 
 use nexus_contract::board::{Check, Code, Hold, HoldKind, Outcome, Overlap, PullRequestState};
 use nexus_domain::command::repos::Stored;
-use nexus_domain::tasks::{self, Task, Work};
+use nexus_domain::tasks::{self, Task, Workflow};
 use nexus_domain::{Fault, Read, TaskId, repos};
 use nexus_node_format::tasks::{check_view, land_view};
 use nexus_node_format::{time, to_u64};
@@ -11,7 +11,7 @@ use super::bases;
 
 /// Returns false for the approval of a task whose agent has stopped with unfinished changes.
 pub(super) fn permits(task: &Task, action: tasks::Action) -> bool {
-    let is_unfinished = |work: &Work| {
+    let is_unfinished = |work: &Workflow| {
         let checkpoint = work.code.as_ref().and_then(|code| code.checkpoint.as_ref());
         matches!(work.outcome(), tasks::Outcome::Question | tasks::Outcome::GaveUp)
             && checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty())
@@ -20,7 +20,7 @@ pub(super) fn permits(task: &Task, action: tasks::Action) -> bool {
 }
 
 /// Returns a task's commits, without its check.
-pub(super) fn code(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<Code>, Fault> {
+pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Option<Code>, Fault> {
     let Some(row) = &work.code else { return Ok(None) };
     let repo = repos::repository(state, &row.repo)?.unwrap_or_default();
     // The task of an offer does not land, even if its history is that of an added repository.

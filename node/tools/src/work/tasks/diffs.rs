@@ -54,7 +54,13 @@ pub async fn open(context: &Context, agents: &Agents, given: &str) -> Result<Dif
     if code.as_ref().is_some_and(|code| code.purged_at.is_some() && code.result.is_none()) {
         return Err(no_diff("its commits were purged"));
     }
-    if let Some(tasks::Code { repo, base: Some(base), result: Some(result), checkpoint, .. }) = code
+    if let Some(tasks::CodeChange {
+        repo,
+        base: Some(base),
+        result: Some(result),
+        checkpoint,
+        ..
+    }) = code
     {
         if base.commit == result.commit {
             return Err(if checkpoint.is_some_and(|it| !it.changed.is_empty()) {

@@ -223,7 +223,7 @@ pub fn subtasks(state: &dyn Read, parent: TaskId) -> Result<Vec<Entry>, Fault> {
 /// If the local state cannot be read.
 pub fn submitted_subtasks(state: &dyn Read, parent: TaskId) -> Result<u32, Fault> {
     let work = tasks::task(state, parent)?.and_then(|task| task.work).unwrap_or_default();
-    let is_submitted = |work: &tasks::Work| {
+    let is_submitted = |work: &tasks::Workflow| {
         matches!(work.stage, tasks::Stage::Review | tasks::Stage::Merging)
             && matches!(work.outcome(), tasks::Outcome::Result | tasks::Outcome::Answer)
     };

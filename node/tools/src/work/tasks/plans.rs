@@ -3,14 +3,14 @@
 use nexus_contract::board::{BoardOutput, Plan, PlanPhase, Subtask};
 use nexus_domain::command::{BoardCommand, board};
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::tasks::{self, Phase, Stage, Work};
+use nexus_domain::tasks::{self, Phase, Stage, Workflow};
 use nexus_domain::{Command, Fault, Read, TaskId};
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
 use super::{to_task, view};
 
 /// Converts a parent's plan, without its long texts.
-pub(super) fn plan(work: &Work) -> Option<Plan> {
+pub(super) fn plan(work: &Workflow) -> Option<Plan> {
     let row = work.breakdown.as_ref()?;
     Some(Plan {
         phase: match row.phase {
@@ -33,7 +33,7 @@ pub(super) fn plan(work: &Work) -> Option<Plan> {
 
 /// Adds the proposed subtasks or the combined answer.
 pub(super) fn add_texts(state: &dyn Read, row: &tasks::Task, plan: &mut Plan) -> Result<(), Fault> {
-    if row.work.as_ref().is_some_and(Work::has_proposal) {
+    if row.work.as_ref().is_some_and(Workflow::has_proposal) {
         let convert = |given: board::Subtask| {
             let board::Subtask { title, text, criteria, project, after } = given;
             Subtask { title, text, criteria, project, after }

@@ -8,7 +8,7 @@ use nexus_contract::ApiError;
 use nexus_contract::board::{Check, Evidence, Step, StepDetail};
 use nexus_contract::tasks::Task;
 use nexus_domain::command::repos::Stored;
-use nexus_domain::tasks::{self, Commits, Stage, StepKind, Work};
+use nexus_domain::tasks::{self, Commits, Stage, StepKind, Workflow};
 use nexus_domain::{CommitId, Fault, Read, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_raft::Fresh;
@@ -142,7 +142,8 @@ fn review(state: &dyn Read, id: TaskId, number: Option<u32>) -> Result<Option<Re
     };
     let work = row.work.unwrap_or_default();
     let submissions = submissions(state, id, &work)?;
-    let result = work.code.as_ref().and_then(tasks::Code::commits).and_then(|it| git(&work, it));
+    let result =
+        work.code.as_ref().and_then(tasks::CodeChange::commits).and_then(|it| git(&work, it));
     let is_result_submitted =
         is_submitted(&work) || submissions.first().is_some_and(|newest| newest.changes == result);
     let latest = if result.is_some() && !is_result_submitted { 0 } else { work.submissions };
@@ -182,24 +183,24 @@ fn review(state: &dyn Read, id: TaskId, number: Option<u32>) -> Result<Option<Re
     }))
 }
 
-fn resolution(work: &Work) -> Option<Changes> {
-    let tasks::Code { repo, approved, base, result, .. } = work.code.clone()?;
+fn resolution(work: &Workflow) -> Option<Changes> {
+    let tasks::CodeChange { repo, approved, base, result, .. } = work.code.clone()?;
     let (approved, base, result) = (approved?.commits, base?.commit, result?);
     Some(Changes::Resolution { repo, approved, base, result })
 }
 
-fn is_submitted(work: &Work) -> bool {
+fn is_submitted(work: &Workflow) -> bool {
     matches!(work.stage, Stage::Review | Stage::Merging | Stage::Done)
 }
 
-fn git(work: &Work, Commits { base, result }: Commits) -> Option<Changes> {
+fn git(work: &Workflow, Commits { base, result }: Commits) -> Option<Changes> {
     let code = work.code.as_ref()?;
     let copies = code.result.iter().flat_map(|stored| &stored.copies).copied().collect();
     Some(Changes::Git { repo: code.repo.clone(), base, result: Stored { commit: result, copies } })
 }
 
 /// Returns the submissions that a task's history still has, newest first.
-fn submissions(state: &dyn Read, id: TaskId, work: &Work) -> Result<Vec<Submission>, Fault> {
+fn submissions(state: &dyn Read, id: TaskId, work: &Workflow) -> Result<Vec<Submission>, Fault> {
     let (converted, _evidence) = super::history::history(state, id)?;
     let (mut all, mut next) = (Vec::new(), Submission::default());
     let mut number = work.submissions;

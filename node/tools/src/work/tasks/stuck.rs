@@ -2,7 +2,7 @@
 
 use nexus_contract::board::{Wait, WorkerWait};
 use nexus_domain::command::board::Placement;
-use nexus_domain::tasks::{Stage, Task, Work};
+use nexus_domain::tasks::{Stage, Task, Workflow};
 use nexus_domain::{Epoch, Fault, Read};
 
 use super::waiting;
@@ -19,7 +19,7 @@ struct Settings {
 
 impl Settings {
     /// Returns the settings of a task that is ready, and has never been assigned.
-    fn of(work: &Work) -> Option<Self> {
+    fn of(work: &Workflow) -> Option<Self> {
         let is_new = work.stage == Stage::Ready && work.epoch == Epoch(0) && work.owner.is_none();
         is_new.then(|| Self {
             project: work.project.clone(),
@@ -56,7 +56,7 @@ impl StuckTasks {
         &mut self,
         state: &dyn Read,
         task: &Task,
-        work: &Work,
+        work: &Workflow,
     ) -> Result<Option<Wait>, Fault> {
         let Some(settings) = Settings::of(work) else { return waiting::reason(state, task, work) };
         let known = self.reasons.iter().find(|(known, _)| *known == settings);

@@ -28,7 +28,7 @@ const FAILURE_CHARS_MAX: usize = 300;
 pub(super) fn work(
     state: &dyn Read,
     task: &tasks::Task,
-    row: &tasks::Work,
+    row: &tasks::Workflow,
     stuck: &mut StuckTasks,
 ) -> Result<Work, Fault> {
     let named = |id: &Option<String>| id.as_ref().map(|id| participant(state, id)).transpose();
@@ -78,7 +78,7 @@ pub(super) fn work(
 }
 
 /// Returns why a task needs a person, with the failure that led to it.
-fn trouble(state: &dyn Read, task: TaskId, row: &tasks::Work) -> Result<Option<String>, Fault> {
+fn trouble(state: &dyn Read, task: TaskId, row: &tasks::Workflow) -> Result<Option<String>, Fault> {
     let Some(reason) = row.attention_reason.as_ref().map(|it| &it.text) else { return Ok(None) };
     if row.stage != tasks::Stage::Escalated {
         return Ok(Some(reason.clone()));
@@ -120,7 +120,7 @@ pub(super) fn actions(state: &dyn Read, task: &tasks::Task) -> Result<Vec<Action
     use StepKind::{Accepted, Conflicted, Landed, Submitted};
     let mut actions: Vec<_> =
         task.actions().filter(|it| code::permits(task, *it)).map(action).collect();
-    if task.work.as_ref().is_some_and(tasks::Work::can_be_requeued) {
+    if task.work.as_ref().is_some_and(tasks::Workflow::can_be_requeued) {
         let mut kinds = tasks::steps(state, task.id).map(|step| step.map(|step| step.kind));
         let last =
             kinds.find(|it| matches!(it, Err(_) | Ok(Accepted | Conflicted | Landed | Submitted)));

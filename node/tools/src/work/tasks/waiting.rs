@@ -5,13 +5,17 @@ use std::collections::BTreeSet;
 use nexus_contract::board::{self, LandingWait, Wait, WorkerError, WorkerWait};
 use nexus_contract::spelling;
 use nexus_domain::command::repos::Pause;
-use nexus_domain::tasks::{self, Hold, Stage, Task, Waiting, Work};
+use nexus_domain::tasks::{self, Hold, Stage, Task, Waiting, Workflow};
 use nexus_domain::{Epoch, Fault, NodeId, Read, TaskId, agents, cluster, conversations, repos};
 use nexus_node_format::time;
 use nexus_node_format::waiting::describe_wait;
 
 /// Returns why a task waits.
-pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<Wait>, Fault> {
+pub(super) fn reason(
+    state: &dyn Read,
+    task: &Task,
+    work: &Workflow,
+) -> Result<Option<Wait>, Fault> {
     if !task.status.is_finished()
         && let Some(other) = crate::work::schedules::blocker(state, task)?
     {
@@ -27,7 +31,7 @@ pub(super) fn reason(state: &dyn Read, task: &Task, work: &Work) -> Result<Optio
 }
 
 /// Adds the names and settings that the scheduler's reason refers to.
-fn convert(state: &dyn Read, work: &Work, waiting: Waiting) -> Result<Wait, Fault> {
+fn convert(state: &dyn Read, work: &Workflow, waiting: Waiting) -> Result<Wait, Fault> {
     use Wait::{Landing, Worker};
     let placement = work.placement.clone().unwrap_or_default();
     let ids = |tasks: Vec<TaskId>| tasks.iter().map(TaskId::to_string).collect();
@@ -99,7 +103,7 @@ pub(super) fn without_quorum(work: &board::Work, has_result: bool) -> Option<Wai
 }
 
 /// Returns why a change is on hold, or is no longer on its target branch.
-fn held(state: &dyn Read, work: &Work) -> Result<Option<LandingWait>, Fault> {
+fn held(state: &dyn Read, work: &Workflow) -> Result<Option<LandingWait>, Fault> {
     Ok(match work.hold() {
         Some(Hold::RedBase(commit)) => Some(LandingWait::FailingBase { commit: commit.0.clone() }),
         Some(Hold::Conflict(other)) => Some(LandingWait::Conflict { task: other.to_string() }),
@@ -118,7 +122,7 @@ fn held(state: &dyn Read, work: &Work) -> Result<Option<LandingWait>, Fault> {
 
 /// Returns whether the task's agent waits for an approval. The reason leaves out the request, which
 /// only those who may answer it can see.
-fn needs_approval(state: &dyn Read, work: &Work) -> Result<bool, Fault> {
+fn needs_approval(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
     let owner = work.owner.as_deref().filter(|_| work.stage == Stage::InProgress);
     let Some((agent, session)) = owner.and_then(|id| id.split_once(':')) else { return Ok(false) };
     Ok(agents::waiting(state)?.iter().any(|it| it.agent == agent && it.session == session))
@@ -130,7 +134,7 @@ pub(super) fn retry(id: &str) -> String {
 }
 
 /// Returns the projects to choose from, if workers pass a task over because they have several.
-fn missing_project(state: &dyn Read, work: &Work) -> Result<Option<WorkerWait>, Fault> {
+fn missing_project(state: &dyn Read, work: &Workflow) -> Result<Option<WorkerWait>, Fault> {
     if !work.project.is_empty() || work.epoch != Epoch(0) {
         return Ok(None);
     }
@@ -147,7 +151,7 @@ fn missing_project(state: &dyn Read, work: &Work) -> Result<Option<WorkerWait>, 
 
 fn unknown_project(
     state: &dyn Read,
-    work: &Work,
+    work: &Workflow,
     mut known: Vec<String>,
 ) -> Result<WorkerWait, Fault> {
     let agents = conversations::peers(state, None, usize::MAX)?;
@@ -179,7 +183,7 @@ fn names(state: &dyn Read, nodes: &[NodeId]) -> Result<Vec<String>, Fault> {
 }
 
 /// Returns the sentence about who gets a new task that is ready and waits for nothing.
-pub(super) fn next_step(state: &dyn Read, work: &Work) -> Result<String, Fault> {
+pub(super) fn next_step(state: &dyn Read, work: &Workflow) -> Result<String, Fault> {
     let mut workers = tasks::worker_configs(state)?;
     workers.retain(|_, config| config.offer_for(&work.project).is_some());
     let nodes: Vec<NodeId> = workers.into_keys().collect();
@@ -211,7 +215,7 @@ pub(super) fn schedule_obstacle(state: &dyn Read, schedule: &Task) -> Result<Str
 
 /// Returns a sentence for each dependency of a new task that is already done, which suggests a
 /// wrong id.
-pub(super) fn finished_dependencies(state: &dyn Read, work: &Work) -> Result<String, Fault> {
+pub(super) fn finished_dependencies(state: &dyn Read, work: &Workflow) -> Result<String, Fault> {
     let mut sentences = String::new();
     for needed in &work.needs {
         if tasks::task(state, *needed)?.is_some_and(|task| task.stage() == Stage::Done) {

@@ -8,11 +8,11 @@ use crate::context::{CommandError, Context};
 use crate::limits::{TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::tasks::model::{Action, Breakdown, Stage, Work};
+use crate::tasks::model::{Action, Breakdown, Stage, Workflow};
 use crate::tasks::queries::{lookup, priorities, stacks};
 use crate::tasks::schedules;
 use crate::tasks::updates::new_tasks::{self, NewTask};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{keys, timers};
 use crate::tasks::validation::settings;
 use crate::{Rule, TaskId, consent, people, tables, texts, tokens};
@@ -27,7 +27,7 @@ pub(crate) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
     let named = |part, name: &Option<String>| {
         name.as_ref().map(|name| people::resolve(context.state, part, name)).transpose()
     };
-    let work = Work {
+    let work = Workflow {
         criteria: if omits_criteria { Vec::new() } else { settings::criteria(&plan.criteria)? },
         project: settings::project("project", &plan.project)?,
         placement: settings::placement(context.state, plan.placement.as_ref())?,
@@ -40,7 +40,7 @@ pub(crate) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
         priority: plan.priority.and_then(priorities::stored),
         change: settings::change(plan.change.as_ref())?,
         breakdown: (plan.is_planned == Some(true)).then(Breakdown::default),
-        ..Work::default()
+        ..Workflow::default()
     };
     settings::check_owner(&work, work.owner.as_deref())?;
     let approver = work.approver.as_deref().unwrap_or_default();
@@ -56,19 +56,19 @@ pub(crate) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
         title: Some(title),
         text: plan.text.as_deref(),
     };
-    let mut card = Card { task: new_tasks::new(context, &wanted)?, work, by };
-    let id = card.task.id;
-    card.work.needs = settings::needs(context, id, &plan.needs)?;
-    settings::check_plan_settings(context.state, &mut card.work)?;
-    keys::assign(context.state, &mut card.task, plan.key.as_deref())?;
-    consent::record_creation(context, &mut card.work)?;
+    let mut update = TaskUpdate { task: new_tasks::new(context, &wanted)?, work, by };
+    let id = update.task.id;
+    update.work.needs = settings::needs(context, id, &plan.needs)?;
+    settings::check_plan_settings(context.state, &mut update.work)?;
+    keys::assign(context.state, &mut update.task, plan.key.as_deref())?;
+    consent::record_creation(context, &mut update.work)?;
     if let Some(repeat) = &plan.repeat {
-        schedules::create(context, &mut card, repeat)?;
+        schedules::create(context, &mut update, repeat)?;
     }
     if plan.is_to_do == Some(true) || plan.repeat.is_some() {
-        card.save_any(context)?;
+        update.save_any(context)?;
     } else {
-        card.launch(context)?;
+        update.launch(context)?;
     }
     Ok(lookup::answer(context.state, &tables::TASKS.require(context.state, id)?)?)
 }
@@ -76,28 +76,28 @@ pub(crate) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
 /// Replaces a task's dependencies.
 pub(crate) fn depend(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     given: &[TaskId],
 ) -> Result<(), CommandError> {
-    card.check_can_manage()?;
-    card.check_stage(Action::Depend, "dependencies can only be changed before a task starts")?;
-    schedules::check_needs(&card.task, given)?;
-    card.work.needs = settings::needs(context, card.task.id, given)?;
+    update.check_can_manage()?;
+    update.check_stage(Action::Depend, "dependencies can only be changed before a task starts")?;
+    schedules::check_needs(&update.task, given)?;
+    update.work.needs = settings::needs(context, update.task.id, given)?;
     if context.has(Rule::TasksLandAsChanges)
-        && stacks::builds_on(context.state, given, card.task.id)?
+        && stacks::builds_on(context.state, given, update.task.id)?
     {
         let rule = "has a task that builds on this one's result, so this would create a cycle";
         return Err(Rejection::invalid("depends_on", rule).into());
     }
-    if card.is_to_do() {
+    if update.is_to_do() {
         return Ok(());
     }
-    if matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
-        card.enqueue_and_begin(context)?;
+    if matches!(update.work.stage, Stage::Waiting | Stage::Ready) {
+        update.enqueue_and_begin(context)?;
     }
-    if card.work.consent.is_some() {
+    if update.work.consent.is_some() {
         // A removed dependency may have been the one that needed consent.
-        timers::schedule_assignment_from(context, card.task.id)?;
+        timers::schedule_assignment_from(context, update.task.id)?;
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use crate::store::Read;
 use crate::tasks::model::{Stage, Step, StepKind};
 use crate::tasks::queries::{briefs, lookup, priorities};
 use crate::tasks::schedules;
-use crate::tasks::updates::task_update::{self, Card};
+use crate::tasks::updates::task_update::{self, TaskUpdate};
 use crate::tasks::updates::{lifecycle, notifications, rows, timers};
 use crate::tasks::validation::settings;
 use crate::{Epoch, Rule, TaskId, consent, conversations, people, texts};
@@ -26,23 +26,24 @@ pub(crate) fn edit(
     given: &Edit,
 ) -> Result<Reply, CommandError> {
     let edit = validated(given)?;
-    let mut card = Card::load_any(context, task)?;
-    epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&card, epoch))?;
-    check_editor(context, &card, &edit)?;
-    let mut changed = Vec::from_iter(set_project(&mut card, edit.project)?);
+    let mut update = TaskUpdate::load_any(context, task)?;
+    epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&update, epoch))?;
+    check_editor(context, &update, &edit)?;
+    let mut changed = Vec::from_iter(set_project(&mut update, edit.project)?);
     if !changed.is_empty() {
-        settings::check_plan_settings(context.state, &mut card.work)?;
+        settings::check_plan_settings(context.state, &mut update.work)?;
     }
-    changed.extend(set_placement(context.state, &mut card, edit.placement.unwrap_or_default())?);
-    changed.extend(schedules::edit(context, &mut card, edit.repeat.as_ref())?);
-    let is_unstarted = !card.is_to_do() && matches!(card.work.stage, Stage::Waiting | Stage::Ready);
-    if is_unstarted && card.work.is_stacked() && changed.contains(&"project") {
+    changed.extend(set_placement(context.state, &mut update, edit.placement.unwrap_or_default())?);
+    changed.extend(schedules::edit(context, &mut update, edit.repeat.as_ref())?);
+    let is_unstarted =
+        !update.is_to_do() && matches!(update.work.stage, Stage::Waiting | Stage::Ready);
+    if is_unstarted && update.work.is_stacked() && changed.contains(&"project") {
         // A task stacks only on dependencies in its own repository.
-        card.enqueue(context)?;
+        update.enqueue(context)?;
     }
-    if is_unstarted && !changed.is_empty() && card.work.stage == Stage::Ready {
-        if let Some(project) = lifecycle::inherited_project(context.state, &card.work)? {
-            card.work.project = project;
+    if is_unstarted && !changed.is_empty() && update.work.stage == Stage::Ready {
+        if let Some(project) = lifecycle::inherited_project(context.state, &update.work)? {
+            update.work.project = project;
         }
         timers::schedule_assignment_from(context, task)?;
     }
@@ -50,41 +51,41 @@ pub(crate) fn edit(
     let old_details = lookup::text(context.state, task)?.unwrap_or_default();
     let details = edit.details.filter(|details| *details != old_details);
     rows::save_text(context.state, task, details.as_deref())?;
-    if edit.criteria.as_ref().is_some_and(|criteria| *criteria != card.work.criteria) {
-        card.work.withdraw_approval();
+    if edit.criteria.as_ref().is_some_and(|criteria| *criteria != update.work.criteria) {
+        update.work.withdraw_approval();
     }
     let priority = edit.priority.map(priorities::stored);
     let changes = [
-        ("title", replace(&mut card.task.title, edit.title.map(Some))),
+        ("title", replace(&mut update.task.title, edit.title.map(Some))),
         ("description", details.is_some()),
-        ("acceptance criteria", replace(&mut card.work.criteria, edit.criteria)),
-        ("idle timeout", replace(&mut card.work.lease_ticks, edit.lease_ticks)),
-        ("token budget", replace(&mut card.work.tokens_max, edit.tokens_max.map(Some))),
-        ("priority", replace(&mut card.work.priority, priority)),
+        ("acceptance criteria", replace(&mut update.work.criteria, edit.criteria)),
+        ("idle timeout", replace(&mut update.work.lease_ticks, edit.lease_ticks)),
+        ("token budget", replace(&mut update.work.tokens_max, edit.tokens_max.map(Some))),
+        ("priority", replace(&mut update.work.priority, priority)),
     ];
     changed.extend(changed_names(changes));
     if ["title", "description", "acceptance criteria"].iter().any(|it| changed.contains(it)) {
-        task_update::check_goal_is_editable(&card)?;
+        task_update::check_goal_is_editable(&update)?;
     }
     if changed.is_empty() {
-        return Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch });
+        return Ok(Reply::Moved { stage: update.work.stage, epoch: update.work.epoch });
     }
-    schedules::check_retry(context.state, &card)?;
+    schedules::check_retry(context.state, &update)?;
     let mut summary = changed.join(", ");
     if !edit.reason.is_empty() {
         summary.push_str(&format!(" ({})", edit.reason));
     }
-    card.add_step(context, StepKind::Edited, &summary, None)?;
+    update.add_step(context, StepKind::Edited, &summary, None)?;
     if changed.contains(&"priority") {
         // The task may have moved ahead of a scheduler run that is under way.
         timers::schedule_assignment(context)?;
     }
     // The priority is no part of the agent's instructions.
     if changed != ["priority"] {
-        consent::record_instructions(context, &mut card.work)?;
-        notifications::notify_edited(context, &card, &summary)?;
+        consent::record_instructions(context, &mut update.work)?;
+        notifications::notify_edited(context, &update, &summary)?;
     }
-    card.save_any(context)
+    update.save_any(context)
 }
 
 /// Checks the fields as for a new task, and returns them trimmed.
@@ -109,13 +110,16 @@ fn validated(given: &Edit) -> Result<Edit, Rejection> {
 }
 
 /// Sets the project, and returns the field's name if it changed.
-fn set_project(card: &mut Card, given: Option<String>) -> Result<Option<&'static str>, Rejection> {
-    if !replace(&mut card.work.project, given) {
+fn set_project(
+    update: &mut TaskUpdate,
+    given: Option<String>,
+) -> Result<Option<&'static str>, Rejection> {
+    if !replace(&mut update.work.project, given) {
         return Ok(None);
     }
-    if card.work.epoch > Epoch(0) {
+    if update.work.epoch > Epoch(0) {
         let why = "its project cannot change after work has begun, so add a new task";
-        return Err(card.conflict(why));
+        return Err(update.conflict(why));
     }
     Ok(Some("project"))
 }
@@ -123,13 +127,13 @@ fn set_project(card: &mut Card, given: Option<String>) -> Result<Option<&'static
 /// Sets the given parts of the placement, and returns the names of those that changed.
 fn set_placement(
     state: &dyn Read,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     given: Placement,
 ) -> Result<Vec<&'static str>, CommandError> {
     if given.is_empty() {
         return Ok(Vec::new());
     }
-    let old = card.work.placement.clone().unwrap_or_default();
+    let old = update.work.placement.clone().unwrap_or_default();
     let part = |given: Option<String>, old: &Option<String>| {
         given.or_else(|| old.clone()).filter(|value| !value.is_empty())
     };
@@ -142,18 +146,18 @@ fn set_placement(
         machine: part(given.machine, &old.machine),
         profile,
     };
-    card.work.placement = settings::placement(state, Some(&wanted))?;
-    let new = card.work.placement.clone().unwrap_or_default();
-    if new != old && card.work.started.is_some() {
-        if card.work.stage == Stage::InProgress {
+    update.work.placement = settings::placement(state, Some(&wanted))?;
+    let new = update.work.placement.clone().unwrap_or_default();
+    if new != old && update.work.started.is_some() {
+        if update.work.stage == Stage::InProgress {
             let why = "its agent, model and machine cannot change while an agent runs";
-            return Err(card.conflict(why).into());
+            return Err(update.conflict(why).into());
         }
         // An escalated task is reassigned next, which chooses a machine again.
-        let is_pinned = card.work.repo().is_none() && card.work.stage != Stage::Escalated;
+        let is_pinned = update.work.repo().is_none() && update.work.stage != Stage::Escalated;
         if is_pinned && (new.agent != old.agent || new.machine != old.machine) {
             let why = "a task of `nexus task offer` stays with its agent and machine";
-            return Err(card.conflict(why).into());
+            return Err(update.conflict(why).into());
         }
     }
     let changes = [
@@ -171,13 +175,13 @@ fn changed_names<const N: usize>(
     fields.into_iter().filter_map(|(name, is_changed)| is_changed.then_some(name))
 }
 
-fn check_editor(context: &Context<'_>, card: &Card, edit: &Edit) -> Result<(), Rejection> {
-    card.check_can_manage()?;
-    if card.work.stage.status().is_finished() {
-        return Err(card.conflict("a finished task cannot be edited"));
+fn check_editor(context: &Context<'_>, update: &TaskUpdate, edit: &Edit) -> Result<(), Rejection> {
+    update.check_can_manage()?;
+    if update.work.stage.status().is_finished() {
+        return Err(update.conflict("a finished task cannot be edited"));
     }
     // Workers start agents only for what a person has written or confirmed.
-    if card.work.is_confirmed && !card.is_by_person() {
+    if update.work.is_confirmed && !update.is_by_person() {
         return Err(Rejection::forbidden(
             "caller: only a person may edit a task that a person wrote or confirmed; add a comment \
              instead",
@@ -204,9 +208,9 @@ pub(crate) fn comment(
     comment: &Comment,
 ) -> Result<Reply, CommandError> {
     settings::check_comment(comment)?;
-    let mut card = Card::load_any(context, task)?;
-    epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&card, epoch))?;
-    if card.work.owner.as_ref() != Some(&card.by) && card.check_can_manage().is_err() {
+    let mut update = TaskUpdate::load_any(context, task)?;
+    epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&update, epoch))?;
+    if update.work.owner.as_ref() != Some(&update.by) && update.check_can_manage().is_err() {
         let what = "caller: only a person or the task's author, approver or owner may comment";
         return Err(Rejection::forbidden(what).into());
     }
@@ -219,26 +223,26 @@ pub(crate) fn comment(
     }
     conversations::mark_active(context)?;
     let text = comment.text.trim_matches(texts::is_blank);
-    let step = card.step(context, StepKind::Commented, text)?;
+    let step = update.step(context, StepKind::Commented, text)?;
     let step = Step { file: comment.file.clone(), line: comment.line, ..step };
-    card.push_step(context.state, &step)?;
-    consent::record_instructions(context, &mut card.work)?;
+    update.push_step(context.state, &step)?;
+    consent::record_instructions(context, &mut update.work)?;
     if context.has(Rule::CommentsGetATurn)
-        && card.is_by_person()
-        && card.work.epoch != Epoch(0)
+        && update.is_by_person()
+        && update.work.epoch != Epoch(0)
         && matches!(
-            card.work.stage,
+            update.work.stage,
             Stage::Waiting | Stage::Ready | Stage::InProgress | Stage::Escalated
         )
     {
-        card.work.has_new_comment = Some(true);
+        update.work.has_new_comment = Some(true);
     }
-    notifications::notify_commented(context, &card, &step)?;
-    let mut open = lookup::subtasks(context.state, &card.work)?;
+    notifications::notify_commented(context, &update, &step)?;
+    let mut open = lookup::subtasks(context.state, &update.work)?;
     open.retain(|it| {
-        card.is_by_person() && !it.status.is_finished() && it.stage() != Stage::Merging
+        update.is_by_person() && !it.status.is_finished() && it.stage() != Stage::Merging
     });
-    let reply = card.save_any(context)?;
+    let reply = update.save_any(context)?;
     for subtask in open {
         self::comment(context, subtask.id, None, comment)?;
     }

@@ -11,7 +11,7 @@ use crate::tasks::plans::subtasks;
 use crate::tasks::queries::{lookup, plan_steps};
 use crate::tasks::review::{first_review, submissions};
 use crate::tasks::scheduling::{failover, releases};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{notifications, rows, saving};
 use crate::wording::Reason;
 use crate::{TaskId, chat, consent, tally};
@@ -62,33 +62,33 @@ pub(crate) fn end_lease(
     id: TaskId,
     due: &Due,
 ) -> Result<Reply, CommandError> {
-    let (mut card, tick) = (Card::load(context, id)?, context.now.tick);
-    if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !card.work.is_deadline_extended {
+    let (mut update, tick) = (TaskUpdate::load(context, id)?, context.now.tick);
+    if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !update.work.is_deadline_extended {
         // The cluster was stalled, so no lease could have been renewed.
-        card.set_deadline(tick);
-        card.work.is_deadline_extended = true;
-    } else if card.work.stage == Stage::InProgress {
+        update.set_deadline(tick);
+        update.work.is_deadline_extended = true;
+    } else if update.work.stage == Stage::InProgress {
         let why = context.render(&Reason::TimedOut);
         tally::count(context.state, "leases_ended")?;
-        card.record_outcome(context.state, false)?;
-        notifications::notify_unassigned(context, &card, &why)?;
-        releases::release(context, &mut card, &why)?;
-    } else if card.work.stage == Stage::Merging {
-        queue::expire(context, &mut card)?;
-    } else if card.work.first_reviewer.is_some() {
-        first_review::expire(context, &mut card)?;
-    } else if card.work.stage == Stage::Review {
+        update.record_outcome(context.state, false)?;
+        notifications::notify_unassigned(context, &update, &why)?;
+        releases::release(context, &mut update, &why)?;
+    } else if update.work.stage == Stage::Merging {
+        queue::expire(context, &mut update)?;
+    } else if update.work.first_reviewer.is_some() {
+        first_review::expire(context, &mut update)?;
+    } else if update.work.stage == Stage::Review {
         let why = context.render(&Reason::ReviewTimedOut);
-        submissions::open_review_to_people(context, &mut card, &why)?;
-    } else if plan_steps::stopped_by(context.state, &card.work)?.is_some()
-        || card.overlapping_task(context.state)?.is_some()
+        submissions::open_review_to_people(context, &mut update, &why)?;
+    } else if plan_steps::stopped_by(context.state, &update.work)?.is_some()
+        || update.overlapping_task(context.state)?.is_some()
     {
         // The parent is in the Inbox already, or the other task has a lease of its own.
-        card.set_deadline(tick);
+        update.set_deadline(tick);
     } else {
         let why = context.render(&Reason::NotTakenOver);
-        card.escalate(context, &why)?;
+        update.escalate(context, &why)?;
     }
-    card.save(context)?;
+    update.save(context)?;
     Ok(Reply::fired(1))
 }

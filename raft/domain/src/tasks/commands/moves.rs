@@ -17,7 +17,7 @@ use crate::tasks::queries::{lookup, machines};
 use crate::tasks::review::{submissions, verdicts};
 use crate::tasks::schedules;
 use crate::tasks::scheduling::releases;
-use crate::tasks::updates::task_update::{self, Card};
+use crate::tasks::updates::task_update::{self, TaskUpdate};
 use crate::tasks::updates::{lifecycle, notifications, timers};
 use crate::tasks::validation::settings;
 use crate::wording::Reason;
@@ -32,49 +32,50 @@ pub(crate) fn run(
 ) -> Result<Reply, CommandError> {
     texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
     let text = text.trim_matches(texts::is_blank);
-    let load = if matches!(what, Move::Depend(_)) { Card::load_any } else { Card::load };
-    let mut card = load(context, task)?;
-    epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&card, epoch))?;
+    let load =
+        if matches!(what, Move::Depend(_)) { TaskUpdate::load_any } else { TaskUpdate::load };
+    let mut update = load(context, task)?;
+    epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&update, epoch))?;
     conversations::mark_active(context)?;
     if matches!(what, Move::Renew | Move::Release | Move::Submit(_)) {
-        check_own(context.state, &card)?;
+        check_own(context.state, &update)?;
     }
     if matches!(
         what,
         Move::Confirm | Move::Return | Move::Reopen | Move::Assign { .. } | Move::Depend(_)
     ) {
-        consent::record_instructions(context, &mut card.work)?;
+        consent::record_instructions(context, &mut update.work)?;
     }
     match what {
-        Move::Confirm | Move::Accept if card.work.has_proposal() => {
-            parents::confirm(context, &mut card, text, None)?;
+        Move::Confirm | Move::Accept if update.work.has_proposal() => {
+            parents::confirm(context, &mut update, text, None)?;
         }
-        Move::Confirm => confirm(context, &mut card, text)?,
-        Move::Claim => claim(context, &mut card)?,
-        Move::Renew => lifecycle::renew(&mut card, context.now.tick),
-        Move::Release => releases::release(context, &mut card, text)?,
-        Move::Submit(_) if card.work.started.is_some() => {
+        Move::Confirm => confirm(context, &mut update, text)?,
+        Move::Claim => claim(context, &mut update)?,
+        Move::Renew => lifecycle::renew(&mut update, context.now.tick),
+        Move::Release => releases::release(context, &mut update, text)?,
+        Move::Submit(_) if update.work.started.is_some() => {
             let why = "end your turn instead: your last answer and your changes are submitted \
                 automatically";
-            return Err(card.conflict(why).into());
+            return Err(update.conflict(why).into());
         }
         Move::Submit(evidence) => {
-            commits::check_diff_is_pushed(context, &card, &evidence.diff)?;
-            submissions::submit(context, &mut card, text, evidence, None)?;
+            commits::check_diff_is_pushed(context, &update, &evidence.diff)?;
+            submissions::submit(context, &mut update, text, evidence, None)?;
         }
-        Move::Accept => verdicts::accept(context, &mut card, text)?,
-        Move::Return => verdicts::request_changes(context, &mut card, text)?,
-        Move::Reopen => verdicts::reopen(context, &mut card, text)?,
+        Move::Accept => verdicts::accept(context, &mut update, text)?,
+        Move::Return => verdicts::request_changes(context, &mut update, text)?,
+        Move::Reopen => verdicts::reopen(context, &mut update, text)?,
         Move::Assign { owner, tokens_max } => {
-            assign(context, &mut card, owner.as_deref(), *tokens_max)?;
+            assign(context, &mut update, owner.as_deref(), *tokens_max)?;
         }
-        Move::Depend(needs) => creation::depend(context, &mut card, needs)?,
-        Move::Cancel => cancel(context, &mut card, text)?,
-        Move::Promise { by, at } => promises::make(context, &mut card, by.as_deref(), *at)?,
-        Move::Decline => promises::decline(context, &mut card)?,
+        Move::Depend(needs) => creation::depend(context, &mut update, needs)?,
+        Move::Cancel => cancel(context, &mut update, text)?,
+        Move::Promise { by, at } => promises::make(context, &mut update, by.as_deref(), *at)?,
+        Move::Decline => promises::decline(context, &mut update)?,
     }
-    schedules::check_retry(context.state, &card)?;
-    card.save_any(context)
+    schedules::check_retry(context.state, &update)?;
+    update.save_any(context)
 }
 
 /// Applies `update_task` to a task with criteria, and returns the updated task: `running` claims
@@ -87,89 +88,95 @@ pub(crate) fn follow_update(
     if task.work.is_none() {
         return Ok(task);
     }
-    let mut card = Card::load(context, task.id)?;
-    let is_author = card.by == task.created_by && !card.work.is_confirmed;
-    if (change.title.is_some() || change.text.is_some()) && !card.is_by_person() && !is_author {
+    let mut update = TaskUpdate::load(context, task.id)?;
+    let is_author = update.by == task.created_by && !update.work.is_confirmed;
+    if (change.title.is_some() || change.text.is_some()) && !update.is_by_person() && !is_author {
         let what =
             "caller: only a person may change this task's title or text; create a new task instead";
         return Err(Rejection::forbidden(what).into());
     }
     if change.title.is_some() || change.text.is_some() {
-        task_update::check_goal_is_editable(&card)?;
-        consent::record_instructions(context, &mut card.work)?;
+        task_update::check_goal_is_editable(&update)?;
+        consent::record_instructions(context, &mut update.work)?;
     }
-    let is_own = card.work.workers().contains(&card.by);
+    let is_own = update.work.workers().contains(&update.by);
     match change.status.status() {
-        None | Some(TaskStatus::Running) if is_own => lifecycle::renew(&mut card, context.now.tick),
-        None => card.check_can_manage()?,
-        Some(TaskStatus::Running) => claim(context, &mut card)?,
+        None | Some(TaskStatus::Running) if is_own => {
+            lifecycle::renew(&mut update, context.now.tick)
+        }
+        None => update.check_can_manage()?,
+        Some(TaskStatus::Running) => claim(context, &mut update)?,
         Some(_) => {
             let why =
                 "it has acceptance criteria, so call board with action hand_in, release or cancel";
-            return Err(card.conflict(why).into());
+            return Err(update.conflict(why).into());
         }
     }
-    card.save(context)?;
+    update.save(context)?;
     Ok(tables::TASKS.require(context.state, task.id)?)
 }
 
 /// Checks that the caller is currently working on the task.
-fn check_own(state: &dyn Read, card: &Card) -> Result<(), CommandError> {
-    if card.work.workers().contains(&card.by) {
+fn check_own(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
+    if update.work.workers().contains(&update.by) {
         return Ok(());
     }
-    let why = match &card.work.owner {
-        Some(owner) if *owner != card.by => {
+    let why = match &update.work.owner {
+        Some(owner) if *owner != update.by => {
             format!("it is assigned to {}", people::name_of(state, owner)?)
         }
-        None if card.work.stage == Stage::Ready => "it is unassigned, so claim it first".into(),
+        None if update.work.stage == Stage::Ready => "it is unassigned, so claim it first".into(),
         Some(_) | None => "you are not working on it".into(),
     };
-    Err(card.conflict(&why).into())
+    Err(update.conflict(&why).into())
 }
 
-fn confirm(context: &mut Context<'_>, card: &mut Card, text: &str) -> Result<(), CommandError> {
+fn confirm(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    text: &str,
+) -> Result<(), CommandError> {
     people::check_person(context)?;
     let why = "there is nothing to confirm";
-    card.check_stage(Action::Confirm, why)?;
-    if !card.work.needs_confirmation() {
-        return Err(card.conflict(why).into());
+    update.check_stage(Action::Confirm, why)?;
+    if !update.work.needs_confirmation() {
+        return Err(update.conflict(why).into());
     }
-    card.work.is_confirmed = true;
+    update.work.is_confirmed = true;
     // The agent that wrote the task may have exited by the time of the review.
     if context.has(Rule::ConfirmerApproves)
-        && !people::is_person(&card.task.created_by)
-        && (card.work.approver.is_none() && card.work.owner.is_none())
-        && repos::by_name(context.state, &card.work.project)?.is_some()
+        && !people::is_person(&update.task.created_by)
+        && (update.work.approver.is_none() && update.work.owner.is_none())
+        && repos::by_name(context.state, &update.work.project)?.is_some()
     {
-        card.work.approver = Some(card.by.clone());
+        update.work.approver = Some(update.by.clone());
     }
-    card.add_step(context, StepKind::Confirmed, text, None)?;
-    if card.work.stage == Stage::Unconfirmed {
-        card.enqueue_and_begin(context)?;
+    update.add_step(context, StepKind::Confirmed, text, None)?;
+    if update.work.stage == Stage::Unconfirmed {
+        update.enqueue_and_begin(context)?;
     }
     Ok(timers::schedule_assignment(context)?)
 }
 
-fn claim(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
-    let by = card.by.clone();
-    if let Some(owner) = card.work.owner.as_ref().filter(|owner| **owner != by) {
+fn claim(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), CommandError> {
+    let by = update.by.clone();
+    if let Some(owner) = update.work.owner.as_ref().filter(|owner| **owner != by) {
         let why = format!(
             "it is assigned to {}, so claim another task",
             people::name_of(context.state, owner)?
         );
-        return Err(card.conflict(&why).into());
+        return Err(update.conflict(&why).into());
     }
-    card.check_stage(Action::Claim, "only a ready task can be claimed")?;
-    settings::check_owner(&card.work, Some(&by))?;
-    if let Some(other) = card.overlapping_task(context.state)? {
+    update.check_stage(Action::Claim, "only a ready task can be claimed")?;
+    settings::check_owner(&update.work, Some(&by))?;
+    if let Some(other) = update.overlapping_task(context.state)? {
         let why = format!("task {other} of the same schedule is in progress, so wait for it");
-        return Err(card.conflict(&why).into());
+        return Err(update.conflict(&why).into());
     }
-    if let Some(refusal) = crate::tokens::refuse_task(context.state, &by, &card.work)? {
+    if let Some(refusal) = crate::tokens::refuse_task(context.state, &by, &update.work)? {
         return Err(refusal.into());
     }
-    if !card.is_by_person() && lookup::load(context.state, &by)? >= team::IN_PROGRESS_MAX {
+    if !update.is_by_person() && lookup::load(context.state, &by)? >= team::IN_PROGRESS_MAX {
         return Err(Rejection::full(
             "caller: has 4 tasks in progress, which is the limit; submit or release one first",
         )
@@ -180,61 +187,65 @@ fn claim(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError>
             "caller: its machine has reached its daily token limit; a person can raise the limit";
         return Err(Rejection::full(what).into());
     }
-    consent::record_claim(context, &mut card.work, &by);
-    Ok(card.assign_to(context, &by)?)
+    consent::record_claim(context, &mut update.work, &by);
+    Ok(update.assign_to(context, &by)?)
 }
 
 fn assign(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     owner: Option<&str>,
     tokens_max: Option<u64>,
 ) -> Result<(), CommandError> {
-    card.check_can_manage()?;
-    card.check_stage(Action::Assign, "it cannot be assigned now")?;
-    if tokens_max.is_some() || !matches!(card.work.stage, Stage::Waiting | Stage::Ready) {
+    update.check_can_manage()?;
+    update.check_stage(Action::Assign, "it cannot be assigned now")?;
+    if tokens_max.is_some() || !matches!(update.work.stage, Stage::Waiting | Stage::Ready) {
         people::check_person(context)?;
     }
     let owner =
         owner.map(|name| people::resolve(context.state, EntityKind::Owner, name)).transpose()?;
-    settings::check_owner(&card.work, owner.as_deref())?;
-    settings::check_plan_owner(&card.work, owner.as_deref())?;
-    card.work.tokens_max = tokens_max.or(card.work.tokens_max);
-    if let Some(why) = model::over_limit(&card.work) {
+    settings::check_owner(&update.work, owner.as_deref())?;
+    settings::check_plan_owner(&update.work, owner.as_deref())?;
+    update.work.tokens_max = tokens_max.or(update.work.tokens_max);
+    if let Some(why) = model::over_limit(&update.work) {
         return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher limit")).into());
     }
-    if owner != card.work.owner {
+    if owner != update.work.owner {
         let why = context.render(&Reason::Reassigned);
-        notifications::notify_unassigned(context, card, &why)?;
+        notifications::notify_unassigned(context, update, &why)?;
     }
-    if card.is_by_person() {
-        (card.work.returns, card.work.is_confirmed) = (0, true);
-        card.work.former.clear();
+    if update.is_by_person() {
+        (update.work.returns, update.work.is_confirmed) = (0, true);
+        update.work.former.clear();
     }
-    lifecycle::drop_cancelled_needs(context.state, &mut card.work)?;
-    if owner.is_none() && matches!(card.work.hold(), Some(Hold::RedBase(_))) {
-        return holds::resume(context, card);
+    lifecycle::drop_cancelled_needs(context.state, &mut update.work)?;
+    if owner.is_none() && matches!(update.work.hold(), Some(Hold::RedBase(_))) {
+        return holds::resume(context, update);
     }
-    if let Some(code) = &mut card.work.code {
+    if let Some(code) = &mut update.work.code {
         code.is_recheck = None;
     }
-    (card.work.owner, card.work.started) = (owner, None);
-    card.enqueue_and_begin(context)?;
+    (update.work.owner, update.work.started) = (owner, None);
+    update.enqueue_and_begin(context)?;
     Ok(timers::schedule_assignment(context)?)
 }
 
-fn cancel(context: &mut Context<'_>, card: &mut Card, why: &str) -> Result<(), CommandError> {
-    card.check_can_manage()?;
-    card.check_stage(Action::Cancel, "it can no longer be cancelled")?;
+fn cancel(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    why: &str,
+) -> Result<(), CommandError> {
+    update.check_can_manage()?;
+    update.check_stage(Action::Cancel, "it can no longer be cancelled")?;
     if why.chars().count() < team::REASON_CHARS_MIN {
         let rule = "must give a reason for cancelling, in at least 10 characters";
         return Err(Rejection::invalid("text", rule).into());
     }
-    notifications::notify_unassigned(context, card, &format!("it was cancelled: {why}"))?;
-    if card.task.status == TaskStatus::Running {
-        card.record_outcome(context.state, false)?;
+    notifications::notify_unassigned(context, update, &format!("it was cancelled: {why}"))?;
+    if update.task.status == TaskStatus::Running {
+        update.record_outcome(context.state, false)?;
     }
-    card.enter(Stage::Cancelled, context.now.tick);
-    card.work.reason = Some(why.into());
-    Ok(card.add_step(context, StepKind::Cancelled, why, None)?)
+    update.enter(Stage::Cancelled, context.now.tick);
+    update.work.reason = Some(why.into());
+    Ok(update.add_step(context, StepKind::Cancelled, why, None)?)
 }

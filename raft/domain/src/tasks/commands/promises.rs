@@ -7,7 +7,7 @@ use crate::command::board::TimeSpec;
 use crate::context::{CommandError, Context};
 use crate::rejection::{EntityKind, Rejection};
 use crate::tasks::model::{Action, Promise, PromiseStatus, StepKind};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{due_dates, notifications};
 use crate::wording::TaskNews;
 use crate::{TaskId, alarms, calendar, people};
@@ -15,59 +15,62 @@ use crate::{TaskId, alarms, calendar, people};
 /// Promises a date, requests a promise, or confirms one that was requested from the caller.
 pub(crate) fn make(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     by: Option<&str>,
     at: Option<TimeSpec>,
 ) -> Result<(), CommandError> {
-    card.check_stage(Action::Promise, "there is nothing to promise")?;
+    update.check_stage(Action::Promise, "there is nothing to promise")?;
     if let Some(given) =
-        card.work.promise.as_ref().filter(|it| it.status == PromiseStatus::Confirmed)
+        update.work.promise.as_ref().filter(|it| it.status == PromiseStatus::Confirmed)
     {
         let why = format!(
             "it is already promised for {}, and that date cannot be changed",
             calendar::text(given.at)
         );
-        return Err(card.conflict(&why).into());
+        return Err(update.conflict(&why).into());
     }
-    let by = by.map_or(Ok(card.by.clone()), |name| {
+    let by = by.map_or(Ok(update.by.clone()), |name| {
         people::resolve(context.state, EntityKind::Owner, name)
     })?;
     let at = match at {
         Some(when) => alarms::resolve_time(context.now, when)?,
-        None => asked(card)?.at,
+        None => asked(update)?.at,
     };
     let left = at.saturating_sub(context.now.at);
     if left == 0 {
         return Err(Rejection::invalid("at", "is in the past; give a future date").into());
     }
-    let (status, alarm_at) = if by == card.by {
+    let (status, alarm_at) = if by == update.by {
         // A third party's date would block the owner's.
-        if card.work.owner.as_ref().is_some_and(|owner| *owner != by) && asked(card).is_err() {
-            card.check_can_manage()?;
+        if update.work.owner.as_ref().is_some_and(|owner| *owner != by) && asked(update).is_err() {
+            update.check_can_manage()?;
         }
         let date = calendar::text(at);
-        card.add_step(context, StepKind::Promised, &format!("for {date}"), None)?;
+        update.add_step(context, StepKind::Promised, &format!("for {date}"), None)?;
         (PromiseStatus::Confirmed, at.saturating_sub(left / 4))
     } else {
-        card.check_can_manage()?;
-        notifications::send(context, card, &by, TaskNews::DueDateRequested { at })?;
+        update.check_can_manage()?;
+        notifications::send(context, update, &by, TaskNews::DueDateRequested { at })?;
         (PromiseStatus::Asked, at)
     };
-    card.work.promise =
+    update.work.promise =
         Some(Promise { by, at, status, alarm_at: Some(alarm_at), reminders_sent: 0 });
     Ok(())
 }
 
-pub(crate) fn decline(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
-    card.work.promise =
-        Some(Promise { status: PromiseStatus::Void, alarm_at: None, ..asked(card)? });
-    Ok(card.add_step(context, StepKind::Promised, "declined", None)?)
+pub(crate) fn decline(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+) -> Result<(), CommandError> {
+    update.work.promise =
+        Some(Promise { status: PromiseStatus::Void, alarm_at: None, ..asked(update)? });
+    Ok(update.add_step(context, StepKind::Promised, "declined", None)?)
 }
 
 /// Returns the promise for which the caller was asked.
-fn asked(card: &Card) -> Result<Promise, Rejection> {
-    let promise = card.work.promise.clone();
-    let own = promise.filter(|it| it.status == PromiseStatus::Asked && it.by == card.by);
+fn asked(update: &TaskUpdate) -> Result<Promise, Rejection> {
+    let promise = update.work.promise.clone();
+    let own = promise.filter(|it| it.status == PromiseStatus::Asked && it.by == update.by);
     own.ok_or_else(|| Rejection::invalid("at", "is missing, and nobody has asked you for a date"))
 }
 
@@ -76,17 +79,17 @@ pub(crate) fn fire_promise_alarm(
     context: &mut Context<'_>,
     task: TaskId,
 ) -> Result<(), CommandError> {
-    let mut card = Card::load(context, task)?;
-    let Some(mut promise) = card.work.promise.take() else { return Ok(()) };
+    let mut update = TaskUpdate::load(context, task)?;
+    let Some(mut promise) = update.work.promise.take() else { return Ok(()) };
     promise.alarm_at = (context.now.at < promise.at).then_some(promise.at);
-    if !card.work.stage.is_submitted() {
+    if !update.work.stage.is_submitted() {
         if promise.alarm_at.is_some() {
             let news = TaskNews::DueDateNear { at: promise.at };
-            notifications::send(context, &card, &promise.by, news)?;
+            notifications::send(context, &update, &promise.by, news)?;
         } else if promise.status == PromiseStatus::Broken {
-            due_dates::notify_broken(context, &card, &mut promise)?;
+            due_dates::notify_broken(context, &update, &mut promise)?;
         }
     }
-    card.work.promise = Some(promise);
-    card.save(context).map(drop)
+    update.work.promise = Some(promise);
+    update.save(context).map(drop)
 }

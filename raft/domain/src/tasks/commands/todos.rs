@@ -13,7 +13,7 @@ use crate::tasks::model::{Stage, Task};
 use crate::tasks::queries::lookup;
 use crate::tasks::schedules;
 use crate::tasks::updates::new_tasks::{self, NewTask};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{drafts, rows, saving};
 use crate::tasks::validation::settings;
 use crate::{TaskId, consent, conversations, limits, people};
@@ -152,44 +152,44 @@ pub(crate) fn start(
     owner: Option<&str>,
     edit: &Edit,
 ) -> Result<Reply, CommandError> {
-    let mut card = Card::load_any(context, task)?;
-    card.check_can_manage()?;
-    if card.task.schedule.is_some() {
-        return schedules::run_now(context, &card.task, owner, edit);
+    let mut update = TaskUpdate::load_any(context, task)?;
+    update.check_can_manage()?;
+    if update.task.schedule.is_some() {
+        return schedules::run_now(context, &update.task, owner, edit);
     }
-    check_startable(&card)?;
+    check_startable(&update)?;
     if *edit != (Edit { reason: edit.reason.clone(), ..Edit::default() }) {
         edits::edit(context, task, None, edit)?;
-        card = Card::load_any(context, task)?;
+        update = TaskUpdate::load_any(context, task)?;
     }
     if let Some(name) = owner {
-        card.work.owner = Some(people::resolve(context.state, EntityKind::Owner, name)?);
+        update.work.owner = Some(people::resolve(context.state, EntityKind::Owner, name)?);
     }
-    settings::check_owner(&card.work, card.work.owner.as_deref())?;
+    settings::check_owner(&update.work, update.work.owner.as_deref())?;
     conversations::mark_active(context)?;
     // Anyone can rewrite a to-do, so only the start confirms it, and not its creation.
-    card.work.is_confirmed = card.is_by_person();
-    if card.is_by_person()
-        && !people::is_person(&card.task.created_by)
-        && card.work.owner.as_ref() != Some(&card.by)
+    update.work.is_confirmed = update.is_by_person();
+    if update.is_by_person()
+        && !people::is_person(&update.task.created_by)
+        && update.work.owner.as_ref() != Some(&update.by)
     {
         // The agent that wrote the to-do may have exited by the time of the review.
-        card.work.approver.get_or_insert_with(|| card.by.clone());
+        update.work.approver.get_or_insert_with(|| update.by.clone());
     }
-    (card.task.progress, card.task.result_uri, card.task.error_message) = (0, None, None);
-    consent::record_instructions(context, &mut card.work)?;
-    card.launch(context)
+    (update.task.progress, update.task.result_uri, update.task.error_message) = (0, None, None);
+    consent::record_instructions(context, &mut update.work)?;
+    update.launch(context)
 }
 
-fn check_startable(card: &Card) -> Result<(), Rejection> {
-    let why = if !card.is_to_do() {
+fn check_startable(update: &TaskUpdate) -> Result<(), Rejection> {
+    let why = if !update.is_to_do() {
         "it was started already"
-    } else if card.task.status.is_finished() {
+    } else if update.task.status.is_finished() {
         "reopen it first"
-    } else if card.work.stage == Stage::InProgress {
+    } else if update.work.stage == Stage::InProgress {
         "it was claimed, so release it first"
     } else {
         return Ok(());
     };
-    Err(card.conflict(why))
+    Err(update.conflict(why))
 }

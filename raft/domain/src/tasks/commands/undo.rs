@@ -14,12 +14,12 @@ use crate::limits::{TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::tasks::model::{Code, Phase, Stage, Step, StepKind, Work};
+use crate::tasks::model::{CodeChange, Phase, Stage, Step, StepKind, Workflow};
 use crate::tasks::queries::indexes::Group;
 use crate::tasks::queries::{lookup, stacks};
 use crate::tasks::review::verdicts;
 use crate::tasks::updates::new_tasks::{self, NewTask};
-use crate::tasks::updates::task_update::{Card, code_of};
+use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::updates::{lifecycle, notifications, rows};
 use crate::tasks::validation::settings;
 use crate::wording::{self, ChangeText};
@@ -38,16 +38,16 @@ pub(crate) fn revert(
     if result.commit == *base {
         return Err(Rejection::invalid("result", "must differ from the base").into());
     }
-    let mut landed = Card::load(context, task)?;
+    let mut landed = TaskUpdate::load(context, task)?;
     check_revertible(context.state, &mut landed)?;
     let repo = repos::existing(context.state, &code_of(&mut landed)?.repo)?;
     let branch = landed.work.branch();
     repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?;
     repos::check_stored(context.state, &repo, result, &[])?;
-    let mut code = Code { repo: repo.id, change: Some(change), ..Code::default() };
+    let mut code = CodeChange { repo: repo.id, change: Some(change), ..CodeChange::default() };
     code.set_result(base, result);
     let (commits, branch) = (code.commits(), branch.map(String::from));
-    let work = Work {
+    let work = Workflow {
         stage: Stage::Review,
         criteria: Vec::from([context.render(&ChangeText::RevertCriterion(task))]),
         project: repo.name,
@@ -57,7 +57,7 @@ pub(crate) fn revert(
         base: Some(base.clone()),
         code: Some(code),
         change: Some(ChangePlan { branch, reverts: Some(task), ..ChangePlan::default() }),
-        ..Work::default()
+        ..Workflow::default()
     };
     let title = format!("Revert task {task}: {}", landed.task.title.as_deref().unwrap_or_default());
     let title = texts::truncate(&title, TASK_TITLE_CHARS_MAX.saturating_sub(1));
@@ -68,35 +68,36 @@ pub(crate) fn revert(
         title: Some(&title),
         text: None,
     };
-    let mut card = Card { task: new_tasks::new(context, &wanted)?, work, by: landed.by.clone() };
-    let (id, step) = (card.task.id, card.step(context, StepKind::Submitted, &title)?);
-    card.push_step(context.state, &Step { commits, ..step })?;
-    consent::record_creation(context, &mut card.work)?;
-    verdicts::accept(context, &mut card, "")?;
-    card.save(context)?;
+    let mut update =
+        TaskUpdate { task: new_tasks::new(context, &wanted)?, work, by: landed.by.clone() };
+    let (id, step) = (update.task.id, update.step(context, StepKind::Submitted, &title)?);
+    update.push_step(context.state, &Step { commits, ..step })?;
+    consent::record_creation(context, &mut update.work)?;
+    verdicts::accept(context, &mut update, "")?;
+    update.save(context)?;
     code_of(&mut landed)?.tracking.get_or_insert_default().reverted_by = Some(id);
     landed.save(context)?;
     Ok(lookup::answer(context.state, &tables::TASKS.require(context.state, id)?)?)
 }
 
-fn check_revertible(state: &dyn Read, card: &mut Card) -> Result<(), CommandError> {
-    let is_done = card.work.stage == Stage::Done;
-    let is_cancelled = card.work.stage == Stage::Cancelled;
-    let code = code_of(card)?;
+fn check_revertible(state: &dyn Read, update: &mut TaskUpdate) -> Result<(), CommandError> {
+    let is_done = update.work.stage == Stage::Done;
+    let is_cancelled = update.work.stage == Stage::Cancelled;
+    let code = code_of(update)?;
     if code.is_dropped() {
         let why = "its target branch has dropped its commit, so there is nothing to revert";
-        return Err(card.conflict(why).into());
+        return Err(update.conflict(why).into());
     }
     // A pull request from before state version 15 is not followed, and may have been merged.
     let may_be_merged = is_done && code.pull_request.is_some() && code.pull.is_none();
     let was_merged = is_cancelled && code.has_merged_pull_request();
     if code.landed.is_none() && !may_be_merged && !was_merged {
-        return Err(card.conflict("it has not landed, so there is nothing to revert").into());
+        return Err(update.conflict("it has not landed, so there is nothing to revert").into());
     }
     let Some(id) = code.tracking.as_ref().and_then(|it| it.reverted_by) else { return Ok(()) };
     let other = lookup::task(state, id)?;
     if other.is_some_and(|other| !other.status.is_finished() || other.has_open_pull_request()) {
-        return Err(card.conflict(&format!("task {id} already reverts it")).into());
+        return Err(update.conflict(&format!("task {id} already reverts it")).into());
     }
     Ok(())
 }
@@ -110,22 +111,22 @@ pub(crate) fn mark_dropped(
     let code = lookup::work_of(context.state, task)?.and_then(|work| work.code);
     let code = code.filter(|code| code.repo == *repo && !code.is_dropped());
     let Some(commit) = code.and_then(|code| code.landed) else { return Ok(()) };
-    let mut card = Card::load(context, task)?;
-    let tracking = code_of(&mut card)?.tracking.get_or_insert_default();
+    let mut update = TaskUpdate::load(context, task)?;
+    let tracking = code_of(&mut update)?.tracking.get_or_insert_default();
     tracking.is_dropped = Some(true);
     let revert = tracking.reverted_by;
     let text = context.render(&ChangeText::Dropped { branch, commit: &commit });
-    card.add_step(context, StepKind::Commented, &text, None)?;
-    card.save_in_batch(context)?;
+    update.add_step(context, StepKind::Commented, &text, None)?;
+    update.save_in_batch(context)?;
     // A revert has had no review, and could publish dropped files again.
     if let Some(id) = revert
         && lookup::stage_of(context.state, id)? == Some(Stage::Merging)
     {
-        let mut card = Card::load(context, id)?;
+        let mut update = TaskUpdate::load(context, id)?;
         let why = context.render(&ChangeText::RevertsDropped(task));
-        card.work.withdraw_approval();
-        card.escalate(context, &why)?;
-        card.save_in_batch(context)?;
+        update.work.withdraw_approval();
+        update.escalate(context, &why)?;
+        update.save_in_batch(context)?;
     }
     Ok(())
 }
@@ -134,28 +135,28 @@ pub(crate) fn mark_dropped(
 /// Repeating this makes the machines erase its work again.
 pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, CommandError> {
     people::check_person(context)?;
-    let mut card = Card::load(context, task)?;
-    let old = code_of(&mut card)?.clone();
-    check_purgeable(context.state, &card, &old)?;
+    let mut update = TaskUpdate::load(context, task)?;
+    let old = code_of(&mut update)?.clone();
+    check_purgeable(context.state, &update, &old)?;
     let why = context.render(&ChangeText::Purged);
-    notifications::notify_unassigned(context, &card, &why)?;
-    crate::senders::tell_of_purge(context, &card.task)?;
+    notifications::notify_unassigned(context, &update, &why)?;
+    crate::senders::tell_of_purge(context, &update.task)?;
     erase_steps(context.state, task)?;
     tables::PROPOSED_PLANS.delete_if_present(context.state, task)?;
-    card.enter(Stage::Cancelled, context.now.tick);
-    card.add_step(context, StepKind::Cancelled, &why, None)?;
-    (card.work.reason, card.work.base) = (Some(why), None);
-    let Code { repo, is_offered, pull_request, unrecorded_branch, .. } = old;
+    update.enter(Stage::Cancelled, context.now.tick);
+    update.add_step(context, StepKind::Cancelled, &why, None)?;
+    (update.work.reason, update.work.base) = (Some(why), None);
+    let CodeChange { repo, is_offered, pull_request, unrecorded_branch, .. } = old;
     context.events.push(Event::Repo { id: repo.clone() });
     let purged_at = Some(context.now.at);
-    let erased = Code { repo, is_offered, purged_at, ..Code::default() };
-    card.work.code = Some(Code { pull_request, unrecorded_branch, ..erased });
-    if card.task.status.is_finished() {
+    let erased = CodeChange { repo, is_offered, purged_at, ..CodeChange::default() };
+    update.work.code = Some(CodeChange { pull_request, unrecorded_branch, ..erased });
+    if update.task.status.is_finished() {
         // The earlier warning was erased, and saving warns only when a task finishes.
-        notifications::notify_unrecorded_branch(context, &mut card)?;
+        notifications::notify_unrecorded_branch(context, &mut update)?;
     }
-    events::record(context, "task.purge", Some(task.to_string()), card.task.title.clone())?;
-    let reply = card.save_in_batch(context)?;
+    events::record(context, "task.purge", Some(task.to_string()), update.task.title.clone())?;
+    let reply = update.save_in_batch(context)?;
     // A machine that is away learns of the purge from this row, so its retention starts again.
     let saved = tables::TASKS.require(context.state, task)?;
     rows::keep_longer(context, &saved)?;
@@ -175,17 +176,22 @@ fn replace_combined_answer(
     if work.phase() != Some(Phase::Combining) || work.stage == Stage::Cancelled {
         return Ok(());
     }
-    let mut card = Card { by: chat::CLUSTER.into(), ..Card::load(context, parent)? };
+    let mut update = TaskUpdate { by: chat::CLUSTER.into(), ..TaskUpdate::load(context, parent)? };
     let why = wording::plans::subtask_purged(purged);
     if work.stage == Stage::Done {
         let output = lifecycle::list_answers(context.state, &work)?;
         replace_submission(context.state, parent, output)?;
-        card.add_step(context, StepKind::Interrupted, &wording::plans::not_combined(&why), None)?;
+        update.add_step(
+            context,
+            StepKind::Interrupted,
+            &wording::plans::not_combined(&why),
+            None,
+        )?;
     } else {
         // The agent may already have the purged answer in its prompt.
-        lifecycle::finish_with_list(context, &mut card, &why)?;
+        lifecycle::finish_with_list(context, &mut update, &why)?;
     }
-    card.save_in_batch(context).map(drop)
+    update.save_in_batch(context).map(drop)
 }
 
 /// Overwrites a task's latest submission.
@@ -200,14 +206,18 @@ fn replace_submission(state: &mut dyn Store, task: TaskId, output: String) -> Re
     tables::STEPS.put(state, (task, number), &step)
 }
 
-fn check_purgeable(state: &dyn Read, card: &Card, code: &Code) -> Result<(), CommandError> {
-    let id = card.task.id;
+fn check_purgeable(
+    state: &dyn Read,
+    update: &TaskUpdate,
+    code: &CodeChange,
+) -> Result<(), CommandError> {
+    let id = update.task.id;
     let repo = repos::repository(state, &code.repo)?.unwrap_or_default();
     let mut pushes = repo.stored_targets().flat_map(|target| target.pushes.iter().flatten());
-    let above = tasks_above(state, card, code)?;
+    let above = tasks_above(state, update, code)?;
     let why = if code.landed.is_some() && !code.is_dropped() {
         format!("it has landed, so undo it with `nexus task revert {id}`")
-    } else if lookup::awaits_pull_request(state, &card.task)? {
+    } else if lookup::awaits_pull_request(state, &update.task)? {
         "its pull request is open, so close that first".into()
     } else if pushes.any(|push| push.candidates.iter().any(|candidate| candidate.task == id)) {
         "its push to origin has begun, so cancel it, and try again in 15 minutes".into()
@@ -217,30 +227,34 @@ fn check_purgeable(state: &dyn Read, card: &Card, code: &Code) -> Result<(), Com
         let numbers: Vec<String> = above.iter().map(ToString::to_string).collect();
         format!("first purge the tasks that contain its commits: {}", numbers.join(", "))
     };
-    Err(card.conflict(&why).into())
+    Err(update.conflict(&why).into())
 }
 
 /// Returns the unlanded tasks whose base may contain a task's change.
-fn tasks_above(state: &dyn Read, card: &Card, code: &Code) -> Result<BTreeSet<TaskId>, Fault> {
+fn tasks_above(
+    state: &dyn Read,
+    update: &TaskUpdate,
+    code: &CodeChange,
+) -> Result<BTreeSet<TaskId>, Fault> {
     let mut found = BTreeSet::new();
-    let was_done = card.work.stage == Stage::Done || code.pull_request.is_some();
-    let mut above = lookup::dependents(state, card.task.id)?;
-    if let Some(parent) = card.work.parent.filter(|_| code.has_changes() || code.pull.is_some()) {
+    let was_done = update.work.stage == Stage::Done || code.pull_request.is_some();
+    let mut above = lookup::dependents(state, update.task.id)?;
+    if let Some(parent) = update.work.parent.filter(|_| code.has_changes() || code.pull.is_some()) {
         above.extend(lookup::dependents(state, parent)?);
     }
     for id in above {
         if let Some(work) = lookup::work_of(state, id)?
             && (was_done || work.is_stacked())
             && work.code.as_ref().is_some_and(|it| it.landed.is_none() && it.purged_at.is_none())
-            && stacks::has_same_target(state, &work, &card.work)?
+            && stacks::has_same_target(state, &work, &update.work)?
         {
             found.insert(id);
         }
     }
     for task in Group::Stacked.tasks(state, TaskId(0)) {
         let task = task?;
-        let below = task.work.as_ref().and_then(Work::stacked_on);
-        found.extend((below == Some(card.task.id)).then_some(task.id));
+        let below = task.work.as_ref().and_then(Workflow::stacked_on);
+        found.extend((below == Some(update.task.id)).then_some(task.id));
     }
     Ok(found)
 }

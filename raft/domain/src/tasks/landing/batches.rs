@@ -19,7 +19,7 @@ use crate::repos::{self, Target};
 use crate::tasks::landing::{holds, pull_requests, queue, result_checks};
 use crate::tasks::model::{Approved, Stage, StepKind};
 use crate::tasks::queries::routing;
-use crate::tasks::updates::task_update::{Card, code_of};
+use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::updates::{lifecycle, notifications};
 use crate::wording::{ChangeText, RepoText};
 use crate::{CommitId, TaskId, chat, tables, tally};
@@ -27,7 +27,7 @@ use crate::{CommitId, TaskId, chat, tables, tally};
 /// Lands a batch, or logs its push. `first` is the task that has the merger.
 pub(crate) fn passed(
     context: &mut Context<'_>,
-    first: Card,
+    first: TaskUpdate,
     batch: &Batch,
 ) -> Result<Reply, CommandError> {
     let (mut repo, target) = queue::merged_here(context, &first)?;
@@ -38,9 +38,9 @@ pub(crate) fn passed(
     let trust = Trust::load(context.state)?;
     let mut movers = Vec::from([Mover::Merger(context.node)]);
     for Candidate { task, result, .. } in &batch.candidates {
-        let card = queued(context, &target, *task, result)?;
-        if !routing::may_run(context.state, &trust, &card.work, context.node)? {
-            return Err(card.conflict("it lacks this machine's consent, so merge again").into());
+        let update = queued(context, &target, *task, result)?;
+        if !routing::may_run(context.state, &trust, &update.work, context.node)? {
+            return Err(update.conflict("it lacks this machine's consent, so merge again").into());
         }
         movers.push(Mover::Task(*task));
     }
@@ -111,16 +111,16 @@ fn queued(
     target: &Target,
     task: TaskId,
     result: &CommitId,
-) -> Result<Card, CommandError> {
-    let card = Card::load(context, task)?;
-    let has_result = card.work.code.as_ref().is_some_and(|code| code.has_result(result));
-    if !has_result || card.work.hold().is_some() || !target.queue.contains(&task) {
-        return Err(card.conflict("it has changed during the merge, so merge again").into());
+) -> Result<TaskUpdate, CommandError> {
+    let update = TaskUpdate::load(context, task)?;
+    let has_result = update.work.code.as_ref().is_some_and(|code| code.has_result(result));
+    if !has_result || update.work.hold().is_some() || !target.queue.contains(&task) {
+        return Err(update.conflict("it has changed during the merge, so merge again").into());
     }
-    Ok(card)
+    Ok(update)
 }
 
-fn renew(context: &mut Context<'_>, mut first: Card) -> Result<TaskId, CommandError> {
+fn renew(context: &mut Context<'_>, mut first: TaskUpdate) -> Result<TaskId, CommandError> {
     let id = first.task.id;
     code_of(&mut first)?.blocked = None;
     lifecycle::renew(&mut first, context.now.tick);
@@ -128,7 +128,7 @@ fn renew(context: &mut Context<'_>, mut first: Card) -> Result<TaskId, CommandEr
 }
 
 fn reply(context: &Context<'_>, first: TaskId) -> Result<Reply, CommandError> {
-    let work = Card::load(context, first)?.work;
+    let work = TaskUpdate::load(context, first)?.work;
     Ok(Reply::Moved { stage: work.stage, epoch: work.epoch })
 }
 
@@ -142,12 +142,12 @@ pub(crate) fn finish_batch(
         if !tables::TASKS.has(context.state, *task)? {
             continue;
         }
-        let mut card = Card::load(context, *task)?;
-        if card.work.stage != Stage::Done {
+        let mut update = TaskUpdate::load(context, *task)?;
+        if update.work.stage != Stage::Done {
             tally::count(context.state, "tasks_landed")?;
-            let is_complete = card.work.has_only(result);
-            record(context, &mut card, (branch, commit), is_complete, batch.check.as_ref())?;
-            card.save_in_batch(context)?;
+            let is_complete = update.work.has_only(result);
+            record(context, &mut update, (branch, commit), is_complete, batch.check.as_ref())?;
+            update.save_in_batch(context)?;
         }
     }
     Ok(())
@@ -156,20 +156,20 @@ pub(crate) fn finish_batch(
 /// Records that a task's change is on its branch, and finishes the task if that was all its work.
 pub(crate) fn record(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     (branch, commit): (&str, &CommitId),
     is_complete: bool,
     check: Option<&Check>,
 ) -> Result<(), CommandError> {
     let text = if !is_complete {
         context.render(&ChangeText::LandedInPart { branch, commit })
-    } else if card.work.stage == Stage::Cancelled {
+    } else if update.work.stage == Stage::Cancelled {
         context.render(&ChangeText::LandedDespiteCancel { branch, commit })
     } else {
         context.render(&RepoText::Landed { branch, commit })
     };
-    card.add_check_step(context, StepKind::Landed, &text, check)?;
-    let code = code_of(card)?;
+    update.add_check_step(context, StepKind::Landed, &text, check)?;
+    let code = code_of(update)?;
     if !is_complete {
         code.tracking.get_or_insert_default().landed_part = Some(commit.clone());
         return Ok(());
@@ -177,9 +177,9 @@ pub(crate) fn record(
     let reason = code.approval_reason().unwrap_or_else(|| format!("Landed {text}."));
     (code.landed, code.must_merge_head) = (Some(commit.clone()), false);
     code.end_change();
-    if card.work.stage != Stage::Done {
-        notifications::notify_unassigned(context, card, &format!("it has landed {text}"))?;
-        lifecycle::finish(context, card, reason)?;
+    if update.work.stage != Stage::Done {
+        notifications::notify_unassigned(context, update, &format!("it has landed {text}"))?;
+        lifecycle::finish(context, update, reason)?;
     }
     Ok(())
 }
@@ -187,7 +187,7 @@ pub(crate) fn record(
 /// Logs the branch of a pull request before its push. `first` is the task that has the merger.
 pub(crate) fn publishing(
     context: &mut Context<'_>,
-    first: &Card,
+    first: &TaskUpdate,
     (task, result): (TaskId, &CommitId),
     branch: Option<&str>,
 ) -> Result<Reply, CommandError> {
@@ -195,22 +195,22 @@ pub(crate) fn publishing(
     if target.settings.land != LandMode::PullRequest {
         return Err(other_mode(&target.branch).into());
     }
-    let mut card = queued(context, &target, task, result)?;
+    let mut update = queued(context, &target, task, result)?;
     if let Some(branch) = branch {
         repos::check_branch(branch)?;
-        if code_of(&mut card)?.unrecorded_branch.as_deref() != Some(branch) {
-            notifications::notify_unrecorded_branch(context, &mut card)?;
+        if code_of(&mut update)?.unrecorded_branch.as_deref() != Some(branch) {
+            notifications::notify_unrecorded_branch(context, &mut update)?;
         }
     }
-    code_of(&mut card)?.unrecorded_branch = branch.map(Into::into);
-    card.save(context)?;
+    code_of(&mut update)?.unrecorded_branch = branch.map(Into::into);
+    update.save(context)?;
     reply(context, first.task.id)
 }
 
 /// Applies the verdict on a task in the queue of `first`, which has the merger.
 pub(crate) fn decided(
     context: &mut Context<'_>,
-    first: Card,
+    first: TaskUpdate,
     (task, result): (TaskId, &CommitId),
     head: &CommitId,
     verdict: &Verdict,
@@ -219,44 +219,50 @@ pub(crate) fn decided(
     repos::check_commit("onto", head)?;
     // A verdict on the first task ends its merge, so there is no lease to renew.
     let first = if first.task.id == task { task } else { renew(context, first)? };
-    let (mut card, branch) = (queued(context, &target, task, result)?, target.branch.as_str());
-    keep_approval(&mut card)?;
+    let (mut update, branch) = (queued(context, &target, task, result)?, target.branch.as_str());
+    keep_approval(&mut update)?;
     match verdict {
         Verdict::Conflict(files) => {
             let text = context.render(&RepoText::Conflict { branch, head, files });
-            card.add_step(context, StepKind::Conflicted, &text, None)?;
-            holds::order_conflict(context, &mut card, files)?;
+            update.add_step(context, StepKind::Conflicted, &text, None)?;
+            holds::order_conflict(context, &mut update, files)?;
         }
         Verdict::Failed(check) => {
             repos::check_commit("check", &check.commit)?;
             if let Some(base) = &check.red_base {
-                result_checks::fail_on_red_base(context, &mut card, check, base)?;
+                result_checks::fail_on_red_base(context, &mut update, check, base)?;
             } else {
                 let text = context.render(&RepoText::MergeCheckFailed { branch, head, check });
-                card.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
-                queue::send_back(context, &mut card)?;
+                update.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
+                queue::send_back(context, &mut update)?;
             }
         }
         Verdict::Refused(words) => {
             // This step gives the words to the agent, if the task is reassigned.
-            card.add_step(context, StepKind::Refused, words, None)?;
-            code_of(&mut card)?.must_merge_head = true;
-            card.escalate_for(context, words)?;
+            update.add_step(context, StepKind::Refused, words, None)?;
+            code_of(&mut update)?.must_merge_head = true;
+            update.escalate_for(context, words)?;
         }
         Verdict::Proposed { url, number, branch: source, tip, check } => {
             if target.settings.land != LandMode::PullRequest {
                 return Err(other_mode(branch).into());
             }
-            pull_requests::open(context, &mut card, (url, *number), (source, tip), check.as_ref())?;
+            pull_requests::open(
+                context,
+                &mut update,
+                (url, *number),
+                (source, tip),
+                check.as_ref(),
+            )?;
         }
     }
-    card.save(context)?;
+    update.save(context)?;
     reply(context, first)
 }
 
 /// Lets a person queue a task again although it has no stored approval, as after an upgrade.
-fn keep_approval(card: &mut Card) -> Result<(), Rejection> {
-    let code = code_of(card)?;
+fn keep_approval(update: &mut TaskUpdate) -> Result<(), Rejection> {
+    let code = code_of(update)?;
     if code.approved.is_none() {
         let (by, reason) = (chat::CLUSTER.into(), code.approval_reason().unwrap_or_default());
         let (change, node, machine) = (None, None, None);

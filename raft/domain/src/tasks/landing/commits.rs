@@ -10,15 +10,15 @@ use crate::limits::repos::RESCUED_MAX;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Action, Code, StepKind, Work};
+use crate::tasks::model::{Action, CodeChange, StepKind, Workflow};
 use crate::tasks::queries::lookup;
 use crate::tasks::updates::lifecycle;
-use crate::tasks::updates::task_update::{Card, code_of};
+use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::wording::RepoText;
 use crate::{CommitId, Rule, TaskId, cluster, repos};
 
 /// Prepares a finished task for more work. A result that has landed never lands again.
-pub(crate) fn reopen(context: &Context<'_>, work: &mut Work) -> Result<(), Fault> {
+pub(crate) fn reopen(context: &Context<'_>, work: &mut Workflow) -> Result<(), Fault> {
     let Some(code) = work.code.as_mut().filter(|code| !code.is_offered) else { return Ok(()) };
     if repos::repository(context.state, &code.repo)?.is_none_or(|repo| repo.target.is_none()) {
         (work.code, work.base) = (None, None);
@@ -45,7 +45,7 @@ pub(crate) fn reopen(context: &Context<'_>, work: &mut Work) -> Result<(), Fault
 /// Checks that one of a task's refs may move to a commit.
 pub(crate) fn check_stored(
     state: &dyn Read,
-    code: &Code,
+    code: &CodeChange,
     stored: &Stored,
 ) -> Result<(), CommandError> {
     let files = code.checkpoint.iter().map(|checkpoint| &checkpoint.files);
@@ -64,26 +64,26 @@ pub(crate) fn push_result(
     token: Option<&str>,
 ) -> Result<Reply, CommandError> {
     repos::check_commit("base", base)?;
-    let mut card = Card::load(context, task)?;
-    card.check_stage(Action::Submit, "only the branch of a task in progress can be pushed")?;
-    if card.work.started.is_some() {
+    let mut update = TaskUpdate::load(context, task)?;
+    update.check_stage(Action::Submit, "only the branch of a task in progress can be pushed")?;
+    if update.work.started.is_some() {
         let why = "a started agent works on it, so reassign it before you push";
-        return Err(card.conflict(why).into());
+        return Err(update.conflict(why).into());
     }
     // The repository may have been added after the task was assigned.
-    lifecycle::bind_by_project(context.state, &mut card.work)?;
+    lifecycle::bind_by_project(context.state, &mut update.work)?;
     let pusher = match token {
-        Some(name) => crate::tokens::check_push(context, name, &card.work)?,
+        Some(name) => crate::tokens::check_push(context, name, &update.work)?,
         None => context.node,
     };
     // No machine runs a token's code for a task that no person has seen.
-    let may_check = token.is_none() || card.work.is_confirmed;
+    let may_check = token.is_none() || update.work.is_confirmed;
     // A push need not continue a checkpoint, which is kept as a rescued branch.
-    let is_from_result = from == code_of(&mut card)?.result.as_ref().map(|it| &it.commit);
-    if !is_from_result && from != card.work.branch_tip().map(|tip| &tip.commit) {
-        return Err(card.conflict("its branch has moved, so fetch it and push again").into());
+    let is_from_result = from == code_of(&mut update)?.result.as_ref().map(|it| &it.commit);
+    if !is_from_result && from != update.work.branch_tip().map(|tip| &tip.commit) {
+        return Err(update.conflict("its branch has moved, so fetch it and push again").into());
     }
-    let code = code_of(&mut card)?;
+    let code = code_of(&mut update)?;
     let repo = repos::existing(context.state, &code.repo)?;
     // A token's client may use any node, which passes the commit on to a holder.
     if token.is_none() {
@@ -98,50 +98,50 @@ pub(crate) fn push_result(
     code.change = None;
     code.pushed_from = (context.has(Rule::PushedResultsAreChecked) && may_check).then_some(pusher);
     code.retire_checkpoint(task);
-    crate::consent::record_work(context, &mut card.work, pusher);
-    lifecycle::renew(&mut card, context.now.tick);
-    card.save(context)
+    crate::consent::record_work(context, &mut update.work, pusher);
+    lifecycle::renew(&mut update, context.now.tick);
+    update.save(context)
 }
 
 /// Returns whether a diff of a person or open agent is in no commit of its repository's task.
-fn is_unpushed(context: &Context<'_>, work: &Work, diff: &str) -> Result<bool, Fault> {
+fn is_unpushed(context: &Context<'_>, work: &Workflow, diff: &str) -> Result<bool, Fault> {
     Ok(context.has(Rule::DiffsMustBePushed)
         && work.started.is_none()
         && !diff.trim().is_empty()
-        && !work.code.as_ref().is_some_and(Code::has_changes)
+        && !work.code.as_ref().is_some_and(CodeChange::has_changes)
         && work.repository(context.state)?.is_some())
 }
 
 /// Refuses the submission of a diff that an approval would neither check nor merge.
 pub(crate) fn check_diff_is_pushed(
     context: &Context<'_>,
-    card: &Card,
+    update: &TaskUpdate,
     diff: &str,
 ) -> Result<(), CommandError> {
-    if !is_unpushed(context, &card.work, diff)? {
+    if !is_unpushed(context, &update.work, diff)? {
         return Ok(());
     }
-    let push = match crate::tokens::token_of(&card.by) {
-        Some(_) => format!("nexus-client push {}", card.task.id),
-        None => format!("git push nexus HEAD:refs/heads/task/{}", card.task.id),
+    let push = match crate::tokens::token_of(&update.by) {
+        Some(_) => format!("nexus-client push {}", update.task.id),
+        None => format!("git push nexus HEAD:refs/heads/task/{}", update.task.id),
     };
     let why = format!("a diff is never merged, so commit the change, run `{push}`, and submit");
-    Err(card.conflict(&why).into())
+    Err(update.conflict(&why).into())
 }
 
 /// Refuses the approval of such a diff, which can be from before state version 16.
 pub(crate) fn check_submission_is_pushed(
     context: &Context<'_>,
-    card: &Card,
+    update: &TaskUpdate,
 ) -> Result<(), CommandError> {
     if !context.has(Rule::DiffsMustBePushed) {
         return Ok(());
     }
-    let step = lookup::last_submission(context.state, card.task.id)?;
+    let step = lookup::last_submission(context.state, update.task.id)?;
     let evidence = step.filter(|step| step.commits.is_none()).and_then(|step| step.evidence);
-    if is_unpushed(context, &card.work, &evidence.unwrap_or_default().diff)? {
+    if is_unpushed(context, &update.work, &evidence.unwrap_or_default().diff)? {
         let why = "its diff is in no pushed commit, so request changes or cancel the task";
-        return Err(card.conflict(why).into());
+        return Err(update.conflict(why).into());
     }
     Ok(())
 }
@@ -158,14 +158,14 @@ pub(crate) fn keep_rescued(
     if branch.strip_prefix("rescued/").is_none_or(|name| name.contains('/')) {
         return Err(Rejection::invalid("branch", "must have the form rescued/NAME").into());
     }
-    let mut card = Card::load(context, task)?;
-    let code = code_of(&mut card)?;
+    let mut update = TaskUpdate::load(context, task)?;
+    let code = code_of(&mut update)?;
     if code.purged_at.is_some() {
-        return Err(card.conflict("its work was purged, so none is kept").into());
+        return Err(update.conflict("its work was purged, so none is kept").into());
     }
     if let Some((_, known)) = code.rescued.iter().find(|(known, _)| *known == branch) {
         if known.commit == commit.commit {
-            return Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch });
+            return Ok(Reply::Moved { stage: update.work.stage, epoch: update.work.epoch });
         }
         return Err(Rejection::conflict("branch: already holds other work; choose another").into());
     }
@@ -177,6 +177,6 @@ pub(crate) fn keep_rescued(
     let machine = cluster::display_name(context.state, context.node)?;
     let text = context.render(&RepoText::Rescued { machine: &machine, branch: &branch });
     code.rescued.push((branch, commit));
-    card.add_step(context, StepKind::Rescued, &text, None)?;
-    card.save(context)
+    update.add_step(context, StepKind::Rescued, &text, None)?;
+    update.save(context)
 }

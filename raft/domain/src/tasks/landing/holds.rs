@@ -15,11 +15,11 @@ use crate::limits::team::SCAN_MAX;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tasks::landing::queue;
-use crate::tasks::model::{Hold, Stage, StepKind, Work};
+use crate::tasks::model::{Hold, Stage, StepKind, Workflow};
 use crate::tasks::queries::indexes::Group;
 use crate::tasks::queries::{lookup, routing, stacks};
 use crate::tasks::scheduling::scheduler;
-use crate::tasks::updates::task_update::{Card, code_of};
+use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::updates::{notifications, queue_order, saving};
 use crate::wording::ChangeText;
 use crate::{CommitId, TaskId, repos};
@@ -42,12 +42,12 @@ pub(crate) fn update_dependents(
 ) -> Result<Reply, CommandError> {
     let outdated = saving::outdated_dependents(context.state, task)?;
     for id in &outdated {
-        let mut card = Card::load(context, *id)?;
-        card.enqueue(context)?;
-        if let Some(why) = &card.work.attention_reason {
-            notifications::notify_escalated(context, &card, why)?;
+        let mut update = TaskUpdate::load(context, *id)?;
+        update.enqueue(context)?;
+        if let Some(why) = &update.work.attention_reason {
+            notifications::notify_escalated(context, &update, why)?;
         }
-        card.save(context)?;
+        update.save(context)?;
     }
     if outdated.len() >= RELEASED_MAX {
         context.arm(&due.again())?;
@@ -68,25 +68,25 @@ pub(crate) fn release_some(
             break;
         }
         first = TaskId(task.id.0.saturating_add(1));
-        let mut card = Card::load(context, task.id)?;
-        match release_of(context.state, &card.work)? {
+        let mut update = TaskUpdate::load(context, task.id)?;
+        match release_of(context.state, &update.work)? {
             None => continue,
-            Some(Release::Resume) => resume(context, &mut card)?,
-            Some(Release::Escalate(needed)) => escalate_orphan(context, &mut card, needed)?,
+            Some(Release::Resume) => resume(context, &mut update)?,
+            Some(Release::Escalate(needed)) => escalate_orphan(context, &mut update, needed)?,
             Some(Release::Resolve(below)) => {
-                let code = code_of(&mut card)?;
+                let code = code_of(&mut update)?;
                 (code.stacked_on, code.is_recheck) = (below, Some(true));
-                queue::send_back(context, &mut card)?;
+                queue::send_back(context, &mut update)?;
             }
         }
-        card.save(context)?;
+        update.save(context)?;
         released = released.saturating_add(1);
     }
     Ok(Reply::fired(released))
 }
 
 /// Returns a held task's next step; `None` while its hold lasts.
-pub(crate) fn release_of(state: &dyn Read, work: &Work) -> Result<Option<Release>, Fault> {
+pub(crate) fn release_of(state: &dyn Read, work: &Workflow) -> Result<Option<Release>, Fault> {
     let (Some(code), Some(hold)) = (&work.code, work.hold()) else { return Ok(None) };
     let blocker = stacks::blocker(state, work)?;
     if let Some((needed, Stage::Cancelled)) = blocker {
@@ -121,46 +121,53 @@ fn release_after(state: &dyn Read, first: TaskId) -> Result<Option<Release>, Fau
 }
 
 /// Ends a hold. A queued task is merged again, and any other is checked again by its worker.
-pub(crate) fn resume(context: &mut Context<'_>, card: &mut Card) -> Result<(), CommandError> {
-    if card.work.stage == Stage::Merging {
-        return hold_for_dependency(context, card);
+pub(crate) fn resume(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+) -> Result<(), CommandError> {
+    if update.work.stage == Stage::Merging {
+        return hold_for_dependency(context, update);
     }
-    let code = code_of(card)?;
+    let code = code_of(update)?;
     (code.must_merge_head, code.is_recheck) = (true, Some(true));
-    Ok(scheduler::give_back(context, card)?)
+    Ok(scheduler::give_back(context, update)?)
 }
 
 /// Holds a queued task if another has to land first or consent is missing, and otherwise leaves it
 /// without a hold.
 pub(crate) fn hold_for_dependency(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
-    match stacks::blocker(context.state, &card.work)? {
-        Some((needed, Stage::Cancelled)) => escalate_orphan(context, card, needed)?,
-        blocker => code_of(card)?.hold = blocker.map(|(needed, _)| Hold::Dependency(needed)),
+    match stacks::blocker(context.state, &update.work)? {
+        Some((needed, Stage::Cancelled)) => escalate_orphan(context, update, needed)?,
+        blocker => code_of(update)?.hold = blocker.map(|(needed, _)| Hold::Dependency(needed)),
     }
-    queue_order::hold_for_consent(context.state, card)
+    queue_order::hold_for_consent(context.state, update)
 }
 
-fn escalate_orphan(context: &mut Context<'_>, card: &mut Card, task: TaskId) -> Result<(), Fault> {
+fn escalate_orphan(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    task: TaskId,
+) -> Result<(), Fault> {
     let why = context.render(&ChangeText::DependencyCancelled(task));
-    card.escalate(context, &why)
+    update.escalate(context, &why)
 }
 
 /// Holds a task whose check also fails on the commit `base`.
 pub(crate) fn hold_on_red_base(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     base: &CommitId,
 ) -> Result<(), CommandError> {
-    let repo = repos::existing(context.state, &code_of(card)?.repo)?;
-    let branch = card.work.branch();
+    let repo = repos::existing(context.state, &code_of(update)?.repo)?;
+    let branch = update.work.branch();
     let head = repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?.head.commit;
-    if card.work.stage != Stage::Merging {
-        card.enter(Stage::Waiting, context.now.tick);
+    if update.work.stage != Stage::Merging {
+        update.enter(Stage::Waiting, context.now.tick);
     }
-    let code = code_of(card)?;
+    let code = code_of(update)?;
     let tracking = code.tracking.get_or_insert_default();
     // A base other than the head is outdated, or has other tasks' changes. A hold on such a base
     // ends at once, so the task is tried again, but only once for each head.
@@ -174,22 +181,26 @@ pub(crate) fn hold_on_red_base(
 /// conflict in the same files.
 pub(crate) fn order_conflict(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     files: &[String],
 ) -> Result<(), CommandError> {
-    let first = last_resolver(context.state, card, files)?;
-    let code = code_of(card)?;
+    let first = last_resolver(context.state, update, files)?;
+    let code = code_of(update)?;
     code.tracking.get_or_insert_default().conflict = Some((context.index, files.to_vec()));
-    let Some(first) = first else { return queue::send_back(context, card) };
+    let Some(first) = first else { return queue::send_back(context, update) };
     code.hold = Some(Hold::Conflict(first));
     let text = context.render(&ChangeText::BehindConflict(first));
-    Ok(card.add_step(context, StepKind::Queued, &text, None)?)
+    Ok(update.add_step(context, StepKind::Queued, &text, None)?)
 }
 
 /// Returns the task behind which a conflict waits. Both need started agents: only a worker builds
 /// on another task's result, and a person's work has no deadline.
-fn last_resolver(state: &dyn Read, card: &Card, files: &[String]) -> Result<Option<TaskId>, Fault> {
-    if card.work.started.is_none() {
+fn last_resolver(
+    state: &dyn Read,
+    update: &TaskUpdate,
+    files: &[String],
+) -> Result<Option<TaskId>, Fault> {
+    if update.work.started.is_none() {
         return Ok(None);
     }
     let mut last = None;
@@ -199,11 +210,11 @@ fn last_resolver(state: &dyn Read, card: &Card, files: &[String]) -> Result<Opti
         let code = work.code.as_ref().filter(|code| code.approved.is_some());
         if let Some((index, theirs)) = code.and_then(|code| code.conflict())
             && theirs.iter().any(|file| files.contains(file))
-            && stacks::has_same_target(state, &card.work, work)?
+            && stacks::has_same_target(state, &update.work, work)?
         {
             last = last.max(Some((*index, task.id)));
         }
     }
     let Some((_, last)) = last else { return Ok(None) };
-    Ok((!stacks::builds_on(state, &[last], card.task.id)?).then_some(last))
+    Ok((!stacks::builds_on(state, &[last], update.task.id)?).then_some(last))
 }

@@ -13,9 +13,9 @@ use crate::limits::repos::{FEEDBACK_KEY_BYTES_MAX, FEEDBACK_KEYS_MAX, FEEDBACK_R
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::tasks::landing::{batches, commits};
-use crate::tasks::model::{PullRequest, PullRequestState, Stage, StepKind, Work};
+use crate::tasks::model::{PullRequest, PullRequestState, Stage, StepKind, Workflow};
 use crate::tasks::scheduling::scheduler;
-use crate::tasks::updates::task_update::{Card, code_of};
+use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::updates::{lifecycle, notifications};
 use crate::wording::{ChangeText, RepoText};
 use crate::{Problem, TaskId, consent, repos, tally, texts};
@@ -23,7 +23,7 @@ use crate::{Problem, TaskId, consent, repos, tally, texts};
 /// Finishes a queued task whose change is in a pull request.
 pub(crate) fn open(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     (url, number): (&str, u64),
     (branch, tip): (&str, &Stored),
     check: Option<&Check>,
@@ -31,7 +31,7 @@ pub(crate) fn open(
     texts::check_line("url", url, TASK_URI_BYTES_MAX)?;
     repos::check_branch(branch)?;
     batches::check_passed(check)?;
-    let code = code_of(card)?;
+    let code = code_of(update)?;
     // Origin has the second copy.
     let repo = repos::existing(context.state, &code.repo)?;
     repos::check_stored(context.state, &repo, tip, &[tip.commit.as_str()])?;
@@ -47,8 +47,8 @@ pub(crate) fn open(
     code.tracking.get_or_insert_default().proposed = code.commits().map(|it| it.result);
     let reason = code.approval_reason().unwrap_or_default();
     let text = context.render(&RepoText::PullRequest { url });
-    card.add_check_step(context, StepKind::Landed, &text, check)?;
-    Ok(lifecycle::finish(context, card, reason)?)
+    update.add_check_step(context, StepKind::Landed, &text, check)?;
+    Ok(lifecycle::finish(context, update, reason)?)
 }
 
 /// Applies an observation of a pull request. Repeating one changes nothing.
@@ -58,58 +58,62 @@ pub(crate) fn observe_pull_request(
     number: u64,
     news: &PullRequestNews,
 ) -> Result<Reply, CommandError> {
-    let mut card = Card::load(context, task)?;
-    let repo = repos::existing(context.state, &code_of(&mut card)?.repo)?;
+    let mut update = TaskUpdate::load(context, task)?;
+    let repo = repos::existing(context.state, &code_of(&mut update)?.repo)?;
     repos::check_holder(&repo, context.node)?;
     let own = repo.target.as_ref().ok_or_else(|| repo.no_target(None))?;
-    let before = pull(&mut card)?.clone();
+    let before = pull(&mut update)?.clone();
     if before.number != number {
-        return Err(card.conflict("it has another pull request").into());
+        return Err(update.conflict("it has another pull request").into());
     }
     match news {
         _ if before.state == PullRequestState::Merged => {}
         PullRequestNews::Merged(commit) => {
             let commit = commit.as_ref().unwrap_or(&before.tip.commit);
             repos::check_commit("commit", commit)?;
-            let pull = pull(&mut card)?;
+            let pull = pull(&mut update)?;
             (pull.state, pull.problem, pull.seen) = (PullRequestState::Merged, None, Vec::new());
-            let branch = String::from(card.work.branch().unwrap_or(&own.branch));
-            let is_complete = card.work.stage == Stage::Done || is_all_proposed(&card.work);
-            batches::record(context, &mut card, (&branch, commit), is_complete, None)?;
+            let branch = String::from(update.work.branch().unwrap_or(&own.branch));
+            let is_complete = update.work.stage == Stage::Done || is_all_proposed(&update.work);
+            batches::record(context, &mut update, (&branch, commit), is_complete, None)?;
         }
-        PullRequestNews::Closed(why) => close(context, &mut card, why)?,
-        PullRequestNews::Open(problem) => keep_open(context, &mut card, problem.clone())?,
-        PullRequestNews::Feedback { text, keys } => feed_back(context, &mut card, text, keys)?,
+        PullRequestNews::Closed(why) => close(context, &mut update, why)?,
+        PullRequestNews::Open(problem) => keep_open(context, &mut update, problem.clone())?,
+        PullRequestNews::Feedback { text, keys } => feed_back(context, &mut update, text, keys)?,
     }
-    if pull(&mut card)?.problem != before.problem {
-        pull(&mut card)?.problem_index = Some(context.index);
+    if pull(&mut update)?.problem != before.problem {
+        pull(&mut update)?.problem_index = Some(context.index);
     }
-    if card.task.work.as_ref() == Some(&card.work) {
-        return Ok(Reply::Moved { stage: card.work.stage, epoch: card.work.epoch });
+    if update.task.work.as_ref() == Some(&update.work) {
+        return Ok(Reply::Moved { stage: update.work.stage, epoch: update.work.epoch });
     }
-    card.save(context)
+    update.save(context)
 }
 
-fn pull(card: &mut Card) -> Result<&mut PullRequest, Rejection> {
-    let refusal = card.conflict("it has no pull request");
-    code_of(card)?.pull.as_mut().ok_or(refusal)
+fn pull(update: &mut TaskUpdate) -> Result<&mut PullRequest, Rejection> {
+    let refusal = update.conflict("it has no pull request");
+    code_of(update)?.pull.as_mut().ok_or(refusal)
 }
 
 /// Returns whether the pull request has all of a task's work, and no more work is under way.
-fn is_all_proposed(work: &Work) -> bool {
+fn is_all_proposed(work: &Workflow) -> bool {
     let proposed = work.code.as_ref().and_then(|code| code.tracking.as_ref()?.proposed.as_ref());
     matches!(work.stage, Stage::Escalated | Stage::Cancelled | Stage::Merging)
         && proposed.is_some_and(|result| work.has_only(result))
 }
 
-fn close(context: &mut Context<'_>, card: &mut Card, why: &str) -> Result<(), CommandError> {
-    let pull = pull(card)?;
+fn close(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    why: &str,
+) -> Result<(), CommandError> {
+    let pull = pull(update)?;
     let was_open = pull.state == PullRequestState::Open;
     (pull.state, pull.problem, pull.rounds) = (PullRequestState::Closed, None, 0);
-    if was_open && card.work.stage != Stage::Cancelled && code_of(card)?.landed.is_none() {
-        code_of(card)?.must_merge_head = true;
-        notifications::notify_unassigned(context, card, why)?;
-        card.escalate(context, why)?;
+    if was_open && update.work.stage != Stage::Cancelled && code_of(update)?.landed.is_none() {
+        code_of(update)?.must_merge_head = true;
+        notifications::notify_unassigned(context, update, why)?;
+        update.escalate(context, why)?;
     }
     Ok(())
 }
@@ -117,10 +121,10 @@ fn close(context: &mut Context<'_>, card: &mut Card, why: &str) -> Result<(), Co
 /// Records the problem of an open pull request. One that was reopened finishes its task again.
 fn keep_open(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     problem: Option<Problem>,
 ) -> Result<(), CommandError> {
-    let pull = pull(card)?;
+    let pull = pull(update)?;
     let was_closed = pull.state == PullRequestState::Closed;
     pull.state = PullRequestState::Open;
     // Unanswered feedback stays the problem until a person reopens the task.
@@ -129,17 +133,17 @@ fn keep_open(
     }
     if was_closed {
         let branch = pull.branch.clone();
-        code_of(card)?.unrecorded_branch.take_if(|name| *name == branch);
+        code_of(update)?.unrecorded_branch.take_if(|name| *name == branch);
     }
     if was_closed
-        && card.work.stage == Stage::Escalated
-        && is_all_proposed(&card.work)
-        && let Some(reason) = code_of(card)?.approval_reason()
+        && update.work.stage == Stage::Escalated
+        && is_all_proposed(&update.work)
+        && let Some(reason) = code_of(update)?.approval_reason()
     {
-        let url = code_of(card)?.pull_request.clone().unwrap_or_default();
+        let url = code_of(update)?.pull_request.clone().unwrap_or_default();
         let text = context.render(&RepoText::PullRequest { url: &url });
-        card.add_step(context, StepKind::Landed, &text, None)?;
-        lifecycle::finish(context, card, reason)?;
+        update.add_step(context, StepKind::Landed, &text, None)?;
+        lifecycle::finish(context, update, reason)?;
     }
     Ok(())
 }
@@ -147,23 +151,23 @@ fn keep_open(
 /// Reopens a task for its owner with new feedback, or else asks a person.
 fn feed_back(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     text: &str,
     keys: &[String],
 ) -> Result<(), CommandError> {
     if keys.iter().any(|key| key.len() > FEEDBACK_KEY_BYTES_MAX) {
         return Err(Rejection::invalid("keys", "must have at most 100 bytes each").into());
     }
-    let seen = &pull(card)?.seen;
+    let seen = &pull(update)?.seen;
     let new: Vec<String> = keys.iter().filter(|key| !seen.contains(key)).cloned().collect();
     if new.is_empty() {
         return Ok(());
     }
-    if card.work.stage != Stage::Done || !card.task.has_open_pull_request() {
-        return Err(card.conflict("it takes no feedback now").into());
+    if update.work.stage != Stage::Done || !update.task.has_open_pull_request() {
+        return Err(update.conflict("it takes no feedback now").into());
     }
-    let (task, has_landed) = (card.task.id, code_of(card)?.landed.is_some());
-    let pull = pull(card)?;
+    let (task, has_landed) = (update.task.id, code_of(update)?.landed.is_some());
+    let pull = pull(update)?;
     pull.seen.extend(new);
     pull.seen.drain(..pull.seen.len().saturating_sub(FEEDBACK_KEYS_MAX));
     if has_landed || pull.rounds > FEEDBACK_ROUNDS_MAX {
@@ -172,10 +176,10 @@ fn feed_back(
     pull.rounds = pull.rounds.saturating_add(1);
     if pull.rounds > FEEDBACK_ROUNDS_MAX {
         pull.problem = Some(context.render(&ChangeText::TooMuchFeedback(task)).into());
-        return Ok(card.add_step(context, StepKind::Commented, text, None)?);
+        return Ok(update.add_step(context, StepKind::Commented, text, None)?);
     }
-    card.add_step(context, StepKind::Reopened, text, None)?;
-    consent::record_work(context, &mut card.work, context.node);
-    commits::reopen(context, &mut card.work)?;
-    Ok(scheduler::give_back(context, card)?)
+    update.add_step(context, StepKind::Reopened, text, None)?;
+    consent::record_work(context, &mut update.work, context.node);
+    commits::reopen(context, &mut update.work)?;
+    Ok(scheduler::give_back(context, update)?)
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{Approved, Commits, Hold, PullRequest, Remarks, Stage, Tracking, Work};
+use super::{Approved, Commits, Hold, LandingNotes, PullRequest, Remarks, Stage, Workflow};
 use crate::command::landing::Change;
 use crate::command::repos::{Checkpoint, Stored};
 use crate::limits::repos::RESCUED_MAX;
@@ -15,7 +15,7 @@ use crate::{CommitId, NodeId, RepoId, TaskId};
 
 /// The repository and commits of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Code {
+pub struct CodeChange {
     /// The repository's id.
     #[n(0)]
     pub repo: RepoId,
@@ -106,14 +106,14 @@ pub struct Code {
     pub purged_at: Option<u64>,
     /// The state machine's own notes. State version 15.
     #[n(29)]
-    pub tracking: Option<Box<Tracking>>,
+    pub tracking: Option<Box<LandingNotes>>,
     /// The branch that a merger may have pushed, until its pull request is recorded. State
     /// version 16.
     #[n(30)]
     pub unrecorded_branch: Option<String>,
 }
 
-impl Code {
+impl CodeChange {
     /// Returns whether the result differs from the base.
     #[must_use]
     pub fn has_changes(&self) -> bool {
@@ -150,7 +150,7 @@ impl Code {
     }
 }
 
-impl Work {
+impl Workflow {
     /// Returns the id of the added repository in which the task was assigned. Only such a task gets
     /// a workspace, fails over and lands.
     #[must_use]
@@ -171,7 +171,7 @@ impl Work {
     /// Makes the task one of an added repository, unless it already is.
     pub(crate) fn bind(&mut self, repo: &RepoId, name: &str) {
         if self.repo().is_none() {
-            self.code = Some(Code { repo: repo.clone(), ..Code::default() });
+            self.code = Some(CodeChange { repo: repo.clone(), ..CodeChange::default() });
             (self.project, self.base) = (name.into(), None);
         }
     }
@@ -184,13 +184,13 @@ mod tests {
     #[test]
     fn branch_shows_a_newer_checkpoint_until_review() {
         let stored = |commit: &CommitId| Stored { commit: commit.clone(), copies: Vec::new() };
-        let tip = |code: &Code, stage| {
-            let work = Work { stage, code: Some(code.clone()), ..Work::default() };
+        let tip = |code: &CodeChange, stage| {
+            let work = Workflow { stage, code: Some(code.clone()), ..Workflow::default() };
             work.branch_tip().unwrap().commit.clone()
         };
         let checkpoint =
             Checkpoint { files: stored(&"files".into()), session: None, changed: Vec::new() };
-        let mut code = Code { checkpoint: Some(checkpoint), ..Code::default() };
+        let mut code = CodeChange { checkpoint: Some(checkpoint), ..CodeChange::default() };
         assert_eq!(tip(&code, Stage::InProgress).0, "files");
         code.set_result(&"base".into(), &stored(&"first".into()));
         assert_eq!(tip(&code, Stage::InProgress).0, "first");

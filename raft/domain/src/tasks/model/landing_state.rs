@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{Code, Commits, Stage, Work};
+use super::{CodeChange, Commits, Stage, Workflow};
 use crate::command::landing::Change;
 use crate::command::repos::Stored;
 use crate::{CommitId, NodeId, Problem, TaskId};
@@ -97,7 +97,7 @@ pub struct PullRequest {
 
 /// The state machine's own notes on a change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Tracking {
+pub struct LandingNotes {
     /// True if the owner was told that the check fails on the base too.
     #[n(0)]
     pub(crate) knows_red_base: bool,
@@ -124,7 +124,7 @@ pub struct Tracking {
     pub(crate) is_dropped: Option<bool>,
 }
 
-impl Code {
+impl CodeChange {
     /// Returns whether the target branch has dropped the task's commit, and it was not published
     /// again. `landed` stays set, so that no dependent task brings the change back.
     #[must_use]
@@ -172,7 +172,7 @@ impl Code {
     }
 }
 
-impl Work {
+impl Workflow {
     /// Returns the target branch that the task names; `None` for the repository's own.
     #[must_use]
     pub fn branch(&self) -> Option<&str> {
@@ -197,7 +197,9 @@ impl Work {
     /// Returns whether the task needs a person, who may queue its approved result again.
     #[must_use]
     pub fn can_be_requeued(&self) -> bool {
-        let Some(code @ Code { approved: Some(approved), .. }) = &self.code else { return false };
+        let Some(code @ CodeChange { approved: Some(approved), .. }) = &self.code else {
+            return false;
+        };
         self.stage == Stage::Escalated && code.commits().as_ref() == Some(&approved.commits)
     }
 

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{Action, Stage, Work};
+use super::{Action, Stage, Workflow};
 use crate::TaskId;
 
 /// The phase of a plan. A finished parent keeps its last one.
@@ -67,7 +67,7 @@ pub struct Breakdown {
     pub needs: Option<Vec<TaskId>>,
 }
 
-impl Work {
+impl Workflow {
     /// Returns the phase of the task's plan; `None` if the task is no parent.
     #[must_use]
     pub fn phase(&self) -> Option<Phase> {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{StepDetail, Work};
+use super::{StepDetail, Workflow};
 
 /// The way in which an agent's turn has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -52,7 +52,7 @@ pub struct Remarks {
     pub refused_hosts: Vec<String>,
 }
 
-impl Work {
+impl Workflow {
     /// Returns the outcome of the latest submission.
     #[must_use]
     pub fn outcome(&self) -> Outcome {

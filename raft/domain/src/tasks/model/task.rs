@@ -5,7 +5,7 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
-use super::{Action, Code, Schedule, Stage, Work};
+use super::{Action, CodeChange, Schedule, Stage, Workflow};
 use crate::TaskId;
 use crate::clock::Clock;
 use crate::command::board::Priority;
@@ -69,10 +69,10 @@ pub struct Task {
     pub title: Option<String>,
     /// The criteria, assignment and review, if the task has criteria.
     #[n(17)]
-    pub work: Option<Work>,
+    pub work: Option<Workflow>,
     /// The settings with which a to-do will start. State version 17.
     #[n(18)]
-    pub draft: Option<Box<Work>>,
+    pub draft: Option<Box<Workflow>>,
     /// The key under which the task was created. State version 17.
     #[n(19)]
     pub key: Option<String>,
@@ -93,15 +93,15 @@ impl Task {
 
     /// Returns the task's settings, whether or not it was started.
     #[must_use]
-    pub fn settings(&self) -> Option<&Work> {
+    pub fn settings(&self) -> Option<&Workflow> {
         self.work.as_ref().or(self.draft.as_deref())
     }
 
     /// Returns the actions that the task's stage allows, except those that no caller can take.
     pub fn actions(&self) -> impl Iterator<Item = Action> {
         Action::ALL.into_iter().filter(move |action| {
-            let requeues =
-                *action == Action::Accept && self.work.as_ref().is_some_and(Work::can_be_requeued);
+            let requeues = *action == Action::Accept
+                && self.work.as_ref().is_some_and(Workflow::can_be_requeued);
             (requeues || action.stages(self.work.is_some()).contains(&self.stage()))
                 && self.work.as_ref().is_none_or(|work| work.can_take(*action))
         })
@@ -143,7 +143,7 @@ impl Task {
     #[must_use]
     pub fn has_open_pull_request(&self) -> bool {
         let code = self.work.as_ref().and_then(|work| work.code.as_ref());
-        code.is_some_and(Code::has_open_pull_request)
+        code.is_some_and(CodeChange::has_open_pull_request)
     }
 
     /// Returns the task's priority.

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{Action, Breakdown, Code, Outcome, Stage};
+use super::{Action, Breakdown, CodeChange, Outcome, Stage};
 use crate::command::board::{Offer, Placement, Priority};
 use crate::command::landing::ChangePlan;
 use crate::consent::Ledger;
@@ -17,7 +17,7 @@ use crate::{CommitId, Epoch, NodeId, TaskId};
 
 /// The criteria, assignment and review of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Work {
+pub struct Workflow {
     /// The current stage.
     #[n(0)]
     pub stage: Stage,
@@ -107,7 +107,7 @@ pub struct Work {
     pub base: Option<CommitId>,
     /// The repository and commits, once the task is assigned in a repository. State version 9.
     #[n(29)]
-    pub code: Option<Code>,
+    pub code: Option<CodeChange>,
     /// The agent, model and machine that have to do the work. State version 9.
     #[n(30)]
     pub placement: Option<Placement>,
@@ -140,7 +140,7 @@ pub struct Work {
     pub has_new_comment: Option<bool>,
 }
 
-impl Work {
+impl Workflow {
     /// Returns the settings and sources that a subtask or an occurrence takes from this task.
     pub(crate) fn inherited(&self) -> Self {
         Self {
@@ -329,7 +329,7 @@ pub(crate) struct History {
 }
 
 /// Returns a message if the task has exceeded its token budget.
-pub(crate) fn over_limit(work: &Work) -> Option<String> {
+pub(crate) fn over_limit(work: &Workflow) -> Option<String> {
     let (used, most) = (work.total_tokens()?, work.tokens_max?);
     if !work.subtask_ids().is_empty() {
         return (used >= most).then(|| crate::wording::plans::over_budget(used, most));

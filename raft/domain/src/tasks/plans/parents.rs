@@ -15,45 +15,47 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Fault;
 use crate::tables::PROPOSED_PLANS;
-use crate::tasks::model::{self, Code, Outcome, Phase, Stage, StepDetail, StepKind, Work};
+use crate::tasks::model::{
+    self, CodeChange, Outcome, Phase, Stage, StepDetail, StepKind, Workflow,
+};
 use crate::tasks::queries::lookup;
 use crate::tasks::updates::lifecycle;
 use crate::tasks::updates::new_tasks::{self, NewTask};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::validation::plan_checks;
 use crate::{Rule, TaskId, consent, conversations, people, senders, texts, wording};
 
 /// Stores the proposal of a parent's agent, and asks a person to confirm it.
 pub(crate) fn propose(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     text: &str,
     given: &[Subtask],
 ) -> Result<(), CommandError> {
-    let Some(plan) = card.work.breakdown.as_mut().filter(|it| it.phase == Phase::Planning) else {
+    let Some(plan) = update.work.breakdown.as_mut().filter(|it| it.phase == Phase::Planning) else {
         return Err(Rejection::invalid("subtasks", "the task is not being planned").into());
     };
-    let checked = plan_checks::check_plan(context.state, &card.work.project, given)??;
+    let checked = plan_checks::check_plan(context.state, &update.work.project, given)??;
     (plan.phase, plan.revision) = (Phase::Proposed, plan.revision.saturating_add(1));
     plan.total = count(&checked);
-    PROPOSED_PLANS.put(context.state, card.task.id, &checked)?;
-    consent::record_instructions(context, &mut card.work)?;
-    if let Some(owner) = &card.work.owner {
-        card.by.clone_from(owner);
+    PROPOSED_PLANS.put(context.state, update.task.id, &checked)?;
+    consent::record_instructions(context, &mut update.work)?;
+    if let Some(owner) = &update.work.owner {
+        update.by.clone_from(owner);
     }
     lifecycle::add_submission(
         context,
-        card,
+        update,
         StepDetail::Plan,
         texts::truncate(text, team::OUTPUT_CHARS_MAX),
     )?;
-    card.enter(Stage::Review, context.now.tick);
-    let asked = card.work.approver.as_ref().unwrap_or(&card.task.created_by);
+    update.enter(Stage::Review, context.now.tick);
+    let asked = update.work.approver.as_ref().unwrap_or(&update.task.created_by);
     // Without a reviewer, the plan appears in every person's Inbox.
     if people::is_person(asked)
-        && senders::can_review(context.state, &card.task, &card.work, asked)?
+        && senders::can_review(context.state, &update.task, &update.work, asked)?
     {
-        card.work.reviewer = Some(asked.clone());
+        update.work.reviewer = Some(asked.clone());
     }
     Ok(())
 }
@@ -72,54 +74,54 @@ pub(crate) fn confirm_plan(
 ) -> Result<Reply, CommandError> {
     let note = note.unwrap_or_default();
     texts::check_length("text", note, team::NOTE_CHARS_MAX)?;
-    let mut card = Card::load(context, task)?;
-    let Some(plan) = card.work.breakdown.as_ref().filter(|_| card.work.has_proposal()) else {
-        return Err(card.conflict("it has no proposed plan to confirm").into());
+    let mut update = TaskUpdate::load(context, task)?;
+    let Some(plan) = update.work.breakdown.as_ref().filter(|_| update.work.has_proposal()) else {
+        return Err(update.conflict("it has no proposed plan to confirm").into());
     };
     if plan.revision != revision {
         let now = plan.revision;
         let why = format!("its plan has changed (revision {now}, not {revision}): read it again");
-        return Err(card.conflict(&why).into());
+        return Err(update.conflict(&why).into());
     }
     conversations::mark_active(context)?;
-    confirm(context, &mut card, note.trim_matches(texts::is_blank), edited)?;
-    card.save(context)
+    confirm(context, &mut update, note.trim_matches(texts::is_blank), edited)?;
+    update.save(context)
 }
 
 /// Creates the subtasks of a proposed plan, and makes the parent wait for them.
 pub(crate) fn confirm(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     text: &str,
     edited: Option<&[Subtask]>,
 ) -> Result<(), CommandError> {
     people::check_person(context)?;
-    let proposed = lookup::proposal(context.state, card.task.id)?;
+    let proposed = lookup::proposal(context.state, update.task.id)?;
     let plan =
-        plan_checks::check_plan(context.state, &card.work.project, edited.unwrap_or(&proposed))??;
-    consent::record_instructions(context, &mut card.work)?;
-    let ids = create_subtasks(context, card, &plan)?;
-    PROPOSED_PLANS.delete(context.state, card.task.id)?;
-    let breakdown = card.work.breakdown.get_or_insert_default();
+        plan_checks::check_plan(context.state, &update.work.project, edited.unwrap_or(&proposed))??;
+    consent::record_instructions(context, &mut update.work)?;
+    let ids = create_subtasks(context, update, &plan)?;
+    PROPOSED_PLANS.delete(context.state, update.task.id)?;
+    let breakdown = update.work.breakdown.get_or_insert_default();
     (breakdown.phase, breakdown.subtasks, breakdown.total) = (Phase::Running, ids, count(&plan));
     // From now on, only its subtasks decide when the parent continues.
-    let needs = core::mem::take(&mut card.work.needs);
+    let needs = core::mem::take(&mut update.work.needs);
     breakdown.needs =
         (context.has(Rule::SubtasksBuildOnParent) && !needs.is_empty()).then_some(needs);
-    card.work.former.clear();
-    card.enter(Stage::Waiting, context.now.tick);
-    card.add_detailed_step(context, (StepKind::Confirmed, Some(StepDetail::Plan)), text)?;
-    card.work.breakdown.get_or_insert_default().confirmed_step = Some(card.work.steps);
+    update.work.former.clear();
+    update.enter(Stage::Waiting, context.now.tick);
+    update.add_detailed_step(context, (StepKind::Confirmed, Some(StepDetail::Plan)), text)?;
+    update.work.breakdown.get_or_insert_default().confirmed_step = Some(update.work.steps);
     Ok(())
 }
 
 /// Numbers the subtasks in the order of the plan, and queues each after its dependencies.
 fn create_subtasks(
     context: &mut Context<'_>,
-    parent: &Card,
+    parent: &TaskUpdate,
     plan: &[Subtask],
 ) -> Result<Vec<TaskId>, CommandError> {
-    let (mut cards, mut ids) = (BTreeMap::new(), BTreeMap::new());
+    let (mut updates, mut ids) = (BTreeMap::new(), BTreeMap::new());
     for (position, subtask) in (1_u32..).zip(plan) {
         let wanted = NewTask {
             source_meeting: None,
@@ -128,28 +130,28 @@ fn create_subtasks(
             title: Some(&subtask.title),
             text: Some(subtask.text.as_str()).filter(|text| !text.is_empty()),
         };
-        let card = new_tasks::derive(context, &parent.by, &wanted, settings(parent, subtask))?;
-        ids.insert(position, card.task.id);
-        cards.insert(position, (card, &subtask.after));
+        let update = new_tasks::derive(context, &parent.by, &wanted, settings(parent, subtask))?;
+        ids.insert(position, update.task.id);
+        updates.insert(position, (update, &subtask.after));
     }
     for position in plan_checks::dependency_order(plan)? {
-        let Some((mut card, after)) = cards.remove(&position) else { continue };
-        card.work.needs = after.iter().filter_map(|needed| ids.get(needed).copied()).collect();
-        consent::record_creation(context, &mut card.work)?;
-        card.launch(context)?;
+        let Some((mut update, after)) = updates.remove(&position) else { continue };
+        update.work.needs = after.iter().filter_map(|needed| ids.get(needed).copied()).collect();
+        consent::record_creation(context, &mut update.work)?;
+        update.launch(context)?;
     }
     Ok(ids.into_values().collect())
 }
 
 /// Returns the settings of a subtask.
-fn settings(parent: &Card, subtask: &Subtask) -> Work {
+fn settings(parent: &TaskUpdate, subtask: &Subtask) -> Workflow {
     let (work, is_same_repo) = (&parent.work, subtask.project.is_empty());
     let placement = work.placement.clone().map(|given| Placement { machine: None, ..given });
     let branch = work.branch().filter(|_| is_same_repo).map(String::from);
     // A subtask's author is a person, whose choice of an agent as approver lets it land changes.
     let is_chosen =
         |id: &String| people::is_person(id) || people::is_person(&parent.task.created_by);
-    Work {
+    Workflow {
         criteria: subtask.criteria.clone(),
         project: if is_same_repo { work.project.clone() } else { subtask.project.clone() },
         placement: placement.filter(|placement| !placement.is_empty()),
@@ -165,34 +167,35 @@ fn settings(parent: &Card, subtask: &Subtask) -> Work {
 /// the parent without a review.
 pub(crate) fn take_answer(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     text: &str,
     evidence: &Evidence,
 ) -> Result<bool, CommandError> {
-    let Some(phase) = card.work.phase() else { return Ok(false) };
-    if card.work.code.as_ref().is_some_and(Code::has_changes) {
+    let Some(phase) = update.work.phase() else { return Ok(false) };
+    if update.work.code.as_ref().is_some_and(CodeChange::has_changes) {
         return Err(Rejection::invalid("result", "a planning agent cannot change files").into());
     }
     if phase != Phase::Combining {
         return Ok(false);
     }
     let answer = [evidence.output.trim(), text.trim()].into_iter().find(|it| !it.is_empty());
-    match answer.filter(|_| card.work.outcome() != Outcome::GaveUp) {
-        Some(answer) => lifecycle::finish_with_answer(context, card, answer.into())?,
-        None => lifecycle::finish_with_list(context, card, &wording::plans::no_answer())?,
+    match answer.filter(|_| update.work.outcome() != Outcome::GaveUp) {
+        Some(answer) => lifecycle::finish_with_answer(context, update, answer.into())?,
+        None => lifecycle::finish_with_list(context, update, &wording::plans::no_answer())?,
     }
     Ok(true)
 }
 
 /// Gives the parent's agent its last turn, if the budget allows it.
-pub(crate) fn combine(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
-    card.work.set_phase(Phase::Combining);
-    for subtask in lookup::subtasks(context.state, &card.work)?.into_iter().filter_map(|it| it.work)
+pub(crate) fn combine(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
+    update.work.set_phase(Phase::Combining);
+    for subtask in
+        lookup::subtasks(context.state, &update.work)?.into_iter().filter_map(|it| it.work)
     {
-        consent::record_subtask_authors(context, &mut card.work, &subtask);
+        consent::record_subtask_authors(context, &mut update.work, &subtask);
     }
-    match model::over_limit(&card.work) {
-        Some(why) => lifecycle::finish_with_list(context, card, &why),
-        None => card.enqueue(context),
+    match model::over_limit(&update.work) {
+        Some(why) => lifecycle::finish_with_list(context, update, &why),
+        None => update.enqueue(context),
     }
 }

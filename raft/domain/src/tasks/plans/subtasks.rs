@@ -13,7 +13,7 @@ use crate::tasks::queries::lookup;
 use crate::tasks::queries::plan_steps::{self, PlanStep};
 use crate::tasks::scheduling::failover;
 use crate::tasks::updates::notifications;
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::{TaskId, wording};
 
 /// Handles a parent's timer. Each step sets the timer again if another one follows.
@@ -24,33 +24,37 @@ pub(crate) fn fire(context: &mut Context<'_>, parent: TaskId) -> Result<Reply, C
             return Ok(Reply::fired(taken));
         };
         let id = if let PlanStep::Cancel(id) | PlanStep::Stop(id) = step { id } else { parent };
-        let mut card = Card::load(context, id)?;
+        let mut update = TaskUpdate::load(context, id)?;
         match step {
-            PlanStep::Cancel(_) => cancel(context, &mut card, parent)?,
+            PlanStep::Cancel(_) => cancel(context, &mut update, parent)?,
             PlanStep::EndCancellation => {
-                card.work.breakdown.get_or_insert_default().is_cancelling = false;
+                update.work.breakdown.get_or_insert_default().is_cancelling = false;
             }
-            PlanStep::Combine => parents::combine(context, &mut card)?,
+            PlanStep::Combine => parents::combine(context, &mut update)?,
             PlanStep::Wait => {
-                card.work.set_phase(Phase::Running);
-                card.enqueue(context)?;
+                update.work.set_phase(Phase::Running);
+                update.enqueue(context)?;
             }
-            PlanStep::Escalate(why) => card.escalate(context, &why)?,
+            PlanStep::Escalate(why) => update.escalate(context, &why)?,
             PlanStep::Stop(_) => {
-                failover::interrupt(context, &mut card, wording::plans::stopped_at_budget(parent))?;
+                failover::interrupt(
+                    context,
+                    &mut update,
+                    wording::plans::stopped_at_budget(parent),
+                )?;
             }
         }
-        card.save_in_batch(context)?;
+        update.save_in_batch(context)?;
     }
     Ok(Reply::fired(RELEASED_MAX))
 }
 
 /// Cancels a subtask, which keeps its commits. No failure is counted for its owner.
-fn cancel(context: &mut Context<'_>, card: &mut Card, parent: TaskId) -> Result<(), Fault> {
+fn cancel(context: &mut Context<'_>, update: &mut TaskUpdate, parent: TaskId) -> Result<(), Fault> {
     let why = wording::plans::parent_cancelled(parent);
-    notifications::notify_unassigned(context, card, &format!("it was cancelled: {why}"))?;
-    card.enter(Stage::Cancelled, context.now.tick);
-    card.add_step(context, StepKind::Cancelled, &why, None)?;
-    card.work.reason = Some(why);
+    notifications::notify_unassigned(context, update, &format!("it was cancelled: {why}"))?;
+    update.enter(Stage::Cancelled, context.now.tick);
+    update.add_step(context, StepKind::Cancelled, &why, None)?;
+    update.work.reason = Some(why);
     Ok(())
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::limits::team;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Step, StepKind, Task, Work};
+use crate::tasks::model::{Step, StepKind, Task, Workflow};
 use crate::tasks::queries::lookup;
 use crate::wording::{self, Brief};
 use crate::{Rule, TaskId, people, system, texts};
@@ -15,7 +15,7 @@ use crate::{Rule, TaskId, people, system, texts};
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn plan_notes(state: &dyn Read, subtask: &Work) -> Result<Vec<Step>, Fault> {
+pub fn plan_notes(state: &dyn Read, subtask: &Workflow) -> Result<Vec<Step>, Fault> {
     let Some(id) = subtask.parent else { return Ok(Vec::new()) };
     let parent = lookup::work_of(state, id)?.unwrap_or_default();
     let confirmed = parent.breakdown.as_ref().and_then(|plan| plan.confirmed_step).unwrap_or(0);
@@ -34,7 +34,7 @@ pub fn plan_notes(state: &dyn Read, subtask: &Work) -> Result<Vec<Step>, Fault> 
 pub(crate) fn comments_with_notes(
     state: &dyn Read,
     task: TaskId,
-    work: &Work,
+    work: &Workflow,
 ) -> Result<Option<String>, Fault> {
     list_comments(state, task, plan_notes(state, work)?)
 }
@@ -106,7 +106,7 @@ fn list_comments(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn brief(state: &dyn Read, task: &Task, work: &Work) -> Result<String, Fault> {
+pub fn brief(state: &dyn Read, task: &Task, work: &Workflow) -> Result<String, Fault> {
     let comments = if Rule::TasksHavePlans.holds_in(state)? {
         comments_with_notes(state, task.id, work)?
     } else {
@@ -118,7 +118,7 @@ pub fn brief(state: &dyn Read, task: &Task, work: &Work) -> Result<String, Fault
 pub(crate) fn brief_with(
     state: &dyn Read,
     task: &Task,
-    work: &Work,
+    work: &Workflow,
     description: Option<String>,
     comments: Option<&str>,
 ) -> Result<String, Fault> {

@@ -7,7 +7,7 @@ use crate::command::DueKind;
 use crate::due::Due;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{self, STAGES, TASKS};
-use crate::tasks::model::{Code, Stage, Task};
+use crate::tasks::model::{CodeChange, Stage, Task};
 use crate::tasks::queries::priorities;
 use crate::{TaskId, consent, limits, repos};
 
@@ -36,7 +36,7 @@ impl Group {
     }
 
     /// Returns the groups of a task.
-    pub(crate) fn of(stage: Stage, code: &Code) -> Vec<Self> {
+    pub(crate) fn of(stage: Stage, code: &CodeChange) -> Vec<Self> {
         let may_reopen = code.has_closed_pull_request() && !stage.status().is_finished();
         let groups = [
             (Self::Held, code.hold.is_some()),

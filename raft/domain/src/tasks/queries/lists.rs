@@ -7,7 +7,7 @@ use crate::command::tasks::TaskStatus;
 use crate::limits::{self, team};
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{self, PROFILE_TASKS};
-use crate::tasks::model::{self, Stage, Task, Work};
+use crate::tasks::model::{self, Stage, Task, Workflow};
 use crate::tasks::queries::indexes::Group;
 use crate::tasks::queries::priorities;
 use crate::{RepoId, TaskId, repos};
@@ -145,7 +145,7 @@ pub fn with_profile(state: &dyn Read, name: &str, limit: usize) -> Result<Vec<Ta
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn followed_pull_requests(state: &dyn Read, repo: &RepoId) -> Result<Vec<Task>, Fault> {
-    let is_foreign = |task: &Task| task.work.as_ref().and_then(Work::repo) != Some(repo);
+    let is_foreign = |task: &Task| task.work.as_ref().and_then(Workflow::repo) != Some(repo);
     let tasks = Group::Followed.tasks(state, TaskId(0));
     tasks.filter(|task| !task.as_ref().is_ok_and(is_foreign)).collect()
 }
@@ -158,7 +158,7 @@ pub fn followed_pull_requests(state: &dyn Read, repo: &RepoId) -> Result<Vec<Tas
 pub fn overlaps(state: &dyn Read, task: &Task) -> Result<Vec<(TaskId, Vec<String>)>, Fault> {
     let mut found = Vec::new();
     let own = changed_files(task);
-    let repo = task.work.as_ref().and_then(Work::repo);
+    let repo = task.work.as_ref().and_then(Workflow::repo);
     let Some(repo) = repo.filter(|_| !own.is_empty() && !task.status.is_finished()) else {
         return Ok(found);
     };

@@ -8,7 +8,7 @@ use crate::command::repos::Check;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{self, DELETED_TASKS, PROPOSED_PLANS};
-use crate::tasks::model::{Stage, Step, StepKind, Task, Work};
+use crate::tasks::model::{Stage, Step, StepKind, Task, Workflow};
 use crate::{TaskId, limits, repos};
 
 /// Returns a task.
@@ -89,7 +89,7 @@ pub fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault
     steps(state, task).find_map(|step| step.map(|step| step.check).transpose()).transpose()
 }
 
-impl Work {
+impl Workflow {
     /// Returns the added repository in which the task was assigned, or else that of its project.
     pub(crate) fn repository(&self, state: &dyn Read) -> Result<Option<repos::Repository>, Fault> {
         match self.repo() {
@@ -101,7 +101,7 @@ impl Work {
 }
 
 /// Returns a task's criteria, assignment and review; `None` if it is gone or has none.
-pub(crate) fn work_of(state: &dyn Read, id: TaskId) -> Result<Option<Work>, Fault> {
+pub(crate) fn work_of(state: &dyn Read, id: TaskId) -> Result<Option<Workflow>, Fault> {
     Ok(task(state, id)?.and_then(|task| task.work))
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn stage_of(state: &dyn Read, id: TaskId) -> Result<Option<Stage>, Fa
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn subtasks(state: &dyn Read, parent: &Work) -> Result<Vec<Task>, Fault> {
+pub fn subtasks(state: &dyn Read, parent: &Workflow) -> Result<Vec<Task>, Fault> {
     parent.subtask_ids().iter().filter_map(|id| task(state, *id).transpose()).collect()
 }
 
@@ -145,7 +145,7 @@ pub fn deleted_with_key(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fa
 
 /// Returns whether a finished task has to be kept, because its pull request is being followed.
 pub(crate) fn awaits_pull_request(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
-    let repo = task.work.as_ref().and_then(Work::repo).filter(|_| task.has_open_pull_request());
+    let repo = task.work.as_ref().and_then(Workflow::repo).filter(|_| task.has_open_pull_request());
     let Some(repo) = repo else { return Ok(false) };
     Ok(repos::repository(state, repo)?.is_some_and(|repo| repo.target.is_some()))
 }

@@ -13,7 +13,7 @@ use crate::conversations::{self, node_state};
 use crate::repos::{self, Repository};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::WORKER_CONFIGS;
-use crate::tasks::model::{self, Work, WorkerConfig};
+use crate::tasks::model::{self, WorkerConfig, Workflow};
 use crate::tasks::queries::routing::Gate;
 use crate::tasks::queries::{lookup, plan_steps};
 use crate::{NodeId, RepoId, cluster, people};
@@ -56,7 +56,7 @@ pub(crate) struct Machine {
 
 impl Machine {
     /// Returns the offer for a repository, or else for the task's project.
-    pub(crate) fn offer(&self, work: &Work, repo: Option<&RepoId>) -> Option<&Offer> {
+    pub(crate) fn offer(&self, work: &Workflow, repo: Option<&RepoId>) -> Option<&Offer> {
         match repo {
             Some(repo) => self.config.offer_in(repo),
             None => self.config.offer_for(&work.project),
@@ -64,7 +64,7 @@ impl Machine {
     }
 
     /// Returns the offer under which the machine can take a task now.
-    pub(crate) fn check(&self, work: &Work, repo: Option<&RepoId>) -> Result<&Offer, Obstacle> {
+    pub(crate) fn check(&self, work: &Workflow, repo: Option<&RepoId>) -> Result<&Offer, Obstacle> {
         let offer = self.offer(work, repo).ok_or(Obstacle::OtherProject)?;
         if work.placed_on().is_some_and(|name| !name.eq_ignore_ascii_case(&self.name)) {
             return Err(Obstacle::OtherMachine);
@@ -83,7 +83,7 @@ impl Machine {
     }
 
     /// Returns the problem that keeps the machine from starting a task under an offer.
-    pub(crate) fn problem(&self, work: &Work, offer: &Offer) -> Option<&str> {
+    pub(crate) fn problem(&self, work: &Workflow, offer: &Offer) -> Option<&str> {
         let WorkerProblem { why, agent } = self.problems.get(offer.repo.as_ref()?)?;
         let applies =
             agent.as_ref().is_none_or(|agent| agent.eq_ignore_ascii_case(work.agent_under(offer)));
@@ -91,7 +91,7 @@ impl Machine {
     }
 
     /// Checks that the machine may start one more agent for a task under an offer.
-    pub(crate) fn check_capacity(&self, work: &Work, offer: &Offer) -> Result<(), Obstacle> {
+    pub(crate) fn check_capacity(&self, work: &Workflow, offer: &Offer) -> Result<(), Obstacle> {
         if self.config.pause_of(work.agent_under(offer)).is_some() {
             Err(Obstacle::Paused)
         } else if self.config.is_over_budget {
@@ -154,12 +154,12 @@ impl Machines {
     }
 
     /// Returns the added repository in which a task was assigned, or which its project names.
-    pub(crate) fn repo_of<'a>(&'a self, work: &'a Work) -> Option<&'a RepoId> {
+    pub(crate) fn repo_of<'a>(&'a self, work: &'a Workflow) -> Option<&'a RepoId> {
         work.repo().or_else(|| self.repos.get(&work.project))
     }
 
     /// Returns whether only a started agent fits a task, unless it is claimed or has an owner.
-    pub(crate) fn needs_worker(&self, work: &Work) -> bool {
+    pub(crate) fn needs_worker(&self, work: &Workflow) -> bool {
         work.placement.is_some() || work.breakdown.is_some() || self.repo_of(work).is_some()
     }
 
@@ -169,7 +169,7 @@ impl Machines {
     pub(crate) fn choose(
         &self,
         state: &dyn Read,
-        work: &Work,
+        work: &Workflow,
         previous: Option<NodeId>,
     ) -> Result<Option<(NodeId, &Offer)>, Fault> {
         let repo = self.repo_of(work);

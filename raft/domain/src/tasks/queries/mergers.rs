@@ -8,7 +8,7 @@ use crate::conversations::node_state;
 use crate::limits::repos::BATCH_MAX;
 use crate::repos::{self, Repository, Target};
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Code, Task};
+use crate::tasks::model::{CodeChange, Task};
 use crate::tasks::queries::indexes::Group;
 use crate::tasks::queries::routing;
 use crate::{NodeId, Rule, TaskId, tables};
@@ -69,7 +69,7 @@ pub(crate) fn needing_merger(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
     Ok(found)
 }
 
-pub(crate) fn merger_of(code: Option<&Code>) -> Option<NodeId> {
+pub(crate) fn merger_of(code: Option<&CodeChange>) -> Option<NodeId> {
     code?.merger
 }
 

@@ -6,7 +6,7 @@
 
 use crate::limits::team::SCAN_MAX;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Stage, Task, Work};
+use crate::tasks::model::{Stage, Task, Workflow};
 use crate::tasks::queries::{lists, lookup};
 use crate::{Rule, TaskId};
 
@@ -17,7 +17,11 @@ struct Occurrence {
     id: TaskId,
 }
 
-fn occurrence_of(state: &dyn Read, own: &Task, work: &Work) -> Result<Option<Occurrence>, Fault> {
+fn occurrence_of(
+    state: &dyn Read,
+    own: &Task,
+    work: &Workflow,
+) -> Result<Option<Occurrence>, Fault> {
     let (id, schedule) = match work.parent {
         Some(parent) => (parent, lookup::task(state, parent)?.and_then(|it| it.scheduled_by)),
         None => (own.id, own.scheduled_by),
@@ -32,7 +36,7 @@ fn occurrence_of(state: &dyn Read, own: &Task, work: &Work) -> Result<Option<Occ
 pub fn overlapping_task(
     state: &dyn Read,
     task: &Task,
-    work: &Work,
+    work: &Workflow,
 ) -> Result<Option<TaskId>, Fault> {
     let Some(own) = occurrence_of(state, task, work)? else { return Ok(None) };
     if !Rule::OccurrencesTakeTurns.holds_in(state)? {

@@ -5,7 +5,7 @@ use alloc::string::String;
 use crate::command::Status;
 use crate::conversations::CallerRow;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Task, Work};
+use crate::tasks::model::{Task, Workflow};
 use crate::{people, tables};
 
 /// The folder in which machines keep the worktrees of tasks. An agent that works there was started
@@ -29,7 +29,7 @@ pub(crate) fn is_idle(row: &CallerRow) -> bool {
 pub(crate) fn suits(
     state: &dyn Read,
     task: &Task,
-    work: &Work,
+    work: &Workflow,
     row: &CallerRow,
 ) -> Result<bool, Fault> {
     let judges = work.approver.as_ref().unwrap_or(&task.created_by) == &row.id;

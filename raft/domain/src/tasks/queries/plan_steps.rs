@@ -4,7 +4,7 @@ use alloc::string::String;
 
 use crate::TaskId;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{self, Phase, Stage, Work};
+use crate::tasks::model::{self, Phase, Stage, Workflow};
 use crate::tasks::queries::lookup;
 
 /// The next step that a parent's timer takes.
@@ -24,20 +24,23 @@ pub(crate) enum PlanStep {
 }
 
 /// Returns whether a parent lets no agent start for its subtasks.
-pub(crate) fn stops_subtasks(parent: &Work) -> bool {
+pub(crate) fn stops_subtasks(parent: &Workflow) -> bool {
     let Some(plan) = &parent.breakdown else { return false };
     let is_running = plan.phase == Phase::Running && !parent.stage.status().is_finished();
     plan.is_cancelling || (is_running && model::over_limit(parent).is_some())
 }
 
 /// Returns a subtask's parent, if that has no budget left or is being cancelled.
-pub(crate) fn stopped_by(state: &dyn Read, work: &Work) -> Result<Option<TaskId>, Fault> {
+pub(crate) fn stopped_by(state: &dyn Read, work: &Workflow) -> Result<Option<TaskId>, Fault> {
     let Some(id) = work.parent else { return Ok(None) };
     Ok(lookup::work_of(state, id)?.is_some_and(|parent| stops_subtasks(&parent)).then_some(id))
 }
 
 /// Returns the next step of a parent's timer; `None` if the parent and its subtasks are in step.
-pub(crate) fn next_plan_step(state: &dyn Read, parent: &Work) -> Result<Option<PlanStep>, Fault> {
+pub(crate) fn next_plan_step(
+    state: &dyn Read,
+    parent: &Workflow,
+) -> Result<Option<PlanStep>, Fault> {
     let Some(plan) = &parent.breakdown else { return Ok(None) };
     if plan.is_cancelling {
         let mut open = lookup::subtasks(state, parent)?;
@@ -67,7 +70,7 @@ pub(crate) fn next_plan_step(state: &dyn Read, parent: &Work) -> Result<Option<P
 }
 
 /// Returns whether a worker's agent works on a task, and no person directs it.
-fn is_unattended(work: &Work) -> bool {
+fn is_unattended(work: &Workflow) -> bool {
     work.stage == Stage::InProgress
         && work.started.is_some()
         && work.code.as_ref().is_none_or(|code| code.is_follow_up.is_none())

@@ -9,7 +9,7 @@ use crate::TaskId;
 use crate::command::board::Priority;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::STAGES;
-use crate::tasks::model::{Stage, Work};
+use crate::tasks::model::{Stage, Workflow};
 use crate::tasks::queries::lookup;
 
 const ALL: [Priority; 4] = [Priority::Urgent, Priority::High, Priority::Normal, Priority::Low];
@@ -71,7 +71,7 @@ pub(crate) fn stage_numbers(stage: Stage) -> Vec<u8> {
 }
 
 /// Returns the index rows for a task's stage.
-pub(crate) fn stage_keys(id: TaskId, work: &Work) -> Vec<Vec<u8>> {
+pub(crate) fn stage_keys(id: TaskId, work: &Workflow) -> Vec<Vec<u8>> {
     if work.stage != Stage::Ready {
         return Vec::from([STAGES.key((work.stage.number(), id))]);
     }

@@ -7,7 +7,7 @@ use crate::command::presence::NodeState;
 use crate::conversations::node_state;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
-use crate::tasks::model::Work;
+use crate::tasks::model::Workflow;
 use crate::tasks::queries::machines::{Machines, Obstacle};
 use crate::tasks::queries::routing::{self, Candidate, Gate};
 use crate::{NodeId, profiles};
@@ -19,7 +19,7 @@ use crate::{NodeId, profiles};
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn checker(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+pub fn checker(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
     let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(None) };
     let Some(repo) = repos::repository(state, &code.repo)? else { return Ok(None) };
     let all = routing::judge(state, &repo, work, &checkers(state, &repo, work)?)?;
@@ -30,7 +30,7 @@ pub fn checker(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
 pub(crate) fn checkers(
     state: &dyn Read,
     repo: &Repository,
-    work: &Work,
+    work: &Workflow,
 ) -> Result<Vec<NodeId>, Fault> {
     let mut found = Vec::new();
     let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(found) };
@@ -53,20 +53,20 @@ pub(crate) fn checkers(
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn first_review_machine(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+pub fn first_review_machine(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
     choose_machine(state, work, work)
 }
 
 /// Chooses the machine of a first review among those that consent to `judged`.
 pub(crate) fn choose_machine(
     state: &dyn Read,
-    work: &Work,
-    judged: &Work,
+    work: &Workflow,
+    judged: &Workflow,
 ) -> Result<Option<NodeId>, Fault> {
     let (Some(name), Some(repo)) = (&work.first_reviewer, work.repo()) else { return Ok(None) };
     let Some(profile) = profiles::profile(state, name)? else { return Ok(None) };
     let placement = Placement { agent: Some(profile.settings.agent), ..Placement::default() };
-    let wanted = Work { placement: Some(placement), ..Work::default() };
+    let wanted = Workflow { placement: Some(placement), ..Workflow::default() };
     let (machines, own) = (Machines::load(state)?, work.started.as_ref().map(|it| it.node));
     let gate = Gate::new(state, &machines.trust, judged)?;
     // A review does not count towards a worker's agents, or it would wait behind every task.

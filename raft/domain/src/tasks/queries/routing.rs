@@ -12,7 +12,7 @@ use crate::limits::team::SCAN_MAX;
 use crate::repos::{self, Repository};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{TASK_SOURCES, TASKS};
-use crate::tasks::model::{Hold, Stage, Task, Work};
+use crate::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::tasks::queries::machines::{Machines, Obstacle};
 use crate::tasks::queries::waiting::Waiting;
 use crate::tasks::queries::{mergers, open_agents, reviewers, whereabouts};
@@ -47,12 +47,16 @@ impl Candidate {
 /// The consent rule, applied to one task.
 pub(crate) struct Gate<'a> {
     trust: &'a Trust,
-    work: &'a Work,
+    work: &'a Workflow,
     sources: TaskSources,
 }
 
 impl<'a> Gate<'a> {
-    pub(crate) fn new(state: &dyn Read, trust: &'a Trust, work: &'a Work) -> Result<Self, Fault> {
+    pub(crate) fn new(
+        state: &dyn Read,
+        trust: &'a Trust,
+        work: &'a Workflow,
+    ) -> Result<Self, Fault> {
         Ok(Self { trust, work, sources: TaskSources::load(state, work)? })
     }
 
@@ -93,7 +97,7 @@ impl<'a> Gate<'a> {
 }
 
 /// Returns whether a task's owner may be given its current instructions.
-pub(crate) fn may_instruct(state: &dyn Read, work: &Work) -> Result<bool, Fault> {
+pub(crate) fn may_instruct(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
     let (Some(owner), Some(_)) = (&work.owner, &work.consent) else { return Ok(true) };
     match &work.started {
         Some(started) => may_run(state, &Trust::load(state)?, work, started.node),
@@ -105,7 +109,7 @@ pub(crate) fn may_instruct(state: &dyn Read, work: &Work) -> Result<bool, Fault>
 pub(crate) fn may_run(
     state: &dyn Read,
     trust: &Trust,
-    work: &Work,
+    work: &Workflow,
     node: NodeId,
 ) -> Result<bool, Fault> {
     if work.consent.is_none() && work.profile().is_none() {
@@ -119,7 +123,7 @@ pub(crate) fn may_run(
 pub(crate) fn judge(
     state: &dyn Read,
     repo: &Repository,
-    work: &Work,
+    work: &Workflow,
     nodes: &[NodeId],
 ) -> Result<Vec<Candidate>, Fault> {
     let trust = Trust::load(state)?;
@@ -131,14 +135,14 @@ pub(crate) fn judge(
 pub(crate) fn mergers(
     state: &dyn Read,
     repo: &Repository,
-    work: &Work,
+    work: &Workflow,
 ) -> Result<Vec<NodeId>, Fault> {
     let all = judge(state, repo, work, &mergers::mergers(state, repo)?)?;
     Ok(all.into_iter().filter(Candidate::consents).map(|it| it.node).collect())
 }
 
 /// Returns whether a task is queued, and machines could merge other tasks but not this one.
-pub(crate) fn needs_hold(state: &dyn Read, work: &Work) -> Result<bool, Fault> {
+pub(crate) fn needs_hold(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
     let is_queued = work.consent.is_some() && work.stage == Stage::Merging;
     let Some(id) = work.repo().filter(|_| is_queued) else { return Ok(false) };
     let repo = repos::repository(state, id)?.unwrap_or_default();
@@ -165,7 +169,7 @@ impl Routing {
         &self,
         state: &dyn Read,
         task: &Task,
-        work: &Work,
+        work: &Workflow,
     ) -> Result<Vec<Candidate>, Fault> {
         let mut found: Vec<Candidate> = Vec::new();
         for candidate in self.candidates(state, task, work)? {
@@ -189,7 +193,7 @@ impl Routing {
         state: &dyn Read,
         repo: &Repository,
         task: &Task,
-        work: &Work,
+        work: &Workflow,
     ) -> Result<Vec<NodeId>, Fault> {
         if self.machines.repo_of(work) != Some(&repo.id) {
             return Ok(Vec::new());
@@ -205,7 +209,7 @@ impl Routing {
         &self,
         state: &dyn Read,
         task: &Task,
-        work: &Work,
+        work: &Workflow,
     ) -> Result<Vec<Candidate>, Fault> {
         let gate = Gate::new(state, &self.machines.trust, work)?;
         if work.stage == Stage::Ready {
@@ -259,7 +263,7 @@ impl Routing {
 pub(crate) fn waiting(
     state: &dyn Read,
     task: &Task,
-    work: &Work,
+    work: &Workflow,
 ) -> Result<Option<Waiting>, Fault> {
     if !matches!(work.stage, Stage::Ready | Stage::Merging) && !work.awaits_check() {
         return Ok(None);

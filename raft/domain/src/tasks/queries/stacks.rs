@@ -9,12 +9,16 @@ use alloc::vec::Vec;
 use crate::command::repos::Stored;
 use crate::limits::team::SCAN_MAX;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Hold, Stage, Task, Work};
+use crate::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::tasks::queries::lookup;
 use crate::{TaskId, repos};
 
 /// Returns whether a task, which may not have begun, lands on the same branch as another.
-pub(crate) fn has_same_target(state: &dyn Read, work: &Work, other: &Work) -> Result<bool, Fault> {
+pub(crate) fn has_same_target(
+    state: &dyn Read,
+    work: &Workflow,
+    other: &Workflow,
+) -> Result<bool, Fault> {
     let Some(repo) = other.repo() else { return Ok(false) };
     let has_project = work.project.is_empty() || work.project == other.project;
     let is_same_repo = work.repo().map_or(has_project, |own| own == repo);
@@ -27,7 +31,10 @@ pub(crate) fn has_same_target(state: &dyn Read, work: &Work, other: &Work) -> Re
 }
 
 /// Returns the dependencies that keep a task from starting, each with its stage.
-pub(crate) fn unmet_needs(state: &dyn Read, work: &Work) -> Result<Vec<(TaskId, Stage)>, Fault> {
+pub(crate) fn unmet_needs(
+    state: &dyn Read,
+    work: &Workflow,
+) -> Result<Vec<(TaskId, Stage)>, Fault> {
     let mut unmet = Vec::new();
     for id in &work.needs {
         let Some(needed) = lookup::task(state, *id)? else { continue };
@@ -45,7 +52,7 @@ pub(crate) fn unmet_needs(state: &dyn Read, work: &Work) -> Result<Vec<(TaskId, 
 
 /// Returns the dependencies that a subtask has from its parent. A person cannot remove them, so the
 /// cancelled ones do not count.
-fn needs_of_parent(state: &dyn Read, work: &Work) -> Result<Vec<TaskId>, Fault> {
+fn needs_of_parent(state: &dyn Read, work: &Workflow) -> Result<Vec<TaskId>, Fault> {
     let parent = work.parent.map(|id| lookup::work_of(state, id)).transpose()?.flatten();
     let mut found = Vec::new();
     for id in parent.and_then(|it| it.breakdown?.needs).unwrap_or_default() {
@@ -61,7 +68,7 @@ fn needs_of_parent(state: &dyn Read, work: &Work) -> Result<Vec<TaskId>, Fault> 
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn needs_with_subtasks(state: &dyn Read, work: &Work) -> Result<Vec<TaskId>, Fault> {
+pub fn needs_with_subtasks(state: &dyn Read, work: &Workflow) -> Result<Vec<TaskId>, Fault> {
     let mut found = Vec::new();
     for id in needs_of_parent(state, work)?.iter().chain(&work.needs) {
         found.push(*id);
@@ -75,7 +82,7 @@ pub fn needs_with_subtasks(state: &dyn Read, work: &Work) -> Result<Vec<TaskId>,
 }
 
 /// Returns the unlanded tasks of the same target on which a task builds directly.
-fn directly_below(state: &dyn Read, work: &Work) -> Result<Vec<Task>, Fault> {
+fn directly_below(state: &dyn Read, work: &Workflow) -> Result<Vec<Task>, Fault> {
     let (needs, mut found) = (needs_with_subtasks(state, work)?, Vec::new());
     for id in needs.iter().copied().chain(work.stacked_on()) {
         let Some(below) = lookup::task(state, id)? else { continue };
@@ -95,8 +102,8 @@ fn directly_below(state: &dyn Read, work: &Work) -> Result<Vec<Task>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn unlanded_below(state: &dyn Read, work: &Work) -> Result<Vec<Task>, Fault> {
-    let unvisited = |work: &Work| {
+pub fn unlanded_below(state: &dyn Read, work: &Workflow) -> Result<Vec<Task>, Fault> {
+    let unvisited = |work: &Workflow| {
         directly_below(state, work).map(|tasks| tasks.into_iter().rev().map(|task| (task, false)))
     };
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
@@ -116,7 +123,7 @@ pub fn unlanded_below(state: &dyn Read, work: &Work) -> Result<Vec<Task>, Fault>
 
 /// Returns a task with its latest submitted change; `None` if it has none.
 fn with_change(state: &dyn Read, mut task: Task) -> Result<Option<Task>, Fault> {
-    let Some(Work { stage, code: Some(code), .. }) = &mut task.work else { return Ok(None) };
+    let Some(Workflow { stage, code: Some(code), .. }) = &mut task.work else { return Ok(None) };
     let was_published = code.pull.is_some() || (code.change.is_none() && code.result.is_none());
     if !matches!(stage, Stage::Review | Stage::Merging | Stage::Done)
         && !was_published
@@ -133,7 +140,7 @@ fn with_change(state: &dyn Read, mut task: Task) -> Result<Option<Task>, Fault> 
 /// Returns a task that has to land before this one, and its stage. A cancelled one comes first.
 ///
 /// A done task without an open pull request will never land, so only the tasks below it count.
-pub(crate) fn blocker(state: &dyn Read, work: &Work) -> Result<Option<(TaskId, Stage)>, Fault> {
+pub(crate) fn blocker(state: &dyn Read, work: &Workflow) -> Result<Option<(TaskId, Stage)>, Fault> {
     let (mut next, mut seen) = (directly_below(state, work)?, BTreeSet::new());
     next.sort_by_key(|task| task.stage() == Stage::Cancelled);
     while let Some(below) = next.pop().filter(|_| seen.len() < SCAN_MAX) {

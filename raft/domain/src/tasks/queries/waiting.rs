@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Hold, Stage, Task, Work};
+use crate::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::tasks::queries::machines::{Machine, Machines, Obstacle};
 use crate::tasks::queries::routing::{self, Gate};
 use crate::tasks::queries::{
@@ -132,12 +132,12 @@ pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fau
     })
 }
 
-fn dependencies(state: &dyn Read, work: &Work) -> Result<Waiting, Fault> {
+fn dependencies(state: &dyn Read, work: &Workflow) -> Result<Waiting, Fault> {
     let unmet = stacks::unmet_needs(state, work)?;
     Ok(Waiting::Dependencies(unmet.into_iter().map(|(needed, _)| needed).collect()))
 }
 
-fn queue(state: &dyn Read, task: TaskId, work: &Work) -> Result<Option<Waiting>, Fault> {
+fn queue(state: &dyn Read, task: TaskId, work: &Workflow) -> Result<Option<Waiting>, Fault> {
     let Some(code) = work.code.as_ref().filter(|code| code.merger.is_none()) else {
         return Ok(None);
     };
@@ -151,7 +151,7 @@ fn queue(state: &dyn Read, task: TaskId, work: &Work) -> Result<Option<Waiting>,
 /// A machine that cannot take a task, with its offer for the task.
 type Refusing<'a> = (&'a Machine, &'a Offer, Obstacle);
 
-fn assignment(state: &dyn Read, work: &Work) -> Result<Option<Waiting>, Fault> {
+fn assignment(state: &dyn Read, work: &Workflow) -> Result<Option<Waiting>, Fault> {
     let machines = Machines::load(state)?;
     let mut verdicts = Vec::new();
     if let Some(started) = work.started.as_ref().filter(|_| work.repo().is_none()) {
@@ -187,7 +187,11 @@ fn assignment(state: &dyn Read, work: &Work) -> Result<Option<Waiting>, Fault> {
 }
 
 /// Explains a task for whose project no machine is a worker.
-fn without_worker(state: &dyn Read, machines: &Machines, work: &Work) -> Result<Waiting, Fault> {
+fn without_worker(
+    state: &dyn Read,
+    machines: &Machines,
+    work: &Workflow,
+) -> Result<Waiting, Fault> {
     let needs_worker = work.started.is_some() || machines.needs_worker(work);
     let peers = conversations::peers(state, None, usize::MAX)?;
     let is_known = work.project.is_empty()
@@ -205,7 +209,7 @@ fn without_worker(state: &dyn Read, machines: &Machines, work: &Work) -> Result<
 /// Explains a task by the machines that are closest to taking it.
 fn briefest(
     state: &dyn Read,
-    work: &Work,
+    work: &Workflow,
     mut refusing: Vec<Refusing<'_>>,
 ) -> Result<Option<Waiting>, Fault> {
     let Some(obstacle) = refusing.iter().map(|(_, _, why)| *why).max() else { return Ok(None) };

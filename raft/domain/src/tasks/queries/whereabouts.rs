@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::limits::team;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{IN_PROGRESS, STEPS, TASKS};
-use crate::tasks::model::{StepKind, Task, Work};
+use crate::tasks::model::{StepKind, Task, Workflow};
 use crate::wording::{Absence, absent_machine, assigned_machine};
 use crate::{NodeId, TaskId, agents};
 
@@ -89,7 +89,7 @@ pub fn started_for(state: &dyn Read, agent: &str, session: &str) -> Result<Optio
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn moved_to(state: &dyn Read, work: &Work) -> Result<Option<NodeId>, Fault> {
+pub fn moved_to(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
     let Some((agent, session)) = work.owner.as_ref().and_then(|owner| owner.split_once(':')) else {
         return Ok(None);
     };

@@ -13,39 +13,39 @@ use crate::context::{CommandError, Context};
 use crate::limits::{profiles as limits, team};
 use crate::reply::Reply;
 use crate::store::Fault;
-use crate::tasks::model::{self, Code, Step, StepKind, Work};
+use crate::tasks::model::{self, CodeChange, Step, StepKind, Workflow};
 use crate::tasks::queries::{briefs, lookup, reviewers};
 use crate::tasks::review::submissions;
 use crate::tasks::scheduling::scheduler;
-use crate::tasks::updates::task_update::{self, Card};
+use crate::tasks::updates::task_update::{self, TaskUpdate};
 use crate::tasks::validation::settings;
 use crate::{Epoch, TaskId, chat, consent, profiles, repos, tally, texts, tokens};
 
 /// Requests the first review of a task that was just submitted. Returns `false` if there is none.
-pub(crate) fn request(context: &mut Context<'_>, card: &mut Card) -> Result<bool, Fault> {
-    let has_changes = card.work.code.as_ref().is_some_and(Code::has_changes);
-    let Some(repo) = card.work.repo().filter(|_| has_changes) else { return Ok(false) };
+pub(crate) fn request(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<bool, Fault> {
+    let has_changes = update.work.code.as_ref().is_some_and(CodeChange::has_changes);
+    let Some(repo) = update.work.repo().filter(|_| has_changes) else { return Ok(false) };
     let target = repos::repository(context.state, repo)?.and_then(|repo| repo.target);
     let Some(name) = target.and_then(|target| target.reviewer) else { return Ok(false) };
-    card.work.first_reviewer = Some(name.clone());
-    let why = if !card.work.is_confirmed {
+    update.work.first_reviewer = Some(name.clone());
+    let why = if !update.work.is_confirmed {
         "workers start agents only for tasks that a person has added or confirmed"
-    } else if tokens::token_of(&card.by).is_some() {
+    } else if tokens::token_of(&update.by).is_some() {
         "it was submitted with an agent token, which cannot start agents"
-    } else if reviewers::first_review_machine(context.state, &card.work)?.is_none() {
-        let without_reviewer = Work { first_reviewer: None, ..card.work.clone() };
-        if reviewers::choose_machine(context.state, &card.work, &without_reviewer)?.is_some() {
+    } else if reviewers::first_review_machine(context.state, &update.work)?.is_none() {
+        let without_reviewer = Workflow { first_reviewer: None, ..update.work.clone() };
+        if reviewers::choose_machine(context.state, &update.work, &without_reviewer)?.is_some() {
             "an untrusted machine changed the profile; accept it with `nexus profile trust` on a \
              worker"
         } else {
             "no worker that has its agent is available"
         }
     } else {
-        card.work.until_tick = Some(context.now.tick.saturating_add(limits::REVIEW_TICKS));
+        update.work.until_tick = Some(context.now.tick.saturating_add(limits::REVIEW_TICKS));
         return Ok(true);
     };
-    card.work.first_reviewer = None;
-    record_failure(context, card, &name, why)?;
+    update.work.first_reviewer = None;
+    record_failure(context, update, &name, why)?;
     Ok(false)
 }
 
@@ -56,69 +56,76 @@ pub(crate) fn report_first_review(
     epoch: Epoch,
     result: &FirstReview,
 ) -> Result<Reply, CommandError> {
-    let mut card = Card::load(context, task)?;
-    task_update::check_epoch(&card, epoch)?;
-    let is_here = reviewers::first_review_machine(context.state, &card.work)? == Some(context.node);
-    let Some(name) = card.work.first_reviewer.clone().filter(|_| is_here) else {
-        return Err(card.conflict("it waits for no first review by this machine").into());
+    let mut update = TaskUpdate::load(context, task)?;
+    task_update::check_epoch(&update, epoch)?;
+    let is_here =
+        reviewers::first_review_machine(context.state, &update.work)? == Some(context.node);
+    let Some(name) = update.work.first_reviewer.clone().filter(|_| is_here) else {
+        return Err(update.conflict("it waits for no first review by this machine").into());
     };
     let text = texts::truncate(result.text.trim_matches(texts::is_blank), team::NOTE_CHARS_MAX);
     if result.verdict == Verdict::Failed {
-        record_failure(context, &mut card, &name, &text)?;
-        ask_approver(context, &mut card)?;
-        return card.save(context);
+        record_failure(context, &mut update, &name, &text)?;
+        ask_approver(context, &mut update)?;
+        return update.save(context);
     }
-    card.by = profiles::id_of(&name);
-    let has_comments = add_comments(context, &mut card, &result.comments)?;
+    update.by = profiles::id_of(&name);
+    let has_comments = add_comments(context, &mut update, &result.comments)?;
     if result.verdict == Verdict::ChangesRequested && text.is_empty() && !has_comments {
-        record_failure(context, &mut card, &name, "it requested changes without naming any")?;
-        ask_approver(context, &mut card)?;
-        return card.save(context);
+        record_failure(context, &mut update, &name, "it requested changes without naming any")?;
+        ask_approver(context, &mut update)?;
+        return update.save(context);
     }
     if has_comments || result.verdict == Verdict::ChangesRequested {
-        consent::record_work(context, &mut card.work, context.node);
+        consent::record_work(context, &mut update.work, context.node);
     }
-    let returns = card.work.first_review_returns.unwrap_or_default();
+    let returns = update.work.first_review_returns.unwrap_or_default();
     let may_return =
-        returns < limits::REVIEW_RETURNS_MAX && model::over_limit(&card.work).is_none();
+        returns < limits::REVIEW_RETURNS_MAX && model::over_limit(&update.work).is_none();
     if result.verdict == Verdict::ChangesRequested && may_return {
-        card.work.first_review_returns = Some(returns.saturating_add(1));
+        update.work.first_review_returns = Some(returns.saturating_add(1));
         tally::count(context.state, "tasks_returned")?;
         let text = if text.is_empty() { "see the comments" } else { text.as_str() };
-        card.add_step(context, StepKind::Returned, text, None)?;
-        card.work.withdraw_approval();
-        scheduler::give_back(context, &mut card)?;
-        return card.save(context);
+        update.add_step(context, StepKind::Returned, text, None)?;
+        update.work.withdraw_approval();
+        scheduler::give_back(context, &mut update)?;
+        return update.save(context);
     }
     let conclusion = if result.verdict == Verdict::Passed {
         "No objections."
     } else {
         "Recommends changes, but may not send the task back."
     };
-    card.add_step(context, StepKind::Reviewed, format!("{conclusion} {text}").trim_end(), None)?;
-    ask_approver(context, &mut card)?;
-    card.save(context)
+    update.add_step(
+        context,
+        StepKind::Reviewed,
+        format!("{conclusion} {text}").trim_end(),
+        None,
+    )?;
+    ask_approver(context, &mut update)?;
+    update.save(context)
 }
 
 /// Handles the deadline of a first review.
-pub(crate) fn expire(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
-    let name = card.work.first_reviewer.clone().unwrap_or_default();
-    record_failure(context, card, &name, "it did not finish within 20 minutes")?;
-    ask_approver(context, card)
+pub(crate) fn expire(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
+    let name = update.work.first_reviewer.clone().unwrap_or_default();
+    record_failure(context, update, &name, "it did not finish within 20 minutes")?;
+    ask_approver(context, update)
 }
 
 /// Adds the valid comments for which the history has room. Returns whether it added any.
 fn add_comments(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     comments: &[Comment],
 ) -> Result<bool, Fault> {
-    let room = briefs::comments_left(context.state, card.task.id)?.min(limits::REVIEW_COMMENTS_MAX);
+    let room =
+        briefs::comments_left(context.state, update.task.id)?.min(limits::REVIEW_COMMENTS_MAX);
     let mut has_added = false;
     for comment in comments.iter().filter(|it| settings::check_comment(it).is_ok()).take(room) {
-        let step = card.step(context, StepKind::Commented, &comment.text)?;
+        let step = update.step(context, StepKind::Commented, &comment.text)?;
         let step = Step { file: comment.file.clone(), line: comment.line, ..step };
-        card.push_step(context.state, &step)?;
+        update.push_step(context.state, &step)?;
         has_added = true;
     }
     Ok(has_added)
@@ -126,22 +133,22 @@ fn add_comments(
 
 fn record_failure(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     name: &str,
     why: &str,
 ) -> Result<(), Fault> {
     let text = format!("No first review: {}.", why.trim_end_matches('.'));
-    let step = card.step(context, StepKind::Reviewed, &text)?;
-    card.push_step(context.state, &Step { by: profiles::id_of(name), ..step })
+    let step = update.step(context, StepKind::Reviewed, &text)?;
+    update.push_step(context.state, &Step { by: profiles::id_of(name), ..step })
 }
 
 /// Ends the first review, and does what a submission without one does at once.
-fn ask_approver(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
-    let work = &mut card.work;
+fn ask_approver(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
+    let work = &mut update.work;
     (work.first_reviewer, work.until_tick, work.is_deadline_extended) = (None, None, false);
-    card.by = work.owner.clone().unwrap_or_else(|| chat::CLUSTER.into());
-    let submission = lookup::last_submission(context.state, card.task.id)?;
+    update.by = work.owner.clone().unwrap_or_else(|| chat::CLUSTER.into());
+    let submission = lookup::last_submission(context.state, update.task.id)?;
     let (text, evidence, check) =
         submission.map(|step| (step.text, step.evidence, step.check)).unwrap_or_default();
-    submissions::ask_approver(context, card, &text, &evidence.unwrap_or_default(), check.as_ref())
+    submissions::ask_approver(context, update, &text, &evidence.unwrap_or_default(), check.as_ref())
 }

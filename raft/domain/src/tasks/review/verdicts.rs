@@ -8,28 +8,28 @@ use crate::limits::team;
 use crate::rejection::Rejection;
 use crate::store::Fault;
 use crate::tasks::landing::{commits, queue};
-use crate::tasks::model::{Action, Approved, Code, Outcome, Stage, StepDetail, StepKind};
+use crate::tasks::model::{Action, Approved, CodeChange, Outcome, Stage, StepDetail, StepKind};
 use crate::tasks::queries::lookup;
 use crate::tasks::scheduling::scheduler;
 use crate::tasks::updates::lifecycle;
-use crate::tasks::updates::task_update::{Card, code_of};
+use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::wording::{Approval, Reason, RepoText};
 use crate::{Rule, consent, people, tally};
 
 /// Checks that the caller may review the task: a person or its reviewer, and never its owner.
-fn check_reviewer(card: &Card, action: Action) -> Result<(), Rejection> {
-    if action != Action::Accept || !card.work.can_be_requeued() {
-        card.check_stage(action, "only a submitted task can be reviewed")?;
+fn check_reviewer(update: &TaskUpdate, action: Action) -> Result<(), Rejection> {
+    if action != Action::Accept || !update.work.can_be_requeued() {
+        update.check_stage(action, "only a submitted task can be reviewed")?;
     }
-    if card.work.owner.as_ref() == Some(&card.by) {
+    if update.work.owner.as_ref() == Some(&update.by) {
         return Err(Rejection::forbidden(
             "caller: you worked on this task, so someone else must review it",
         ));
     }
-    if card.is_by_person() || card.work.reviewer.as_ref() == Some(&card.by) {
+    if update.is_by_person() || update.work.reviewer.as_ref() == Some(&update.by) {
         return Ok(());
     }
-    Err(Rejection::forbidden(if card.work.reviewer.is_some() {
+    Err(Rejection::forbidden(if update.work.reviewer.is_some() {
         "caller: only the task's approver or a person can review it"
     } else {
         "caller: only a person can review this task now"
@@ -38,51 +38,52 @@ fn check_reviewer(card: &Card, action: Action) -> Result<(), Rejection> {
 
 pub(crate) fn accept(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), CommandError> {
-    check_reviewer(card, Action::Accept)?;
-    if why.is_empty() && !card.is_by_person() {
+    check_reviewer(update, Action::Accept)?;
+    if why.is_empty() && !update.is_by_person() {
         return Err(Rejection::invalid("text", "must say why the criteria are met").into());
     }
-    let checkpoint = card.work.code.as_ref().and_then(|code| code.checkpoint.as_ref());
-    if matches!(card.work.outcome(), Outcome::Question | Outcome::GaveUp)
+    let checkpoint = update.work.code.as_ref().and_then(|code| code.checkpoint.as_ref());
+    if matches!(update.work.outcome(), Outcome::Question | Outcome::GaveUp)
         && checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty())
     {
         let why = "its agent has unfinished changes, so reply to it or cancel the task";
-        return Err(card.conflict(why).into());
+        return Err(update.conflict(why).into());
     }
-    if card.work.code.as_ref().is_some_and(|it| it.has_closed_pull_request() && !it.has_changes()) {
+    if update.work.code.as_ref().is_some_and(|it| it.has_closed_pull_request() && !it.has_changes())
+    {
         let why = "all its work is in a closed pull request, so reopen that or cancel the task";
-        return Err(card.conflict(why).into());
+        return Err(update.conflict(why).into());
     }
-    commits::check_submission_is_pushed(context, card)?;
-    let approval = reason(context, card, why)?;
-    card.add_step(context, StepKind::Accepted, why, None)?;
-    consent::record_approval(context, &mut card.work, &card.by);
-    let Some(target) = queue::target_to_land_on(context.state, card)? else {
-        return Ok(lifecycle::finish(context, card, approval)?);
+    commits::check_submission_is_pushed(context, update)?;
+    let approval = reason(context, update, why)?;
+    update.add_step(context, StepKind::Accepted, why, None)?;
+    consent::record_approval(context, &mut update.work, &update.by);
+    let Some(target) = queue::target_to_land_on(context.state, update)? else {
+        return Ok(lifecycle::finish(context, update, approval)?);
     };
-    if card.work.stage == Stage::Escalated {
-        lifecycle::drop_cancelled_needs(context.state, &mut card.work)?;
+    if update.work.stage == Stage::Escalated {
+        lifecycle::drop_cancelled_needs(context.state, &mut update.work)?;
     }
     if context.has(Rule::TasksLandAsChanges) {
-        let (by, reason) = (people::name_of(context.state, &card.by)?, approval.clone());
-        let machine = card.machine(context)?;
+        let (by, reason) = (people::name_of(context.state, &update.by)?, approval.clone());
+        let machine = update.machine(context)?;
         let node = machine.is_some().then_some(context.node);
-        let is_result = card.work.outcome() == Outcome::Result;
-        let code = code_of(card)?;
+        let is_result = update.work.outcome() == Outcome::Result;
+        let code = code_of(update)?;
         let change = code.change.clone().filter(|_| is_result);
         code.approved =
             code.commits().map(|commits| Approved { change, commits, by, reason, node, machine });
     }
     let text = context.render(&RepoText::Queued { branch: &target.branch });
-    queue::enqueue(context, card, &target, approval, &text)
+    queue::enqueue(context, update, &target, approval, &text)
 }
 
 /// Returns the acceptance summary that is stored with the task.
-fn reason(context: &Context<'_>, card: &Card, why: &str) -> Result<String, Fault> {
-    let shown = lookup::last_submission(context.state, card.task.id)?
+fn reason(context: &Context<'_>, update: &TaskUpdate, why: &str) -> Result<String, Fault> {
+    let shown = lookup::last_submission(context.state, update.task.id)?
         .and_then(|step| step.evidence)
         .unwrap_or_default();
     let kinds =
@@ -91,32 +92,32 @@ fn reason(context: &Context<'_>, card: &Card, why: &str) -> Result<String, Fault
     let kinds: String = if kinds.is_empty() { "none".into() } else { kinds.join(", ") };
     let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
     let why = if why.is_empty() { "the criteria are met" } else { why.trim_end_matches('.') };
-    let by = people::name_of(context.state, &card.by)?;
-    let (task, work) = (&card.task, &card.work);
+    let by = people::name_of(context.state, &update.by)?;
+    let (task, work) = (&update.task, &update.work);
     Ok(context.render(&Approval { task, work, by: &by, why, evidence: &kinds }))
 }
 
 pub(crate) fn request_changes(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), CommandError> {
-    check_reviewer(card, Action::Return)?;
+    check_reviewer(update, Action::Return)?;
     if why.is_empty() {
         return Err(Rejection::invalid("text", "must say what is missing").into());
     }
-    let detail = (card.work.outcome() != Outcome::Result).then_some(StepDetail::Reply);
-    card.add_detailed_step(context, (StepKind::Returned, detail), why)?;
-    Ok(rework(context, card)?)
+    let detail = (update.work.outcome() != Outcome::Result).then_some(StepDetail::Reply);
+    update.add_detailed_step(context, (StepKind::Returned, detail), why)?;
+    Ok(rework(context, update)?)
 }
 
 pub(crate) fn reopen(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), CommandError> {
-    card.check_can_manage()?;
-    card.check_stage(Action::Reopen, "only a done task can be reopened")?;
+    update.check_can_manage()?;
+    update.check_stage(Action::Reopen, "only a done task can be reopened")?;
     if why.is_empty() {
         return Err(Rejection::invalid(
             "text",
@@ -124,26 +125,26 @@ pub(crate) fn reopen(
         )
         .into());
     }
-    card.add_step(context, StepKind::Reopened, why, None)?;
-    commits::reopen(context, &mut card.work)?;
-    if let Some(Code { pull: Some(pull), .. }) = &mut card.work.code {
+    update.add_step(context, StepKind::Reopened, why, None)?;
+    commits::reopen(context, &mut update.work)?;
+    if let Some(CodeChange { pull: Some(pull), .. }) = &mut update.work.code {
         (pull.rounds, pull.problem) = (0, None);
     }
-    Ok(rework(context, card)?)
+    Ok(rework(context, update)?)
 }
 
-fn rework(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
+fn rework(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
     tally::count(context.state, "tasks_returned")?;
-    card.work.withdraw_approval();
-    card.work.returns = card.work.returns.saturating_add(1);
-    if card.is_by_person() {
-        card.work.returns = 0;
-        card.work.former.clear();
+    update.work.withdraw_approval();
+    update.work.returns = update.work.returns.saturating_add(1);
+    if update.is_by_person() {
+        update.work.returns = 0;
+        update.work.former.clear();
     }
-    if card.work.returns > team::STRIKES_MAX {
-        card.record_outcome(context.state, false)?;
+    if update.work.returns > team::STRIKES_MAX {
+        update.record_outcome(context.state, false)?;
         let why = context.render(&Reason::ChangesRequestedThreeTimes);
-        return card.escalate(context, &why);
+        return update.escalate(context, &why);
     }
-    scheduler::give_back(context, card)
+    scheduler::give_back(context, update)
 }

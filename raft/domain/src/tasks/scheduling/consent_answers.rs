@@ -11,7 +11,7 @@ use crate::conversations::node_state;
 use crate::store::Fault;
 use crate::tasks::model::{Stage, Task};
 use crate::tasks::queries::routing::{Candidate, Routing};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::{TaskId, cluster, mail};
 
 /// Stores the ledger with a new answer. A task that every candidate has declined needs a person,
@@ -21,17 +21,18 @@ pub(crate) fn save_answer(
     id: TaskId,
     ledger: Ledger,
 ) -> Result<(), CommandError> {
-    let mut card = Card::load(context, id)?;
-    card.work.consent = Some(Box::new(ledger));
-    let all = Routing::load(context.state)?.candidates(context.state, &card.task, &card.work)?;
-    if card.work.stage != Stage::Review && all.iter().all(Candidate::has_declined_task) {
+    let mut update = TaskUpdate::load(context, id)?;
+    update.work.consent = Some(Box::new(ledger));
+    let all =
+        Routing::load(context.state)?.candidates(context.state, &update.task, &update.work)?;
+    if update.work.stage != Stage::Review && all.iter().all(Candidate::has_declined_task) {
         let name = cluster::display_name(context.state, context.node)?;
         let why = format!("consent was declined on {name}, and no other machine can take it");
-        card.escalate(context, &why)?;
+        update.escalate(context, &why)?;
     } else if all.iter().any(Candidate::has_declined_task) {
-        report_offline_wait(context, &card.task, &all)?;
+        report_offline_wait(context, &update.task, &all)?;
     }
-    card.save(context).map(drop)
+    update.save(context).map(drop)
 }
 
 /// Tells a task's author if all candidates that have not declined are offline.

@@ -14,10 +14,10 @@ use crate::limits::team;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tables::WORKER_CONFIGS;
-use crate::tasks::model::{Stage, Started, StepKind, Work};
+use crate::tasks::model::{Stage, Started, StepKind, Workflow};
 use crate::tasks::queries::machines::Machines;
 use crate::tasks::queries::{mergers, routing, whereabouts};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{queue_order, timers};
 use crate::wording::{Absence, RepoText};
 use crate::{NodeId, Rule, TaskId, agents, cluster, consent, repos, tally};
@@ -31,9 +31,9 @@ pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError
             consent::schedule_settling(context, &repo)?;
         }
         if let Some(id) = routing::first_declined_by_all(context.state)? {
-            let mut card = Card::load(context, id)?;
-            card.escalate(context, "consent was declined on every machine that can take it")?;
-            card.save(context)?;
+            let mut update = TaskUpdate::load(context, id)?;
+            update.escalate(context, "consent was declined on every machine that can take it")?;
+            update.save(context)?;
             timers::schedule_failover(context)?;
             return Ok(Reply::fired(1));
         }
@@ -44,15 +44,15 @@ pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError
         timers::schedule_failover(context)?;
     }
     for id in &stranded {
-        let mut card = Card::load(context, *id)?;
-        if let Some((node, absence)) = absence(context.state, &card.work)? {
+        let mut update = TaskUpdate::load(context, *id)?;
+        if let Some((node, absence)) = absence(context.state, &update.work)? {
             let machine = cluster::display_name(context.state, node)?;
             let why = context.render(&RepoText::Absent { machine: &machine, absence });
-            interrupt(context, &mut card, why)?;
+            interrupt(context, &mut update, why)?;
         }
-        queue_order::hold_for_consent(context.state, &mut card)?;
+        queue_order::hold_for_consent(context.state, &mut update)?;
         // Saving the first task of a queue corrects its merger.
-        card.save(context)?;
+        update.save(context)?;
     }
     Ok(Reply::fired(stranded.len()))
 }
@@ -72,7 +72,7 @@ pub(crate) fn stranded(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
 }
 
 /// Returns the machine of a repository's task in progress, if it cannot continue the task.
-fn absence(state: &dyn Read, work: &Work) -> Result<Option<(NodeId, Absence)>, Fault> {
+fn absence(state: &dyn Read, work: &Workflow) -> Result<Option<(NodeId, Absence)>, Fault> {
     let (Stage::InProgress, Some(repo), Some(started)) = (work.stage, work.repo(), &work.started)
     else {
         return Ok(None);
@@ -89,13 +89,13 @@ fn absence(state: &dyn Read, work: &Work) -> Result<Option<(NodeId, Absence)>, F
 /// Makes a task ready again. It keeps its session, its checkpoint and its previous machine.
 pub(crate) fn interrupt(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     why: String,
 ) -> Result<(), Fault> {
     tally::count(context.state, "tasks_interrupted")?;
-    card.add_step(context, StepKind::Interrupted, &why, None)?;
-    card.enter(Stage::Ready, context.now.tick);
-    if let Some(code) = &mut card.work.code {
+    update.add_step(context, StepKind::Interrupted, &why, None)?;
+    update.enter(Stage::Ready, context.now.tick);
+    if let Some(code) = &mut update.work.code {
         code.interruption = Some(why);
     }
     Ok(())
@@ -105,35 +105,35 @@ pub(crate) fn interrupt(
 /// can take the task now.
 pub(crate) fn resume(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     machines: &Machines,
 ) -> Result<bool, Fault> {
-    let last = card.work.started.as_ref().map(|started| started.node);
-    let previous = whereabouts::moved_to(context.state, &card.work)?.or(last);
-    let Some((node, offer)) = machines.choose(context.state, &card.work, previous)? else {
+    let last = update.work.started.as_ref().map(|started| started.node);
+    let previous = whereabouts::moved_to(context.state, &update.work)?.or(last);
+    let Some((node, offer)) = machines.choose(context.state, &update.work, previous)? else {
         return Ok(false);
     };
-    card.work.started = Some(Started { node, project: offer.project.clone() });
-    if let Some(session) = card.work.owner.as_ref().and_then(|owner| owner.split_once(':')) {
+    update.work.started = Some(Started { node, project: offer.project.clone() });
+    if let Some(session) = update.work.owner.as_ref().and_then(|owner| owner.split_once(':')) {
         agents::follow_task(context, session, node)?;
     }
     if let Some(last) = last.filter(|last| *last != node) {
         let machine = cluster::display_name(context.state, node)?;
         let text = context.render(&RepoText::Resumed { machine: &machine });
-        card.add_step(context, StepKind::Assigned, &text, None)?;
+        update.add_step(context, StepKind::Assigned, &text, None)?;
         let from = cluster::display_name(context.state, last)?;
         let why = context.render(&RepoText::Moved { from: &from, to: &machine });
-        if let Some(code) = &mut card.work.code {
+        if let Some(code) = &mut update.work.code {
             code.interruption.get_or_insert(why);
         }
     }
-    card.begin(context)?;
+    update.begin(context)?;
     Ok(true)
 }
 
 /// Puts a repository's task on the machine to which a person has moved its session, and returns
 /// whether that machine can take it now.
-pub(crate) fn follow(machines: &Machines, work: &mut Work, to: NodeId) -> bool {
+pub(crate) fn follow(machines: &Machines, work: &mut Workflow, to: NodeId) -> bool {
     if let Some(started) = &mut work.started {
         started.node = to;
     }

@@ -8,7 +8,7 @@ use crate::limits::profiles::FOLLOWING_TASKS_MAX;
 use crate::rejection::Rejection;
 use crate::tasks::model::StepKind;
 use crate::tasks::queries::lists;
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::timers;
 
 /// Gives the unfinished tasks of a profile its new agent. Refuses if one has started another.
@@ -19,9 +19,9 @@ pub(crate) fn follow_profile(
 ) -> Result<(), CommandError> {
     let ids = lists::with_profile(context.state, name, FOLLOWING_TASKS_MAX.saturating_add(1))?;
     for id in &ids {
-        let mut card = Card::load(context, *id)?;
-        let is_started = card.work.started.is_some();
-        let placement = card.work.placement.get_or_insert_default();
+        let mut update = TaskUpdate::load(context, *id)?;
+        let is_started = update.work.started.is_some();
+        let placement = update.work.placement.get_or_insert_default();
         if placement.agent.as_deref() == Some(agent) {
             continue;
         }
@@ -38,8 +38,13 @@ pub(crate) fn follow_profile(
             return Err(Rejection::full(what).into());
         }
         placement.agent = Some(agent.into());
-        card.add_step(context, StepKind::Edited, &format!("agent (profile {name} changed)"), None)?;
-        card.save(context)?;
+        update.add_step(
+            context,
+            StepKind::Edited,
+            &format!("agent (profile {name} changed)"),
+            None,
+        )?;
+        update.save(context)?;
         timers::schedule_assignment_from(context, *id)?;
     }
     Ok(())

@@ -14,13 +14,13 @@ use crate::due::Due;
 use crate::limits::team;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{self, History, Stage, Started, StepKind, Work};
+use crate::tasks::model::{self, History, Stage, Started, StepKind, Workflow};
 use crate::tasks::queries::machines::{self, Machines};
 use crate::tasks::queries::priorities::{List, Position};
 use crate::tasks::queries::routing::{self, Gate};
 use crate::tasks::queries::{lookup, open_agents, whereabouts};
 use crate::tasks::scheduling::failover;
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::timers;
 use crate::wording::Reason;
 use crate::{Rule, cluster, tables, tally};
@@ -29,21 +29,21 @@ use crate::{Rule, cluster, tables, tally};
 /// machine has capacity now, or another task of its schedule is in progress.
 pub(crate) fn resume(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     machines: &Machines,
 ) -> Result<bool, Fault> {
-    if card.overlapping_task(context.state)?.is_some() {
+    if update.overlapping_task(context.state)?.is_some() {
         return Ok(false);
     }
-    if card.work.started.is_some() && card.work.repo().is_some() {
-        return failover::resume(context, card, machines);
+    if update.work.started.is_some() && update.work.repo().is_some() {
+        return failover::resume(context, update, machines);
     }
-    match find_capacity(context.state, machines, &mut card.work)? {
+    match find_capacity(context.state, machines, &mut update.work)? {
         None => {
             let why = context.render(&Reason::NoWorker);
-            card.escalate(context, &why)?;
+            update.escalate(context, &why)?;
         }
-        Some(true) => card.begin(context)?,
+        Some(true) => update.begin(context)?,
         Some(false) => return Ok(false),
     }
     Ok(true)
@@ -55,7 +55,7 @@ pub(crate) fn resume(
 pub(crate) fn find_capacity(
     state: &dyn Read,
     machines: &Machines,
-    work: &mut Work,
+    work: &mut Workflow,
 ) -> Result<Option<bool>, Fault> {
     let moved = whereabouts::moved_to(state, work)?;
     let Some(started) = &mut work.started else { return Ok(Some(true)) };
@@ -67,22 +67,26 @@ pub(crate) fn find_capacity(
 }
 
 /// Starts a new agent for a task. Returns `false` if no machine can do that now.
-fn start(context: &mut Context<'_>, card: &mut Card, machines: &Machines) -> Result<bool, Fault> {
-    if !card.work.is_confirmed || card.work.owner.is_some() {
+fn start(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    machines: &Machines,
+) -> Result<bool, Fault> {
+    if !update.work.is_confirmed || update.work.owner.is_some() {
         return Ok(false);
     }
-    let Some((node, offer)) = machines.choose(context.state, &card.work, None)? else {
+    let Some((node, offer)) = machines.choose(context.state, &update.work, None)? else {
         return Ok(false);
     };
     if let Some(repo) = &offer.repo {
-        card.work.bind(repo, &offer.project);
+        update.work.bind(repo, &offer.project);
     }
     let started = Started { node, project: offer.project.clone() };
-    (card.work.started, card.work.refusals) = (Some(started), 0);
-    card.work.check_failures = None;
+    (update.work.started, update.work.refusals) = (Some(started), 0);
+    update.work.check_failures = None;
     let text = format!("to a new agent on {}", cluster::display_name(context.state, node)?);
-    card.add_step(context, StepKind::Assigned, &text, None)?;
-    card.begin(context)?;
+    update.add_step(context, StepKind::Assigned, &text, None)?;
+    update.begin(context)?;
     Ok(true)
 }
 
@@ -98,22 +102,22 @@ pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply
             break;
         }
         first = position.after();
-        let mut card = Card::load(context, position.id)?;
-        if card.work.started.is_some() {
-            if !resume(context, &mut card, &candidates.machines)? {
+        let mut update = TaskUpdate::load(context, position.id)?;
+        if update.work.started.is_some() {
+            if !resume(context, &mut update, &candidates.machines)? {
                 continue;
             }
-        } else if card.overlapping_task(context.state)?.is_some() {
+        } else if update.overlapping_task(context.state)?.is_some() {
             continue;
-        } else if let Some(owner) = candidates.conversation_for(context.state, &card)? {
-            card.assign_to(context, &owner)?;
-        } else if !start(context, &mut card, &candidates.machines)? {
+        } else if let Some(owner) = candidates.conversation_for(context.state, &update)? {
+            update.assign_to(context, &owner)?;
+        } else if !start(context, &mut update, &candidates.machines)? {
             continue;
         }
-        if card.work.stage == Stage::InProgress {
+        if update.work.stage == Stage::InProgress {
             tally::count(context.state, "tasks_handed_out")?;
         }
-        card.save(context)?;
+        update.save(context)?;
         assigned = assigned.saturating_add(1);
         candidates = Candidates::load(context.state)?;
     }
@@ -153,8 +157,12 @@ impl Candidates {
 
     /// Returns the conversation that gets a task. A task that was given up does not wait for an
     /// idle one.
-    fn conversation_for(&self, state: &dyn Read, card: &Card) -> Result<Option<String>, Fault> {
-        let Card { task, work, .. } = card;
+    fn conversation_for(
+        &self,
+        state: &dyn Read,
+        update: &TaskUpdate,
+    ) -> Result<Option<String>, Fault> {
+        let TaskUpdate { task, work, .. } = update;
         if let Some(owner) = &work.owner {
             let may_begin = !machines::is_machine_over_budget(state, owner)?
                 && Gate::new(state, &self.machines.trust, work)?.admits(state, owner)?;
@@ -188,20 +196,20 @@ fn score(load: usize, history: &History) -> u64 {
 }
 
 /// Gives a submitted task back to its owner, or makes it wait for a machine that can resume it.
-pub(crate) fn give_back(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
-    if let Some(why) = model::over_limit(&card.work) {
-        return card.escalate(context, &why);
+pub(crate) fn give_back(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
+    if let Some(why) = model::over_limit(&update.work) {
+        return update.escalate(context, &why);
     }
     if context.has(Rule::TasksLandAsChanges)
-        && card.work.owner.is_none()
-        && card.work.started.is_none()
+        && update.work.owner.is_none()
+        && update.work.started.is_none()
     {
         // A revert has no owner until it needs one.
-        return card.enqueue(context);
+        return update.enqueue(context);
     }
     let machines = Machines::load(context.state)?;
-    if !resume(context, card, &machines)? {
-        card.enter(Stage::Ready, context.now.tick);
+    if !resume(context, update, &machines)? {
+        update.enter(Stage::Ready, context.now.tick);
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use crate::tasks::model::{Stage, StepKind};
 use crate::tasks::queries::machines::Machines;
 use crate::tasks::queries::{routing, whereabouts};
 use crate::tasks::scheduling::{failover, scheduler};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{lifecycle, timers};
 use crate::{NodeId, cluster};
 
@@ -22,28 +22,28 @@ pub(crate) fn follow_session(
     let Some(task) = whereabouts::started_for(context.state, agent, session)? else {
         return Ok(());
     };
-    let mut card = Card::load(context, task.id)?;
+    let mut update = TaskUpdate::load(context, task.id)?;
     let machine_name = cluster::display_name(context.state, to)?;
-    card.add_step(
+    update.add_step(
         context,
         StepKind::Assigned,
         &format!("to {machine_name}, where its agent has moved"),
         None,
     )?;
     let machines = Machines::load(context.state)?;
-    let has_capacity = if card.work.repo().is_some() {
-        failover::follow(&machines, &mut card.work, to)
-            && routing::may_run(context.state, &machines.trust, &card.work, to)?
+    let has_capacity = if update.work.repo().is_some() {
+        failover::follow(&machines, &mut update.work, to)
+            && routing::may_run(context.state, &machines.trust, &update.work, to)?
     } else {
-        scheduler::find_capacity(context.state, &machines, &mut card.work)? == Some(true)
+        scheduler::find_capacity(context.state, &machines, &mut update.work)? == Some(true)
     };
     if has_capacity {
         // Late reports from the old machine must not count, but tokens and time keep accumulating.
-        card.work.epoch = card.work.epoch.next();
-        lifecycle::renew(&mut card, context.now.tick);
+        update.work.epoch = update.work.epoch.next();
+        lifecycle::renew(&mut update, context.now.tick);
     } else {
-        card.enter(Stage::Ready, context.now.tick);
+        update.enter(Stage::Ready, context.now.tick);
     }
-    card.save(context)?;
+    update.save(context)?;
     Ok(timers::schedule_assignment(context)?)
 }

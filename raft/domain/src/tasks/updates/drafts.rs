@@ -1,6 +1,6 @@
 //! The drafts of to-dos. State version 17.
 //!
-//! A to-do keeps its settings, sources and history in a draft, which is a [`Work`] that the
+//! A to-do keeps its settings, sources and history in a draft, which is a [`Workflow`] that the
 //! scheduler does not see. Edits, comments and dependencies therefore use the same code for every
 //! task. Starting the to-do makes the draft its work.
 
@@ -10,22 +10,22 @@ use crate::command::tasks::TaskChange;
 use crate::context::Context;
 use crate::limits::team;
 use crate::store::Fault;
-use crate::tasks::model::{Task, Work};
+use crate::tasks::model::{Task, Workflow};
 use crate::{Rule, chat, consent, people, tables, tokens};
 
 /// Returns the draft of a to-do that was created without settings.
-fn empty_draft(task: &Task) -> Work {
-    Work {
+fn empty_draft(task: &Task) -> Workflow {
+    Workflow {
         is_confirmed: people::is_person(&task.created_by),
         // A token can edit its to-do, so a person confirms the text once it is final.
         is_risky: tokens::token_of(&task.created_by).is_some(),
         lease_ticks: team::LEASE_TICKS,
-        ..Work::default()
+        ..Workflow::default()
     }
 }
 
 /// Returns a task's settings. An old to-do has none, and names only its first and last author.
-pub(super) fn settings(context: &Context<'_>, task: &Task) -> Result<Work, Fault> {
+pub(super) fn settings(context: &Context<'_>, task: &Task) -> Result<Workflow, Fault> {
     if let Some(work) = task.settings() {
         return Ok(work.clone());
     }

@@ -10,14 +10,14 @@ use crate::tally;
 use crate::tasks::model::{Promise, PromiseStatus, Stage, StepKind};
 use crate::tasks::queries::lookup;
 use crate::tasks::updates::notifications;
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::wording::TaskNews;
 
 /// Ends the promise of a task that is being saved, if it is kept or broken now, and sets its alarm.
-pub(crate) fn settle(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
-    let Some(mut promise) = card.work.promise.clone() else { return Ok(()) };
-    let (is_over, stage) = (context.now.at >= promise.at, card.work.stage);
-    let was_submitted = card.task.work.as_ref().is_some_and(|work| work.stage.is_submitted());
+pub(crate) fn settle(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
+    let Some(mut promise) = update.work.promise.clone() else { return Ok(()) };
+    let (is_over, stage) = (context.now.at >= promise.at, update.work.stage);
+    let was_submitted = update.task.work.as_ref().is_some_and(|work| work.stage.is_submitted());
     let status = match (promise.status, stage) {
         (PromiseStatus::Asked, _) if is_over || stage.status().is_finished() => PromiseStatus::Void,
         (PromiseStatus::Confirmed, Stage::Cancelled) => PromiseStatus::Void,
@@ -35,25 +35,25 @@ pub(crate) fn settle(context: &mut Context<'_>, card: &mut Card) -> Result<(), F
             tally::count(context.state, "promises_kept")?;
         } else if status == PromiseStatus::Broken {
             tally::count(context.state, "promises_broken")?;
-            card.add_step(context, StepKind::Promised, "broken", None)?;
-            notify_broken(context, card, &mut promise)?;
+            update.add_step(context, StepKind::Promised, "broken", None)?;
+            notify_broken(context, update, &mut promise)?;
         }
     }
     promise.alarm_at = promise.alarm_at.filter(|_| !stage.status().is_finished());
-    let before = card.task.work.as_ref().and_then(|work| work.promise.as_ref()?.alarm_at);
-    alarms::set(context, Alarm::Promise, card.task.id.0, before, promise.alarm_at)?;
-    card.work.promise = Some(promise);
+    let before = update.task.work.as_ref().and_then(|work| work.promise.as_ref()?.alarm_at);
+    alarms::set(context, Alarm::Promise, update.task.id.0, before, promise.alarm_at)?;
+    update.work.promise = Some(promise);
     Ok(())
 }
 
 /// Reports a broken promise, and repeats that later if other tasks are waiting.
 pub(crate) fn notify_broken(
     context: &mut Context<'_>,
-    card: &Card,
+    update: &TaskUpdate,
     promise: &mut Promise,
 ) -> Result<(), Fault> {
     let mut waiting = Vec::new();
-    for other in lookup::dependents(context.state, card.task.id)? {
+    for other in lookup::dependents(context.state, update.task.id)? {
         if lookup::stage_of(context.state, other)? == Some(Stage::Waiting) {
             waiting.push(other);
         }
@@ -64,5 +64,5 @@ pub(crate) fn notify_broken(
         promise.alarm_at = (promise.reminders_sent < team::PROMISE_REMINDERS_MAX).then_some(next);
     }
     let news = TaskNews::DueDateMissed { at: promise.at, waiting: &waiting };
-    notifications::send(context, card, &promise.by, news)
+    notifications::send(context, update, &promise.by, news)
 }

@@ -8,13 +8,13 @@ use crate::command::board::Evidence;
 use crate::context::Context;
 use crate::limits::team;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Outcome, Phase, Stage, Step, StepDetail, StepKind, Work};
+use crate::tasks::model::{Outcome, Phase, Stage, Step, StepDetail, StepKind, Workflow};
 use crate::tasks::queries::{lookup, machines, routing, stacks};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{notifications, timers};
 use crate::{Problem, Rule, people, repos, tally, texts, wording};
 
-impl Card {
+impl TaskUpdate {
     /// Moves the task to a stage, and clears the state of the previous one.
     pub(crate) fn enter(&mut self, stage: Stage, tick: u64) {
         let work = &mut self.work;
@@ -165,8 +165,8 @@ impl Card {
 }
 
 /// Renews the lease, up to the maximum duration of an assignment.
-pub(crate) fn renew(card: &mut Card, tick: u64) {
-    let work = &mut card.work;
+pub(crate) fn renew(update: &mut TaskUpdate, tick: u64) {
+    let work = &mut update.work;
     let last = work.began_tick.saturating_add(team::ASSIGNMENT_TICKS_MAX);
     let wanted = tick.saturating_add(work.lease()).min(last);
     if work.until_tick.is_some_and(|until| until < wanted) {
@@ -177,32 +177,32 @@ pub(crate) fn renew(card: &mut Card, tick: u64) {
 /// Finishes a task that was accepted and, if it has to, has landed.
 pub(crate) fn finish(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     approval: String,
 ) -> Result<(), Fault> {
-    card.enter(Stage::Done, context.now.tick);
-    card.work.reason = Some(approval);
-    if let Some(code) = card.work.code.as_mut().filter(|code| !code.has_open_pull_request()) {
+    update.enter(Stage::Done, context.now.tick);
+    update.work.reason = Some(approval);
+    if let Some(code) = update.work.code.as_mut().filter(|code| !code.has_open_pull_request()) {
         code.end_change();
     }
-    card.record_outcome(context.state, true)?;
+    update.record_outcome(context.state, true)?;
     tally::count(context.state, "tasks_accepted")?;
-    notifications::accepted(context, card)
+    notifications::accepted(context, update)
 }
 
 /// Finishes a parent whose agent cannot combine the answers of its subtasks, with a list of them.
 pub(crate) fn finish_with_list(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), Fault> {
-    let list = list_answers(context.state, &card.work)?;
-    card.add_step(context, StepKind::Interrupted, &wording::plans::not_combined(why), None)?;
-    finish_with_answer(context, card, list)
+    let list = list_answers(context.state, &update.work)?;
+    update.add_step(context, StepKind::Interrupted, &wording::plans::not_combined(why), None)?;
+    finish_with_answer(context, update, list)
 }
 
 /// Lists the subtasks of a parent, each with its answer.
-pub(crate) fn list_answers(state: &dyn Read, parent: &Work) -> Result<String, Fault> {
+pub(crate) fn list_answers(state: &dyn Read, parent: &Workflow) -> Result<String, Fault> {
     let all = lookup::subtasks(state, parent)?;
     let chars_max = team::OUTPUT_CHARS_MAX.checked_div(all.len()).unwrap_or_default();
     let mut lines = Vec::new();
@@ -223,35 +223,36 @@ pub(crate) fn list_answers(state: &dyn Read, parent: &Work) -> Result<String, Fa
 
 pub(crate) fn finish_with_answer(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     answer: String,
 ) -> Result<(), Fault> {
-    add_submission(context, card, StepDetail::CombinedAnswer, answer)?;
-    let (done, total) = card.work.breakdown.as_ref().map_or((0, 0), |it| (it.done, it.total));
-    finish(context, card, wording::plans::finished(done, total))
+    add_submission(context, update, StepDetail::CombinedAnswer, answer)?;
+    let (done, total) = update.work.breakdown.as_ref().map_or((0, 0), |it| (it.done, it.total));
+    finish(context, update, wording::plans::finished(done, total))
 }
 
 /// Records a proposal's message or the combined answer, in place of any earlier question.
 pub(crate) fn add_submission(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
     detail: StepDetail,
     output: String,
 ) -> Result<(), Fault> {
-    if let Some(code) = &mut card.work.code {
+    if let Some(code) = &mut update.work.code {
         (code.result, code.remarks, code.interruption) = (None, None, None);
     }
-    (card.work.refusals, card.work.submissions) = (0, card.work.submissions.saturating_add(1));
+    (update.work.refusals, update.work.submissions) =
+        (0, update.work.submissions.saturating_add(1));
     let text = texts::truncate(&output, team::NOTE_CHARS_MAX);
     let evidence = Some(Evidence { output, ..Evidence::default() });
     let detail = (context.has(Rule::StepsHaveDetails)).then_some(detail);
-    let step = Step { evidence, detail, ..card.step(context, StepKind::Submitted, &text)? };
-    card.push_step(context.state, &step)
+    let step = Step { evidence, detail, ..update.step(context, StepKind::Submitted, &text)? };
+    update.push_step(context.state, &step)
 }
 
 /// Links a task that a person or open agent takes to the added repository of its project. The
 /// commits of an offer's agent are dropped, because they are not the new owner's work.
-pub(crate) fn bind_by_project(state: &dyn Read, work: &mut Work) -> Result<(), Fault> {
+pub(crate) fn bind_by_project(state: &dyn Read, work: &mut Workflow) -> Result<(), Fault> {
     if work.repo().is_some() {
         return Ok(());
     }
@@ -266,7 +267,10 @@ pub(crate) fn bind_by_project(state: &dyn Read, work: &mut Work) -> Result<(), F
 
 /// Returns the project for a task without one: that of its first dependency in a repository, from
 /// whose work it has to start.
-pub(crate) fn inherited_project(state: &dyn Read, work: &Work) -> Result<Option<String>, Fault> {
+pub(crate) fn inherited_project(
+    state: &dyn Read,
+    work: &Workflow,
+) -> Result<Option<String>, Fault> {
     if !work.project.is_empty() || work.started.is_some() {
         return Ok(None);
     }
@@ -280,7 +284,7 @@ pub(crate) fn inherited_project(state: &dyn Read, work: &Work) -> Result<Option<
 }
 
 /// Removes the cancelled tasks from a task's dependencies.
-pub(crate) fn drop_cancelled_needs(state: &dyn Read, work: &mut Work) -> Result<(), Fault> {
+pub(crate) fn drop_cancelled_needs(state: &dyn Read, work: &mut Workflow) -> Result<(), Fault> {
     for needed in core::mem::take(&mut work.needs) {
         if lookup::stage_of(state, needed)? != Some(Stage::Cancelled) {
             work.needs.push(needed);

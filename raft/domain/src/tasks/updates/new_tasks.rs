@@ -9,10 +9,10 @@ use crate::context::{CommandError, Context};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Fault;
-use crate::tasks::model::{Stage, StepKind, Task, Work};
+use crate::tasks::model::{Stage, StepKind, Task, Workflow};
 use crate::tasks::queries::lookup;
 use crate::tasks::updates::rows;
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::validation::settings;
 use crate::{Rule, TaskId, conversations, limits, tables};
 
@@ -92,21 +92,21 @@ pub(crate) fn new_by(
     Ok(task)
 }
 
-/// Creates a task on behalf of an author, with settings from [`Work::inherited`]. The entry needs
-/// no caller. [`Card::launch`] then starts the task.
+/// Creates a task on behalf of an author, with settings from [`Workflow::inherited`]. The entry needs
+/// no caller. [`TaskUpdate::launch`] then starts the task.
 pub(crate) fn derive(
     context: &mut Context<'_>,
     author: &str,
     wanted: &NewTask<'_>,
-    mut work: Work,
-) -> Result<Card, CommandError> {
+    mut work: Workflow,
+) -> Result<TaskUpdate, CommandError> {
     let task = new_by(context, wanted, Some(author))?;
     work.needs = settings::needs(context, task.id, &work.needs)?;
     let by = context.caller.map_or(crate::chat::CLUSTER, |caller| &caller.id).into();
-    Ok(Card { task, work, by })
+    Ok(TaskUpdate { task, work, by })
 }
 
-impl Card {
+impl TaskUpdate {
     /// Starts a new task or a to-do, and writes it. Without criteria, its title is the criterion.
     pub(crate) fn launch(mut self, context: &mut Context<'_>) -> Result<Reply, CommandError> {
         if self.work.criteria.is_empty() {
@@ -133,7 +133,7 @@ impl Card {
 pub(crate) fn copy_comments(
     context: &mut Context<'_>,
     from: TaskId,
-    to: &mut Card,
+    to: &mut TaskUpdate,
 ) -> Result<(), Fault> {
     let steps = lookup::steps(context.state, from).collect::<Result<Vec<_>, _>>()?;
     let mut comments = steps.iter().rev().filter(|step| step.kind == StepKind::Commented);

@@ -12,12 +12,12 @@ use crate::mail::{self, Subject};
 use crate::store::Fault;
 use crate::tasks::model::{Stage, Step, StepKind};
 use crate::tasks::queries::{briefs, lookup, routing};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::wording::{ChangeText, TaskNews, TaskNotification};
 use crate::{Rule, chat, people, texts};
 
 /// Like [`briefs::brief`], with as much of the description as fits into a message.
-fn short_brief(context: &Context<'_>, card: &Card) -> Result<String, Fault> {
+fn short_brief(context: &Context<'_>, update: &TaskUpdate) -> Result<String, Fault> {
     let shorten = |text: String| {
         let mut start = texts::truncate(&text, team::OUTPUT_CHARS_MAX);
         if start != text && context.has(Rule::BriefsMarkTheirCut) {
@@ -25,20 +25,20 @@ fn short_brief(context: &Context<'_>, card: &Card) -> Result<String, Fault> {
         }
         start
     };
-    let description = lookup::text(context.state, card.task.id)?.map(shorten);
-    let comments = briefs::comments_with_notes(context.state, card.task.id, &card.work)?;
+    let description = lookup::text(context.state, update.task.id)?.map(shorten);
+    let comments = briefs::comments_with_notes(context.state, update.task.id, &update.work)?;
     let comments = comments.map(|it| texts::truncate(&it, team::COMMENTS_CHARS_MAX));
-    briefs::brief_with(context.state, &card.task, &card.work, description, comments.as_deref())
+    briefs::brief_with(context.state, &update.task, &update.work, description, comments.as_deref())
 }
 
 /// Sends a notification about a task.
 pub(crate) fn send(
     context: &mut Context<'_>,
-    card: &Card,
+    update: &TaskUpdate,
     to: &str,
     news: TaskNews<'_>,
 ) -> Result<(), Fault> {
-    let (task, work) = (&card.task, &card.work);
+    let (task, work) = (&update.task, &update.work);
     if matches!(news, TaskNews::Edited { .. } | TaskNews::Commented { .. })
         && !routing::may_instruct(context.state, work)?
     {
@@ -65,97 +65,102 @@ pub(crate) fn send(
 }
 
 /// Returns the owner to notify, unless it is the caller or is driven by its machine.
-fn owner(card: &Card) -> Option<&str> {
-    card.work.owner.as_deref().filter(|owner| *owner != card.by && card.work.started.is_none())
+fn owner(update: &TaskUpdate) -> Option<&str> {
+    update
+        .work
+        .owner
+        .as_deref()
+        .filter(|owner| *owner != update.by && update.work.started.is_none())
 }
 
-pub(crate) fn assigned(context: &mut Context<'_>, card: &Card) -> Result<(), Fault> {
-    let Some(to) = owner(card) else { return Ok(()) };
-    let author = people::name_of(context.state, &card.task.created_by)?;
-    let brief = short_brief(context, card)?;
-    send(context, card, to, TaskNews::Assigned { author: &author, brief: &brief })
+pub(crate) fn assigned(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
+    let Some(to) = owner(update) else { return Ok(()) };
+    let author = people::name_of(context.state, &update.task.created_by)?;
+    let brief = short_brief(context, update)?;
+    send(context, update, to, TaskNews::Assigned { author: &author, brief: &brief })
 }
 
 /// Tells a working owner to stop. An owner that has already stopped is not woken.
 pub(crate) fn notify_unassigned(
     context: &mut Context<'_>,
-    card: &Card,
+    update: &TaskUpdate,
     why: &str,
 ) -> Result<(), Fault> {
-    let Some(to) = owner(card).filter(|_| card.work.stage == Stage::InProgress) else {
+    let Some(to) = owner(update).filter(|_| update.work.stage == Stage::InProgress) else {
         return Ok(());
     };
-    send(context, card, to, TaskNews::Unassigned { why })
+    send(context, update, to, TaskNews::Unassigned { why })
 }
 
 pub(crate) fn notify_submitted(
     context: &mut Context<'_>,
-    card: &Card,
+    update: &TaskUpdate,
     comment: &str,
     evidence: &Evidence,
     check: Option<&Check>,
 ) -> Result<(), Fault> {
-    let Some(to) = &card.work.reviewer else { return Ok(()) };
-    let by = people::name_of(context.state, &card.by)?;
-    send(context, card, to, TaskNews::Submitted { by: &by, comment, evidence, check })
+    let Some(to) = &update.work.reviewer else { return Ok(()) };
+    let by = people::name_of(context.state, &update.by)?;
+    send(context, update, to, TaskNews::Submitted { by: &by, comment, evidence, check })
 }
 
-pub(crate) fn accepted(context: &mut Context<'_>, card: &Card) -> Result<(), Fault> {
-    let Some(to) = owner(card) else { return Ok(()) };
-    send(context, card, to, TaskNews::Approved)
+pub(crate) fn accepted(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
+    let Some(to) = owner(update) else { return Ok(()) };
+    send(context, update, to, TaskNews::Approved)
 }
 
 /// Sends the new brief to a working owner. That includes a started agent, whose prompt is fixed.
 pub(crate) fn notify_edited(
     context: &mut Context<'_>,
-    card: &Card,
+    update: &TaskUpdate,
     summary: &str,
 ) -> Result<(), Fault> {
-    let is_working = card.work.stage == Stage::InProgress;
-    let Some(to) = card.work.owner.as_ref().filter(|owner| is_working && **owner != card.by) else {
+    let is_working = update.work.stage == Stage::InProgress;
+    let Some(to) = update.work.owner.as_ref().filter(|owner| is_working && **owner != update.by)
+    else {
         return Ok(());
     };
-    let by = people::name_of(context.state, &card.by)?;
-    let brief = short_brief(context, card)?;
-    send(context, card, to, TaskNews::Edited { by: &by, summary, brief: &brief })
+    let by = people::name_of(context.state, &update.by)?;
+    let brief = short_brief(context, update)?;
+    send(context, update, to, TaskNews::Edited { by: &by, summary, brief: &brief })
 }
 
 pub(crate) fn notify_commented(
     context: &mut Context<'_>,
-    card: &Card,
+    update: &TaskUpdate,
     comment: &Step,
 ) -> Result<(), Fault> {
-    let Some(to) = card.work.owner.as_ref().filter(|owner| **owner != card.by) else {
+    let Some(to) = update.work.owner.as_ref().filter(|owner| **owner != update.by) else {
         return Ok(());
     };
-    let by = people::name_of(context.state, &card.by)?;
-    send(context, card, to, TaskNews::Commented { by: &by, comment })
+    let by = people::name_of(context.state, &update.by)?;
+    send(context, update, to, TaskNews::Commented { by: &by, comment })
 }
 
 /// Tells the task's author that it needs a person's attention. The web UI shows this to every
 /// person.
 pub(crate) fn notify_escalated(
     context: &mut Context<'_>,
-    card: &Card,
+    update: &TaskUpdate,
     why: &str,
 ) -> Result<(), Fault> {
-    send(context, card, &card.task.created_by, TaskNews::Escalated { why })
+    send(context, update, &update.task.created_by, TaskNews::Escalated { why })
 }
 
 /// Warns that origin may have a task's branch, with a pull request that nexus does not follow. The
 /// warning goes to the history, the author, and the last person who acted on the task.
 pub(crate) fn notify_unrecorded_branch(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
 ) -> Result<(), Fault> {
-    let branch = card.work.code.as_ref().and_then(|code| code.unrecorded_branch.as_deref());
+    let branch = update.work.code.as_ref().and_then(|code| code.unrecorded_branch.as_deref());
     let Some(branch) = branch else { return Ok(()) };
-    let task = card.task.id;
+    let task = update.task.id;
     let text = context.render(&ChangeText::UnrecordedBranch { task, branch });
     let by_person = lookup::steps(context.state, task)
         .find(|step| !step.as_ref().is_ok_and(|step| !people::is_person(&step.by)))
         .transpose()?;
-    let mut recipients = BTreeSet::from([card.task.created_by.clone()]);
+    let mut recipients = BTreeSet::from([update.task.created_by.clone()]);
     recipients.extend(by_person.map(|step| step.by));
     // An agent could take the command for an instruction.
     let with_fix = [text.clone(), context.render(&ChangeText::WithdrawBranch(branch))].join(" ");
@@ -163,6 +168,6 @@ pub(crate) fn notify_unrecorded_branch(
         let message = if people::is_person(&to) { &with_fix } else { &text };
         mail::notify(context, &to, &Subject::Task(task), message, false)?;
     }
-    let step = card.step(context, StepKind::Commented, &text)?;
-    card.push_step(context.state, &Step { by: chat::CLUSTER.into(), machine: None, ..step })
+    let step = update.step(context, StepKind::Commented, &text)?;
+    update.push_step(context.state, &Step { by: chat::CLUSTER.into(), machine: None, ..step })
 }

@@ -7,7 +7,7 @@ use crate::repos::{self, Target};
 use crate::store::{Fault, Read};
 use crate::tasks::model::{Hold, Stage, Task};
 use crate::tasks::queries::{mergers, routing};
-use crate::tasks::updates::task_update::{Card, code_of};
+use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::updates::timers;
 use crate::{NodeId, Rule, TaskId, chat, tables};
 
@@ -15,14 +15,14 @@ use crate::{NodeId, Rule, TaskId, chat, tables};
 /// merger. Returns the task that has become first in its place.
 pub(crate) fn follow_task(
     context: &mut Context<'_>,
-    card: &mut Card,
+    update: &mut TaskUpdate,
 ) -> Result<Option<TaskId>, Fault> {
-    let was_queued = card.task.stage() == Stage::Merging;
-    let is_queued = card.work.stage == Stage::Merging;
-    let Some(id) = card.work.repo().filter(|_| was_queued || is_queued) else { return Ok(None) };
+    let was_queued = update.task.stage() == Stage::Merging;
+    let is_queued = update.work.stage == Stage::Merging;
+    let Some(id) = update.work.repo().filter(|_| was_queued || is_queued) else { return Ok(None) };
     let mut repo = tables::REPOS.require(context.state, id)?;
-    let Ok(Target { queue, .. }) = repo.target_mut(card.work.branch()) else { return Ok(None) };
-    let (task, can_merge) = (card.task.id, is_queued && card.work.hold().is_none());
+    let Ok(Target { queue, .. }) = repo.target_mut(update.work.branch()) else { return Ok(None) };
+    let (task, can_merge) = (update.task.id, is_queued && update.work.hold().is_none());
     let before = mergers::unheld(context.state, queue).take(2).collect::<Result<Vec<_>, _>>()?;
     let first = before.first().copied().unwrap_or(task);
     if !is_queued {
@@ -35,16 +35,16 @@ pub(crate) fn follow_task(
     repos::save(context, &repo)?;
     if first == task && is_queued {
         let candidates = if can_merge {
-            routing::mergers(context.state, &repo, &card.work)?
+            routing::mergers(context.state, &repo, &update.work)?
         } else {
             Vec::new()
         };
-        if can_merge && candidates.is_empty() && routing::needs_hold(context.state, &card.work)? {
+        if can_merge && candidates.is_empty() && routing::needs_hold(context.state, &update.work)? {
             // A timer holds the task, because every task behind it may need the same.
             timers::schedule_failover(context)?;
         }
-        if !mergers::is_fitting(mergers::merger_of(card.work.code.as_ref()), &candidates) {
-            choose_merger(card, &candidates, context.now.tick);
+        if !mergers::is_fitting(mergers::merger_of(update.work.code.as_ref()), &candidates) {
+            choose_merger(update, &candidates, context.now.tick);
         }
     }
     Ok(before.get(1).copied().filter(|_| first == task && !can_merge))
@@ -68,19 +68,19 @@ pub(crate) fn advance(
     id: TaskId,
     previous: &Task,
 ) -> Result<(), CommandError> {
-    let mut card = Card { by: chat::CLUSTER.into(), ..Card::load(context, id)? };
+    let mut update = TaskUpdate { by: chat::CLUSTER.into(), ..TaskUpdate::load(context, id)? };
     let merger = previous.work.as_ref().and_then(|work| mergers::merger_of(work.code.as_ref()));
     if let Some(merger) = merger.filter(|_| context.has(Rule::TasksLandAsChanges)) {
         // Saving replaces a merger that is no longer fit.
-        choose_merger(&mut card, &[merger], context.now.tick);
+        choose_merger(&mut update, &[merger], context.now.tick);
     }
-    card.save(context).map(drop)
+    update.save(context).map(drop)
 }
 
 /// Begins a new merge. In this order, it prefers a machine other than the current merger, the
 /// task's own machine, and one that has the result.
-pub(crate) fn choose_merger(card: &mut Card, candidates: &[NodeId], tick: u64) {
-    let work = &mut card.work;
+pub(crate) fn choose_merger(update: &mut TaskUpdate, candidates: &[NodeId], tick: u64) {
+    let work = &mut update.work;
     let own = work.started.as_ref().map(|started| started.node);
     let Some(code) = &mut work.code else { return };
     let merger = candidates.iter().copied().min_by_key(|node| {
@@ -91,14 +91,17 @@ pub(crate) fn choose_merger(card: &mut Card, candidates: &[NodeId], tick: u64) {
     (work.until_tick, work.is_deadline_extended) = (None, false);
     if merger.is_some() {
         (work.epoch, work.began_tick) = (work.epoch.next(), tick);
-        card.set_deadline(tick);
+        update.set_deadline(tick);
     }
 }
 
 /// Holds a queued task that no machine may merge, so that it does not block the tasks behind it.
-pub(crate) fn hold_for_consent(state: &dyn Read, card: &mut Card) -> Result<(), CommandError> {
-    if card.work.hold().is_none() && routing::needs_hold(state, &card.work)? {
-        code_of(card)?.hold = Some(Hold::Consent);
+pub(crate) fn hold_for_consent(
+    state: &dyn Read,
+    update: &mut TaskUpdate,
+) -> Result<(), CommandError> {
+    if update.work.hold().is_none() && routing::needs_hold(state, &update.work)? {
+        code_of(update)?.hold = Some(Hold::Consent);
     }
     Ok(())
 }

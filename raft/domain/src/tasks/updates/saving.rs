@@ -12,13 +12,13 @@ use crate::limits::repos::RELEASED_MAX;
 use crate::limits::{PROGRESS_MAX, team};
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{self, Code, Phase, Stage, Task, Work};
+use crate::tasks::model::{self, CodeChange, Phase, Stage, Task, Workflow};
 use crate::tasks::queries::{lookup, plan_steps, stacks};
-use crate::tasks::updates::task_update::Card;
+use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{due_dates, notifications, queue_order, rows, timers};
 use crate::{Rule, TaskId, chat};
 
-impl Card {
+impl TaskUpdate {
     /// Writes the task, and requeues its dependents if it became finished or was reopened.
     pub(crate) fn save(mut self, context: &mut Context<'_>) -> Result<Reply, CommandError> {
         self.write_with_queue(context)?;
@@ -106,13 +106,13 @@ impl Card {
         }
     }
 
-    /// Like [`Card::save`], but a to-do stays a to-do.
+    /// Like [`TaskUpdate::save`], but a to-do stays a to-do.
     pub(crate) fn save_any(self, context: &mut Context<'_>) -> Result<Reply, CommandError> {
         if !self.is_to_do() {
             return self.save(context);
         }
         let (stage, epoch) = (self.task.stage(), self.work.epoch);
-        let draft = Some(Box::new(Work { stage: Stage::default(), ..self.work }));
+        let draft = Some(Box::new(Workflow { stage: Stage::default(), ..self.work }));
         let mut after = Task { draft, ..self.task.clone() };
         // Once a to-do is claimed, the author of its last change counts as its owner.
         match context.caller.filter(|_| stage == Stage::Ready) {
@@ -138,41 +138,44 @@ pub(crate) fn update_dependents(
     {
         return Ok(());
     }
-    Card::enqueue_dependents(context, after.id)
+    TaskUpdate::enqueue_dependents(context, after.id)
 }
 
 /// Drops the checkpoint's session if the task has lost the owner whose session it is.
-pub(crate) fn forget_old_session(card: &mut Card) {
-    let before = card.task.work.as_ref().and_then(|work| work.owner.as_ref());
+pub(crate) fn forget_old_session(update: &mut TaskUpdate) {
+    let before = update.task.work.as_ref().and_then(|work| work.owner.as_ref());
     if before.is_some()
-        && before != card.work.owner.as_ref()
-        && let Some(Code { checkpoint: Some(checkpoint), .. }) = &mut card.work.code
+        && before != update.work.owner.as_ref()
+        && let Some(CodeChange { checkpoint: Some(checkpoint), .. }) = &mut update.work.code
     {
         checkpoint.session = None;
     }
 }
 
 /// Sets the timers for the tasks that may wait for a task which has just been written.
-pub(crate) fn schedule_followers(context: &mut Context<'_>, card: &Card) -> Result<(), Fault> {
+pub(crate) fn schedule_followers(
+    context: &mut Context<'_>,
+    update: &TaskUpdate,
+) -> Result<(), Fault> {
     if !context.has(Rule::TasksLandAsChanges)
-        || (card.work.code.is_none() && card.work.parent.is_none())
+        || (update.work.code.is_none() && update.work.parent.is_none())
     {
         return Ok(());
     }
-    let progress = |work: &Work| {
+    let progress = |work: &Workflow| {
         let ending = work.code.as_ref().map(|it| (it.landed.is_some(), it.has_open_pull_request()));
         (work.stage, work.awaits_check(), work.started.is_some(), work.hold().cloned(), ending)
     };
-    if card.task.work.as_ref().map(progress) == Some(progress(&card.work)) {
+    if update.task.work.as_ref().map(progress) == Some(progress(&update.work)) {
         return Ok(());
     }
-    let is_decided = card.task.stage().is_submitted() || card.work.stage.status().is_finished();
-    if is_decided && card.work.consent.is_some() {
+    let is_decided = update.task.stage().is_submitted() || update.work.stage.status().is_finished();
+    if is_decided && update.work.consent.is_some() {
         // The tasks that build on this one may no longer need consent for its sources.
         timers::schedule_assignment(context)?;
     }
-    if !outdated_dependents(context.state, card.task.id)?.is_empty() {
-        context.arm(&Timer::Dependents(card.task.id).due())?;
+    if !outdated_dependents(context.state, update.task.id)?.is_empty() {
+        context.arm(&Timer::Dependents(update.task.id).due())?;
     }
     timers::schedule_release(context)
 }
@@ -194,18 +197,18 @@ pub(crate) fn outdated_dependents(state: &dyn Read, task: TaskId) -> Result<Vec<
 }
 
 /// Fits a parent's plan to the stage and budget that a command has given it.
-pub(crate) fn fit_plan(context: &mut Context<'_>, card: &mut Card) -> Result<(), Fault> {
-    let stage = card.work.stage;
-    let Some(plan) = &mut card.work.breakdown else { return Ok(()) };
+pub(crate) fn fit_plan(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
+    let stage = update.work.stage;
+    let Some(plan) = &mut update.work.breakdown else { return Ok(()) };
     if stage == Stage::Cancelled {
-        plan.is_cancelling |= !card.task.status.is_finished() && !plan.subtasks.is_empty();
+        plan.is_cancelling |= !update.task.status.is_finished() && !plan.subtasks.is_empty();
     } else if plan.phase == Phase::Proposed && stage != Stage::Review {
         plan.phase = Phase::Planning;
-    } else if card.task.work.as_ref().is_some_and(plan_steps::stops_subtasks)
-        && !plan_steps::stops_subtasks(&card.work)
+    } else if update.task.work.as_ref().is_some_and(plan_steps::stops_subtasks)
+        && !plan_steps::stops_subtasks(&update.work)
     {
         if stage == Stage::Escalated {
-            card.enter(Stage::Waiting, context.now.tick);
+            update.enter(Stage::Waiting, context.now.tick);
         }
         timers::schedule_assignment(context)?;
     }
@@ -213,13 +216,13 @@ pub(crate) fn fit_plan(context: &mut Context<'_>, card: &mut Card) -> Result<(),
 }
 
 /// Updates the counters of a written subtask's parent, and sets the timer of a plan that needs it.
-pub(crate) fn update_parent(context: &mut Context<'_>, card: &Card) -> Result<(), Fault> {
-    let (Some(id), Some(old)) = (card.work.parent, &card.task.work) else {
-        return schedule_plan_step(context, card.task.id, &card.work);
+pub(crate) fn update_parent(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
+    let (Some(id), Some(old)) = (update.work.parent, &update.task.work) else {
+        return schedule_plan_step(context, update.task.id, &update.work);
     };
     let Some(before) = lookup::task(context.state, id)? else { return Ok(()) };
-    let (mut after, new) = (before.clone(), &card.work);
-    let Some(Work { breakdown: Some(plan), .. }) = &mut after.work else { return Ok(()) };
+    let (mut after, new) = (before.clone(), &update.work);
+    let Some(Workflow { breakdown: Some(plan), .. }) = &mut after.work else { return Ok(()) };
     for (count, stage) in [(&mut plan.done, Stage::Done), (&mut plan.cancelled, Stage::Cancelled)] {
         let (was, is) = (u32::from(old.stage == stage), u32::from(new.stage == stage));
         *count = count.saturating_add(is).saturating_sub(was);
@@ -239,7 +242,11 @@ pub(crate) fn update_parent(context: &mut Context<'_>, card: &Card) -> Result<()
     after.work.map_or(Ok(()), |parent| schedule_plan_step(context, id, &parent))
 }
 
-fn schedule_plan_step(context: &mut Context<'_>, id: TaskId, parent: &Work) -> Result<(), Fault> {
+fn schedule_plan_step(
+    context: &mut Context<'_>,
+    id: TaskId,
+    parent: &Workflow,
+) -> Result<(), Fault> {
     if plan_steps::next_plan_step(context.state, parent)?.is_none() {
         return Ok(());
     }

@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::limits::team;
 use crate::store::Fault;
 use crate::tables::SCHEDULES;
-use crate::tasks::model::{self, PauseCause, PauseChange, Schedule, Stage, Task, Work};
+use crate::tasks::model::{self, PauseCause, PauseChange, Schedule, Stage, Task, Workflow};
 use crate::tasks::queries::lookup;
 use crate::tasks::updates::rows;
 use crate::{Rule, chat, cluster, texts};
@@ -23,7 +23,7 @@ pub(crate) fn on_saved(
         new.map_or(Ok(()), |key| SCHEDULES.put(context.state, key, &()))?;
     }
     let (Some(id), Some(work)) = (after.scheduled_by, &after.work) else { return Ok(()) };
-    let was_open = before.and_then(|task| task.work.as_ref()).map(Work::blocks_schedule);
+    let was_open = before.and_then(|task| task.work.as_ref()).map(Workflow::blocks_schedule);
     if was_open == Some(work.blocks_schedule()) {
         return Ok(());
     }

@@ -9,22 +9,22 @@ use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
 use crate::store::{Fault, Read, Store};
-use crate::tasks::model::{Action, Code, Step, StepDetail, StepKind, Task, Work};
+use crate::tasks::model::{Action, CodeChange, Step, StepDetail, StepKind, Task, Workflow};
 use crate::tasks::queries::{lookup, occurrences};
 use crate::tasks::updates::drafts;
 use crate::{Epoch, Rule, TaskId, chat, people, tables};
 
 /// A task with criteria.
-pub(crate) struct Card {
+pub(crate) struct TaskUpdate {
     /// The task as it is stored.
     pub(crate) task: Task,
     /// The task's new criteria, assignment and review.
-    pub(crate) work: Work,
+    pub(crate) work: Workflow,
     /// The id of the caller.
     pub(crate) by: String,
 }
 
-impl Card {
+impl TaskUpdate {
     /// Loads a task, or returns the refusal if it has no criteria.
     pub(crate) fn load(context: &Context<'_>, id: TaskId) -> Result<Self, CommandError> {
         let task = lookup::task(context.state, id)?;
@@ -160,14 +160,14 @@ impl Card {
         tables::HISTORIES.put(state, owner, &history)
     }
 
-    /// Like [`Card::load`], but from state version 17 on also loads a to-do with its draft.
+    /// Like [`TaskUpdate::load`], but from state version 17 on also loads a to-do with its draft.
     pub(crate) fn load_any(context: &Context<'_>, id: TaskId) -> Result<Self, CommandError> {
         if !context.has(Rule::ToDosHaveSettings) {
             return Self::load(context, id);
         }
         let task = lookup::task(context.state, id)?;
         let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
-        let work = Work { stage: task.stage(), ..drafts::settings(context, &task)? };
+        let work = Workflow { stage: task.stage(), ..drafts::settings(context, &task)? };
         let by = context.caller.map_or(chat::CLUSTER, |caller| &caller.id).into();
         Ok(Self { task, work, by })
     }
@@ -179,29 +179,29 @@ impl Card {
 }
 
 /// Returns a task's commits, or the refusal if it has no repository.
-pub(crate) fn code_of(card: &mut Card) -> Result<&mut Code, Rejection> {
-    let id = card.task.id;
-    card.work.code.as_mut().ok_or_else(|| {
+pub(crate) fn code_of(update: &mut TaskUpdate) -> Result<&mut CodeChange, Rejection> {
+    let id = update.task.id;
+    update.work.code.as_mut().ok_or_else(|| {
         Rejection::conflict(format!("task {id}: belongs to no repository, so it has no commits"))
     })
 }
 
 /// Checks that an assignment is the latest.
-pub(crate) fn check_epoch(card: &Card, epoch: Epoch) -> Result<(), Rejection> {
-    if epoch == card.work.epoch {
+pub(crate) fn check_epoch(update: &TaskUpdate, epoch: Epoch) -> Result<(), Rejection> {
+    if epoch == update.work.epoch {
         return Ok(());
     }
-    let now = card.work.epoch;
-    Err(card.conflict(&format!(
+    let now = update.work.epoch;
+    Err(update.conflict(&format!(
         "the assignment has changed (its epoch is {now}, not {epoch}): read the task again"
     )))
 }
 
 /// Checks that a task's goal may change. The prompts of subtasks quote their parent's goal, and
 /// their sources would not include its editor.
-pub(crate) fn check_goal_is_editable(card: &Card) -> Result<(), Rejection> {
-    if card.work.subtask_ids().is_empty() {
+pub(crate) fn check_goal_is_editable(update: &TaskUpdate) -> Result<(), Rejection> {
+    if update.work.subtask_ids().is_empty() {
         return Ok(());
     }
-    Err(card.conflict("its plan is confirmed, so edit its subtasks instead"))
+    Err(update.conflict("its plan is confirmed, so edit its subtasks instead"))
 }

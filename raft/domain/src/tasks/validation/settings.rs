@@ -13,7 +13,7 @@ use crate::limits::repos::CHANGE_ID_BYTES_MAX;
 use crate::limits::{self, AGENT_NAME_CHARS_MAX, TASK_URI_BYTES_MAX, team};
 use crate::rejection::{EntityKind, Rejection};
 use crate::store::Read;
-use crate::tasks::model::{Stage, Work};
+use crate::tasks::model::{Stage, Workflow};
 use crate::tasks::queries::lookup;
 use crate::tasks::validation::plan_checks;
 use crate::{Epoch, Rule, TaskId, meetings, profiles, repos, texts};
@@ -35,7 +35,7 @@ pub(crate) fn change(given: Option<&ChangePlan>) -> Result<Option<ChangePlan>, R
 }
 
 /// Checks that the owner is not also the approver.
-pub(crate) fn check_owner(work: &Work, owner: Option<&str>) -> Result<(), Rejection> {
+pub(crate) fn check_owner(work: &Workflow, owner: Option<&str>) -> Result<(), Rejection> {
     if owner.is_some() && owner == work.approver.as_deref() {
         return Err(Rejection::invalid("owner", "is the task's approver; choose another owner"));
     }
@@ -169,7 +169,10 @@ pub(crate) fn resolve_profile(
 }
 
 /// Checks the settings of a parent that has not begun. Its repository defaults to the only one.
-pub(crate) fn check_plan_settings(state: &dyn Read, work: &mut Work) -> Result<(), CommandError> {
+pub(crate) fn check_plan_settings(
+    state: &dyn Read,
+    work: &mut Workflow,
+) -> Result<(), CommandError> {
     if work.breakdown.is_none() || work.epoch > Epoch(0) {
         return Ok(());
     }
@@ -194,7 +197,7 @@ pub(crate) fn check_plan_settings(state: &dyn Read, work: &mut Work) -> Result<(
 }
 
 /// Refuses a chosen owner for a parent, because only a worker can keep an agent read-only.
-pub(crate) fn check_plan_owner(work: &Work, owner: Option<&str>) -> Result<(), Rejection> {
+pub(crate) fn check_plan_owner(work: &Workflow, owner: Option<&str>) -> Result<(), Rejection> {
     if work.breakdown.is_some() && owner.is_some() {
         return Err(Rejection::invalid("owner", "only a worker's agent can plan; leave it out"));
     }

@@ -13,7 +13,7 @@ use crate::command::repos::{LandMode, Report};
 use crate::command::{Command, RepoCommand};
 use crate::entry::Proposal;
 use crate::repos::{self, Repository};
-use crate::tasks::Work;
+use crate::tasks::Workflow;
 use crate::{NodeId, VERSION_CHANGES, system, tasks};
 
 /// The second target branch.
@@ -102,7 +102,7 @@ impl Sequence {
     }
 
     /// Makes a merger's report on the batch that a task leads.
-    pub(super) fn batch_report(&mut self, repo: &Repository, first: &Work) -> Option<Report> {
+    pub(super) fn batch_report(&mut self, repo: &Repository, first: &Workflow) -> Option<Report> {
         let target = repo.target_for(first.branch())?;
         let (onto, tip) = (target.head.commit.clone(), self.stored(repo));
         let mut candidates = Vec::new();

@@ -7,7 +7,7 @@ use super::Sequence;
 use crate::command::board::{Evidence, Move, Observation, Subtask};
 use crate::command::{BoardCommand, Command};
 use crate::entry::Proposal;
-use crate::tasks::{Phase, Stage, Work};
+use crate::tasks::{Phase, Stage, Workflow};
 use crate::{NodeId, TaskId, VERSION_PLANS, system};
 
 impl Sequence {
@@ -18,7 +18,11 @@ impl Sequence {
     }
 
     /// Makes the next step of a parent task.
-    pub(super) fn advance_plan(&mut self, task: TaskId, work: &Work) -> Option<(NodeId, Proposal)> {
+    pub(super) fn advance_plan(
+        &mut self,
+        task: TaskId,
+        work: &Workflow,
+    ) -> Option<(NodeId, Proposal)> {
         let plan = work.breakdown.as_ref()?;
         if work.stage == Stage::InProgress {
             let text = "Here is the result.".into();

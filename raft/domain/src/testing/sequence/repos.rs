@@ -15,7 +15,7 @@ use crate::command::repos::{
 use crate::command::{BoardCommand, Command, ConversationCommand, RepoCommand};
 use crate::entry::{Actor, Proposal};
 use crate::repos::{self, Repository};
-use crate::tasks::{Stage, Work};
+use crate::tasks::{Stage, Workflow};
 use crate::{CommitId, Epoch, NodeId, RepoId, TaskId, VERSION_REPOSITORIES, system, tasks};
 
 /// The name of the added repository. Team commands offer a folder under another name.
@@ -177,7 +177,7 @@ impl Sequence {
         &mut self,
         repo: &Repository,
         task: TaskId,
-        work: &Work,
+        work: &Workflow,
         holder: NodeId,
     ) -> Option<(NodeId, Proposal)> {
         let what = if work.stage == Stage::InProgress {

@@ -18,7 +18,7 @@ use crate::command::{
     PrincipleCommand, ReminderCommand, Room, RoomCommand,
 };
 use crate::entry::{Actor, Proposal};
-use crate::tasks::{Stage, Work};
+use crate::tasks::{Stage, Workflow};
 use crate::{
     Epoch, NodeId, TaskId, VERSION_REPOSITORIES, VERSION_TEAMS, conversations, decisions, system,
     tables, tasks,
@@ -60,7 +60,7 @@ impl Sequence {
                     None => Command::Board(self.plan()),
                     Some((
                         task,
-                        work @ Work { started: Some(started), stage: Stage::InProgress, .. },
+                        work @ Workflow { started: Some(started), stage: Stage::InProgress, .. },
                     )) => {
                         let observe = Command::Board(self.observation(*task, work.epoch));
                         return Some(self.wrap(
@@ -290,7 +290,7 @@ impl Sequence {
         BoardCommand::Edit { task, epoch: None, edit: Box::new(edit) }
     }
 
-    fn task_command(&mut self, task: TaskId, work: &Work, by: &mut String) -> Command {
+    fn task_command(&mut self, task: TaskId, work: &Workflow, by: &mut String) -> Command {
         let asked = if work.stage == Stage::InProgress { &work.owner } else { &work.reviewer };
         if let Some(asked) = asked
             && self.random.chance(80)

@@ -9,7 +9,7 @@ use nexus_domain::command::repos::{AddRepo, Report, Stored, Submission};
 use nexus_domain::command::{
     BoardCommand, Client, Command, ConversationCommand, RepoCommand, SystemCommand,
 };
-use nexus_domain::tasks::{self, Outcome, Phase, Remarks, Stage, Work};
+use nexus_domain::tasks::{self, Outcome, Phase, Remarks, Stage, Workflow};
 use nexus_domain::testing::Random;
 use nexus_domain::{
     CommitId, NodeId, RepoId, SUPPORTED, TaskId, VERSION_PLANS, due, invariants, limits,
@@ -75,7 +75,7 @@ fn part(after: &[u32]) -> Subtask {
     Subtask { title: "Part".into(), after: after.to_vec(), ..Subtask::default() }
 }
 
-fn work(cluster: &Cluster, task: u64) -> Work {
+fn work(cluster: &Cluster, task: u64) -> Workflow {
     tasks::task(&cluster.store, TaskId(task)).unwrap().unwrap().work.unwrap()
 }
 

@@ -6,7 +6,7 @@ use nexus_domain::command::board::{Evidence, Move, Plan};
 use nexus_domain::command::repos::{AddRepo, Check, Landing, Report, Stored, Submission};
 use nexus_domain::command::{BoardCommand, Command, DueKind, RepoCommand, SystemCommand};
 use nexus_domain::repos::{self, Target};
-use nexus_domain::tasks::{self, Stage, Waiting, Work};
+use nexus_domain::tasks::{self, Stage, Waiting, Workflow};
 use nexus_domain::{CommitId, NodeId, Overlay, RepoId, TaskId, limits};
 
 use super::cluster::{Cluster, Cost};
@@ -43,7 +43,7 @@ fn with_repository() -> Cluster {
     cluster
 }
 
-fn work(cluster: &Cluster, task: TaskId) -> Work {
+fn work(cluster: &Cluster, task: TaskId) -> Workflow {
     tasks::task(&cluster.store, task).unwrap().unwrap().work.unwrap()
 }
 

@@ -10,7 +10,7 @@ use nexus_domain::command::repos::{
     AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Landing, NetworkAccess,
     Pause, RepoSettings, Report, Stored, Submission, WorkerProblem,
 };
-use nexus_domain::tasks::{self, Code, Task, Work};
+use nexus_domain::tasks::{self, CodeChange, Task, Workflow};
 use nexus_domain::{CommitId, Epoch, MemoryStore, RepoId, TaskId, repos};
 
 use super::team::{evidence, given, list, words};
@@ -244,7 +244,7 @@ pub(super) fn stored(args: &mut ArgumentConsumer<'_>) -> Result<Stored> {
     Ok(Stored { commit: commit(&words(args)), copies })
 }
 
-pub(super) fn work(state: &MemoryStore, id: TaskId) -> Result<(Task, Work)> {
+pub(super) fn work(state: &MemoryStore, id: TaskId) -> Result<(Task, Workflow)> {
     let task = tasks::task(state, id)?.ok_or("the task does not exist")?;
     let work = task.work.clone().ok_or("the task has no criteria")?;
     Ok((task, work))
@@ -299,7 +299,7 @@ fn ask(state: &MemoryStore, name: &str, id: TaskId) -> Result<String> {
     })
 }
 
-fn describe_code(code: Code) -> String {
+fn describe_code(code: CodeChange) -> String {
     let short = |stored: Stored| format!("{:.1}", stored.commit);
     let session = code.checkpoint.as_ref().and_then(|checkpoint| checkpoint.session.clone());
     let rescued: Vec<_> = code.rescued.into_iter().map(|(branch, _)| branch).collect();
