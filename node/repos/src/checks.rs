@@ -182,7 +182,6 @@ impl Checks {
     }
 
     /// Finds the cause of a failure of [`Self::once`]. The result has passed if that was a flake.
-    #[expect(clippy::too_many_arguments, reason = "those of `once`, and the failure")]
     pub(crate) async fn confirm(
         &self,
         repo: &RepoId,

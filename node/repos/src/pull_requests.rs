@@ -59,7 +59,6 @@ impl PullRequests {
     ///
     /// Fails with [`RepoError::Invalid`] if the forge refuses this pull request, and with
     /// [`RepoError::Conflict`] if the task's pull request has ended meanwhile.
-    #[expect(clippy::too_many_arguments, reason = "each is a separate part of the pull request")]
     pub(crate) async fn publish(
         &self,
         repo: &RepoId,
