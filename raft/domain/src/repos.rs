@@ -362,7 +362,7 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
             tasks::observe_pull_request(context, task, number, &news)
         }
         RepoCommand::Revert { task, base, result, change } => {
-            tasks::revert(context, task, (&base, &result), change)
+            tasks::revert(context, task, &base, &result, change)
         }
         RepoCommand::Purge { task } => tasks::purge(context, task),
         RepoCommand::KeepCopy { repo } => holders::keep_copy(context, &repo),

@@ -32,6 +32,7 @@
 //! stored form would need a state version and still keep the old commands. A task without criteria
 //! stores its stage as its status, and `board` changes it by compare-and-set. Its settings wait in
 //! [`Task::draft`].
+#![expect(clippy::missing_errors_doc, reason = "a query fails only if the state cannot be read")]
 
 mod commands;
 mod landing;

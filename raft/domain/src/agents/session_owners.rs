@@ -88,7 +88,7 @@ pub(super) fn move_session(
     }
     let owner = SessionOwner { node: to, by: by.into(), at: context.now.at };
     tables::SESSION_OWNERS.put(context.state, (agent, session), &owner)?;
-    tasks::follow_session(context, (agent, session), to)?;
+    tasks::follow_session(context, agent, session, to)?;
     let detail = format!("{agent}, to {target}");
     events::record(context, "session.move", Some(session.into()), Some(detail))?;
     for node in [from, to] {

@@ -122,7 +122,7 @@ pub(super) fn follow(context: &mut Context<'_>, follow: &Follow) -> Result<Reply
     consent::record_move(context, &mut repo, Some(branch.as_str()), &movers)?;
     save(context, &repo)?;
     for task in dropped {
-        tasks::mark_dropped(context, (&follow.repo, branch.as_str()), *task)?;
+        tasks::mark_dropped(context, &follow.repo, branch.as_str(), *task)?;
     }
     for batch in &accepted {
         tasks::finish_batch(context, branch, batch)?;

@@ -26,7 +26,7 @@ use crate::tasks::updates::task_update::TaskUpdate;
 use crate::{TaskId, people, texts};
 
 /// Makes a new to-do a schedule.
-pub(crate) fn create(
+pub(super) fn create(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     repeat: &Repeat,
@@ -44,7 +44,7 @@ pub(crate) fn create(
 }
 
 /// Sets a schedule's times, and returns the field's name if they changed.
-pub(crate) fn edit(
+pub(super) fn edit(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     given: Option<&Repeat>,
@@ -61,14 +61,15 @@ pub(crate) fn edit(
 }
 
 /// Applies an action to a schedule.
-pub(crate) fn run(
+pub(super) fn run(
     context: &mut Context<'_>,
     id: TaskId,
     what: &ScheduleAction,
 ) -> Result<Reply, CommandError> {
     let task = lookup::task(context.state, id)?;
     let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
-    let (mut schedule, now) = (schedule_of(&task)?, context.now.at);
+    let mut schedule = schedule_of(&task)?;
+    let now = context.now.at;
     let mut creates_task = false;
     match what {
         ScheduleAction::Pause => {
@@ -111,7 +112,7 @@ pub(crate) fn run(
 }
 
 /// Creates an occurrence now, even during a pause. The next time stays as it is.
-pub(crate) fn run_now(
+pub(super) fn run_now(
     context: &mut Context<'_>,
     task: &Task,
     owner: Option<&str>,
@@ -129,8 +130,10 @@ pub(crate) fn run_now(
 /// Creates an occurrence, or else changes nothing and returns the refusal.
 fn try_occurrence(context: &mut Context<'_>, task: &Task) -> Result<Option<Rejection>, Fault> {
     let Context { index, now, version, node, actor, caller, .. } = *context;
-    let (mut overlay, mut caused) = (Overlay::new(&*context.state), Vec::new());
-    let (state, events) = (&mut overlay, &mut caused);
+    let mut overlay = Overlay::new(&*context.state);
+    let mut caused = Vec::new();
+    let state = &mut overlay;
+    let events = &mut caused;
     let inner = &mut Context { state, events, index, now, version, node, actor, caller };
     match create_occurrence(inner, task) {
         Ok(_) => {
@@ -172,7 +175,7 @@ fn create_occurrence(context: &mut Context<'_>, task: &Task) -> Result<TaskId, C
 }
 
 /// Refuses to retry or reopen an occurrence while its schedule has another unfinished one.
-pub(crate) fn check_retry(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
+pub(super) fn check_retry(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
     // A plan that has stopped at its budget continues as soon as the budget is raised.
     let has_budget_again = update.work.stage == Stage::Escalated
         && !update.work.subtask_ids().is_empty()
@@ -186,7 +189,7 @@ pub(crate) fn check_retry(state: &dyn Read, update: &TaskUpdate) -> Result<(), C
 }
 
 /// Checks an update or a cancellation, which anyone may make to an ordinary to-do.
-pub(crate) fn check_update(
+pub(super) fn check_update(
     context: &Context<'_>,
     task: &Task,
     status: Option<TaskStatus>,
@@ -203,7 +206,7 @@ pub(crate) fn check_update(
 }
 
 /// Refuses dependencies for a schedule, which outlives them.
-pub(crate) fn check_needs(task: &Task, needs: &[TaskId]) -> Result<(), Rejection> {
+pub(super) fn check_needs(task: &Task, needs: &[TaskId]) -> Result<(), Rejection> {
     if task.schedule.is_some() && !needs.is_empty() {
         return Err(Rejection::invalid("depends_on", "cannot be set for a schedule; leave it out"));
     }

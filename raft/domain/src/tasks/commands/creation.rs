@@ -17,7 +17,7 @@ use crate::tasks::updates::{keys, timers};
 use crate::tasks::validation::settings;
 use crate::{Rule, TaskId, consent, people, tables, texts, tokens};
 
-pub(crate) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
+pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();
     if let Some(id) = keys::find(context.state, plan.key.as_deref())? {
         return Ok(Reply::Numbered { id: id.0 });
@@ -74,7 +74,7 @@ pub(crate) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
 }
 
 /// Replaces a task's dependencies.
-pub(crate) fn depend(
+pub(super) fn depend(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     given: &[TaskId],

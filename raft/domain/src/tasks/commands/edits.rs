@@ -19,7 +19,7 @@ use crate::tasks::validation::settings;
 use crate::{Epoch, Rule, TaskId, consent, conversations, people, texts};
 
 /// Changes the given fields. If they already have these values, nothing is recorded.
-pub(crate) fn edit(
+pub(super) fn edit(
     context: &mut Context<'_>,
     task: TaskId,
     epoch: Option<Epoch>,
@@ -201,7 +201,7 @@ fn replace<T: PartialEq>(field: &mut T, value: Option<T>) -> bool {
 }
 
 /// Adds a comment to the history. A person's comment on a parent also goes to its open subtasks.
-pub(crate) fn comment(
+pub(super) fn comment(
     context: &mut Context<'_>,
     task: TaskId,
     epoch: Option<Epoch>,

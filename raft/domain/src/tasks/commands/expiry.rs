@@ -57,12 +57,9 @@ pub(crate) fn fire_timer(context: &mut Context<'_>, due: &Due) -> Result<Reply, 
 }
 
 /// Handles the timer of a task that is not finished.
-pub(crate) fn end_lease(
-    context: &mut Context<'_>,
-    id: TaskId,
-    due: &Due,
-) -> Result<Reply, CommandError> {
-    let (mut update, tick) = (TaskUpdate::load(context, id)?, context.now.tick);
+fn end_lease(context: &mut Context<'_>, id: TaskId, due: &Due) -> Result<Reply, CommandError> {
+    let mut update = TaskUpdate::load(context, id)?;
+    let tick = context.now.tick;
     if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !update.work.is_deadline_extended {
         // The cluster was stalled, so no lease could have been renewed.
         update.set_deadline(tick);

@@ -23,7 +23,7 @@ use crate::tasks::validation::settings;
 use crate::wording::Reason;
 use crate::{Epoch, Rule, TaskId, consent, conversations, people, repos, tables, texts};
 
-pub(crate) fn run(
+pub(super) fn run(
     context: &mut Context<'_>,
     task: TaskId,
     epoch: Option<Epoch>,
@@ -80,7 +80,7 @@ pub(crate) fn run(
 
 /// Applies `update_task` to a task with criteria, and returns the updated task: `running` claims
 /// it, and progress renews its lease.
-pub(crate) fn follow_update(
+pub(super) fn follow_update(
     context: &mut Context<'_>,
     task: Task,
     change: &TaskChange,
@@ -215,7 +215,8 @@ fn assign(
         notifications::notify_unassigned(context, update, &why)?;
     }
     if update.is_by_person() {
-        (update.work.returns, update.work.is_confirmed) = (0, true);
+        update.work.returns = 0;
+        update.work.is_confirmed = true;
         update.work.former.clear();
     }
     lifecycle::drop_cancelled_needs(context.state, &mut update.work)?;
@@ -225,7 +226,8 @@ fn assign(
     if let Some(code) = &mut update.work.code {
         code.is_recheck = None;
     }
-    (update.work.owner, update.work.started) = (owner, None);
+    update.work.owner = owner;
+    update.work.started = None;
     update.enqueue_and_begin(context)?;
     Ok(timers::schedule_assignment(context)?)
 }

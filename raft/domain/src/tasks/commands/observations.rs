@@ -17,7 +17,7 @@ use crate::tasks::validation::settings;
 use crate::{Epoch, Rule, TaskId, conversations, texts};
 
 /// Applies an observation from the node on which a task is worked on.
-pub(crate) fn observe(
+pub(super) fn observe(
     context: &mut Context<'_>,
     task: TaskId,
     epoch: Epoch,

@@ -13,7 +13,7 @@ use crate::wording::TaskNews;
 use crate::{TaskId, alarms, calendar, people};
 
 /// Promises a date, requests a promise, or confirms one that was requested from the caller.
-pub(crate) fn make(
+pub(super) fn make(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     by: Option<&str>,
@@ -58,7 +58,7 @@ pub(crate) fn make(
     Ok(())
 }
 
-pub(crate) fn decline(
+pub(super) fn decline(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {

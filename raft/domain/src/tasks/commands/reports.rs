@@ -34,10 +34,10 @@ pub(crate) fn report(
         return batches::passed(context, update, batch);
     }
     if let Report::Publishing { task, result, branch } = report {
-        return batches::publishing(context, &update, (*task, result), branch.as_deref());
+        return batches::publishing(context, &update, *task, result, branch.as_deref());
     }
     if let Report::Decided { task, result, onto, verdict } = report {
-        return batches::decided(context, update, (*task, result), onto, verdict);
+        return batches::decided(context, update, *task, result, onto, verdict);
     }
     if let Report::Checked { check: Some(check) } = report
         && check.passed()
@@ -85,7 +85,7 @@ fn from_worker(
         Report::Submitted(submission) => submit(context, update, submission)?,
         Report::NotCommitted { why } => {
             let detail = (why.cause() == Some(Cause::Hook)).then_some(StepDetail::HookRefusal);
-            update.add_detailed_step(context, (StepKind::Refused, detail), why)?;
+            update.add_detailed_step(context, StepKind::Refused, detail, why)?;
             result_checks::try_again(context, update)?;
         }
         Report::Blocked { why } => {
@@ -137,7 +137,7 @@ fn follow_up(
     if !is_here || (update.work.repo().is_none() && !has_worktree) {
         return Err(update.conflict("its workspace is not on this machine").into());
     }
-    update.add_detailed_step(context, (StepKind::Returned, Some(StepDetail::FollowUp)), text)?;
+    update.add_detailed_step(context, StepKind::Returned, Some(StepDetail::FollowUp), text)?;
     update.work.check_failures = None;
     update.work.withdraw_approval();
     consent::record_instructions(context, &mut update.work)?;
@@ -165,7 +165,8 @@ fn prepare(
     let is_new = code.base.as_ref().is_none_or(|known| known.commit != base.commit);
     if is_new {
         // A result means nothing against another base.
-        (code.base, code.result) = (Some(base.clone()), None);
+        code.base = Some(base.clone());
+        code.result = None;
     }
     code.blocked = None;
     update.work.base = Some(base.commit.clone());
@@ -182,7 +183,8 @@ fn save_checkpoint(
     commits::check_stored(context.state, code, &checkpoint.files)?;
     code.is_checkpoint_newer |=
         code.checkpoint.as_ref().is_none_or(|old| old.files.commit != checkpoint.files.commit);
-    (code.checkpoint, code.checkpoint_at) = (Some(checkpoint.clone()), Some(context.now.at));
+    code.checkpoint = Some(checkpoint.clone());
+    code.checkpoint_at = Some(context.now.at);
     lifecycle::renew(update, context.now.tick);
     Ok(())
 }

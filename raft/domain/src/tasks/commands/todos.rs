@@ -146,7 +146,7 @@ fn changed(task: &Task) -> Rejection {
 }
 
 /// Applies an edit to a to-do, and starts it.
-pub(crate) fn start(
+pub(super) fn start(
     context: &mut Context<'_>,
     task: TaskId,
     owner: Option<&str>,
@@ -176,7 +176,9 @@ pub(crate) fn start(
         // The agent that wrote the to-do may have exited by the time of the review.
         update.work.approver.get_or_insert_with(|| update.by.clone());
     }
-    (update.task.progress, update.task.result_uri, update.task.error_message) = (0, None, None);
+    update.task.progress = 0;
+    update.task.result_uri = None;
+    update.task.error_message = None;
     consent::record_instructions(context, &mut update.work)?;
     update.launch(context)
 }

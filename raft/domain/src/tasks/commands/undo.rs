@@ -29,7 +29,8 @@ use crate::{CommitId, RepoId, TaskId, chat, consent, events, people, repos, tabl
 pub(crate) fn revert(
     context: &mut Context<'_>,
     task: TaskId,
-    (base, result): (&CommitId, &Stored),
+    base: &CommitId,
+    result: &Stored,
     change: Change,
 ) -> Result<Reply, CommandError> {
     people::check_person(context)?;
@@ -46,7 +47,8 @@ pub(crate) fn revert(
     repos::check_stored(context.state, &repo, result, &[])?;
     let mut code = CodeChange { repo: repo.id, change: Some(change), ..CodeChange::default() };
     code.set_result(base, result);
-    let (commits, branch) = (code.commits(), branch.map(String::from));
+    let commits = code.commits();
+    let branch = branch.map(String::from);
     let work = Workflow {
         stage: Stage::Review,
         criteria: Vec::from([context.render(&ChangeText::RevertCriterion(task))]),
@@ -70,7 +72,8 @@ pub(crate) fn revert(
     };
     let mut update =
         TaskUpdate { task: new_tasks::new(context, &wanted)?, work, by: landed.by.clone() };
-    let (id, step) = (update.task.id, update.step(context, StepKind::Submitted, &title)?);
+    let id = update.task.id;
+    let step = update.step(context, StepKind::Submitted, &title)?;
     update.push_step(context.state, &Step { commits, ..step })?;
     consent::record_creation(context, &mut update.work)?;
     verdicts::accept(context, &mut update, "")?;
@@ -105,7 +108,8 @@ fn check_revertible(state: &dyn Read, update: &mut TaskUpdate) -> Result<(), Com
 /// Records that a branch has dropped a landed task's commit. Any other task stays as it is.
 pub(crate) fn mark_dropped(
     context: &mut Context<'_>,
-    (repo, branch): (&RepoId, &str),
+    repo: &RepoId,
+    branch: &str,
     task: TaskId,
 ) -> Result<(), CommandError> {
     let code = lookup::work_of(context.state, task)?.and_then(|work| work.code);
@@ -145,7 +149,8 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     tables::PROPOSED_PLANS.delete_if_present(context.state, task)?;
     update.enter(Stage::Cancelled, context.now.tick);
     update.add_step(context, StepKind::Cancelled, &why, None)?;
-    (update.work.reason, update.work.base) = (Some(why), None);
+    update.work.reason = Some(why);
+    update.work.base = None;
     let CodeChange { repo, is_offered, pull_request, unrecorded_branch, .. } = old;
     context.events.push(Event::Repo { id: repo.clone() });
     let purged_at = Some(context.now.at);
@@ -265,7 +270,9 @@ fn erase_steps(state: &mut dyn Store, task: TaskId) -> Result<(), Fault> {
     let rows = tables::STEPS.rows(&*state, range, Direction::Forward);
     let rows = rows.collect::<Result<Vec<_>, _>>()?;
     for ((_, number), mut step) in rows {
-        (step.evidence, step.check, step.commits) = (None, None, None);
+        step.evidence = None;
+        step.check = None;
+        step.commits = None;
         if !matches!(step.kind, StepKind::Assigned | StepKind::Queued | StepKind::Cancelled) {
             step.text.clear();
         }

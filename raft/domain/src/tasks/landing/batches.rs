@@ -16,6 +16,7 @@ use crate::limits::repos::{BATCH_MAX, PUSHED_TASKS_MAX, PUSHES_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::repos::{self, Target};
+use crate::tasks::landing::pull_requests::Pushed;
 use crate::tasks::landing::{holds, pull_requests, queue, result_checks};
 use crate::tasks::model::{Approved, Stage, StepKind};
 use crate::tasks::queries::routing;
@@ -76,7 +77,7 @@ fn check_batch(batch: &Batch) -> Result<(), Rejection> {
 }
 
 /// Checks that a check, if there is one, lets a task land.
-pub(crate) fn check_passed(check: Option<&Check>) -> Result<(), Rejection> {
+pub(super) fn check_passed(check: Option<&Check>) -> Result<(), Rejection> {
     let Some(check) = check else { return Ok(()) };
     repos::check_commit("check", &check.commit)?;
     if !check.passed() {
@@ -86,7 +87,7 @@ pub(crate) fn check_passed(check: Option<&Check>) -> Result<(), Rejection> {
 }
 
 /// Returns the refusal of a report that does not fit the way in which tasks land.
-pub(crate) fn other_mode(branch: &str) -> Rejection {
+pub(super) fn other_mode(branch: &str) -> Rejection {
     Rejection::conflict(format!("land: the setting has changed for {branch}; merge the task again"))
 }
 
@@ -146,7 +147,7 @@ pub(crate) fn finish_batch(
         if update.work.stage != Stage::Done {
             tally::count(context.state, "tasks_landed")?;
             let is_complete = update.work.has_only(result);
-            record(context, &mut update, (branch, commit), is_complete, batch.check.as_ref())?;
+            record(context, &mut update, branch, commit, is_complete, batch.check.as_ref())?;
             update.save_in_batch(context)?;
         }
     }
@@ -154,10 +155,11 @@ pub(crate) fn finish_batch(
 }
 
 /// Records that a task's change is on its branch, and finishes the task if that was all its work.
-pub(crate) fn record(
+pub(super) fn record(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
-    (branch, commit): (&str, &CommitId),
+    branch: &str,
+    commit: &CommitId,
     is_complete: bool,
     check: Option<&Check>,
 ) -> Result<(), CommandError> {
@@ -175,7 +177,8 @@ pub(crate) fn record(
         return Ok(());
     }
     let reason = code.approval_reason().unwrap_or_else(|| format!("Landed {text}."));
-    (code.landed, code.must_merge_head) = (Some(commit.clone()), false);
+    code.landed = Some(commit.clone());
+    code.must_merge_head = false;
     code.end_change();
     if update.work.stage != Stage::Done {
         notifications::notify_unassigned(context, update, &format!("it has landed {text}"))?;
@@ -188,7 +191,8 @@ pub(crate) fn record(
 pub(crate) fn publishing(
     context: &mut Context<'_>,
     first: &TaskUpdate,
-    (task, result): (TaskId, &CommitId),
+    task: TaskId,
+    result: &CommitId,
     branch: Option<&str>,
 ) -> Result<Reply, CommandError> {
     let (_, target) = queue::merged_here(context, first)?;
@@ -211,7 +215,8 @@ pub(crate) fn publishing(
 pub(crate) fn decided(
     context: &mut Context<'_>,
     first: TaskUpdate,
-    (task, result): (TaskId, &CommitId),
+    task: TaskId,
+    result: &CommitId,
     head: &CommitId,
     verdict: &Verdict,
 ) -> Result<Reply, CommandError> {
@@ -219,7 +224,8 @@ pub(crate) fn decided(
     repos::check_commit("onto", head)?;
     // A verdict on the first task ends its merge, so there is no lease to renew.
     let first = if first.task.id == task { task } else { renew(context, first)? };
-    let (mut update, branch) = (queued(context, &target, task, result)?, target.branch.as_str());
+    let mut update = queued(context, &target, task, result)?;
+    let branch = target.branch.as_str();
     keep_approval(&mut update)?;
     match verdict {
         Verdict::Conflict(files) => {
@@ -247,13 +253,8 @@ pub(crate) fn decided(
             if target.settings.land != LandMode::PullRequest {
                 return Err(other_mode(branch).into());
             }
-            pull_requests::open(
-                context,
-                &mut update,
-                (url, *number),
-                (source, tip),
-                check.as_ref(),
-            )?;
+            let pushed = Pushed { url, number: *number, branch: source, tip };
+            pull_requests::open(context, &mut update, pushed, check.as_ref())?;
         }
     }
     update.save(context)?;
@@ -264,8 +265,11 @@ pub(crate) fn decided(
 fn keep_approval(update: &mut TaskUpdate) -> Result<(), Rejection> {
     let code = code_of(update)?;
     if code.approved.is_none() {
-        let (by, reason) = (chat::CLUSTER.into(), code.approval_reason().unwrap_or_default());
-        let (change, node, machine) = (None, None, None);
+        let by = chat::CLUSTER.into();
+        let reason = code.approval_reason().unwrap_or_default();
+        let change = None;
+        let node = None;
+        let machine = None;
         code.approved =
             code.commits().map(|commits| Approved { change, commits, by, reason, node, machine });
     }

@@ -21,7 +21,8 @@ use crate::{CommitId, Rule, TaskId, cluster, repos};
 pub(crate) fn reopen(context: &Context<'_>, work: &mut Workflow) -> Result<(), Fault> {
     let Some(code) = work.code.as_mut().filter(|code| !code.is_offered) else { return Ok(()) };
     if repos::repository(context.state, &code.repo)?.is_none_or(|repo| repo.target.is_none()) {
-        (work.code, work.base) = (None, None);
+        work.code = None;
+        work.base = None;
         return Ok(());
     }
     if code.is_dropped() {
@@ -35,10 +36,12 @@ pub(crate) fn reopen(context: &Context<'_>, work: &mut Workflow) -> Result<(), F
         code.base = code.result.take().or(code.base.take());
     }
     if code.landed.take().is_some() {
-        (code.result, code.change) = (None, None);
+        code.result = None;
+        code.change = None;
     }
     code.approved = None;
-    (code.must_merge_head, code.queue_returns) = (true, 0);
+    code.must_merge_head = true;
+    code.queue_returns = 0;
     Ok(())
 }
 

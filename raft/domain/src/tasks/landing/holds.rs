@@ -75,7 +75,8 @@ pub(crate) fn release_some(
             Some(Release::Escalate(needed)) => escalate_orphan(context, &mut update, needed)?,
             Some(Release::Resolve(below)) => {
                 let code = code_of(&mut update)?;
-                (code.stacked_on, code.is_recheck) = (below, Some(true));
+                code.stacked_on = below;
+                code.is_recheck = Some(true);
                 queue::send_back(context, &mut update)?;
             }
         }
@@ -129,13 +130,14 @@ pub(crate) fn resume(
         return hold_for_dependency(context, update);
     }
     let code = code_of(update)?;
-    (code.must_merge_head, code.is_recheck) = (true, Some(true));
+    code.must_merge_head = true;
+    code.is_recheck = Some(true);
     Ok(scheduler::give_back(context, update)?)
 }
 
 /// Holds a queued task if another has to land first or consent is missing, and otherwise leaves it
 /// without a hold.
-pub(crate) fn hold_for_dependency(
+pub(super) fn hold_for_dependency(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
@@ -156,7 +158,7 @@ fn escalate_orphan(
 }
 
 /// Holds a task whose check also fails on the commit `base`.
-pub(crate) fn hold_on_red_base(
+pub(super) fn hold_on_red_base(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     base: &CommitId,
@@ -179,7 +181,7 @@ pub(crate) fn hold_on_red_base(
 
 /// Returns a conflicting task to its owner, or holds it behind the last task that resolves a
 /// conflict in the same files.
-pub(crate) fn order_conflict(
+pub(super) fn order_conflict(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     files: &[String],

@@ -20,14 +20,23 @@ use crate::tasks::updates::{lifecycle, notifications};
 use crate::wording::{ChangeText, RepoText};
 use crate::{Problem, TaskId, consent, repos, tally, texts};
 
+/// A pull request, and the commit that the merger has pushed to its branch.
+#[derive(Clone, Copy)]
+pub(super) struct Pushed<'a> {
+    pub(super) url: &'a str,
+    pub(super) number: u64,
+    pub(super) branch: &'a str,
+    pub(super) tip: &'a Stored,
+}
+
 /// Finishes a queued task whose change is in a pull request.
-pub(crate) fn open(
+pub(super) fn open(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
-    (url, number): (&str, u64),
-    (branch, tip): (&str, &Stored),
+    pushed: Pushed<'_>,
     check: Option<&Check>,
 ) -> Result<(), CommandError> {
+    let Pushed { url, number, branch, tip } = pushed;
     texts::check_line("url", url, TASK_URI_BYTES_MAX)?;
     repos::check_branch(branch)?;
     batches::check_passed(check)?;
@@ -41,7 +50,9 @@ pub(crate) fn open(
     }
     code.unrecorded_branch.take_if(|name| name.as_str() == branch);
     let known = known.unwrap_or_default();
-    let (branch, tip, state) = (branch.into(), tip.clone(), PullRequestState::Open);
+    let branch = branch.into();
+    let tip = tip.clone();
+    let state = PullRequestState::Open;
     code.pull = Some(PullRequest { number, branch, tip, state, problem: None, ..known });
     code.pull_request = Some(url.into());
     code.tracking.get_or_insert_default().proposed = code.commits().map(|it| it.result);
@@ -72,10 +83,12 @@ pub(crate) fn observe_pull_request(
             let commit = commit.as_ref().unwrap_or(&before.tip.commit);
             repos::check_commit("commit", commit)?;
             let pull = pull(&mut update)?;
-            (pull.state, pull.problem, pull.seen) = (PullRequestState::Merged, None, Vec::new());
+            pull.state = PullRequestState::Merged;
+            pull.problem = None;
+            pull.seen = Vec::new();
             let branch = String::from(update.work.branch().unwrap_or(&own.branch));
             let is_complete = update.work.stage == Stage::Done || is_all_proposed(&update.work);
-            batches::record(context, &mut update, (&branch, commit), is_complete, None)?;
+            batches::record(context, &mut update, &branch, commit, is_complete, None)?;
         }
         PullRequestNews::Closed(why) => close(context, &mut update, why)?,
         PullRequestNews::Open(problem) => keep_open(context, &mut update, problem.clone())?,
@@ -109,7 +122,9 @@ fn close(
 ) -> Result<(), CommandError> {
     let pull = pull(update)?;
     let was_open = pull.state == PullRequestState::Open;
-    (pull.state, pull.problem, pull.rounds) = (PullRequestState::Closed, None, 0);
+    pull.state = PullRequestState::Closed;
+    pull.problem = None;
+    pull.rounds = 0;
     if was_open && update.work.stage != Stage::Cancelled && code_of(update)?.landed.is_none() {
         code_of(update)?.must_merge_head = true;
         notifications::notify_unassigned(context, update, why)?;
@@ -166,7 +181,8 @@ fn feed_back(
     if update.work.stage != Stage::Done || !update.task.has_open_pull_request() {
         return Err(update.conflict("it takes no feedback now").into());
     }
-    let (task, has_landed) = (update.task.id, code_of(update)?.landed.is_some());
+    let task = update.task.id;
+    let has_landed = code_of(update)?.landed.is_some();
     let pull = pull(update)?;
     pull.seen.extend(new);
     pull.seen.drain(..pull.seen.len().saturating_sub(FEEDBACK_KEYS_MAX));

@@ -53,7 +53,8 @@ pub(crate) fn enqueue(
     }
     update.enter(Stage::Merging, context.now.tick);
     let code = code_of(update)?;
-    (code.approval, code.merge_timeouts) = (Some(approval), 0);
+    code.approval = Some(approval);
+    code.merge_timeouts = 0;
     update.add_step(context, StepKind::Queued, text, None)?;
     if context.has(Rule::TasksLandAsChanges) {
         holds::hold_for_dependency(context, update)?;
@@ -89,7 +90,7 @@ pub(crate) fn expire(
 }
 
 /// Returns the repository and target of a task, or the refusal if this machine does not merge it.
-pub(crate) fn merged_here(
+pub(super) fn merged_here(
     context: &Context<'_>,
     update: &TaskUpdate,
 ) -> Result<(Repository, Target), CommandError> {
@@ -109,7 +110,7 @@ pub(crate) fn report(
     let (_, Target { branch, settings, .. }) = merged_here(context, update)?;
     match report {
         Report::Landed { landing, check } => {
-            let text = land(context, update, (&branch, settings.land), landing, check.as_ref())?;
+            let text = land(context, update, &branch, settings.land, landing, check.as_ref())?;
             update.add_check_step(context, StepKind::Landed, &text, check.as_ref())?;
             let approval = code_of(update)?.approval.take().unwrap_or_default();
             tally::count(context.state, "tasks_landed")?;
@@ -151,7 +152,8 @@ pub(crate) fn report(
 fn land(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
-    (branch, mode): (&str, LandMode),
+    branch: &str,
+    mode: LandMode,
     landing: &Landing,
     check: Option<&Check>,
 ) -> Result<String, CommandError> {
@@ -184,7 +186,7 @@ fn land(
 }
 
 /// Returns a task to its owner, who has to merge the head, or else asks a person.
-pub(crate) fn send_back(
+pub(super) fn send_back(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {

@@ -42,7 +42,8 @@ pub(crate) fn report(
         return Err(update.conflict("nobody is working on it").into());
     };
     let code = code_of(update)?;
-    (code.is_check_pending, code.blocked) = (None, None);
+    code.is_check_pending = None;
+    code.blocked = None;
     let Some(check) = check else { return Ok(()) };
     if code.result.as_ref().is_none_or(|result| result.commit != check.commit) {
         return Err(Rejection::invalid("check", "must be of the task's result").into());
@@ -83,7 +84,7 @@ pub(crate) fn fail(
 
 /// Records a check that fails on the base too, without counting it. The owner is told once, since
 /// the task may be the fix. After that the task waits.
-pub(crate) fn fail_on_red_base(
+pub(super) fn fail_on_red_base(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     check: &Check,
@@ -137,7 +138,8 @@ pub(crate) fn deliver_comments(
         return Ok(false);
     }
     if let Some(code) = &mut update.work.code {
-        (code.remarks, code.interruption) = (None, None);
+        code.remarks = None;
+        code.interruption = None;
     }
     next_turn(context, update).map(|()| true)
 }

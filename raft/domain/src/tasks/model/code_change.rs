@@ -124,16 +124,21 @@ impl CodeChange {
     /// Returns the base and the result, if they differ.
     #[must_use]
     pub fn commits(&self) -> Option<Commits> {
-        let (base, result) = (&self.base.as_ref()?.commit, &self.result.as_ref()?.commit);
+        let base = &self.base.as_ref()?.commit;
+        let result = &self.result.as_ref()?.commit;
         (base != result).then(|| Commits { base: base.clone(), result: result.clone() })
     }
 
     /// Records a result and its base, which is an ancestor and so has the same copies.
     pub(crate) fn set_result(&mut self, base: &CommitId, result: &Stored) {
         self.base = Some(Stored { commit: base.clone(), copies: result.copies.clone() });
-        (self.result, self.is_checkpoint_newer) = (Some(result.clone()), false);
-        (self.must_merge_head, self.interruption, self.pushed_from) = (false, None, None);
-        (self.remarks, self.is_recheck) = (None, None);
+        self.result = Some(result.clone());
+        self.is_checkpoint_newer = false;
+        self.must_merge_head = false;
+        self.interruption = None;
+        self.pushed_from = None;
+        self.remarks = None;
+        self.is_recheck = None;
     }
 
     /// Ends the checkpoint, from which a worker would otherwise resume instead of the result. The
@@ -172,7 +177,8 @@ impl Workflow {
     pub(crate) fn bind(&mut self, repo: &RepoId, name: &str) {
         if self.repo().is_none() {
             self.code = Some(CodeChange { repo: repo.clone(), ..CodeChange::default() });
-            (self.project, self.base) = (name.into(), None);
+            self.project = name.into();
+            self.base = None;
         }
     }
 }

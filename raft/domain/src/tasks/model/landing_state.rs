@@ -168,7 +168,9 @@ impl CodeChange {
             // The further work has added nothing, so the part that landed is the whole change.
             self.landed = self.tracking.take().and_then(|tracking| tracking.landed_part);
         }
-        (self.approved, self.stacked_on, self.tracking) = (None, None, None);
+        self.approved = None;
+        self.stacked_on = None;
+        self.tracking = None;
     }
 }
 
@@ -214,7 +216,8 @@ impl Workflow {
     /// Makes the next submission need an agent's turn and a review.
     pub(crate) fn withdraw_approval(&mut self) {
         if let Some(code) = &mut self.code {
-            (code.approved, code.is_recheck) = (None, None);
+            code.approved = None;
+            code.is_recheck = None;
         }
     }
 }

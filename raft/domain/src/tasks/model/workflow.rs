@@ -193,7 +193,7 @@ impl Workflow {
     }
 
     /// Returns whether the conditions of an action hold, other than the stage and the caller.
-    pub(crate) fn can_take(&self, action: Action) -> bool {
+    pub(super) fn can_take(&self, action: Action) -> bool {
         if self.plan_refusal(action).is_some() {
             return false;
         }
@@ -330,7 +330,8 @@ pub(crate) struct History {
 
 /// Returns a message if the task has exceeded its token budget.
 pub(crate) fn over_limit(work: &Workflow) -> Option<String> {
-    let (used, most) = (work.total_tokens()?, work.tokens_max?);
+    let used = work.total_tokens()?;
+    let most = work.tokens_max?;
     if !work.subtask_ids().is_empty() {
         return (used >= most).then(|| crate::wording::plans::over_budget(used, most));
     }

@@ -36,7 +36,8 @@ pub(crate) fn propose(
         return Err(Rejection::invalid("subtasks", "the task is not being planned").into());
     };
     let checked = plan_checks::check_plan(context.state, &update.work.project, given)??;
-    (plan.phase, plan.revision) = (Phase::Proposed, plan.revision.saturating_add(1));
+    plan.phase = Phase::Proposed;
+    plan.revision = plan.revision.saturating_add(1);
     plan.total = count(&checked);
     PROPOSED_PLANS.put(context.state, update.task.id, &checked)?;
     consent::record_instructions(context, &mut update.work)?;
@@ -103,14 +104,16 @@ pub(crate) fn confirm(
     let ids = create_subtasks(context, update, &plan)?;
     PROPOSED_PLANS.delete(context.state, update.task.id)?;
     let breakdown = update.work.breakdown.get_or_insert_default();
-    (breakdown.phase, breakdown.subtasks, breakdown.total) = (Phase::Running, ids, count(&plan));
+    breakdown.phase = Phase::Running;
+    breakdown.subtasks = ids;
+    breakdown.total = count(&plan);
     // From now on, only its subtasks decide when the parent continues.
     let needs = core::mem::take(&mut update.work.needs);
     breakdown.needs =
         (context.has(Rule::SubtasksBuildOnParent) && !needs.is_empty()).then_some(needs);
     update.work.former.clear();
     update.enter(Stage::Waiting, context.now.tick);
-    update.add_detailed_step(context, (StepKind::Confirmed, Some(StepDetail::Plan)), text)?;
+    update.add_detailed_step(context, StepKind::Confirmed, Some(StepDetail::Plan), text)?;
     update.work.breakdown.get_or_insert_default().confirmed_step = Some(update.work.steps);
     Ok(())
 }
@@ -121,7 +124,8 @@ fn create_subtasks(
     parent: &TaskUpdate,
     plan: &[Subtask],
 ) -> Result<Vec<TaskId>, CommandError> {
-    let (mut updates, mut ids) = (BTreeMap::new(), BTreeMap::new());
+    let mut updates = BTreeMap::new();
+    let mut ids = BTreeMap::new();
     for (position, subtask) in (1_u32..).zip(plan) {
         let wanted = NewTask {
             source_meeting: None,
@@ -145,7 +149,8 @@ fn create_subtasks(
 
 /// Returns the settings of a subtask.
 fn settings(parent: &TaskUpdate, subtask: &Subtask) -> Workflow {
-    let (work, is_same_repo) = (&parent.work, subtask.project.is_empty());
+    let work = &parent.work;
+    let is_same_repo = subtask.project.is_empty();
     let placement = work.placement.clone().map(|given| Placement { machine: None, ..given });
     let branch = work.branch().filter(|_| is_same_repo).map(String::from);
     // A subtask's author is a person, whose choice of an agent as approver lets it land changes.
@@ -187,7 +192,7 @@ pub(crate) fn take_answer(
 }
 
 /// Gives the parent's agent its last turn, if the budget allows it.
-pub(crate) fn combine(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
+pub(super) fn combine(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
     update.work.set_phase(Phase::Combining);
     for subtask in
         lookup::subtasks(context.state, &update.work)?.into_iter().filter_map(|it| it.work)

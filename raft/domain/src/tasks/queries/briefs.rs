@@ -12,9 +12,6 @@ use crate::{Rule, TaskId, people, system, texts};
 
 /// Returns people's comments and notes on a subtask's parent up to the plan's confirmation, oldest
 /// first. The subtask has inherited their sources. Later comments are copied to it instead.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn plan_notes(state: &dyn Read, subtask: &Workflow) -> Result<Vec<Step>, Fault> {
     let Some(id) = subtask.parent else { return Ok(Vec::new()) };
     let parent = lookup::work_of(state, id)?.unwrap_or_default();
@@ -71,17 +68,11 @@ fn recent_comments(state: &dyn Read, task: TaskId) -> Result<RecentComments, Fau
 ///
 /// Before the first submission only those of people count. Otherwise an agent could add to the
 /// prompt that a person has confirmed.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn comments_for_owner(state: &dyn Read, task: TaskId) -> Result<Option<String>, Fault> {
     Ok(comments_for_prompt(state, task)?.map(|it| texts::truncate(&it, team::COMMENTS_CHARS_MAX)))
 }
 
 /// Like [`comments_for_owner`], without the size limit of a message.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn comments_for_prompt(state: &dyn Read, task: TaskId) -> Result<Option<String>, Fault> {
     list_comments(state, task, Vec::new())
 }
@@ -103,9 +94,6 @@ fn list_comments(
 
 /// Returns the brief for a task's owner: the latest feedback and comments, the text and the
 /// criteria.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn brief(state: &dyn Read, task: &Task, work: &Workflow) -> Result<String, Fault> {
     let comments = if Rule::TasksHavePlans.holds_in(state)? {
         comments_with_notes(state, task.id, work)?

@@ -25,9 +25,6 @@ pub struct Page {
 /// that task.
 ///
 /// Returns at most `limit` and 500, with at most 1 MiB of text (but always the first task).
-///
-/// # Errors
-/// A fault if the state cannot be read, or an index refers to a missing row.
 pub fn list(
     state: &dyn Read,
     status: Option<TaskStatus>,
@@ -66,9 +63,6 @@ pub fn in_stage(state: &dyn Read, stage: Stage) -> impl Iterator<Item = Result<T
 /// Returns the first `limit` tasks with criteria and the newest `limit` without, so that neither
 /// kind hides the other. Those without criteria are not in the index of stages, and are looked for
 /// among the newest 500 tasks with the stage's status.
-///
-/// # Errors
-/// A fault if the state cannot be read, or an index refers to a missing row.
 pub fn list_stage(state: &dyn Read, stage: Stage, limit: usize) -> Result<Page, Fault> {
     let mut indexed = in_stage(state, stage);
     let mut tasks = indexed.by_ref().take(limit).collect::<Result<Vec<_>, _>>()?;
@@ -131,9 +125,6 @@ pub fn held(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
 }
 
 /// Returns the oldest unfinished tasks that name a profile, at most `limit`.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn with_profile(state: &dyn Read, name: &str, limit: usize) -> Result<Vec<TaskId>, Fault> {
     let range = PROFILE_TASKS.prefix_range::<String>(name);
     PROFILE_TASKS.keys(state, range, Direction::Forward).take(limit).map(|key| Ok(key?.1)).collect()
@@ -141,9 +132,6 @@ pub fn with_profile(state: &dyn Read, name: &str, limit: usize) -> Result<Vec<Ta
 
 /// Returns the tasks of a repository whose pull request is open, and the unfinished ones whose pull
 /// request is closed.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn followed_pull_requests(state: &dyn Read, repo: &RepoId) -> Result<Vec<Task>, Fault> {
     let is_foreign = |task: &Task| task.work.as_ref().and_then(Workflow::repo) != Some(repo);
     let tasks = Group::Followed.tasks(state, TaskId(0));
@@ -152,9 +140,6 @@ pub fn followed_pull_requests(state: &dyn Read, repo: &RepoId) -> Result<Vec<Tas
 
 /// Returns the other unfinished tasks of a repository whose checkpoints change the same files as
 /// this task's, each with those files.
-///
-/// # Errors
-/// A fault if the state cannot be read, or an index refers to a missing row.
 pub fn overlaps(state: &dyn Read, task: &Task) -> Result<Vec<(TaskId, Vec<String>)>, Fault> {
     let mut found = Vec::new();
     let own = changed_files(task);

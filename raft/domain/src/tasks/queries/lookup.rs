@@ -12,17 +12,11 @@ use crate::tasks::model::{Stage, Step, StepKind, Task, Workflow};
 use crate::{TaskId, limits, repos};
 
 /// Returns a task.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn task(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fault> {
     tables::TASKS.get(state, id)
 }
 
 /// Returns a task's description. It may be long, so lists omit it.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn text(state: &dyn Read, id: TaskId) -> Result<Option<String>, Fault> {
     tables::TASK_TEXTS.get(state, id)
 }
@@ -34,9 +28,6 @@ pub fn steps(state: &dyn Read, task: TaskId) -> impl Iterator<Item = Result<Step
 }
 
 /// Returns a task's latest submission.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn last_submission(state: &dyn Read, task: TaskId) -> Result<Option<Step>, Fault> {
     steps(state, task)
         .find(|step| !step.as_ref().is_ok_and(|it| it.kind != StepKind::Submitted))
@@ -44,9 +35,6 @@ pub fn last_submission(state: &dyn Read, task: TaskId) -> Result<Option<Step>, F
 }
 
 /// Returns whether a conversation owns a task in progress. Rooms then defer its news.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn has_task_in_progress(state: &dyn Read, conversation: &str) -> Result<bool, Fault> {
     Ok(load(state, conversation)? > 0)
 }
@@ -64,11 +52,7 @@ pub(crate) fn dependents(state: &dyn Read, task: TaskId) -> Result<Vec<TaskId>, 
 }
 
 /// Returns the newest unfinished task with this target, other than `but`.
-pub(crate) fn with_target(
-    state: &dyn Read,
-    target: &str,
-    but: TaskId,
-) -> Result<Option<TaskId>, Fault> {
+fn with_target(state: &dyn Read, target: &str, but: TaskId) -> Result<Option<TaskId>, Fault> {
     let range = tables::TASK_TARGETS.prefix_range::<String>(target);
     let mut found = None;
     for key in tables::TASK_TARGETS.keys(state, range, Direction::Reverse) {
@@ -82,9 +66,6 @@ pub(crate) fn with_target(
 }
 
 /// Returns a task's latest check.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault> {
     steps(state, task).find_map(|step| step.map(|step| step.check).transpose()).transpose()
 }
@@ -111,34 +92,22 @@ pub(crate) fn stage_of(state: &dyn Read, id: TaskId) -> Result<Option<Stage>, Fa
 }
 
 /// Returns the kept subtasks of a parent, in the order of its plan.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn subtasks(state: &dyn Read, parent: &Workflow) -> Result<Vec<Task>, Fault> {
     parent.subtask_ids().iter().filter_map(|id| task(state, *id).transpose()).collect()
 }
 
 /// Returns the subtasks that were proposed last; none once the plan is confirmed.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn proposal(state: &dyn Read, task: TaskId) -> Result<Vec<Subtask>, Fault> {
     Ok(PROPOSED_PLANS.get(state, task)?.unwrap_or_default())
 }
 
 /// Returns whether a task is a to-do on which others depend.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn is_awaited_to_do(state: &dyn Read, id: TaskId) -> Result<bool, Fault> {
     let is_to_do = task(state, id)?.is_some_and(|task| task.work.is_none());
     Ok(is_to_do && !dependents(state, id)?.is_empty())
 }
 
 /// Returns the status, times and key of a deleted task that had a key.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn deleted_with_key(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fault> {
     DELETED_TASKS.get(state, id)
 }

@@ -119,7 +119,8 @@ pub(crate) struct Machines {
 
 impl Machines {
     pub(crate) fn load(state: &dyn Read) -> Result<Self, Fault> {
-        let (mut all, repos) = (Vec::new(), repos::all(state)?);
+        let repos = repos::all(state)?;
+        let mut all = Vec::new();
         for (node, config) in worker_configs(state)? {
             let problems = repos
                 .iter()
@@ -154,7 +155,7 @@ impl Machines {
     }
 
     /// Returns the added repository in which a task was assigned, or which its project names.
-    pub(crate) fn repo_of<'a>(&'a self, work: &'a Workflow) -> Option<&'a RepoId> {
+    pub(super) fn repo_of<'a>(&'a self, work: &'a Workflow) -> Option<&'a RepoId> {
         work.repo().or_else(|| self.repos.get(&work.project))
     }
 
@@ -204,9 +205,6 @@ impl Machines {
 }
 
 /// Returns the configurations of all worker machines.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn worker_configs(state: &dyn Read) -> Result<BTreeMap<NodeId, WorkerConfig>, Fault> {
     WORKER_CONFIGS.rows(state, WORKER_CONFIGS.all(), Direction::Forward).collect()
 }

@@ -25,21 +25,17 @@ pub(crate) fn unheld<'a>(
 }
 
 /// Returns the first task of a queue that has no hold. Only this one can have a merger.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn first_in_queue(state: &dyn Read, target: &Target) -> Result<Option<TaskId>, Fault> {
     unheld(state, &target.queue).next().transpose()
 }
 
 /// Returns the next batch of a queue: its first 16 tasks without a hold, in order, except those
 /// that lack the consent of its merger.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn mergeable(state: &dyn Read, target: &Target) -> Result<Vec<Task>, Fault> {
     let batch = unheld(state, &target.queue).take(BATCH_MAX);
-    let (trust, mut merger, mut found) = (Trust::load(state)?, None, Vec::new());
+    let trust = Trust::load(state)?;
+    let mut merger = None;
+    let mut found = Vec::new();
     for id in batch {
         let task = tables::TASKS.require(state, id?)?;
         let Some(work) = &task.work else { continue };

@@ -30,9 +30,6 @@ fn occurrence_of(
 }
 
 /// Returns a task in progress that belongs to another occurrence of the same schedule.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn overlapping_task(
     state: &dyn Read,
     task: &Task,

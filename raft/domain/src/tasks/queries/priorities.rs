@@ -63,7 +63,7 @@ impl List {
 }
 
 /// Returns the numbers under which the index lists the tasks of a stage, in order.
-pub(crate) fn stage_numbers(stage: Stage) -> Vec<u8> {
+pub(super) fn stage_numbers(stage: Stage) -> Vec<u8> {
     if stage == Stage::Ready {
         return ALL.map(|priority| List::Ready.number(priority)).into();
     }
@@ -71,7 +71,7 @@ pub(crate) fn stage_numbers(stage: Stage) -> Vec<u8> {
 }
 
 /// Returns the index rows for a task's stage.
-pub(crate) fn stage_keys(id: TaskId, work: &Workflow) -> Vec<Vec<u8>> {
+pub(super) fn stage_keys(id: TaskId, work: &Workflow) -> Vec<Vec<u8>> {
     if work.stage != Stage::Ready {
         return Vec::from([STAGES.key((work.stage.number(), id))]);
     }

@@ -16,9 +16,6 @@ use crate::{NodeId, profiles};
 ///
 /// The check runs code that nobody has reviewed. So a worker runs it only for a task that a person
 /// has added or confirmed, and otherwise the machine from which the code was pushed.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn checker(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
     let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(None) };
     let Some(repo) = repos::repository(state, &code.repo)? else { return Ok(None) };
@@ -27,7 +24,7 @@ pub fn checker(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Faul
 }
 
 /// Returns the machines that could check a task's result now if they consent, the best one first.
-pub(crate) fn checkers(
+pub(super) fn checkers(
     state: &dyn Read,
     repo: &Repository,
     work: &Workflow,
@@ -50,9 +47,6 @@ pub(crate) fn checkers(
 
 /// Returns the machine that has to make a task's first review now, if there is one: a worker that
 /// has the profile's agent, preferably the task's own.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn first_review_machine(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
     choose_machine(state, work, work)
 }
@@ -67,7 +61,8 @@ pub(crate) fn choose_machine(
     let Some(profile) = profiles::profile(state, name)? else { return Ok(None) };
     let placement = Placement { agent: Some(profile.settings.agent), ..Placement::default() };
     let wanted = Workflow { placement: Some(placement), ..Workflow::default() };
-    let (machines, own) = (Machines::load(state)?, work.started.as_ref().map(|it| it.node));
+    let machines = Machines::load(state)?;
+    let own = work.started.as_ref().map(|it| it.node);
     let gate = Gate::new(state, &machines.trust, judged)?;
     // A review does not count towards a worker's agents, or it would wait behind every task.
     let able = (machines.all.iter()).filter(|machine| {

@@ -67,7 +67,7 @@ impl<'a> Gate<'a> {
     }
 
     /// Judges a machine that would run the task in a repository, or without one, under an offer.
-    pub(crate) fn worker(&self, node: NodeId, repo: Option<&Repository>) -> Candidate {
+    pub(super) fn worker(&self, node: NodeId, repo: Option<&Repository>) -> Candidate {
         let Some(repo) = repo else { return self.candidate(node, Exposure::Host) };
         let mut candidate = self.candidate(node, Exposure::of_worker(repo.is_confined_on(node)));
         candidate.block = consent::block(self.trust, repo, self.work.branch(), node);
@@ -120,7 +120,7 @@ pub(crate) fn may_run(
 }
 
 /// Judges some holders of a task's repository.
-pub(crate) fn judge(
+pub(super) fn judge(
     state: &dyn Read,
     repo: &Repository,
     work: &Workflow,
@@ -234,7 +234,8 @@ impl Routing {
         task: &Task,
         gate: &Gate<'_>,
     ) -> Result<Vec<Candidate>, Fault> {
-        let (machines, work) = (&self.machines, gate.work);
+        let machines = &self.machines;
+        let work = gate.work;
         if let Some(started) = work.started.as_ref().filter(|_| work.repo().is_none()) {
             let node = whereabouts::moved_to(state, work)?.unwrap_or(started.node);
             return Ok(Vec::from([gate.worker(node, None)]));
@@ -242,7 +243,8 @@ impl Routing {
         if let Some(owner) = work.owner.as_ref().filter(|_| work.started.is_none()) {
             return Ok(Vec::from_iter(gate.agent(state, owner)?));
         }
-        let (repo, mut found) = (machines.repo_of(work), Vec::new());
+        let repo = machines.repo_of(work);
+        let mut found = Vec::new();
         for machine in machines.all.iter().filter(|_| work.is_confirmed) {
             if machine.check(work, repo).err().is_none_or(Obstacle::is_temporary)
                 && let Some(offer) = machine.offer(work, repo)
@@ -260,7 +262,7 @@ impl Routing {
 }
 
 /// Explains a task that waits for consent; `None` if it does not.
-pub(crate) fn waiting(
+pub(super) fn waiting(
     state: &dyn Read,
     task: &Task,
     work: &Workflow,
@@ -275,7 +277,8 @@ pub(crate) fn waiting(
     } else {
         Routing { machines, idle: Vec::new() }
     };
-    let (mut asked, mut declined) = (Vec::new(), Vec::new());
+    let mut asked = Vec::new();
+    let mut declined = Vec::new();
     for candidate in routing.awaited(state, task, work)? {
         if candidate.has_declined_task() || candidate.block == Some(Block::Declined) {
             declined.push(candidate.node);

@@ -29,9 +29,6 @@ pub fn blocked_schedules(state: &dyn Read) -> impl Iterator<Item = Result<Task, 
 }
 
 /// Returns the schedules that have missed a time by `now`, and whose occurrence waits for a worker.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn stalled_schedules(state: &dyn Read, now: u64) -> Result<Vec<Task>, Fault> {
     let mut found = Vec::new();
     for task in blocked_schedules(state) {
@@ -50,9 +47,6 @@ pub fn stalled_schedules(state: &dyn Read, now: u64) -> Result<Vec<Task>, Fault>
 }
 
 /// Returns the schedule that is due first, perhaps in the future.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn next_schedule(state: &dyn Read) -> Result<Option<(TaskId, Schedule)>, Fault> {
     let first = SCHEDULES.keys(state, SCHEDULES.all(), Direction::Forward).next().transpose()?;
     let Some((_, id)) = first.filter(|(time, _)| *time < FAILED) else { return Ok(None) };

@@ -65,9 +65,6 @@ fn needs_of_parent(state: &dyn Read, work: &Workflow) -> Result<Vec<TaskId>, Fau
 
 /// Returns a task's dependencies, after those of its parent. A done parent among them has no
 /// changes of its own, so its subtasks follow it, except for the cancelled ones.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn needs_with_subtasks(state: &dyn Read, work: &Workflow) -> Result<Vec<TaskId>, Fault> {
     let mut found = Vec::new();
     for id in needs_of_parent(state, work)?.iter().chain(&work.needs) {
@@ -83,7 +80,8 @@ pub fn needs_with_subtasks(state: &dyn Read, work: &Workflow) -> Result<Vec<Task
 
 /// Returns the unlanded tasks of the same target on which a task builds directly.
 fn directly_below(state: &dyn Read, work: &Workflow) -> Result<Vec<Task>, Fault> {
-    let (needs, mut found) = (needs_with_subtasks(state, work)?, Vec::new());
+    let needs = needs_with_subtasks(state, work)?;
+    let mut found = Vec::new();
     for id in needs.iter().copied().chain(work.stacked_on()) {
         let Some(below) = lookup::task(state, id)? else { continue };
         let Some(other) = &below.work else { continue };
@@ -99,14 +97,12 @@ fn directly_below(state: &dyn Read, work: &Workflow) -> Result<Vec<Task>, Fault>
 
 /// Returns the tasks whose changes belong between the head and a task's own, each after those on
 /// which it builds. A task that is being reworked comes with the commits that it submitted last.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn unlanded_below(state: &dyn Read, work: &Workflow) -> Result<Vec<Task>, Fault> {
     let unvisited = |work: &Workflow| {
         directly_below(state, work).map(|tasks| tasks.into_iter().rev().map(|task| (task, false)))
     };
-    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut found = Vec::new();
+    let mut seen = BTreeSet::new();
     let mut stack: Vec<(Task, bool)> = unvisited(work)?.collect();
     while let Some((below, is_visited)) = stack.pop() {
         if is_visited {
@@ -141,7 +137,8 @@ fn with_change(state: &dyn Read, mut task: Task) -> Result<Option<Task>, Fault> 
 ///
 /// A done task without an open pull request will never land, so only the tasks below it count.
 pub(crate) fn blocker(state: &dyn Read, work: &Workflow) -> Result<Option<(TaskId, Stage)>, Fault> {
-    let (mut next, mut seen) = (directly_below(state, work)?, BTreeSet::new());
+    let mut next = directly_below(state, work)?;
+    let mut seen = BTreeSet::new();
     next.sort_by_key(|task| task.stage() == Stage::Cancelled);
     while let Some(below) = next.pop().filter(|_| seen.len() < SCAN_MAX) {
         let Some(other) = &below.work else { continue };
@@ -158,7 +155,8 @@ pub(crate) fn blocker(state: &dyn Read, work: &Workflow) -> Result<Option<(TaskI
 
 /// Returns whether one of the given tasks builds on `wanted`, directly or through others.
 pub(crate) fn builds_on(state: &dyn Read, given: &[TaskId], wanted: TaskId) -> Result<bool, Fault> {
-    let (mut next, mut seen) = (given.to_vec(), BTreeSet::new());
+    let mut next = given.to_vec();
+    let mut seen = BTreeSet::new();
     while let Some(id) = next.pop().filter(|_| seen.len() < SCAN_MAX) {
         if id == wanted {
             return Ok(true);

@@ -81,9 +81,6 @@ pub enum Waiting {
 
 /// Returns why a task waits; `None` if it is being worked on, about to be assigned, checked and in
 /// review, escalated or finished.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fault> {
     let Some(work) = &task.work else { return Ok(None) };
     if work.stage == Stage::Ready

@@ -32,9 +32,6 @@ pub fn on_workers(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>>
 
 /// Returns a task's failovers, oldest first. An assignment alone is none: the new machine must have
 /// reported a workspace or a result.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn failovers(state: &dyn Read, task: TaskId) -> Result<Vec<Failover>, Fault> {
     let mut reader = FailoverReader::default();
     let mut found = Vec::new();
@@ -71,9 +68,6 @@ impl FailoverReader {
 }
 
 /// Returns the task in progress for which a session was started.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn started_for(state: &dyn Read, agent: &str, session: &str) -> Result<Option<Task>, Fault> {
     let range = IN_PROGRESS.prefix_range::<String>(&format!("{agent}:{session}"));
     for key in IN_PROGRESS.keys(state, range, Direction::Forward).take(team::SCAN_MAX) {
@@ -86,9 +80,6 @@ pub fn started_for(state: &dyn Read, agent: &str, session: &str) -> Result<Optio
 }
 
 /// Returns the machine to which the session of a task's owner was moved, if it ever was.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn moved_to(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
     let Some((agent, session)) = work.owner.as_ref().and_then(|owner| owner.split_once(':')) else {
         return Ok(None);

@@ -22,7 +22,7 @@ use crate::tasks::validation::settings;
 use crate::{Epoch, TaskId, chat, consent, profiles, repos, tally, texts, tokens};
 
 /// Requests the first review of a task that was just submitted. Returns `false` if there is none.
-pub(crate) fn request(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<bool, Fault> {
+pub(super) fn request(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<bool, Fault> {
     let has_changes = update.work.code.as_ref().is_some_and(CodeChange::has_changes);
     let Some(repo) = update.work.repo().filter(|_| has_changes) else { return Ok(false) };
     let target = repos::repository(context.state, repo)?.and_then(|repo| repo.target);
@@ -145,7 +145,9 @@ fn record_failure(
 /// Ends the first review, and does what a submission without one does at once.
 fn ask_approver(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
     let work = &mut update.work;
-    (work.first_reviewer, work.until_tick, work.is_deadline_extended) = (None, None, false);
+    work.first_reviewer = None;
+    work.until_tick = None;
+    work.is_deadline_extended = false;
     update.by = work.owner.clone().unwrap_or_else(|| chat::CLUSTER.into());
     let submission = lookup::last_submission(context.state, update.task.id)?;
     let (text, evidence, check) =

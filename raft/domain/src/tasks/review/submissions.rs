@@ -50,8 +50,8 @@ pub(crate) fn submit(
     }
     update.enter(Stage::Review, context.now.tick);
     result_checks::request(&mut update.work, context.version);
-    (update.work.refusals, update.work.submissions) =
-        (0, update.work.submissions.saturating_add(1));
+    update.work.refusals = 0;
+    update.work.submissions = update.work.submissions.saturating_add(1);
     let step = update.step(context, StepKind::Submitted, text)?;
     let commits = update.work.code.as_ref().and_then(CodeChange::commits);
     let commits = commits.filter(|_| context.has(Rule::StepsHaveCommits));
@@ -73,7 +73,7 @@ pub(crate) fn submit(
 }
 
 /// Asks the approver, or else the author, to review the caller's submission.
-pub(crate) fn ask_approver(
+pub(super) fn ask_approver(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     text: &str,

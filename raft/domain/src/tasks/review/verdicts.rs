@@ -68,7 +68,8 @@ pub(crate) fn accept(
         lifecycle::drop_cancelled_needs(context.state, &mut update.work)?;
     }
     if context.has(Rule::TasksLandAsChanges) {
-        let (by, reason) = (people::name_of(context.state, &update.by)?, approval.clone());
+        let by = people::name_of(context.state, &update.by)?;
+        let reason = approval.clone();
         let machine = update.machine(context)?;
         let node = machine.is_some().then_some(context.node);
         let is_result = update.work.outcome() == Outcome::Result;
@@ -93,7 +94,8 @@ fn reason(context: &Context<'_>, update: &TaskUpdate, why: &str) -> Result<Strin
     let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
     let why = if why.is_empty() { "the criteria are met" } else { why.trim_end_matches('.') };
     let by = people::name_of(context.state, &update.by)?;
-    let (task, work) = (&update.task, &update.work);
+    let task = &update.task;
+    let work = &update.work;
     Ok(context.render(&Approval { task, work, by: &by, why, evidence: &kinds }))
 }
 
@@ -107,7 +109,7 @@ pub(crate) fn request_changes(
         return Err(Rejection::invalid("text", "must say what is missing").into());
     }
     let detail = (update.work.outcome() != Outcome::Result).then_some(StepDetail::Reply);
-    update.add_detailed_step(context, (StepKind::Returned, detail), why)?;
+    update.add_detailed_step(context, StepKind::Returned, detail, why)?;
     Ok(rework(context, update)?)
 }
 
@@ -128,7 +130,8 @@ pub(crate) fn reopen(
     update.add_step(context, StepKind::Reopened, why, None)?;
     commits::reopen(context, &mut update.work)?;
     if let Some(CodeChange { pull: Some(pull), .. }) = &mut update.work.code {
-        (pull.rounds, pull.problem) = (0, None);
+        pull.rounds = 0;
+        pull.problem = None;
     }
     Ok(rework(context, update)?)
 }

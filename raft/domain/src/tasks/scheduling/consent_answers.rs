@@ -51,7 +51,8 @@ fn report_offline_wait(
     if offline.is_empty() {
         return Ok(());
     }
-    let (id, name) = (task.id, cluster::display_name(context.state, context.node)?);
+    let id = task.id;
+    let name = cluster::display_name(context.state, context.node)?;
     let text = format!(
         "Task {id} waits until {} is online, because consent was declined on {name}.",
         offline.join(" or ")

@@ -103,7 +103,7 @@ pub(crate) fn interrupt(
 
 /// Continues the started agent of a repository's task on the best worker. Returns `false` if none
 /// can take the task now.
-pub(crate) fn resume(
+pub(super) fn resume(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     machines: &Machines,
@@ -133,7 +133,7 @@ pub(crate) fn resume(
 
 /// Puts a repository's task on the machine to which a person has moved its session, and returns
 /// whether that machine can take it now.
-pub(crate) fn follow(machines: &Machines, work: &mut Workflow, to: NodeId) -> bool {
+pub(super) fn follow(machines: &Machines, work: &mut Workflow, to: NodeId) -> bool {
     if let Some(started) = &mut work.started {
         started.node = to;
     }

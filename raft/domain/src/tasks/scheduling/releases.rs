@@ -26,6 +26,7 @@ pub(crate) fn release(
         return update.escalate(context, &why);
     }
     update.work.former = update.work.workers();
-    (update.work.owner, update.work.started) = (None, None);
+    update.work.owner = None;
+    update.work.started = None;
     update.enqueue(context)
 }

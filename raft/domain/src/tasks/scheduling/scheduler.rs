@@ -27,7 +27,7 @@ use crate::{Rule, cluster, tables, tally};
 
 /// Gives a task back to its previous owner. Returns `false` if that needs an agent for which no
 /// machine has capacity now, or another task of its schedule is in progress.
-pub(crate) fn resume(
+fn resume(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     machines: &Machines,
@@ -52,7 +52,7 @@ pub(crate) fn resume(
 /// Moves a task to the machine where its started agent is, and returns whether that machine has
 /// capacity; `None` if the machine does not offer the project. A task without a started agent needs
 /// no capacity.
-pub(crate) fn find_capacity(
+pub(super) fn find_capacity(
     state: &dyn Read,
     machines: &Machines,
     work: &mut Workflow,
@@ -82,7 +82,8 @@ fn start(
         update.work.bind(repo, &offer.project);
     }
     let started = Started { node, project: offer.project.clone() };
-    (update.work.started, update.work.refusals) = (Some(started), 0);
+    update.work.started = Some(started);
+    update.work.refusals = 0;
     update.work.check_failures = None;
     let text = format!("to a new agent on {}", cluster::display_name(context.state, node)?);
     update.add_step(context, StepKind::Assigned, &text, None)?;
@@ -93,7 +94,8 @@ fn start(
 /// Assigns a batch of tasks, by priority and age, and sets the timer again if more are ready.
 pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let mut candidates = Candidates::load(context.state)?;
-    let (mut first, mut assigned) = (Position::from_generation(due.generation), 0_usize);
+    let mut first = Position::from_generation(due.generation);
+    let mut assigned = 0_usize;
     for scanned in 0..=team::SCAN_MAX {
         let among = if candidates.is_any_free() { List::Ready } else { List::Placed };
         let Some(position) = among.first(context.state, first)? else { break };
@@ -188,7 +190,8 @@ impl Candidates {
 
 /// Returns 100 − 10 · load + 10 · success, in hundredths. Without a history, success is a half.
 fn score(load: usize, history: &History) -> u64 {
-    let (done, failed) = (u64::from(history.done), u64::from(history.failed));
+    let done = u64::from(history.done);
+    let failed = u64::from(history.failed);
     let success =
         done.saturating_mul(1_000).checked_div(done.saturating_add(failed)).unwrap_or(500);
     let burden = u64::try_from(load).unwrap_or(u64::MAX).saturating_mul(1_000);

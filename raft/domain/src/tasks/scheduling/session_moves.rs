@@ -16,7 +16,8 @@ use crate::{NodeId, cluster};
 /// until that machine has capacity. The task of a repository may then go to any of its workers.
 pub(crate) fn follow_session(
     context: &mut Context<'_>,
-    (agent, session): (&str, &str),
+    agent: &str,
+    session: &str,
     to: NodeId,
 ) -> Result<(), CommandError> {
     let Some(task) = whereabouts::started_for(context.state, agent, session)? else {

@@ -14,7 +14,7 @@ use crate::tasks::model::{Stage, StepKind, Task};
 use crate::{NodeId, Rule, cluster, events, tables};
 
 /// Records the events for a change of a task; `before` is absent for a new task.
-pub(crate) fn record(
+pub(super) fn record(
     context: &mut Context<'_>,
     before: Option<&Task>,
     after: &Task,

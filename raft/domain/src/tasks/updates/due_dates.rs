@@ -14,9 +14,10 @@ use crate::tasks::updates::task_update::TaskUpdate;
 use crate::wording::TaskNews;
 
 /// Ends the promise of a task that is being saved, if it is kept or broken now, and sets its alarm.
-pub(crate) fn settle(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
+pub(super) fn settle(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
     let Some(mut promise) = update.work.promise.clone() else { return Ok(()) };
-    let (is_over, stage) = (context.now.at >= promise.at, update.work.stage);
+    let is_over = context.now.at >= promise.at;
+    let stage = update.work.stage;
     let was_submitted = update.task.work.as_ref().is_some_and(|work| work.stage.is_submitted());
     let status = match (promise.status, stage) {
         (PromiseStatus::Asked, _) if is_over || stage.status().is_finished() => PromiseStatus::Void,
@@ -30,7 +31,8 @@ pub(crate) fn settle(context: &mut Context<'_>, update: &mut TaskUpdate) -> Resu
         (status, _) => status,
     };
     if status != promise.status {
-        (promise.status, promise.alarm_at) = (status, None);
+        promise.status = status;
+        promise.alarm_at = None;
         if status == PromiseStatus::Kept {
             tally::count(context.state, "promises_kept")?;
         } else if status == PromiseStatus::Broken {

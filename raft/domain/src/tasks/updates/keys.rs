@@ -26,7 +26,7 @@ pub(crate) fn assign(
 }
 
 /// Keeps the key of a task that is being deleted, but none of its content.
-pub(crate) fn keep(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
+pub(super) fn keep(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
     if task.key.is_none() {
         return Ok(());
     }
@@ -43,7 +43,9 @@ pub(crate) fn keep(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
         }
     }
     let mut remains = Task { title: None, work: None, draft: None, ..task.clone() };
-    (remains.metadata, remains.result_uri, remains.error_message) = (None, None, None);
+    remains.metadata = None;
+    remains.result_uri = None;
+    remains.error_message = None;
     remains.target.clear();
     DELETED_TASKS.put(state, task.id, &remains)
 }

@@ -22,12 +22,19 @@ impl TaskUpdate {
             let took = tick.saturating_sub(work.began_tick);
             work.worked_ticks = work.worked_ticks.saturating_add(took);
         }
-        (work.stage, work.until_tick, work.is_deadline_extended) = (stage, None, false);
-        (work.reviewer, work.attention_reason, work.reason) = (None, None, None);
+        work.stage = stage;
+        work.until_tick = None;
+        work.is_deadline_extended = false;
+        work.reviewer = None;
+        work.attention_reason = None;
+        work.reason = None;
         work.first_reviewer = None;
         if let Some(code) = &mut work.code {
-            (code.merger, code.approval, code.blocked) = (None, None, None);
-            (code.is_handed_over, code.is_follow_up) = (false, None);
+            code.merger = None;
+            code.approval = None;
+            code.blocked = None;
+            code.is_handed_over = false;
+            code.is_follow_up = None;
             code.is_check_pending.take_if(|_| stage != Stage::Review);
             code.hold = None;
             code.is_recheck.take_if(|_| !matches!(stage, Stage::Ready | Stage::InProgress));
@@ -52,13 +59,15 @@ impl TaskUpdate {
         }
         self.enter(Stage::InProgress, context.now.tick);
         let work = &mut self.work;
-        (work.earlier_tokens, work.latest_tokens) = (work.tokens(), None);
+        work.earlier_tokens = work.tokens();
+        work.latest_tokens = None;
         work.epoch = work.epoch.next();
         // The prompt has all comments so far, but a recheck may need no prompt.
         if work.code.as_ref().is_none_or(|code| code.is_recheck != Some(true)) {
             work.has_new_comment = None;
         }
-        (work.began_tick, work.began_at) = (context.now.tick, context.now.at);
+        work.began_tick = context.now.tick;
+        work.began_at = context.now.at;
         // People have no hooks that would show their progress.
         if !work.owner.as_deref().is_some_and(people::is_person) {
             self.set_deadline(context.now.tick);
@@ -68,7 +77,9 @@ impl TaskUpdate {
 
     /// Assigns the task to a conversation or person.
     pub(crate) fn assign_to(&mut self, context: &mut Context<'_>, to: &str) -> Result<(), Fault> {
-        (self.work.owner, self.work.started, self.work.refusals) = (Some(to.into()), None, 0);
+        self.work.owner = Some(to.into());
+        self.work.started = None;
+        self.work.refusals = 0;
         if context.has(Rule::PushedResultsAreChecked) {
             self.work.check_failures = None;
         }
@@ -170,7 +181,8 @@ pub(crate) fn renew(update: &mut TaskUpdate, tick: u64) {
     let last = work.began_tick.saturating_add(team::ASSIGNMENT_TICKS_MAX);
     let wanted = tick.saturating_add(work.lease()).min(last);
     if work.until_tick.is_some_and(|until| until < wanted) {
-        (work.until_tick, work.is_deadline_extended) = (Some(wanted), false);
+        work.until_tick = Some(wanted);
+        work.is_deadline_extended = false;
     }
 }
 
@@ -213,7 +225,8 @@ pub(crate) fn list_answers(state: &dyn Read, parent: &Workflow) -> Result<String
             step.evidence.map(|it| it.output).filter(|it| !it.is_empty()).unwrap_or(step.text)
         });
         let answer = texts::truncate(answer.unwrap_or_default().trim(), chars_max);
-        let (mark, title) = (if is_done { '✓' } else { '✗' }, task.title.unwrap_or_default());
+        let mark = if is_done { '✓' } else { '✗' };
+        let title = task.title.unwrap_or_default();
         let colon = if answer.is_empty() { "" } else { ": " };
         let answer = answer.replace('\n', "\n  ");
         lines.push(format!("- {mark} #{} {title}{colon}{answer}", task.id));
@@ -239,10 +252,12 @@ pub(crate) fn add_submission(
     output: String,
 ) -> Result<(), Fault> {
     if let Some(code) = &mut update.work.code {
-        (code.result, code.remarks, code.interruption) = (None, None, None);
+        code.result = None;
+        code.remarks = None;
+        code.interruption = None;
     }
-    (update.work.refusals, update.work.submissions) =
-        (0, update.work.submissions.saturating_add(1));
+    update.work.refusals = 0;
+    update.work.submissions = update.work.submissions.saturating_add(1);
     let text = texts::truncate(&output, team::NOTE_CHARS_MAX);
     let evidence = Some(Evidence { output, ..Evidence::default() });
     let detail = (context.has(Rule::StepsHaveDetails)).then_some(detail);

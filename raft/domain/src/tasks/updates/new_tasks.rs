@@ -31,7 +31,7 @@ pub(crate) fn new(context: &mut Context<'_>, wanted: &NewTask<'_>) -> Result<Tas
 }
 
 /// Creates a pending task whose author has this id, or else is the caller.
-pub(crate) fn new_by(
+fn new_by(
     context: &mut Context<'_>,
     wanted: &NewTask<'_>,
     author: Option<&str>,

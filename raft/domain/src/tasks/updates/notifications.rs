@@ -38,7 +38,8 @@ pub(crate) fn send(
     to: &str,
     news: TaskNews<'_>,
 ) -> Result<(), Fault> {
-    let (task, work) = (&update.task, &update.work);
+    let task = &update.task;
+    let work = &update.work;
     if matches!(news, TaskNews::Edited { .. } | TaskNews::Commented { .. })
         && !routing::may_instruct(context.state, work)?
     {
@@ -73,7 +74,7 @@ fn owner(update: &TaskUpdate) -> Option<&str> {
         .filter(|owner| *owner != update.by && update.work.started.is_none())
 }
 
-pub(crate) fn assigned(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
+pub(super) fn assigned(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
     let Some(to) = owner(update) else { return Ok(()) };
     let author = people::name_of(context.state, &update.task.created_by)?;
     let brief = short_brief(context, update)?;
@@ -104,7 +105,7 @@ pub(crate) fn notify_submitted(
     send(context, update, to, TaskNews::Submitted { by: &by, comment, evidence, check })
 }
 
-pub(crate) fn accepted(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
+pub(super) fn accepted(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
     let Some(to) = owner(update) else { return Ok(()) };
     send(context, update, to, TaskNews::Approved)
 }

@@ -13,7 +13,7 @@ use crate::{NodeId, Rule, TaskId, chat, tables};
 
 /// Makes the queue follow the stage and hold of a task that is being saved, and corrects the task's
 /// merger. Returns the task that has become first in its place.
-pub(crate) fn follow_task(
+pub(super) fn follow_task(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<Option<TaskId>, Fault> {
@@ -22,7 +22,8 @@ pub(crate) fn follow_task(
     let Some(id) = update.work.repo().filter(|_| was_queued || is_queued) else { return Ok(None) };
     let mut repo = tables::REPOS.require(context.state, id)?;
     let Ok(Target { queue, .. }) = repo.target_mut(update.work.branch()) else { return Ok(None) };
-    let (task, can_merge) = (update.task.id, is_queued && update.work.hold().is_none());
+    let task = update.task.id;
+    let can_merge = is_queued && update.work.hold().is_none();
     let before = mergers::unheld(context.state, queue).take(2).collect::<Result<Vec<_>, _>>()?;
     let first = before.first().copied().unwrap_or(task);
     if !is_queued {
@@ -63,7 +64,7 @@ fn keep_ahead(queue: &mut [TaskId], first: TaskId, released: TaskId) {
 
 /// Gives a merger to the task that has become first. From state version 15 on that is the merger of
 /// the `previous` one, which may have checked this task already.
-pub(crate) fn advance(
+pub(super) fn advance(
     context: &mut Context<'_>,
     id: TaskId,
     previous: &Task,
@@ -87,10 +88,13 @@ pub(crate) fn choose_merger(update: &mut TaskUpdate, candidates: &[NodeId], tick
         let has_result = code.result.as_ref().is_some_and(|result| result.copies.contains(node));
         (code.merger == Some(*node), own != Some(*node), !has_result, *node)
     });
-    (code.merger, code.blocked) = (merger, None);
-    (work.until_tick, work.is_deadline_extended) = (None, false);
+    code.merger = merger;
+    code.blocked = None;
+    work.until_tick = None;
+    work.is_deadline_extended = false;
     if merger.is_some() {
-        (work.epoch, work.began_tick) = (work.epoch.next(), tick);
+        work.epoch = work.epoch.next();
+        work.began_tick = tick;
         update.set_deadline(tick);
     }
 }

@@ -25,7 +25,8 @@ pub(crate) fn save(
         }
         tables::TASKS_BY_STATUS.put(context.state, (after.status_number(), after.id), &())?;
     }
-    let (old, new) = (before.and_then(Task::open_target), after.open_target());
+    let old = before.and_then(Task::open_target);
+    let new = after.open_target();
     if old != new {
         if let Some(old) = old {
             tables::TASK_TARGETS.delete(context.state, (old, after.id))?;
@@ -34,7 +35,8 @@ pub(crate) fn save(
             tables::TASK_TARGETS.put(context.state, (new, after.id), &())?;
         }
     }
-    let (old, new) = (before.and_then(indexes::timer), indexes::timer(after));
+    let old = before.and_then(indexes::timer);
+    let new = indexes::timer(after);
     if old != new {
         if let Some(old) = old {
             due::disarm(context.state, &old)?;
@@ -81,8 +83,9 @@ pub(crate) fn forget(context: &mut Context<'_>, task: &Task) -> Result<(), Fault
 }
 
 /// Updates the rows that a task has in the indexes of the board.
-pub(crate) fn reindex(state: &mut dyn Store, before: &Task, after: &Task) -> Result<(), Fault> {
-    let (old, new) = (indexes::index_keys(before), indexes::index_keys(after));
+pub(super) fn reindex(state: &mut dyn Store, before: &Task, after: &Task) -> Result<(), Fault> {
+    let old = indexes::index_keys(before);
+    let new = indexes::index_keys(after);
     for key in old.iter().filter(|key| !new.contains(key)) {
         state.delete(key)?;
     }
@@ -93,7 +96,7 @@ pub(crate) fn reindex(state: &mut dyn Store, before: &Task, after: &Task) -> Res
 }
 
 /// Deletes the board's rows of a deleted task.
-pub(crate) fn forget_board_rows(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
+fn forget_board_rows(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
     tables::PROPOSED_PLANS.delete_if_present(state, task.id)?;
     let mut keys = indexes::index_keys(task);
     for row in state.scan(tables::STEPS.prefix_range::<TaskId>(task.id), Direction::Forward) {

@@ -53,10 +53,7 @@ impl TaskUpdate {
     }
 
     /// Moves the started tasks that depend on a task to the stage that it now allows.
-    pub(crate) fn enqueue_dependents(
-        context: &mut Context<'_>,
-        task: TaskId,
-    ) -> Result<(), CommandError> {
+    fn enqueue_dependents(context: &mut Context<'_>, task: TaskId) -> Result<(), CommandError> {
         let mut notifications_left = 0..team::ALERTED_MAX;
         for id in lookup::dependents(context.state, task)? {
             let mut other = Self { by: chat::CLUSTER.into(), ..Self::load_any(context, id)? };
@@ -79,7 +76,8 @@ impl TaskUpdate {
 
     fn write(&self, context: &mut Context<'_>) -> Result<(), Fault> {
         let mut after = Task { work: Some(self.work.clone()), ..self.task.clone() };
-        (after.draft, after.ttl) = (None, None);
+        after.draft = None;
+        after.ttl = None;
         after.set_stage(self.work.stage, context.now);
         if self.work.stage == Stage::Done {
             after.progress = PROGRESS_MAX;
@@ -111,7 +109,8 @@ impl TaskUpdate {
         if !self.is_to_do() {
             return self.save(context);
         }
-        let (stage, epoch) = (self.task.stage(), self.work.epoch);
+        let stage = self.task.stage();
+        let epoch = self.work.epoch;
         let draft = Some(Box::new(Workflow { stage: Stage::default(), ..self.work }));
         let mut after = Task { draft, ..self.task.clone() };
         // Once a to-do is claimed, the author of its last change counts as its owner.
@@ -142,7 +141,7 @@ pub(crate) fn update_dependents(
 }
 
 /// Drops the checkpoint's session if the task has lost the owner whose session it is.
-pub(crate) fn forget_old_session(update: &mut TaskUpdate) {
+fn forget_old_session(update: &mut TaskUpdate) {
     let before = update.task.work.as_ref().and_then(|work| work.owner.as_ref());
     if before.is_some()
         && before != update.work.owner.as_ref()
@@ -153,10 +152,7 @@ pub(crate) fn forget_old_session(update: &mut TaskUpdate) {
 }
 
 /// Sets the timers for the tasks that may wait for a task which has just been written.
-pub(crate) fn schedule_followers(
-    context: &mut Context<'_>,
-    update: &TaskUpdate,
-) -> Result<(), Fault> {
+fn schedule_followers(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
     if !context.has(Rule::TasksLandAsChanges)
         || (update.work.code.is_none() && update.work.parent.is_none())
     {
@@ -197,7 +193,7 @@ pub(crate) fn outdated_dependents(state: &dyn Read, task: TaskId) -> Result<Vec<
 }
 
 /// Fits a parent's plan to the stage and budget that a command has given it.
-pub(crate) fn fit_plan(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
+fn fit_plan(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
     let stage = update.work.stage;
     let Some(plan) = &mut update.work.breakdown else { return Ok(()) };
     if stage == Stage::Cancelled {
@@ -221,10 +217,12 @@ pub(crate) fn update_parent(context: &mut Context<'_>, update: &TaskUpdate) -> R
         return schedule_plan_step(context, update.task.id, &update.work);
     };
     let Some(before) = lookup::task(context.state, id)? else { return Ok(()) };
-    let (mut after, new) = (before.clone(), &update.work);
+    let mut after = before.clone();
+    let new = &update.work;
     let Some(Workflow { breakdown: Some(plan), .. }) = &mut after.work else { return Ok(()) };
     for (count, stage) in [(&mut plan.done, Stage::Done), (&mut plan.cancelled, Stage::Cancelled)] {
-        let (was, is) = (u32::from(old.stage == stage), u32::from(new.stage == stage));
+        let was = u32::from(old.stage == stage);
+        let is = u32::from(new.stage == stage);
         *count = count.saturating_add(is).saturating_sub(was);
     }
     if let Some(used) = new.tokens() {

@@ -12,12 +12,13 @@ use crate::tasks::updates::rows;
 use crate::{Rule, chat, cluster, texts};
 
 /// Updates the index for a schedule that was written, or the schedule for its occurrence.
-pub(crate) fn on_saved(
+pub(super) fn on_saved(
     context: &mut Context<'_>,
     before: Option<&Task>,
     after: &Task,
 ) -> Result<(), Fault> {
-    let (old, new) = (before.and_then(Task::schedule_key), after.schedule_key());
+    let old = before.and_then(Task::schedule_key);
+    let new = after.schedule_key();
     if old != new {
         old.map_or(Ok(()), |key| SCHEDULES.delete(context.state, key))?;
         new.map_or(Ok(()), |key| SCHEDULES.put(context.state, key, &()))?;

@@ -89,7 +89,8 @@ impl TaskUpdate {
     pub(crate) fn add_detailed_step(
         &mut self,
         context: &mut Context<'_>,
-        (kind, detail): (StepKind, Option<StepDetail>),
+        kind: StepKind,
+        detail: Option<StepDetail>,
         text: &str,
     ) -> Result<(), Fault> {
         let detail = detail.filter(|_| context.has(Rule::StepsHaveDetails));
@@ -116,7 +117,8 @@ impl TaskUpdate {
         kind: StepKind,
         text: &str,
     ) -> Result<Step, Fault> {
-        let (by, text) = (self.by.clone(), text.into());
+        let by = self.by.clone();
+        let text = text.into();
         Ok(Step {
             at: context.now.at,
             by,

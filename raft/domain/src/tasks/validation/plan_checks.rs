@@ -14,9 +14,6 @@ use crate::{repos, texts};
 
 /// Checks the plan of a task in the repository `parent_project`. Returns the subtasks as they are
 /// stored, or the first problem.
-///
-/// # Errors
-/// A fault if the state cannot be read.
 pub fn check_plan(
     state: &dyn Read,
     parent_project: &str,
@@ -26,7 +23,7 @@ pub fn check_plan(
 }
 
 /// Returns the names of the added repositories.
-pub(crate) fn repository_names(state: &dyn Read) -> Result<Vec<String>, Fault> {
+pub(super) fn repository_names(state: &dyn Read) -> Result<Vec<String>, Fault> {
     let added = repos::all(state)?.into_iter().filter(|repo| repo.target.is_some());
     Ok(added.map(|repo| repo.name).collect())
 }
@@ -113,7 +110,8 @@ fn dependencies(name: &str, own: u32, given: &[u32], count: usize) -> Result<Vec
 /// Returns the positions of a plan's subtasks, each after its dependencies.
 pub(crate) fn dependency_order(plan: &[Subtask]) -> Result<Vec<u32>, Rejection> {
     let mut left: BTreeMap<u32, &Subtask> = (1_u32..).zip(plan).collect();
-    let (mut order, mut path) = (Vec::new(), Vec::<u32>::new());
+    let mut order = Vec::new();
+    let mut path = Vec::<u32>::new();
     while let Some(position) = path.pop().or_else(|| left.keys().next().copied()) {
         let after = left.get(&position).map(|it| it.after.as_slice()).unwrap_or_default();
         let Some(needed) = after.iter().copied().find(|it| left.contains_key(it)) else {

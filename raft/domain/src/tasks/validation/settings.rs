@@ -133,7 +133,8 @@ pub(crate) fn needs(
         }
     }
     // A new task has no dependents, so the walk follows dependents.
-    let (mut behind, mut next) = (BTreeSet::new(), lookup::dependents(state, task)?);
+    let mut behind = BTreeSet::new();
+    let mut next = lookup::dependents(state, task)?;
     while let Some(other) = next.pop() {
         if needs.contains(&other) {
             return refuse(format!(
@@ -159,12 +160,14 @@ pub(crate) fn resolve_profile(
 ) -> Result<(), CommandError> {
     let Some(name) = &placement.profile else { return Ok(()) };
     let profile = profiles::existing(state, name)?;
-    let (name, agent) = (profile.name, profile.settings.agent);
+    let name = profile.name;
+    let agent = profile.settings.agent;
     if placement.agent.as_ref().is_some_and(|given| !given.eq_ignore_ascii_case(&agent)) {
         let rule = format!("differs from that of the profile {name}; give only one of the two");
         return Err(Rejection::invalid("agent", rule).into());
     }
-    (placement.profile, placement.agent) = (Some(name), Some(agent));
+    placement.profile = Some(name);
+    placement.agent = Some(agent);
     Ok(())
 }
 
