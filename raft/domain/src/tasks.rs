@@ -1,12 +1,8 @@
 //! Tasks: work that people and conversations give each other.
 //!
-//! ```text
-//! unconfirmed → waiting → ready → in progress ⇄ review → (merging →) done
-//!                           ↑──────────┘ └→ escalated: a person assigns or cancels it
-//! ```
-//!
 //! Every task has a [`Stage`], and its status is a projection of that stage. [`Action::stages`]
-//! says which actions a stage allows. A task's id is the next number of a counter.
+//! says which actions a stage allows, and [`TRANSITIONS`] which stages follow it. A task's id is
+//! the next number of a counter.
 //!
 //! A task with acceptance criteria is assigned, submitted with evidence, and approved by someone
 //! other than its owner. Each assignment has an epoch and a lease, and commands for an earlier
@@ -59,7 +55,8 @@ pub(crate) use landing::pull_requests::observe_pull_request;
 pub use model::{
     Action, Approved, Breakdown, CodeChange, Commits, Hold, LandingNotes, Outcome, PauseCause,
     PauseChange, Phase, Promise, PromiseStatus, PullRequest, PullRequestState, Remarks, Schedule,
-    Stage, Started, Step, StepDetail, StepKind, Task, WorkerConfig, Workflow,
+    Stage, Started, Step, StepDetail, StepKind, TRANSITIONS, Task, Transition, WorkerConfig,
+    Workflow,
 };
 pub(crate) use model::{History, TaskTotals};
 pub use queries::briefs::{brief, comments_for_owner, comments_for_prompt, plan_notes};

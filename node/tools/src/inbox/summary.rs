@@ -27,7 +27,7 @@ impl Inbox {
             id: task.id.to_string(),
             title: task.title.unwrap_or_default(),
         });
-        Ok((Rule::WorkIsCounted.holds_at(version)).then(|| Summary {
+        Ok(Rule::WorkIsCounted.holds_at(version).then(|| Summary {
             since: since.map(time::text),
             finished: work.done,
             tasks: tasks.collect(),

@@ -8,6 +8,7 @@ mod remarks;
 mod schedule;
 mod stages;
 mod task;
+mod transitions;
 mod worker_config;
 mod workflow;
 
@@ -21,6 +22,7 @@ pub use schedule::{PauseCause, PauseChange, Schedule};
 pub use stages::{Action, Stage};
 pub use task::Task;
 pub(crate) use task::{TaskTotals, next_updated_at, number};
+pub use transitions::{TRANSITIONS, Transition};
 pub use worker_config::WorkerConfig;
 pub(crate) use workflow::{History, machine, over_limit};
 pub use workflow::{Promise, PromiseStatus, Started, Workflow};

@@ -20,5 +20,6 @@ mod script;
 mod scripts;
 mod senders;
 mod todos;
+mod transitions;
 mod visits;
 mod webhooks;

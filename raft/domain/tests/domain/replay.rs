@@ -1,9 +1,11 @@
 //! The replay: every state version must keep giving the same answers, events and rows.
 //!
-//! `tests/golden/replay/` has a line for each seeded log and each script, with a hash of its entries
-//! and one of their effects. `UPDATE_GOLDENFILES=1` adds lines, and follows an edited script, but
-//! never accepts other effects for the same entries. To find the first entry that differs, compare
-//! the output of `NEXUS_TEST_REPLAY='NAME' ops/test replay::` at two commits.
+//! `tests/golden/replay/` has a line for each seeded log and each script, with a hash of its
+//! entries and one of their effects. `UPDATE_GOLDENFILES=1` adds lines, and follows an edited
+//! script, but never accepts other effects for the same entries.
+//!
+//! To find the first entry that differs, run `NEXUS_TEST_REPLAY=NAME ops/test replay::` at two
+//! commits, and compare `tmp/replay.txt` in the build folder.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -14,6 +16,7 @@ use nexus_domain::{Entry, MemoryStore, Overlay, SUPPORTED, apply, codec, digest,
 use sha2::{Digest as _, Sha256};
 
 use crate::script;
+use crate::transitions::Observed;
 
 /// The seeds of each version. The log of an even one begins with the version before.
 const SEEDS: [u64; 4] = [1, 2, 3, 4];
@@ -29,8 +32,10 @@ struct Record {
 
 impl Record {
     /// Applies a log, each entry as a batch of its own.
-    fn of(name: &str, log: &[Entry]) -> Self {
-        let is_shown = std::env::var("NEXUS_TEST_REPLAY").is_ok_and(|shown| shown == name);
+    fn of(name: &str, log: &[Entry], observed: &mut Observed) -> Self {
+        observed.begin_log();
+        let is_shown = std::env::var_os("NEXUS_TEST_REPLAY").is_some_and(|shown| shown == name);
+        let mut shown = String::new();
         let mut store = MemoryStore::default();
         let mut entries = Sha256::new();
         let mut effects = Sha256::new();
@@ -40,6 +45,7 @@ impl Record {
             let answer = apply(&mut overlay, entry, &mut events).unwrap();
             digest::seal(&mut overlay, entry.index).unwrap();
             store.absorb(overlay.into_changes());
+            observed.record(&store, entry, &events);
             let state = digest::read(&store).unwrap();
             entries.update(entry.index.to_be_bytes());
             entries.update(codec::encode_entry(&entry.stamp, &entry.proposal));
@@ -47,15 +53,20 @@ impl Record {
             effects.update(format!("{events:?}"));
             effects.update([state.content, state.bookkeeping].concat());
             if is_shown {
-                println!("{} {entry:?}\n  {answer:?} {events:?}", short(effects.clone()));
+                let hash = short(effects.clone());
+                writeln!(shown, "{entry:?}\n  {hash} {answer:?} {events:?}").unwrap();
             }
+        }
+        if is_shown {
+            std::fs::write(Path::new(env!("CARGO_TARGET_TMPDIR")).join("replay.txt"), shown)
+                .unwrap();
         }
         Self { entries: short(entries), effects: short(effects) }
     }
 }
 
 fn short(hash: Sha256) -> String {
-    format!("{:016x}", u64::from_be_bytes(hash.finalize()[..8].try_into().unwrap()))
+    format!("{:016x}", u64::from_be_bytes(*hash.finalize().first_chunk().unwrap()))
 }
 
 fn tests_folder() -> PathBuf {
@@ -63,7 +74,7 @@ fn tests_folder() -> PathBuf {
 }
 
 /// Returns a seed's log for a state version.
-pub(crate) fn seeded_log(version: u32, seed: u64) -> Vec<Entry> {
+fn seeded_log(version: u32, seed: u64) -> Vec<Entry> {
     let mut sequence = Sequence::new(seed + 100 * u64::from(version));
     let mut log = Vec::new();
     for held in [version - u32::from(seed.is_multiple_of(2)), version] {
@@ -76,7 +87,7 @@ pub(crate) fn seeded_log(version: u32, seed: u64) -> Vec<Entry> {
 }
 
 /// Returns the name and the entries of each script.
-pub(crate) fn script_logs() -> impl Iterator<Item = (String, Vec<Entry>)> {
+fn script_logs() -> impl Iterator<Item = (String, Vec<Entry>)> {
     let root = tests_folder().join("scripts");
     let mut paths = vec![root.clone()];
     std::iter::from_fn(move || {
@@ -123,18 +134,18 @@ fn compare(file: &str, found: &BTreeMap<String, Record>, are_editable: bool) {
 
 #[test]
 fn every_state_version_keeps_its_effects() {
-    let mut found = BTreeMap::new();
+    let mut observed = Observed::default();
+    let mut seeded = BTreeMap::new();
     for version in 1..=SUPPORTED {
         for seed in SEEDS {
             let name = format!("v{version:02}/{seed}");
-            found.insert(name.clone(), Record::of(&name, &seeded_log(version, seed)));
+            let record = Record::of(&name, &seeded_log(version, seed), &mut observed);
+            seeded.insert(name, record);
         }
     }
-    compare("seeds.txt", &found, false);
-}
-
-#[test]
-fn every_script_keeps_its_effects() {
-    let found = script_logs().map(|(name, log)| (name.clone(), Record::of(&name, &log)));
-    compare("scripts.txt", &found.collect(), true);
+    compare("seeds.txt", &seeded, false);
+    let scripts =
+        script_logs().map(|(name, log)| (name.clone(), Record::of(&name, &log, &mut observed)));
+    compare("scripts.txt", &scripts.collect(), true);
+    observed.check();
 }

@@ -102,7 +102,7 @@ pub(super) fn follow_update(
     let is_own = update.work.workers().contains(&update.by);
     match change.status.status() {
         None | Some(TaskStatus::Running) if is_own => {
-            lifecycle::renew(&mut update, context.now.tick)
+            lifecycle::renew(&mut update, context.now.tick);
         }
         None => update.check_can_manage()?,
         Some(TaskStatus::Running) => claim(context, &mut update)?,

@@ -92,8 +92,8 @@ fn new_by(
     Ok(task)
 }
 
-/// Creates a task on behalf of an author, with settings from [`Workflow::inherited`]. The entry needs
-/// no caller. [`TaskUpdate::launch`] then starts the task.
+/// Creates a task on behalf of an author, with settings from [`Workflow::inherited`]. The entry
+/// needs no caller. [`TaskUpdate::launch`] then starts the task.
 pub(crate) fn derive(
     context: &mut Context<'_>,
     author: &str,
