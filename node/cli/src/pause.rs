@@ -1,4 +1,4 @@
-//! Lends the data folder of a running node to a command, such as `nexus recover`.
+//! Pauses a running node, so that a command such as `nexus recover` can change its data folder.
 //!
 //! The command locks a file, and restarts the node, which waits for that lock before it opens
 //! anything. So the node keeps its process id, its flags and its supervisor, and it returns however

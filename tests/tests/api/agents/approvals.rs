@@ -194,7 +194,7 @@ async fn a_prompt_in_a_terminal_waits_for_the_answer_to_its_request() {
     }
     let desk = Desk::start().await;
     let binary = nexus_tests::command::binary();
-    let script = "\"$0\" runs start claude 'mend it' --on desk; echo ended $?; read -r line";
+    let script = "\"$0\" runs start claude 'fix it' --on desk; echo ended $?; read -r line";
     for (name, answer, outcome) in [
         ("lap", &["deny", "lap"][..], "denied your request"),
         ("sofa", &["allow", "sofa", "send"], "ended 0"),

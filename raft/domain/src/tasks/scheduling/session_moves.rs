@@ -1,5 +1,4 @@
-//! When a started agent moves to another machine, its task moves too, and continues under that
-//! machine's offer.
+//! Moves a task to the machine to which its agent's session has moved.
 
 use alloc::format;
 
