@@ -53,7 +53,7 @@
 //!    ([`system`]). Add the queries that read the result.
 //! 4. Add to `invariants` what must hold between its rows and others.
 //! 5. Test it: one script for each situation, including every refusal, in
-//!    `tests/scripts/<family>/`; `tests/domain/script/` defines the words of the scripts. Teach
+//!    `tests/scripts/<family>/`; `nexus-script` defines the words of the scripts. Teach
 //!    `testing::Sequence` and `tests/domain/common` to generate the command, and list it in
 //!    `tests/domain/properties.rs`. If its cost could grow with the state, measure that in
 //!    `tests/domain/families/`.

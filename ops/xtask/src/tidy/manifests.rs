@@ -9,7 +9,7 @@ use crate::{Finding, Tree};
 /// the `node/` crates in its row may use.
 const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-ids", &[]),
-    ("nexus-domain", &["nexus-domain", "nexus-ids"]),
+    ("nexus-domain", &["nexus-domain", "nexus-ids", "nexus-script"]),
     ("bindgen", &[]),
     ("nexus-macros", &[]),
     ("nexus-rt", &["nexus-macros"]),
@@ -66,6 +66,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("nexus-libfuzzer", &["nexus-fuzz"]),
     ("nexus-history", &[]),
+    ("nexus-script", &["nexus-domain"]),
     (
         "nexus-simulation",
         &[
@@ -88,6 +89,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "nexus-node",
             "nexus-tests",
             "nexus-fuzz",
+            "nexus-script",
             "nexus-contract",
             "nexus-transport",
             "nexus-domain",

@@ -16,7 +16,6 @@ mod properties;
 mod replay;
 mod requests;
 mod schedules;
-mod script;
 mod scripts;
 mod senders;
 mod todos;

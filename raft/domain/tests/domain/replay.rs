@@ -15,7 +15,6 @@ use nexus_domain::testing::Sequence;
 use nexus_domain::{Entry, MemoryStore, Overlay, SUPPORTED, apply, codec, digest, system};
 use sha2::{Digest as _, Sha256};
 
-use crate::script;
 use crate::transitions::Observed;
 
 /// The seeds of each version. The log of an even one begins with the version before.
@@ -95,7 +94,8 @@ fn script_logs() -> impl Iterator<Item = (String, Vec<Entry>)> {
             let path = paths.pop()?;
             let Ok(inside) = std::fs::read_dir(&path) else {
                 let name = path.strip_prefix(&root).unwrap().to_str().unwrap().to_owned();
-                return Some((name, script::entries(&std::fs::read_to_string(&path).unwrap())));
+                let script = std::fs::read_to_string(&path).unwrap();
+                return Some((name, nexus_script::entries(&script).unwrap()));
             };
             paths.extend(inside.map(|entry| entry.unwrap().path()));
         }

@@ -1,4 +1,4 @@
-//! The language of the scripts.
+//! The language of the state machine's test scripts, which [`Runner`] describes.
 
 mod agents;
 mod base;
@@ -47,7 +47,7 @@ const HINTS_MAX: usize = 3;
 /// command's word, and in the place of hints (unless `hints` asks for them) come the first lines of
 /// the cluster's notifications. `two-workers` adds a second machine and a repository to that.
 #[derive(Debug)]
-pub(crate) struct Runner {
+pub struct Runner {
     store: MemoryStore,
     index: u64,
     tick: u64,
@@ -150,10 +150,13 @@ impl goldenscript::Runner for Runner {
 }
 
 /// Returns the entries of a script.
-pub(crate) fn entries(script: &str) -> Vec<Entry> {
+///
+/// # Errors
+/// If a line is no valid command.
+pub fn entries(script: &str) -> Result<Vec<Entry>> {
     let mut runner = Runner { recorded: Some(Vec::new()), ..Runner::default() };
-    goldenscript::generate(&mut runner, script).unwrap();
-    runner.recorded.unwrap()
+    goldenscript::generate(&mut runner, script)?;
+    Ok(runner.recorded.unwrap_or_default())
 }
 
 impl Runner {
