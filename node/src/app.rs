@@ -167,12 +167,25 @@ impl Prepared {
         let lan = Arc::new(Lan::new(&config, cluster.clone(), discovery));
         let name = lan.rename(name).await;
         let context = Context::new(cluster, Arc::clone(&clock), jobs.clone(), &config);
+        let is_new_member = owner::recorded(&context, context.cluster.node()).is_none();
         let node = Node::new(context, &config, (name, lan), metrics, stop);
         let questions = PeerRequestHandler::new(BinaryServer::new(jobs.clone()), &node.agents);
         node.cluster.set_ask_handler(Arc::new(questions));
         let shared = shared_state(node, &config, (token.clone(), &url), &jobs);
         let web = WebUi::open(Arc::clone(&shared), &token, config.http.port());
-        Ok(App { listener, bus, url, shared, web, config, lock, jobs, clock, started_at })
+        Ok(App {
+            listener,
+            bus,
+            url,
+            shared,
+            web,
+            config,
+            lock,
+            jobs,
+            clock,
+            started_at,
+            is_new_member,
+        })
     }
 }
 
@@ -189,6 +202,8 @@ pub(crate) struct App {
     jobs: Jobs,
     clock: Arc<dyn Clock>,
     started_at: u64,
+    /// True if the machine had no owner at the start.
+    is_new_member: bool,
 }
 
 impl App {
@@ -211,18 +226,19 @@ impl App {
         prepared.assemble(entered, discovery, metrics, stop).await
     }
 
-    /// Starts serving, and writes the address to the data folder.
+    /// Starts the node's jobs, and serves.
     pub(crate) fn spawn(self) -> Result<Running, StartError> {
-        let Self { listener, bus, url, shared, web, config, mut lock, jobs, clock, started_at } =
-            self;
-        let node = Arc::clone(&shared.node);
+        self.spawn_jobs();
+        self.serve()
+    }
+
+    fn spawn_jobs(&self) {
+        let Self { shared, config, jobs, clock, .. } = self;
+        let node = &shared.node;
         node.notifier.start(shared.guard.url());
-        let mut served = vec![serve(&node, listener, server::router(Arc::clone(&web)))];
-        served.extend(bus.map(|bus| bus.serve(Arc::clone(&shared), &jobs)));
-        jobs.spawn("agent tokens", AgentServer::new(Arc::clone(&shared), &config).run());
+        jobs.spawn("agent tokens", AgentServer::new(Arc::clone(shared), config).run());
         jobs.spawn("lan", Arc::clone(&node.lan).follow(jobs.token()));
         jobs.spawn("presence", Arc::clone(&node.presence).run(jobs.clone(), jobs.token()));
-        let is_new_member = owner::recorded(&node.context, node.cluster.node()).is_none();
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
         jobs.spawn("outbox", posting::send_queued(node.context.clone(), jobs.token()));
         jobs.spawn("rights", Arc::clone(&node.agents.grant_enforcer).run(jobs.token()));
@@ -237,28 +253,36 @@ impl App {
         let schedules = nexus_node_tools::work::schedules::run;
         jobs.spawn("schedules", schedules(node.context.clone(), node.stopping.clone()));
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
-        jobs.spawn("name", Arc::clone(&node).sync_name(jobs.token()));
+        jobs.spawn("name", Arc::clone(node).sync_name(jobs.token()));
         jobs.spawn("owner", owner::follow(node.context.clone(), jobs.token()));
-        jobs.spawn("first read", Arc::clone(&node).first_read(jobs.token()));
+        jobs.spawn("first read", Arc::clone(node).first_read(jobs.token()));
         let files = config.invite_files.clone();
-        jobs.spawn("invite files", invite_files::write(Arc::clone(&node), files, jobs.token()));
+        jobs.spawn("invite files", invite_files::write(Arc::clone(node), files, jobs.token()));
         let daily = DailyBackups {
             context: node.context.clone(),
             replicas: Arc::clone(&node.agents.repos.replicas),
             keep: config.backups,
         };
-        jobs.spawn("wakes", follow_wakes(Arc::clone(&node), clock, jobs.token()));
+        jobs.spawn("wakes", follow_wakes(Arc::clone(node), Arc::clone(clock), jobs.token()));
         jobs.spawn("daily backups", daily.run(jobs.token()));
-        jobs.spawn("metrics upkeep", upkeep(Arc::clone(&node), jobs.token()));
+        jobs.spawn("metrics upkeep", upkeep(Arc::clone(node), jobs.token()));
+    }
+
+    /// Starts serving, and writes the address to the data folder.
+    fn serve(self) -> Result<Running, StartError> {
+        let Self { listener, bus, url, shared, web, config, mut lock, jobs, .. } = self;
+        let node = Arc::clone(&shared.node);
+        let mut served = vec![serve(&node, listener, server::router(Arc::clone(&web)))];
+        served.extend(bus.map(|bus| bus.serve(Arc::clone(&shared), &jobs)));
         web.resume();
         config.folder.write_endpoint(&EndpointFile {
             address: url.clone(),
             pid: std::process::id(),
-            started_at,
+            started_at: self.started_at,
         })?;
         lock.set_flag_settings(config.flag_settings.clone());
         lock.set_http_address(&url)?;
-        Ok(Running { url, node, config, lock, jobs, served, is_new_member })
+        Ok(Running { url, node, config, lock, jobs, served, is_new_member: self.is_new_member })
     }
 }
 

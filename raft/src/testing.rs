@@ -61,6 +61,15 @@ impl Cluster {
         identity.save(&newcomer.data)?;
         save_member(&newcomer.data, &member)
     }
+
+    /// Makes all reads see these rows of a state, which neither writes nor timers change.
+    ///
+    /// # Errors
+    /// If the rows cannot be stored.
+    #[cfg(feature = "testing")]
+    pub fn show_state(&self, rows: Vec<(Vec<u8>, Vec<u8>)>) -> std::io::Result<()> {
+        self.core.state.show(rows.into_iter().map(|(key, value)| (key, Some(value))).collect())
+    }
 }
 
 /// Starts a member as [`Cluster::open`] does, and returns its parts.

@@ -13,6 +13,7 @@ mod contract;
 mod delivery;
 mod documents;
 mod fuzz_inputs;
+mod gallery;
 mod hooks;
 mod identities;
 mod inbox_summary;

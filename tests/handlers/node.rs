@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nexus_domain::command::Role;
-use nexus_domain::{SUPPORTED, cluster, system};
+use nexus_domain::{MemoryStore, SUPPORTED, cluster, system};
 use nexus_node::InMemoryNode;
 use nexus_tests::api::{self, Endpoint};
 use nexus_tests::call::Http;
@@ -48,13 +48,46 @@ impl Node {
     }
 
     async fn start(name: &str, settings: &Value, invite: Option<(&InMemoryNode, Role)>) -> Self {
+        let start = async |data: &Path, home: &Path| {
+            let started = Box::pin(InMemoryNode::start(name, data, home, invite)).await;
+            started.unwrap_or_else(|error| panic!("{name} cannot start: {error:#}"))
+        };
+        Self::start_with(name, settings, start).await
+    }
+
+    /// Starts a node that does nothing by itself, for [`Self::show`].
+    pub(crate) async fn without_jobs(name: &str) -> Self {
+        let start = async |data: &Path, home: &Path| {
+            Box::pin(InMemoryNode::start_without_jobs(name, data, home)).await.unwrap()
+        };
+        let node = Self::start_with(name, &Setup::default().settings, start).await;
+        wait::until("the newest state version", TIMEOUT, async || {
+            let read = node.running.cluster().read_local(|view| system::state_version(view));
+            let version = read.unwrap();
+            (version == SUPPORTED).then_some(()).ok_or(version)
+        })
+        .await;
+        node.ignore_activity();
+        node
+    }
+
+    /// Makes all reads see this state.
+    pub(crate) fn show(&self, state: &MemoryStore) {
+        let rows = state.rows().map(|(key, value)| (key.clone(), value.clone()));
+        self.running.cluster().show_state(rows.collect()).unwrap();
+    }
+
+    async fn start_with(
+        name: &str,
+        settings: &Value,
+        start: impl AsyncFnOnce(&Path, &Path) -> InMemoryNode,
+    ) -> Self {
         log::capture();
         let folder = tempfile::tempdir_in(command::scratch()).unwrap();
         let (data, home) = (folder.path().join("data"), folder.path().join("home"));
         std::fs::create_dir(&data).unwrap();
         std::fs::write(data.join("settings.json"), settings.to_string()).unwrap();
-        let started = Box::pin(InMemoryNode::start(name, &data, &home, invite)).await;
-        let running = started.unwrap_or_else(|error| panic!("{name} cannot start: {error:#}"));
+        let running = start(&data, &home).await;
         let endpoint = Endpoint::new(name, Http::at(running.url(), &data, true));
         Self { endpoint, running, data, _folder: folder }
     }

@@ -8,6 +8,7 @@
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusBuilder;
@@ -21,7 +22,7 @@ use nexus_vendors::Homes;
 use tokio_util::sync::CancellationToken;
 
 use super::entry::Entered;
-use super::{Prepared, Running, raft_config};
+use super::{App, Prepared, Running, raft_config};
 
 /// A running node on the in-memory network. Dropping it cancels its jobs.
 #[derive(Debug)]
@@ -44,6 +45,27 @@ impl InMemoryNode {
         home: &Path,
         invite: Option<(&Self, Role)>,
     ) -> anyhow::Result<Self> {
+        let (app, net) = Box::pin(Self::assemble(name, data, home, invite)).await?;
+        Ok(Self { running: app.spawn()?, net })
+    }
+
+    /// Starts a cluster of one that answers requests, and does nothing by itself. It is for
+    /// [`Cluster::show_state`], on whose tasks a worker would otherwise act.
+    ///
+    /// # Errors
+    /// If the settings are invalid, or the node cannot start.
+    pub async fn start_without_jobs(name: &str, data: &Path, home: &Path) -> anyhow::Result<Self> {
+        let (app, net) = Box::pin(Self::assemble(name, data, home, None)).await?;
+        Arc::clone(&app.shared.node).first_read(app.jobs.token()).await;
+        Ok(Self { running: app.serve()?, net })
+    }
+
+    async fn assemble(
+        name: &str,
+        data: &Path,
+        home: &Path,
+        invite: Option<(&Self, Role)>,
+    ) -> anyhow::Result<(App, MemoryNet)> {
         let (prepared, lock) = Prepared::new(load_config(name, data, home)?).await?;
         let Prepared { config, clock, jobs, .. } = &prepared;
         let discovery = lan::start_discovery(config, clock, jobs);
@@ -58,7 +80,7 @@ impl InMemoryNode {
         let entered = Entered { cluster: Cluster::open_in_memory(&net, raft).await?, lock };
         let metrics = PrometheusBuilder::new().build_recorder().handle();
         let app = prepared.assemble(entered, discovery, metrics, CancellationToken::new()).await?;
-        Ok(Self { running: app.spawn()?, net })
+        Ok((app, net))
     }
 
     /// Returns `http://ADDRESS:PORT`.

@@ -66,6 +66,9 @@ pub(crate) struct StateStore {
     root: PathBuf,
     cache: Cache,
     current: RwLock<Arc<Generation>>,
+    /// The state that a test shows to queries, in place of the current one.
+    #[cfg(feature = "testing")]
+    shown: RwLock<Option<Arc<Generation>>>,
 }
 
 impl std::fmt::Debug for StateStore {
@@ -165,6 +168,16 @@ impl Generation {
         Ok(())
     }
 
+    fn view<T>(
+        &self,
+        limit: Option<Duration>,
+        query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let snapshot = DB::snapshot(self);
+        let budget = limit.map(|limit| Budget::new(limit, Instant::now()));
+        query(&View { snapshot: &snapshot, rows: &self.rows, budget })
+    }
+
     fn write_rows(&self, changes: Changes) -> io::Result<()> {
         let mut batch = WriteBatch::with_capacity_bytes(BATCH_CAPACITY_BYTES);
         for (key, change) in &changes {
@@ -245,7 +258,13 @@ impl StateStore {
             text: error.to_string(),
         })?;
         let current = RwLock::new(Arc::new(generation));
-        Ok(Self { root, cache: cache.clone(), current })
+        Ok(Self {
+            root,
+            cache: cache.clone(),
+            current,
+            #[cfg(feature = "testing")]
+            shown: RwLock::default(),
+        })
     }
 
     /// Returns the folder of generations and snapshots.
@@ -305,7 +324,7 @@ impl StateStore {
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        self.view_within(None, query)
+        self.current().view(None, query)
     }
 
     /// Runs a query that may take long, depending on the caller: after [`QUERY_TIMEOUT`] it reads
@@ -317,19 +336,27 @@ impl StateStore {
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        self.view_within(Some(QUERY_TIMEOUT), query)
+        self.queried().view(Some(QUERY_TIMEOUT), query)
     }
 
-    fn view_within<T>(
-        &self,
-        limit: Option<Duration>,
-        query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
-    ) -> Result<T, Fault> {
-        let generation = self.current();
-        let snapshot = generation.snapshot();
-        let budget = limit.map(|limit| Budget::new(limit, Instant::now()));
-        let view = View { snapshot: &snapshot, rows: &generation.rows, budget };
-        query(&view)
+    fn queried(&self) -> Arc<Generation> {
+        #[cfg(feature = "testing")]
+        if let Some(shown) = &*self.shown.read().unwrap_or_else(PoisonError::into_inner) {
+            return Arc::clone(shown);
+        }
+        self.current()
+    }
+
+    /// Makes queries see these rows. The log, and the state that it changes, are left alone.
+    #[cfg(feature = "testing")]
+    pub(crate) fn show(&self, rows: Changes) -> io::Result<()> {
+        let number = self.queried().number.saturating_add(1);
+        let generation =
+            Generation::open(&self.root, number, true, &self.cache).map_err(io::Error::other)?;
+        generation.delete_on_drop.store(true, Ordering::Relaxed);
+        generation.write_rows(rows)?;
+        *self.shown.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(generation));
+        Ok(())
     }
 }
 
@@ -473,7 +500,7 @@ mod tests {
         let store = StateStore::open(folder.path(), &rocks::cache()).unwrap();
         store.current().put(b"key", b"value").unwrap();
         let probe = |limit| {
-            store.view_within(limit, |view| {
+            store.current().view(limit, |view| {
                 let rows = view.scan(KeyRange::prefix(b"k"), Direction::Forward).count();
                 Ok((view.get(b"key")?, rows))
             })
@@ -483,7 +510,7 @@ mod tests {
         assert_eq!(probe(Some(QUERY_TIMEOUT)), Ok((value, 1)));
         let late = probe(Some(Duration::ZERO)).unwrap_err();
         assert!(late.what.contains("longer than 5 s"), "{late}");
-        let scanned = store.view_within(Some(Duration::ZERO), |view| {
+        let scanned = store.current().view(Some(Duration::ZERO), |view| {
             view.scan(KeyRange::prefix(b"k"), Direction::Forward).collect::<Result<Vec<_>, _>>()
         });
         assert!(scanned.is_err(), "{scanned:?}");

@@ -18,10 +18,10 @@ use super::team::{given, list, words};
 use super::{Result, Runner, key, position, text};
 
 impl Runner {
-    /// Creates a team with state version 15, in which only alpha has shop, with the mode `land=`.
-    /// It works on `tasks=` tasks.
+    /// Creates a team with state version 15 (or `version=`), in which only alpha has shop, with the
+    /// mode `land=`. It works on `tasks=` tasks.
     pub(super) fn one_worker(&mut self, args: &mut ArgumentConsumer<'_>) -> Result<String> {
-        self.two_workers(15)?;
+        self.two_workers(key(args, "version")?.unwrap_or(15))?;
         self.line("repo-remove node=50 as=pat")?;
         self.line(&format!("repo-add shop most=4 land={} as=pia", given(args, "land", "merge")))?;
         for _ in 0..key(args, "tasks")?.unwrap_or(1_u32) {

@@ -58,6 +58,8 @@ pub struct Runner {
     shows_hints: bool,
     /// The entries so far, if they are recorded instead of checked.
     recorded: Option<Vec<Entry>>,
+    /// The latest refusal.
+    refusal: Option<String>,
 }
 
 impl Default for Runner {
@@ -72,6 +74,7 @@ impl Default for Runner {
             is_team: false,
             shows_hints: true,
             recorded: None,
+            refusal: None,
         }
     }
 }
@@ -157,6 +160,21 @@ pub fn entries(script: &str) -> Result<Vec<Entry>> {
     let mut runner = Runner { recorded: Some(Vec::new()), ..Runner::default() };
     goldenscript::generate(&mut runner, script)?;
     Ok(runner.recorded.unwrap_or_default())
+}
+
+/// Returns the state after some lines of a script.
+///
+/// # Errors
+/// If a line is no valid command, or is refused.
+pub fn state<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<MemoryStore> {
+    let mut runner = Runner::default();
+    for line in lines {
+        goldenscript::generate(&mut runner, &format!("{line}\n---\n"))?;
+        if let Some(refusal) = runner.refusal {
+            return Err(format!("{line}: {refusal}").into());
+        }
+    }
+    Ok(runner.store)
 }
 
 impl Runner {
@@ -317,6 +335,7 @@ impl Runner {
                 let silent = events.iter().all(|event| *event == Event::Due);
                 assert!(same && silent, "{refusal} left a trace: {events:?}");
                 write!(output, "{}: {refusal}", refusal.code())?;
+                self.refusal = Some(refusal.to_string());
             }
         }
         output.push_str(&team_queries::notifications_after(&self.store, last_notification)?);

@@ -178,10 +178,7 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
                 text: words(args),
                 evidence: evidence(args),
                 change: changes::change(args),
-                remarks: key(args, "asks")?.filter(|asks| *asks).map(|_: bool| tasks::Remarks {
-                    outcome: tasks::Outcome::Question,
-                    ..tasks::Remarks::default()
-                }),
+                remarks: remarks(args),
             }))
         }
         "followed-up" => Report::FollowedUp { text: words(args) },
@@ -209,6 +206,14 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
         },
         word => return Err(format!("{word} is no report").into()),
     })
+}
+
+/// Parses a submission's `asks=`, `answers=` or `gives_up=`.
+fn remarks(args: &mut ArgumentConsumer<'_>) -> Option<tasks::Remarks> {
+    use tasks::Outcome::{Answer, GaveUp, Question};
+    let mut outcomes = [("asks", Question), ("answers", Answer), ("gives_up", GaveUp)].into_iter();
+    let (_, outcome) = outcomes.find(|(name, _)| args.take_key(name) == Some("true"))?;
+    Some(tasks::Remarks { outcome, ..tasks::Remarks::default() })
 }
 
 /// Parses `exit=` (a number, `timeout` or `killed`), `log=`, `flake=` and `red=`.

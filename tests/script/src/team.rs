@@ -4,10 +4,11 @@
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::board::{
-    Comment, Edit, Evidence, Move, Observation, Offer, Placement, Plan, TimeSpec,
+    Comment, Edit, Evidence, Move, Observation, Offer, Placement, Plan, Subtask, TimeSpec,
 };
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
+use nexus_domain::command::schedules::{Repeat, ScheduleAction};
 use nexus_domain::command::{
     BoardCommand, Command, DecisionCommand, PrincipleCommand, ReminderCommand, RoomCommand,
 };
@@ -130,8 +131,18 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             tokens_max: key(args, "tokens")?,
             change: super::changes::plan(args),
             placement: placement(args),
+            is_planned: key(args, "planned")?,
+            is_to_do: key(args, "todo")?,
+            repeat: key(args, "next")?.map(|next| Repeat {
+                every: "1h".into(),
+                time_zone: "UTC".into(),
+                next,
+            }),
             ..Plan::default()
         })),
+        "schedule" => {
+            BoardCommand::Schedule { task: position(args, "task")?, what: schedule_action(args)? }
+        }
         "saw" => BoardCommand::Observe {
             task: position(args, "task")?,
             epoch: key(args, "epoch")?.unwrap_or(Epoch(1)),
@@ -142,6 +153,11 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
                 "began" => Observation::Began(words(args)),
                 "prepared" => Observation::Prepared(CommitId(words(args))),
                 "ended" => Observation::Ended { text: words(args), evidence: evidence(args) },
+                "proposed" => {
+                    let subtask = |title| Subtask { title, ..Subtask::default() };
+                    let subtasks = list(args, "subtasks", "").into_iter().map(subtask).collect();
+                    Observation::Proposed { text: words(args), subtasks }
+                }
                 word => Observation::Failed { why: words(args), was_stopped: word == "stopped" },
             },
         },
@@ -163,6 +179,21 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             BoardCommand::Move { task, epoch, text: words(args), what }
         }
     }))
+}
+
+/// Parses `pause`, `resume NEXT`, `fire DUE NEXT` or `fail DUE WHY`.
+fn schedule_action(args: &mut ArgumentConsumer<'_>) -> Result<ScheduleAction> {
+    Ok(match words(args).as_str() {
+        "pause" => ScheduleAction::Pause,
+        "resume" => ScheduleAction::Resume { next: position(args, "next time")? },
+        "fire" => ScheduleAction::Fire {
+            due: position(args, "due time")?,
+            next: position(args, "next time")?,
+            latest_clock: None,
+        },
+        "fail" => ScheduleAction::Fail { due: position(args, "due time")?, why: words(args) },
+        word => return Err(format!("{word} is no action of a schedule").into()),
+    })
 }
 
 fn edit_or_comment(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<BoardCommand> {
