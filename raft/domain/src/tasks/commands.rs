@@ -4,6 +4,7 @@ pub(super) mod board;
 pub(super) mod creation;
 pub(super) mod edits;
 pub(super) mod expiry;
+mod guard;
 pub(super) mod moves;
 pub(super) mod observations;
 pub(super) mod promises;

@@ -8,7 +8,7 @@ use crate::context::{CommandError, Context};
 use crate::limits::{TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::tasks::model::{Action, Breakdown, Stage, Workflow};
+use crate::tasks::model::{Breakdown, Stage, Workflow};
 use crate::tasks::queries::{lookup, priorities, stacks};
 use crate::tasks::schedules;
 use crate::tasks::updates::new_tasks::{self, NewTask};
@@ -79,8 +79,6 @@ pub(super) fn depend(
     update: &mut TaskUpdate,
     given: &[TaskId],
 ) -> Result<(), CommandError> {
-    update.check_can_manage()?;
-    update.check_stage(Action::Depend, "dependencies can only be changed before a task starts")?;
     schedules::check_needs(&update.task, given)?;
     update.work.needs = settings::needs(context, update.task.id, given)?;
     if context.has(Rule::TasksLandAsChanges)

@@ -1,4 +1,4 @@
-//! The stage changes that conversations and people can request, and their permission checks.
+//! The stage changes that conversations and people can request. `guard` checks who may.
 
 use alloc::format;
 
@@ -8,12 +8,11 @@ use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
-use crate::store::Read;
+use crate::tasks::commands::guard::{self, Comment};
 use crate::tasks::commands::{creation, promises};
 use crate::tasks::landing::{commits, holds};
 use crate::tasks::model::{self, Action, Hold, Stage, StepKind, Task};
 use crate::tasks::plans::parents;
-use crate::tasks::queries::{lookup, machines};
 use crate::tasks::review::{submissions, verdicts};
 use crate::tasks::schedules;
 use crate::tasks::scheduling::releases;
@@ -37,9 +36,7 @@ pub(super) fn run(
     let mut update = load(context, task)?;
     epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&update, epoch))?;
     conversations::mark_active(context)?;
-    if matches!(what, Move::Renew | Move::Release | Move::Submit(_)) {
-        check_own(context.state, &update)?;
-    }
+    guard::permit(context, &update, Action::from(what), Comment::of(text))?;
     if matches!(
         what,
         Move::Confirm | Move::Return | Move::Reopen | Move::Assign { .. } | Move::Depend(_)
@@ -54,11 +51,6 @@ pub(super) fn run(
         Move::Claim => claim(context, &mut update)?,
         Move::Renew => lifecycle::renew(&mut update, context.now.tick),
         Move::Release => releases::release(context, &mut update, text)?,
-        Move::Submit(_) if update.work.started.is_some() => {
-            let why = "end your turn instead: your last answer and your changes are submitted \
-                automatically";
-            return Err(update.conflict(why).into());
-        }
         Move::Submit(evidence) => {
             commits::check_diff_is_pushed(context, &update, &evidence.diff)?;
             submissions::submit(context, &mut update, text, evidence, None)?;
@@ -105,7 +97,10 @@ pub(super) fn follow_update(
             lifecycle::renew(&mut update, context.now.tick);
         }
         None => update.check_can_manage()?,
-        Some(TaskStatus::Running) => claim(context, &mut update)?,
+        Some(TaskStatus::Running) => {
+            guard::permit(context, &update, Action::Claim, Comment::Missing)?;
+            claim(context, &mut update)?;
+        }
         Some(_) => {
             let why =
                 "it has acceptance criteria, so call board with action hand_in, release or cancel";
@@ -116,32 +111,11 @@ pub(super) fn follow_update(
     Ok(tables::TASKS.require(context.state, task.id)?)
 }
 
-/// Checks that the caller is currently working on the task.
-fn check_own(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
-    if update.work.workers().contains(&update.by) {
-        return Ok(());
-    }
-    let why = match &update.work.owner {
-        Some(owner) if *owner != update.by => {
-            format!("it is assigned to {}", people::name_of(state, owner)?)
-        }
-        None if update.work.stage == Stage::Ready => "it is unassigned, so claim it first".into(),
-        Some(_) | None => "you are not working on it".into(),
-    };
-    Err(update.conflict(&why).into())
-}
-
 fn confirm(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     text: &str,
 ) -> Result<(), CommandError> {
-    people::check_person(context)?;
-    let why = "there is nothing to confirm";
-    update.check_stage(Action::Confirm, why)?;
-    if !update.work.needs_confirmation() {
-        return Err(update.conflict(why).into());
-    }
     update.work.is_confirmed = true;
     // The agent that wrote the task may have exited by the time of the review.
     if context.has(Rule::ConfirmerApproves)
@@ -160,33 +134,6 @@ fn confirm(
 
 fn claim(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), CommandError> {
     let by = update.by.clone();
-    if let Some(owner) = update.work.owner.as_ref().filter(|owner| **owner != by) {
-        let why = format!(
-            "it is assigned to {}, so claim another task",
-            people::name_of(context.state, owner)?
-        );
-        return Err(update.conflict(&why).into());
-    }
-    update.check_stage(Action::Claim, "only a ready task can be claimed")?;
-    settings::check_owner(&update.work, Some(&by))?;
-    if let Some(other) = update.overlapping_task(context.state)? {
-        let why = format!("task {other} of the same schedule is in progress, so wait for it");
-        return Err(update.conflict(&why).into());
-    }
-    if let Some(refusal) = crate::tokens::refuse_task(context.state, &by, &update.work)? {
-        return Err(refusal.into());
-    }
-    if !update.is_by_person() && lookup::load(context.state, &by)? >= team::IN_PROGRESS_MAX {
-        return Err(Rejection::full(
-            "caller: has 4 tasks in progress, which is the limit; submit or release one first",
-        )
-        .into());
-    }
-    if machines::is_machine_over_budget(context.state, &by)? {
-        let what =
-            "caller: its machine has reached its daily token limit; a person can raise the limit";
-        return Err(Rejection::full(what).into());
-    }
     consent::record_claim(context, &mut update.work, &by);
     Ok(update.assign_to(context, &by)?)
 }
@@ -197,9 +144,7 @@ fn assign(
     owner: Option<&str>,
     tokens_max: Option<u64>,
 ) -> Result<(), CommandError> {
-    update.check_can_manage()?;
-    update.check_stage(Action::Assign, "it cannot be assigned now")?;
-    if tokens_max.is_some() || !matches!(update.work.stage, Stage::Waiting | Stage::Ready) {
+    if tokens_max.is_some() {
         people::check_person(context)?;
     }
     let owner =
@@ -237,8 +182,6 @@ fn cancel(
     update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), CommandError> {
-    update.check_can_manage()?;
-    update.check_stage(Action::Cancel, "it can no longer be cancelled")?;
     if why.chars().count() < team::REASON_CHARS_MIN {
         let rule = "must give a reason for cancelling, in at least 10 characters";
         return Err(Rejection::invalid("text", rule).into());

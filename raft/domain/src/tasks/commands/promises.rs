@@ -6,7 +6,7 @@ use alloc::format;
 use crate::command::board::TimeSpec;
 use crate::context::{CommandError, Context};
 use crate::rejection::{EntityKind, Rejection};
-use crate::tasks::model::{Action, Promise, PromiseStatus, StepKind};
+use crate::tasks::model::{Promise, PromiseStatus, StepKind};
 use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{due_dates, notifications};
 use crate::wording::TaskNews;
@@ -19,16 +19,6 @@ pub(super) fn make(
     by: Option<&str>,
     at: Option<TimeSpec>,
 ) -> Result<(), CommandError> {
-    update.check_stage(Action::Promise, "there is nothing to promise")?;
-    if let Some(given) =
-        update.work.promise.as_ref().filter(|it| it.status == PromiseStatus::Confirmed)
-    {
-        let why = format!(
-            "it is already promised for {}, and that date cannot be changed",
-            calendar::text(given.at)
-        );
-        return Err(update.conflict(&why).into());
-    }
     let by = by.map_or(Ok(update.by.clone()), |name| {
         people::resolve(context.state, EntityKind::Owner, name)
     })?;
@@ -68,7 +58,7 @@ pub(super) fn decline(
 }
 
 /// Returns the promise for which the caller was asked.
-fn asked(update: &TaskUpdate) -> Result<Promise, Rejection> {
+pub(super) fn asked(update: &TaskUpdate) -> Result<Promise, Rejection> {
     let promise = update.work.promise.clone();
     let own = promise.filter(|it| it.status == PromiseStatus::Asked && it.by == update.by);
     own.ok_or_else(|| Rejection::invalid("at", "is missing, and nobody has asked you for a date"))

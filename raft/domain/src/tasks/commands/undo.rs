@@ -14,7 +14,8 @@ use crate::limits::{TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::tasks::model::{CodeChange, Phase, Stage, Step, StepKind, Workflow};
+use crate::tasks::commands::guard::{self, Comment};
+use crate::tasks::model::{Action, CodeChange, Phase, Stage, Step, StepKind, Workflow};
 use crate::tasks::queries::indexes::Group;
 use crate::tasks::queries::{lookup, stacks};
 use crate::tasks::review::verdicts;
@@ -76,6 +77,7 @@ pub(crate) fn revert(
     let step = update.step(context, StepKind::Submitted, &title)?;
     update.push_step(context.state, &Step { commits, ..step })?;
     consent::record_creation(context, &mut update.work)?;
+    guard::permit(context, &update, Action::Accept, Comment::Missing)?;
     verdicts::accept(context, &mut update, "")?;
     update.save(context)?;
     code_of(&mut landed)?.tracking.get_or_insert_default().reverted_by = Some(id);

@@ -39,6 +39,15 @@ pub(crate) fn target_to_land_on(
     Ok(Some(repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?))
 }
 
+/// Checks that a target's queue can take another task.
+pub(crate) fn check_room(target: &Target) -> Result<(), Rejection> {
+    if target.queue.len() >= QUEUE_MAX {
+        let what = "queue: has 1,000 tasks, which is the limit; wait until some have landed";
+        return Err(Rejection::full(what));
+    }
+    Ok(())
+}
+
 /// Moves an accepted task to the end of the queue, with a text for its history.
 pub(crate) fn enqueue(
     context: &mut Context<'_>,
@@ -47,10 +56,7 @@ pub(crate) fn enqueue(
     approval: String,
     text: &str,
 ) -> Result<(), CommandError> {
-    if target.queue.len() >= QUEUE_MAX {
-        let what = "queue: has 1,000 tasks, which is the limit; wait until some have landed";
-        return Err(Rejection::full(what).into());
-    }
+    check_room(target)?;
     update.enter(Stage::Merging, context.now.tick);
     let code = code_of(update)?;
     code.approval = Some(approval);

@@ -1,14 +1,14 @@
 //! The reviewer's verdict: approving a task, requesting changes, and reopening it.
+//! `commands/guard.rs` has checked that the caller may give it.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::context::{CommandError, Context};
 use crate::limits::team;
-use crate::rejection::Rejection;
 use crate::store::Fault;
 use crate::tasks::landing::{commits, queue};
-use crate::tasks::model::{Action, Approved, CodeChange, Outcome, Stage, StepDetail, StepKind};
+use crate::tasks::model::{Approved, CodeChange, Outcome, Stage, StepDetail, StepKind};
 use crate::tasks::queries::lookup;
 use crate::tasks::scheduling::scheduler;
 use crate::tasks::updates::lifecycle;
@@ -16,48 +16,11 @@ use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::wording::{Approval, Reason, RepoText};
 use crate::{Rule, consent, people, tally};
 
-/// Checks that the caller may review the task: a person or its reviewer, and never its owner.
-fn check_reviewer(update: &TaskUpdate, action: Action) -> Result<(), Rejection> {
-    if action != Action::Accept || !update.work.can_be_requeued() {
-        update.check_stage(action, "only a submitted task can be reviewed")?;
-    }
-    if update.work.owner.as_ref() == Some(&update.by) {
-        return Err(Rejection::forbidden(
-            "caller: you worked on this task, so someone else must review it",
-        ));
-    }
-    if update.is_by_person() || update.work.reviewer.as_ref() == Some(&update.by) {
-        return Ok(());
-    }
-    Err(Rejection::forbidden(if update.work.reviewer.is_some() {
-        "caller: only the task's approver or a person can review it"
-    } else {
-        "caller: only a person can review this task now"
-    }))
-}
-
 pub(crate) fn accept(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), CommandError> {
-    check_reviewer(update, Action::Accept)?;
-    if why.is_empty() && !update.is_by_person() {
-        return Err(Rejection::invalid("text", "must say why the criteria are met").into());
-    }
-    let checkpoint = update.work.code.as_ref().and_then(|code| code.checkpoint.as_ref());
-    if matches!(update.work.outcome(), Outcome::Question | Outcome::GaveUp)
-        && checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty())
-    {
-        let why = "its agent has unfinished changes, so reply to it or cancel the task";
-        return Err(update.conflict(why).into());
-    }
-    if update.work.code.as_ref().is_some_and(|it| it.has_closed_pull_request() && !it.has_changes())
-    {
-        let why = "all its work is in a closed pull request, so reopen that or cancel the task";
-        return Err(update.conflict(why).into());
-    }
-    commits::check_submission_is_pushed(context, update)?;
     let approval = reason(context, update, why)?;
     update.add_step(context, StepKind::Accepted, why, None)?;
     consent::record_approval(context, &mut update.work, &update.by);
@@ -104,10 +67,6 @@ pub(crate) fn request_changes(
     update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), CommandError> {
-    check_reviewer(update, Action::Return)?;
-    if why.is_empty() {
-        return Err(Rejection::invalid("text", "must say what is missing").into());
-    }
     let detail = (update.work.outcome() != Outcome::Result).then_some(StepDetail::Reply);
     update.add_detailed_step(context, StepKind::Returned, detail, why)?;
     Ok(rework(context, update)?)
@@ -118,15 +77,6 @@ pub(crate) fn reopen(
     update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), CommandError> {
-    update.check_can_manage()?;
-    update.check_stage(Action::Reopen, "only a done task can be reopened")?;
-    if why.is_empty() {
-        return Err(Rejection::invalid(
-            "text",
-            "must give the new evidence for reopening the task",
-        )
-        .into());
-    }
     update.add_step(context, StepKind::Reopened, why, None)?;
     commits::reopen(context, &mut update.work)?;
     if let Some(CodeChange { pull: Some(pull), .. }) = &mut update.work.code {
