@@ -107,7 +107,7 @@ pub struct Task {
     /// Its stage. Older nodes omit it, so read it with [`Task::stage()`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage: Option<Stage>,
-    /// The actions of `board` that its stage allows. They may still need a permission.
+    /// The actions of `board` that are possible now. They may still need a permission.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<Action>,
     /// Its progress, from 0 to 1.
@@ -180,7 +180,7 @@ impl Task {
         self.board.as_ref().or(self.draft.as_deref())
     }
 
-    /// Returns whether the task's stage allows an action.
+    /// Returns whether an action is possible now.
     #[must_use]
     pub fn allows(&self, action: Action) -> bool {
         self.actions.contains(&action)

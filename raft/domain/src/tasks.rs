@@ -1,8 +1,8 @@
 //! Tasks: work that people and conversations give each other.
 //!
-//! Every task has a [`Stage`], and its status is a projection of that stage. [`Action::stages`]
-//! says which actions a stage allows, and [`TRANSITIONS`] which stages follow it. A task's id is
-//! the next number of a counter.
+//! Every task has a [`Stage`], and its status is a projection of that stage. `commands/guard.rs`
+//! says which actions are possible, and [`TRANSITIONS`] which stages follow. A task's id is the
+//! next number of a counter.
 //!
 //! A task with acceptance criteria is assigned, submitted with evidence, and approved by someone
 //! other than its owner. Each assignment has an epoch and a lease, and commands for an earlier
@@ -43,6 +43,7 @@ mod validation;
 
 pub(crate) use commands::board::run_board;
 pub(crate) use commands::expiry::{expire, fire_timer};
+pub use commands::offered::{Person, offered_actions, refusal_of};
 pub(crate) use commands::promises::fire_promise_alarm;
 pub(crate) use commands::reports::report;
 pub(crate) use commands::todos::run;
@@ -80,7 +81,8 @@ pub(crate) use queries::plan_steps::next_plan_step;
 pub use queries::reviewers::{checker, first_review_machine};
 pub(crate) use queries::routing::Routing;
 pub use queries::schedule_lists::{
-    blocked_schedules, failed_schedules, next_schedule, schedules, stalled_schedules,
+    blocked_schedules, failed_schedules, is_stalled, next_schedule, schedules, stalled_schedules,
+    successor,
 };
 #[cfg(feature = "testing")]
 pub(crate) use queries::stacks::unmet_needs;

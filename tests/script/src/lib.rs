@@ -17,8 +17,10 @@ mod team_queries;
 mod tokens;
 mod work;
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write as _;
+use std::path::Path;
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::{ClusterCommand, Command, SystemCommand};
@@ -152,11 +154,27 @@ impl goldenscript::Runner for Runner {
     }
 }
 
-/// Returns the entries of a script.
+/// Returns the entries of each script below a folder, by the script's relative path.
 ///
 /// # Errors
-/// If a line is no valid command.
-pub fn entries(script: &str) -> Result<Vec<Entry>> {
+/// If a script cannot be read, or a line is no valid command.
+pub fn logs(folder: &Path) -> Result<BTreeMap<String, Vec<Entry>>> {
+    let mut logs = BTreeMap::new();
+    let mut paths = vec![folder.to_owned()];
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            for entry in std::fs::read_dir(&path)? {
+                paths.push(entry?.path());
+            }
+        } else {
+            let name = path.strip_prefix(folder)?.display().to_string();
+            logs.insert(name, entries(&std::fs::read_to_string(&path)?)?);
+        }
+    }
+    Ok(logs)
+}
+
+fn entries(script: &str) -> Result<Vec<Entry>> {
     let mut runner = Runner { recorded: Some(Vec::new()), ..Runner::default() };
     goldenscript::generate(&mut runner, script)?;
     Ok(runner.recorded.unwrap_or_default())

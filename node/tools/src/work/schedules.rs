@@ -131,15 +131,6 @@ pub(super) fn actions(task: &Task) -> Vec<Action> {
     start.into_iter().chain([toggle, Action::Cancel]).collect()
 }
 
-/// Returns the unfinished task of a schedule that keeps this ended or failed one from resuming. The
-/// log refuses a reply, a retry and a reopening until then.
-pub(super) fn blocker(state: &dyn Read, task: &Task) -> Result<Option<TaskId>, Fault> {
-    let Some(id) = task.scheduled_by else { return Ok(None) };
-    let owner = tasks::task(state, id)?;
-    let open = owner.as_ref().and_then(Task::live_schedule).map(|schedule| &schedule.open);
-    Ok(open.filter(|open| !open.contains(&task.id)).and_then(|open| open.first().copied()))
-}
-
 /// Describes a schedule that was removed; `None` for any other task.
 pub(super) fn describe_removed(state: &dyn Read, id: TaskId) -> Result<Option<String>, Fault> {
     let removed = tasks::task(state, id)?.filter(|task| task.status.is_finished());

@@ -363,7 +363,7 @@ pub(crate) fn to_listed_task(
         text: None,
         status: from_status(row.status),
         stage: Some(view::stage(row.stage())),
-        actions: view::actions(state, row)?,
+        actions: view::actions(state, row, None)?,
         progress: Progress::from_millionths(row.progress),
         source_meeting_id: row.source_meeting.clone(),
         metadata,

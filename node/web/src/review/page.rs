@@ -57,11 +57,11 @@ impl Page {
         let review = tasks::fresh_value(visit, fresh);
         let is_open = review.shown.number == review.latest
             && review.task.stage() == Stage::Review
-            && review.task.allows(Action::Accept);
+            && (review.task.allows(Action::Accept) || review.task.outcome().is_none());
         let has_earlier = review.reviewed.is_some() || review.resolution.is_some();
         Ok(Self {
             is_open,
-            may_decide: is_open && tasks::is_allowed(&review.task, visit.person, Action::Accept),
+            may_decide: is_open && tasks::is_allowed(&review.task, visit.person, Action::Return),
             is_split: address.get("layout") == Some("split"),
             is_since: address.get("since").is_some() && has_earlier,
             is_embedded: false,

@@ -14,6 +14,7 @@ use crate::command::board::Move;
 use crate::command::repos::{AddRepo, Approver, LandMode, RepoSettings};
 use crate::command::{Command, RepoCommand};
 use crate::context::{CommandError, Context};
+use crate::entry::Actor;
 use crate::limits::repos::APPROVERS_MAX;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Read};
@@ -93,19 +94,20 @@ pub(super) fn refuse_push(
 }
 
 fn refuse_approval(context: &Context<'_>, id: TaskId) -> Result<Option<Rejection>, Fault> {
-    let (Some(caller), Some(task)) = (context.caller, tasks::task(context.state, id)?) else {
+    let (Actor::Caller(caller), Some(task)) = (context.actor, tasks::task(context.state, id)?)
+    else {
         return Ok(None);
     };
     let Some(work) = &task.work else { return Ok(None) };
     let Some(settings) = settings_of(context.state, work.repo())? else { return Ok(None) };
     match settings.listed_approvers() {
-        [] => Ok(needs_person(&settings, &task, work, &caller.id).then(|| {
+        [] => Ok(needs_person(&settings, &task, work, caller).then(|| {
             Rejection::forbidden(
                 "caller: only a person, or an agent that a person chose as the approver, can \
                  approve a change to a repository; ask a person",
             )
         })),
-        listed if listed.iter().any(|it| is_approver(it, context.node, &caller.id)) => Ok(None),
+        listed if listed.iter().any(|it| is_approver(it, context.node, caller)) => Ok(None),
         listed => only_approvers(context.state, listed, "approve or revert its tasks").map(Some),
     }
 }

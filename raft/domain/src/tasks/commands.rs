@@ -7,6 +7,7 @@ pub(super) mod expiry;
 mod guard;
 pub(super) mod moves;
 pub(super) mod observations;
+pub(super) mod offered;
 pub(super) mod promises;
 pub(super) mod reports;
 pub(super) mod todos;

@@ -8,6 +8,7 @@ mod faults;
 mod golden;
 mod landing;
 mod logs;
+mod offered;
 mod origins;
 mod overlay;
 mod ownership;

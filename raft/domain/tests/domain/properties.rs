@@ -225,32 +225,6 @@ fn following(last: &Entry, node: NodeId, actor: Actor, command: Command) -> Entr
     entry
 }
 
-/// The actions that are returned with a task include every action that the state machine applies.
-#[test]
-fn applied_actions_are_listed_with_the_task() {
-    let mut applied = 0;
-    for seed in (1..8).step_by(2) {
-        let mut state = MemoryStore::default();
-        for entry in Sequence::new(seed).take(1_500) {
-            let batch = std::slice::from_ref(&entry);
-            let Command::Board(BoardCommand::Move { task, what, .. }) = &entry.proposal.command
-            else {
-                testing::apply_batch(&mut state, batch).unwrap();
-                continue;
-            };
-            let before = tasks::task(&state, *task).unwrap();
-            testing::apply_batch(&mut state, batch).unwrap();
-            // A refused or repeated command changes nothing.
-            if before != tasks::task(&state, *task).unwrap() {
-                let (before, action) = (before.unwrap(), tasks::Action::from(what));
-                assert!(before.actions().any(|it| it == action), "seed {seed}: {entry:?}");
-                applied += 1;
-            }
-        }
-    }
-    assert!(applied > 0, "no action was applied");
-}
-
 /// Any change that makes a task assignable sets the timer: without one, a scheduler run finds
 /// nothing.
 #[test]

@@ -68,7 +68,7 @@ fn short(hash: Sha256) -> String {
     format!("{:016x}", u64::from_be_bytes(*hash.finalize().first_chunk().unwrap()))
 }
 
-fn tests_folder() -> PathBuf {
+pub(crate) fn tests_folder() -> PathBuf {
     Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("tests")
 }
 
@@ -83,23 +83,6 @@ fn seeded_log(version: u32, seed: u64) -> Vec<Entry> {
     let reached = system::state_version(sequence.state()).unwrap();
     assert_eq!((log.len(), reached), (ENTRIES, version), "seed {seed}");
     log
-}
-
-/// Returns the name and the entries of each script.
-fn script_logs() -> impl Iterator<Item = (String, Vec<Entry>)> {
-    let root = tests_folder().join("scripts");
-    let mut paths = vec![root.clone()];
-    std::iter::from_fn(move || {
-        loop {
-            let path = paths.pop()?;
-            let Ok(inside) = std::fs::read_dir(&path) else {
-                let name = path.strip_prefix(&root).unwrap().to_str().unwrap().to_owned();
-                let script = std::fs::read_to_string(&path).unwrap();
-                return Some((name, nexus_script::entries(&script).unwrap()));
-            };
-            paths.extend(inside.map(|entry| entry.unwrap().path()));
-        }
-    })
 }
 
 /// Compares records with a golden file. `are_editable` is true if people change the logs.
@@ -144,8 +127,8 @@ fn every_state_version_keeps_its_effects() {
         }
     }
     compare("seeds.txt", &seeded, false);
-    let scripts =
-        script_logs().map(|(name, log)| (name.clone(), Record::of(&name, &log, &mut observed)));
+    let logs = nexus_script::logs(&tests_folder().join("scripts")).unwrap().into_iter();
+    let scripts = logs.map(|(name, log)| (name.clone(), Record::of(&name, &log, &mut observed)));
     compare("scripts.txt", &scripts.collect(), true);
     observed.check();
 }

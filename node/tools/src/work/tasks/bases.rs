@@ -69,18 +69,27 @@ fn has_changed_since(state: &dyn Read, dependency: &Task, work: &Workflow) -> Re
     })
 }
 
+/// Returns the task that has to be approved before this one, whose branch has its changes.
+pub(super) fn first_unapproved(state: &dyn Read, task: &Task) -> Result<Option<String>, Fault> {
+    let Some(work) = on_own_branch(state, task)? else { return Ok(None) };
+    Ok(review(state, work, Some(LandMode::Branch))?.unapproved.into_iter().next())
+}
+
 /// Refuses to approve a task whose branch has the changes of a task that is not approved.
 pub(super) async fn check_approval(context: &Context, id: TaskId) -> Result<(), ApiError> {
-    let known = context.cluster.read_local(|view| on_own_branch(view, id));
-    if known.map_err(errors::read_failed)?.is_none() {
+    let applies = context.cluster.read_local(|view| match tasks::task(view, id)? {
+        Some(task) => Ok(on_own_branch(view, &task)?.is_some()),
+        None => Ok(false),
+    });
+    if !applies.map_err(errors::read_failed)? {
         return Ok(());
     }
     // The dependency may just have been approved on another machine.
-    let read = context.read(|view| {
-        let Some(work) = on_own_branch(view, id)? else { return Ok(Below::default()) };
-        review(view, &work, Some(LandMode::Branch))
+    let read = context.read(|view| match tasks::task(view, id)? {
+        Some(task) => first_unapproved(view, &task),
+        None => Ok(None),
     });
-    let Some(first) = read.await?.value.unapproved.into_iter().next() else { return Ok(()) };
+    let Some(first) = read.await?.value else { return Ok(()) };
     let text = format!(
         "the branch of task {id} also has the changes of task {first}: approve task {first} first"
     );
@@ -88,9 +97,9 @@ pub(super) async fn check_approval(context: &Context, id: TaskId) -> Result<(), 
 }
 
 /// Returns a task's work if its repository leaves approved tasks on their branches.
-fn on_own_branch(state: &dyn Read, id: TaskId) -> Result<Option<Workflow>, Fault> {
-    let work = tasks::task(state, id)?.and_then(|task| task.work);
-    let Some(repo) = work.as_ref().and_then(Workflow::repo) else { return Ok(None) };
+fn on_own_branch<'a>(state: &dyn Read, task: &'a Task) -> Result<Option<&'a Workflow>, Fault> {
+    let work = task.work.as_ref();
+    let Some(repo) = work.and_then(Workflow::repo) else { return Ok(None) };
     let target = repos::repository(state, repo)?.and_then(|repo| repo.target);
     Ok(work.filter(|_| target.is_some_and(|it| it.settings.land == LandMode::Branch)))
 }

@@ -9,16 +9,6 @@ use nexus_node_format::{time, to_u64};
 
 use super::bases;
 
-/// Returns false for the approval of a task whose agent has stopped with unfinished changes.
-pub(super) fn permits(task: &Task, action: tasks::Action) -> bool {
-    let is_unfinished = |work: &Workflow| {
-        let checkpoint = work.code.as_ref().and_then(|code| code.checkpoint.as_ref());
-        matches!(work.outcome(), tasks::Outcome::Question | tasks::Outcome::GaveUp)
-            && checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty())
-    };
-    action != tasks::Action::Accept || !task.work.as_ref().is_some_and(is_unfinished)
-}
-
 /// Returns a task's commits, without its check.
 pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Option<Code>, Fault> {
     let Some(row) = &work.code else { return Ok(None) };

@@ -16,7 +16,7 @@ use nexus_node_format::waiting::describe_wait;
 use nexus_node_format::{time, to_u64};
 
 use super::stuck::StuckTasks;
-use super::{code, waiting};
+use super::{bases, code, waiting};
 use crate::messaging::gates::{QUOTED_MAX, quote};
 
 /// The maximum length of each message in a digest.
@@ -111,30 +111,22 @@ pub(super) fn full_text(step: &tasks::Step) -> String {
     }
 }
 
-/// Returns a task's actions. Another approval is not offered after an unresolved conflict, because
-/// the same change would conflict again.
-pub(super) fn actions(state: &dyn Read, task: &tasks::Task) -> Result<Vec<Action>, Fault> {
+/// Returns the actions that are possible now: for this person, or else for someone.
+pub(super) fn actions(
+    state: &dyn Read,
+    task: &tasks::Task,
+    person: Option<tasks::Person<'_>>,
+) -> Result<Vec<Action>, Fault> {
     if task.schedule.is_some() {
         return Ok(crate::work::schedules::actions(task));
     }
-    use StepKind::{Accepted, Conflicted, Landed, Submitted};
     let mut actions: Vec<_> =
-        task.actions().filter(|it| code::permits(task, *it)).map(action).collect();
-    if task.work.as_ref().is_some_and(tasks::Workflow::can_be_requeued) {
-        let mut kinds = tasks::steps(state, task.id).map(|step| step.map(|step| step.kind));
-        let last =
-            kinds.find(|it| matches!(it, Err(_) | Ok(Accepted | Conflicted | Landed | Submitted)));
-        if last.transpose()? == Some(Conflicted) {
-            actions.retain(|it| *it != Action::Accept);
-        }
-    }
-    if crate::work::schedules::blocker(state, task)?.is_some() {
-        actions.retain(|it| !matches!(it, Action::Return | Action::Assign | Action::Reopen));
+        tasks::offered_actions(state, task, person)?.into_iter().map(action).collect();
+    if actions.contains(&Action::Accept) && bases::first_unapproved(state, task)?.is_some() {
+        actions.retain(|it| *it != Action::Accept);
     }
     if super::todos::can_start(state, task)? {
         actions.push(Action::Start);
-    } else if task.work.is_none() {
-        actions.retain(|it| *it != Action::Depend);
     }
     Ok(actions)
 }

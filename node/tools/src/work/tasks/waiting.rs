@@ -17,7 +17,7 @@ pub(super) fn reason(
     work: &Workflow,
 ) -> Result<Option<Wait>, Fault> {
     if !task.status.is_finished()
-        && let Some(other) = crate::work::schedules::blocker(state, task)?
+        && let Some(other) = tasks::successor(state, task)?
     {
         return Ok(Some(Wait::ScheduleMovedOn { task: other.to_string() }));
     }

@@ -5,7 +5,7 @@ use alloc::string::String;
 
 use minicbor::{Decode, Encode};
 
-use super::{Action, CodeChange, Schedule, Stage, Workflow};
+use super::{CodeChange, Schedule, Stage, Workflow};
 use crate::TaskId;
 use crate::clock::Clock;
 use crate::command::board::Priority;
@@ -95,16 +95,6 @@ impl Task {
     #[must_use]
     pub fn settings(&self) -> Option<&Workflow> {
         self.work.as_ref().or(self.draft.as_deref())
-    }
-
-    /// Returns the actions that the task's stage allows, except those that no caller can take.
-    pub fn actions(&self) -> impl Iterator<Item = Action> {
-        Action::ALL.into_iter().filter(move |action| {
-            let requeues = *action == Action::Accept
-                && self.work.as_ref().is_some_and(Workflow::can_be_requeued);
-            (requeues || action.stages(self.work.is_some()).contains(&self.stage()))
-                && self.work.as_ref().is_none_or(|work| work.can_take(*action))
-        })
     }
 
     /// Moves the task to a stage. This is the only function that changes the status.

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{Action, Breakdown, CodeChange, Outcome, Stage};
+use super::{Breakdown, CodeChange, Outcome, Stage};
 use crate::command::board::{Offer, Placement, Priority};
 use crate::command::landing::ChangePlan;
 use crate::consent::Ledger;
@@ -190,30 +190,6 @@ impl Workflow {
     /// Returns whether a confirmation would change anything.
     pub(crate) fn needs_confirmation(&self) -> bool {
         self.stage == Stage::Unconfirmed || !self.is_confirmed
-    }
-
-    /// Returns whether the conditions of an action hold, other than the stage and the caller.
-    pub(super) fn can_take(&self, action: Action) -> bool {
-        if self.plan_refusal(action).is_some() {
-            return false;
-        }
-        let status = self.promise.as_ref().map(|promise| promise.status);
-        match action {
-            Action::Confirm => self.needs_confirmation() || self.has_proposal(),
-            // The worker submits for an agent that it started.
-            Action::Submit => self.started.is_none(),
-            Action::Promise => status != Some(PromiseStatus::Confirmed),
-            Action::Decline => status == Some(PromiseStatus::Asked),
-            Action::Claim
-            | Action::Renew
-            | Action::Release
-            | Action::Accept
-            | Action::Return
-            | Action::Reopen
-            | Action::Assign
-            | Action::Depend
-            | Action::Cancel => true,
-        }
     }
 
     /// Returns the task's workers: its owner, and the machine that started the owner.

@@ -28,22 +28,35 @@ pub fn blocked_schedules(state: &dyn Read) -> impl Iterator<Item = Result<Task, 
         .filter(move |task| !task.as_ref().is_ok_and(is_paused))
 }
 
-/// Returns the schedules that have missed a time by `now`, and whose occurrence waits for a worker.
+/// Returns the schedules that [`is_stalled`] holds for.
 pub fn stalled_schedules(state: &dyn Read, now: u64) -> Result<Vec<Task>, Fault> {
     let mut found = Vec::new();
     for task in blocked_schedules(state) {
         let task = task?;
-        let overdue = task.live_schedule().filter(|it| it.repeat.next <= now);
-        let Some(id) = overdue.and_then(|it| it.open.first().copied()) else { continue };
-        let Some(work) = lookup::work_of(state, id)? else { continue };
-        let subtasks = lookup::subtasks(state, &work)?;
-        let has =
-            |stage: Stage| work.stage == stage || subtasks.iter().any(|it| it.stage() == stage);
-        if has(Stage::Ready) && !has(Stage::InProgress) {
+        if is_stalled(state, &task, now)? {
             found.push(task);
         }
     }
     Ok(found)
+}
+
+/// Returns whether a schedule has missed a time by `now`, and its occurrence waits for a worker.
+pub fn is_stalled(state: &dyn Read, schedule: &Task, now: u64) -> Result<bool, Fault> {
+    let overdue = schedule.live_schedule().filter(|it| it.repeat.next <= now);
+    let Some(id) = overdue.and_then(|it| it.open.first().copied()) else { return Ok(false) };
+    let Some(work) = lookup::work_of(state, id)? else { return Ok(false) };
+    let subtasks = lookup::subtasks(state, &work)?;
+    let has = |stage: Stage| work.stage == stage || subtasks.iter().any(|it| it.stage() == stage);
+    Ok(has(Stage::Ready) && !has(Stage::InProgress))
+}
+
+/// Returns the unfinished task of the same schedule that keeps an ended or failed task from
+/// resuming.
+pub fn successor(state: &dyn Read, task: &Task) -> Result<Option<TaskId>, Fault> {
+    let Some(id) = task.scheduled_by else { return Ok(None) };
+    let owner = lookup::task(state, id)?;
+    let open = owner.as_ref().and_then(Task::live_schedule).map(|schedule| &schedule.open);
+    Ok(open.filter(|open| !open.contains(&task.id)).and_then(|open| open.first().copied()))
 }
 
 /// Returns the schedule that is due first, perhaps in the future.
