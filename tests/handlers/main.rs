@@ -32,6 +32,7 @@ mod projects;
 mod rate_limits;
 mod schedules;
 mod search;
+mod situations;
 mod stuck_tasks;
 mod suggestions;
 mod task_board;

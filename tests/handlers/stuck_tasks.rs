@@ -73,6 +73,17 @@ async fn many_stuck_tasks_hide_no_confirmation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn many_mistyped_tasks_of_an_agent_hide_no_confirmation() {
+    let Shop { node, .. } = &Shop::new().await;
+    for project in ["shpo"; 50].into_iter().chain(["shop"]) {
+        let task = json!({"title": "A part", "criteria": ["it works"], "project": project});
+        call(node, &codex("author"), "create_task", task).await;
+    }
+    let inbox = node.http().get("/api/inbox?by=person:anna").await.unwrap();
+    assert!(inbox["items"].to_string().contains("confirmation-51-"), "{inbox}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn listed_tasks_have_their_own_reasons() {
     let node = Node::bootstrap("desk").await;
     let free = json!({"title": "A part", "criteria": ["it works"]});

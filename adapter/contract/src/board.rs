@@ -3,6 +3,7 @@
 mod code;
 mod plan;
 mod priority;
+mod situation;
 mod wait;
 
 pub use code::{
@@ -13,6 +14,7 @@ pub use priority::Priority;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+pub use situation::{NextStep, Situation};
 pub use wait::{LandingWait, Wait, WorkerError, WorkerWait};
 
 use crate::limits;
@@ -463,7 +465,7 @@ pub struct Board;
 impl Tool for Board {
     const NAME: &'static str = "board";
     const TITLE: &'static str = "Task Board";
-    const DESCRIPTION: &'static str = "Manages tasks. With criteria, submit (hand_in) files, \
+    const DESCRIPTION: &'static str = "Manages tasks. With criteria, hand_in files, \
         diff or output. Any tool call renews your claim.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;

@@ -245,7 +245,7 @@ pub struct ReadMessages;
 impl Tool for ReadMessages {
     const NAME: &'static str = "read_messages";
     const TITLE: &'static str = "Read Messages";
-    const DESCRIPTION: &'static str = "Reads unread chat, or history with latest or afterId.";
+    const DESCRIPTION: &'static str = "Reads unread chat, or history by latest or afterId.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = ReadMessagesInput;

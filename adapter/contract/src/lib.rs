@@ -54,6 +54,7 @@ pub mod client_url;
 pub mod coding;
 pub mod coding_tool;
 pub mod colleagues;
+mod compat;
 pub mod consent;
 pub mod conversations;
 mod conversion;

@@ -63,7 +63,7 @@ pub struct Remind;
 impl Tool for Remind {
     const NAME: &'static str = "remind";
     const TITLE: &'static str = "Remind";
-    const DESCRIPTION: &'static str = "Schedules a message to any agent, or lists reminders.";
+    const DESCRIPTION: &'static str = "Sets a reminder for any agent, or lists them.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = RemindInput;

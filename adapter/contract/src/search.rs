@@ -258,7 +258,7 @@ pub struct Search;
 impl Tool for Search {
     const NAME: &'static str = "search";
     const TITLE: &'static str = "Search";
-    const DESCRIPTION: &'static str = "Finds decisions, tasks, docs and chat by keyword.";
+    const DESCRIPTION: &'static str = "Searches decisions, tasks, docs and chat.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = SearchInput;

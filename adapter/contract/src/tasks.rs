@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::board::{Action, Priority, Stage, Work};
+use crate::board::{Action, Priority, Situation, Stage, Work};
 use crate::limits;
 use crate::marks::is_false;
 use crate::schema::{KnownId, brief, no_description};
@@ -107,6 +107,11 @@ pub struct Task {
     /// Its stage. Older nodes omit it, so read it with [`Task::stage()`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage: Option<Stage>,
+    /// Its state in more detail than the stage, such as `question` or `on_hold`.
+    #[serde(default, deserialize_with = "Situation::if_known")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub situation: Option<Situation>,
     /// The actions of `board` that are possible now. They may still need a permission.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<Action>,

@@ -22,6 +22,7 @@ use nexus_node_tools::messaging::conversations::profile;
 use nexus_node_tools::messaging::transcripts::{
     ExportedMessage, json_name, meeting_transcript, room_messages, transcript,
 };
+use nexus_node_tools::work::tasks::BoardView;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -255,9 +256,10 @@ fn write_tasks(
 ) -> Result<(), ExportError> {
     let (mut list, mut text) = (Vec::new(), "# Tasks\n\n".to_owned());
     let (mut before, mut histories) = (None, Vec::new());
+    let board = BoardView::at(state, nexus_domain::clock::clock(state)?.at);
     loop {
         let page = tasks::list(state, None, before, limits::TASKS_LIST_MAX)?;
-        let converted = nexus_node_tools::work::tasks::to_tasks(state, &page.tasks)?;
+        let converted = nexus_node_tools::work::tasks::to_tasks(&board, &page.tasks)?;
         for (row, mut task) in page.tasks.iter().zip(converted) {
             task.text = tasks::text(state, row.id)?;
             let title = task.title.as_deref().unwrap_or("Untitled");

@@ -1,7 +1,7 @@
 //! `nexus inbox`: shows a person's new messages, and everything else that waits for them.
 
 use nexus_adapter::environment::has_agent_token;
-use nexus_contract::board::{Action, Outcome, Stage};
+use nexus_contract::board::{Action, NextStep, Situation};
 use nexus_contract::decisions::State;
 use nexus_contract::inbox::{Failover, Item, PATH_INBOX, Pending, Summary};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
@@ -12,7 +12,6 @@ use nexus_contract::usage::clock_time;
 use nexus_contract::{ErrorCode, limits};
 use nexus_node_format::inbox::{self, Subject};
 use nexus_node_format::names::shown_name;
-use nexus_node_format::schedules::waits_for_its_turn;
 use nexus_node_format::time::local_text;
 use nexus_rt::boxed;
 use serde_json::json;
@@ -203,7 +202,7 @@ fn show_task(task: &Task, out: &mut Out) {
         out.line(&format!("Schedule {id} ({}) is {why}", task.display_title()));
         return out.hint(&format!("nexus task resume {id}"));
     }
-    if let Some(work) = task.board.as_ref().filter(|_| task.cannot_start()) {
+    if let Some(work) = task.board.as_ref().filter(|_| task.situation() == Situation::CannotStart) {
         out.line(&format!("Task {id} cannot start: {}", task.display_title()));
         work.waiting.iter().for_each(|why| out.line(&format!("  {why}")));
         if let Some(schedule) = &task.scheduled_by {
@@ -211,59 +210,71 @@ fn show_task(task: &Task, out: &mut Out) {
         }
         return;
     }
-    out.line(&format!("Task {id} ({}): {}", crate::task::stage_label(task), task.display_title()));
+    out.line(&format!("Task {id} ({}): {}", task.situation().label(), task.display_title()));
     let warnings = task.board.as_ref().map(crate::task::warning_lines);
     for text in task.code().iter().flat_map(|code| &code.answer).chain(&warnings) {
         text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
-    let is_blocked = waits_for_its_turn(task);
-    if let Some(outcome) = task.outcome().filter(|_| !is_blocked) {
-        return out.hint(&reply_hint(id, outcome, task.scheduled_by.as_deref()));
+    if task.next_step() == Some(NextStep::Reply) {
+        return out.hint(&next_commands(task));
     }
     if let Some(work) = &task.board {
-        let reasons = work.trouble.iter().chain(work.waiting.iter().filter(|_| is_blocked));
+        let reasons =
+            work.trouble.iter().chain(work.waiting.iter().filter(|_| task.is_superseded()));
         reasons.flat_map(|why| why.lines()).for_each(|line| out.line(&format!("  {line}")));
     }
     if let Some(url) = task.code().and_then(|code| code.pull_request.as_ref()) {
         out.line(&format!("  Pull request: {url}"));
     }
-    out.hint(&format!("nexus task show {id}{}", next_commands(task)));
+    out.hint(&next_commands(task));
 }
 
-/// Returns the end of a task's hint: the commands that settle it.
+/// Returns the commands that settle a task.
 fn next_commands(task: &Task) -> String {
-    let (id, stage) = (&task.id, task.stage());
-    if waits_for_its_turn(task) {
-        if stage == Stage::Escalated && task.allows(Action::Accept) {
-            format!(", then nexus task approve {id} to queue it again")
-        } else {
-            format!(", or nexus task cancel {id}")
+    let id = &task.id;
+    let show = format!("nexus task show {id}");
+    let Some(step) = task.next_step() else { return show };
+    match step {
+        NextStep::FixSettings => show,
+        NextStep::Claim => format!("{show}, then nexus task claim {id}"),
+        NextStep::ApproveStart => format!("{show}, then nexus task approve-start {id}"),
+        NextStep::ConfirmPlan => {
+            format!("{show}, then nexus task approve-start {id}, with --edit to change its plan")
         }
-    } else if task.has_proposal() {
-        format!(", then nexus task approve-start {id}, with --edit to change its plan")
-    } else if task.plan.as_ref().is_some_and(|plan| plan.over_budget) {
-        format!(", then nexus task edit {id} --max-tokens NUMBER, or nexus task cancel {id}")
-    } else if stage == Stage::Escalated && task.allows(Action::Accept) {
-        format!(", then nexus task approve {id} to queue it again, or nexus task reassign {id}")
-    } else if task.allows(Action::Accept) {
-        format!(", then nexus task approve {id} or nexus task request-changes {id}")
-    } else if task.allows(Action::Claim) && task.board.is_none() {
-        format!(", then nexus task claim {id}")
-    } else if matches!(stage, Stage::PendingApproval | Stage::Ready | Stage::Waiting) {
-        format!(", then nexus task approve-start {id}")
-    } else if stage == Stage::Escalated {
-        let retry = nexus_node_format::tasks::retry_command(task);
-        format!(", then {retry} to retry, or nexus task cancel {id}")
-    } else {
-        String::new()
+        NextStep::RaiseBudget => {
+            format!(
+                "{show}, then nexus task edit {id} --max-tokens NUMBER, or nexus task cancel {id}"
+            )
+        }
+        NextStep::Review if task.allows(Action::Accept) => {
+            format!("{show}, then nexus task approve {id} or nexus task request-changes {id}")
+        }
+        NextStep::Review => match task.code().and_then(|code| code.approve_after.first()) {
+            Some(first) => format!("{show}; approve task {first} before this one"),
+            None => format!("{show}, then nexus task request-changes {id}"),
+        },
+        NextStep::Reply => {
+            let is_acceptable =
+                task.situation() == Situation::Answered && task.allows(Action::Accept);
+            reply_hint(id, is_acceptable, task.scheduled_by.as_deref())
+        }
+        NextStep::Requeue if task.allows(Action::Assign) => format!(
+            "{show}, then nexus task approve {id} to queue it again, or nexus task reassign {id}"
+        ),
+        NextStep::Requeue => format!("{show}, then nexus task approve {id} to queue it again"),
+        NextStep::Retry => {
+            let retry = nexus_node_format::tasks::retry_command(task);
+            format!("{show}, then {retry} to retry, or nexus task cancel {id}")
+        }
+        NextStep::Cancel => format!("{show}, or nexus task cancel {id}"),
     }
 }
 
 /// Returns the hint for an outcome. An answer blocks its schedule until it is approved.
-fn reply_hint(id: &str, outcome: Outcome, schedule: Option<&str>) -> String {
+fn reply_hint(id: &str, is_acceptable: bool, schedule: Option<&str>) -> String {
     let reply = format!("nexus task reply {id} TEXT");
     match schedule {
-        _ if outcome != Outcome::Answer => reply,
+        _ if !is_acceptable => reply,
         Some(schedule) => {
             format!("nexus task approve {id} to let schedule {schedule} continue, or {reply}")
         }
@@ -289,24 +300,10 @@ mod tests {
 
     #[test]
     fn only_an_answer_offers_approve() {
-        assert!(reply_hint("2", Outcome::Answer, Some("1")).starts_with("nexus task approve 2 "));
+        assert!(reply_hint("2", true, Some("1")).starts_with("nexus task approve 2 "));
         let both = "nexus task approve 2, or nexus task reply 2 TEXT";
-        assert_eq!(reply_hint("2", Outcome::Answer, None), both);
-        assert_eq!(reply_hint("2", Outcome::Question, Some("1")), "nexus task reply 2 TEXT");
-    }
-
-    #[test]
-    fn earlier_task_of_a_busy_schedule_offers_no_retry() {
-        let hint = |actions: &[&str]| {
-            let task = json!({
-                "id": "2", "status": "pending", "stage": "escalated", "progress": 0,
-                "created_at": "", "created_by": "", "updated_at": "", "updated_by": "",
-                "scheduledBy": "1", "actions": actions,
-            });
-            next_commands(&serde_json::from_value(task).unwrap())
-        };
-        assert_eq!(hint(&["cancel"]), ", or nexus task cancel 2");
-        assert!(hint(&["assign", "cancel"]).contains("reassign 2 to retry"));
+        assert_eq!(reply_hint("2", true, None), both);
+        assert_eq!(reply_hint("2", false, Some("1")), "nexus task reply 2 TEXT");
     }
 
     #[test]

@@ -20,7 +20,7 @@ use nexus_contract::board::{Action, Board, BoardInput, Priority};
 use nexus_contract::tasks::{ListTasks, ListTasksInput};
 use nexus_contract::{ErrorCode, Hint, limits};
 use nexus_rt::boxed;
-pub(crate) use show::{stage_label, warning_lines};
+pub(crate) use show::warning_lines;
 
 use crate::out::Out;
 use crate::person::CallerArgs;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
-use nexus_contract::board::{Outcome, Participant, Risk, Stage, Work};
+use nexus_contract::board::{Outcome, Participant, Risk, Situation, Work};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
@@ -240,25 +240,34 @@ fn draft_item(meeting: &Meeting) -> Item {
 
 /// Returns the item of a task; `None` if the person is working on it already.
 fn task_item(task: &Task, person: &str) -> Option<Item> {
-    if let Some(schedule) = &task.schedule {
-        let at = schedule.paused_at.as_ref().or(schedule.skips_from.as_ref())?.clone();
-        let prefix = if schedule.paused { "schedule" } else { "stalled" };
-        let key = key(prefix, &format!("{}-{}", task.id, hash(&at)));
-        let base = item(ItemKind::Escalation, key, &task.display_title());
-        let (link, is_paused) = (link(&["tasks", &task.id]), schedule.paused);
-        return Some(Item { at, link, is_schedule: true, is_paused, ..base });
-    }
     let work = task.board.as_ref();
-    let (kind, prefix) = match task.stage() {
-        Stage::Escalated => (ItemKind::Escalation, "escalation"),
-        Stage::Ready if task.cannot_start() => (ItemKind::Escalation, "stuck"),
-        Stage::PendingApproval => (ItemKind::Confirmation, "confirmation"),
-        Stage::Waiting | Stage::Ready if work.is_some() => (ItemKind::Confirmation, "confirmation"),
-        Stage::Review if task.has_proposal() => (ItemKind::Confirmation, "plan"),
-        Stage::Review => (ItemKind::Review, "review"),
-        Stage::InProgress if task.updated_by == person => return None,
-        Stage::Waiting | Stage::Ready | Stage::InProgress => (ItemKind::Assignment, "task"),
-        Stage::Merging | Stage::Done | Stage::Cancelled | Stage::Failed => return None,
+    let (kind, prefix) = match task.situation() {
+        Situation::Scheduled
+        | Situation::Stalled
+        | Situation::Paused
+        | Situation::PausedByFailure => return schedule_item(task),
+        Situation::Escalated | Situation::OverBudget => (ItemKind::Escalation, "escalation"),
+        Situation::CannotStart => (ItemKind::Escalation, "stuck"),
+        // Before its start, a task waits for a person only to be confirmed.
+        Situation::NeedsApproval
+        | Situation::Waiting
+        | Situation::Ready
+        | Situation::SubtasksRunning
+        | Situation::OnHold => (ItemKind::Confirmation, "confirmation"),
+        Situation::PlanProposed => (ItemKind::Confirmation, "plan"),
+        Situation::InReview | Situation::Answered | Situation::Question | Situation::GaveUp => {
+            (ItemKind::Review, "review")
+        }
+        Situation::InProgress if task.updated_by == person => return None,
+        Situation::ToDo | Situation::InProgress => (ItemKind::Assignment, "task"),
+        Situation::Planning
+        | Situation::Summarizing
+        | Situation::Merging
+        | Situation::Publishing
+        | Situation::PullRequestOpen
+        | Situation::Done
+        | Situation::Cancelled
+        | Situation::Failed => return None,
     };
     // A comment leaves the key alone, and another submission changes it.
     let round = work.map(|work| {
@@ -280,6 +289,16 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
         is_plan: task.has_proposal(),
         ..item(kind, key, &task.display_title())
     })
+}
+
+fn schedule_item(task: &Task) -> Option<Item> {
+    let schedule = task.schedule.as_ref()?;
+    let at = schedule.paused_at.as_ref().or(schedule.skips_from.as_ref())?.clone();
+    let prefix = if schedule.paused { "schedule" } else { "stalled" };
+    let key = key(prefix, &format!("{}-{}", task.id, hash(&at)));
+    let base = item(ItemKind::Escalation, key, &task.display_title());
+    let link = link(&["tasks", &task.id]);
+    Some(Item { at, link, is_schedule: true, is_paused: schedule.paused, ..base })
 }
 
 fn owner_name<'a>(work: Option<&Work>, owner: &'a Participant) -> &'a str {

@@ -2,7 +2,6 @@
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use nexus_contract::board::{Action, Stage};
 use nexus_contract::schedules::{PauseReason, Schedule};
 use nexus_contract::tasks::Task;
 
@@ -32,14 +31,6 @@ pub fn obstacle(schedule: &Schedule) -> Option<String> {
         None if schedule.paused => "paused".to_owned(),
         None => format!("waiting for task {} to finish", schedule.blocked_by.as_ref()?),
     })
-}
-
-/// Returns whether a schedule's task has failed, and takes no retry or reply while another task of
-/// that schedule is unfinished.
-pub fn waits_for_its_turn(task: &Task) -> bool {
-    task.scheduled_by.is_some()
-        && matches!(task.stage(), Stage::Review | Stage::Escalated)
-        && !task.allows(Action::Assign)
 }
 
 /// Formats the next times in the schedule's time zone, or in UTC if this machine lacks it.

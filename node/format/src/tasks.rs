@@ -44,11 +44,15 @@ pub fn land_view(land: repos::LandMode) -> LandMode {
     }
 }
 
+/// Returns whether a task can be retried only with a higher token limit.
+pub fn is_out_of_tokens(task: &Task) -> bool {
+    let budget = task.board.as_ref().and_then(|work| work.tokens.zip(work.max_tokens));
+    budget.is_some_and(|(used, most)| used >= most)
+}
+
 /// Returns the command that retries an escalated task, with a new limit if its tokens are used up.
 pub fn retry_command(task: &Task) -> String {
-    let budget = task.board.as_ref().and_then(|work| work.tokens.zip(work.max_tokens));
-    let is_used_up = budget.is_some_and(|(used, most)| used >= most);
-    let limit = if is_used_up { " --max-tokens NUMBER" } else { "" };
+    let limit = if is_out_of_tokens(task) { " --max-tokens NUMBER" } else { "" };
     format!("nexus task reassign {}{limit}", task.id)
 }
 

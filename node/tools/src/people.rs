@@ -7,19 +7,16 @@
 pub mod rooms;
 pub mod threads;
 
-use nexus_contract::browsers::PERSON;
 use nexus_contract::inbox::Pending;
 use nexus_contract::mail::Receipt;
-use nexus_contract::tasks::ASSIGNEE;
 use nexus_contract::{ApiError, ReadMarks};
 use nexus_domain::command::Room;
-use nexus_domain::command::tasks::TaskStatus;
 use nexus_domain::conversations::{by_name, caller_row};
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::people::address_of;
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Fault, chat, limits, tasks};
+use nexus_domain::{Fault, chat, limits};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::{Address, End, QueuedMessage};
@@ -27,13 +24,11 @@ use nexus_node_core::{Call, Context, errors};
 use nexus_node_format::time;
 use nexus_raft::View;
 use nexus_rt::boxed;
-use serde_json::{Map, Value};
 
 use crate::messaging::local_mail::{LocalInbox, answered_id};
 use crate::messaging::mail::message_id;
 use crate::messaging::receipts::{from_state, queued_view, recipient_of};
-use crate::work::tasks::stuck::StuckTasks;
-use crate::work::tasks::{board, to_listed_task};
+use crate::work::tasks::{BoardView, pending};
 
 /// The maximum number of active meetings and pending tasks to scan, newest first.
 const SCANNED_MAX: usize = 500;
@@ -169,7 +164,6 @@ fn add_local_mail(
 /// # Errors
 /// If the local state cannot be read.
 pub(crate) async fn pending_items(context: &Context, person: &str) -> Result<Pending, ApiError> {
-    let now = context.cluster.time_millis();
     let query = |view: &View<'_>| {
         let machines = Machines::load(view)?;
         let mut drafts = Vec::new();
@@ -180,14 +174,8 @@ pub(crate) async fn pending_items(context: &Context, person: &str) -> Result<Pen
                 drafts.push(crate::messaging::meetings::view::meeting(&found, &machines));
             }
         }
-        let open = tasks::list(view, Some(TaskStatus::Pending), None, SCANNED_MAX)?;
-        let is_own_todo = |task: &tasks::Task| task.work.is_none() && is_assigned_to(task, person);
-        let mut stuck = StuckTasks::default();
-        let started = board::waiting_for(view, person, now, &mut stuck)?;
-        let own = started.tasks.into_iter().chain(open.tasks.into_iter().filter(is_own_todo));
-        let tasks =
-            own.map(|task| to_listed_task(view, &task, &mut stuck)).collect::<Result<_, _>>()?;
-        Ok(Pending { drafts, tasks, more_tasks: started.more || open.more, ..Pending::default() })
+        let board = BoardView::new(view, context).for_person(person, context.cluster.node());
+        Ok(Pending { drafts, ..pending::tasks_for(&board, person)? })
     };
     Ok(context.read(query).await?.value)
 }
@@ -237,17 +225,6 @@ fn queued_message(context: &Context, message: &QueuedMessage) -> Option<DirectMe
         room: None,
         room_message: None,
     })
-}
-
-/// Returns whether a task's metadata names a person, by name or id.
-fn is_assigned_to(task: &tasks::Task, person: &str) -> bool {
-    let Some(metadata) = task.metadata.as_ref().filter(|text| text.contains(ASSIGNEE)) else {
-        return false;
-    };
-    let metadata: Option<Map<String, Value>> = serde_json::from_str(metadata).ok();
-    let named = metadata.as_ref().and_then(|fields| fields.get(ASSIGNEE)).and_then(Value::as_str);
-    let name = person.strip_prefix(PERSON).unwrap_or(person);
-    named.is_some_and(|named| named == person || named.eq_ignore_ascii_case(name))
 }
 
 fn load(view: &View<'_>, person: &str) -> Result<Vec<DirectMessageView>, Fault> {

@@ -78,7 +78,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         };
         list.push(row(item, content, &body, at == 0));
     }
-    let reviews = batch::candidates(&pending.tasks, visit.person);
+    let reviews = batch::candidates(&pending.tasks);
     let body = html! {
         @if let Some(news) = inbox.summary(&visit.node().context)? { (summary::render(&news)) }
         @if pending.more_tasks { (more_tasks()) }

@@ -28,7 +28,7 @@ mod schedule;
 
 pub(crate) use board::rows_in_project;
 pub(crate) use cards::{detail, inbox_actions, stage_badge};
-pub(crate) use moves::{approve_label, epoch, is_allowed};
+pub(crate) use moves::{approve_label, epoch};
 use nexus_contract::ApiError;
 use nexus_node_format::time;
 use nexus_raft::Fresh;

@@ -8,12 +8,16 @@ use maud::{Markup, html};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
 use nexus_contract::inbox::Item;
+use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, ErrorCode, Tool};
+use nexus_domain::Read;
 use nexus_node_coding::WatchTarget;
 use nexus_node_core::caller::display_name;
+use nexus_node_core::errors::read_failed;
 use nexus_node_format::names::shown_name;
 use nexus_node_http::node::Node;
 use nexus_node_tools::inbox::Inbox;
+use nexus_node_tools::work::tasks::{BoardView, overview, parse_task_id};
 use serde_json::{Map, Value};
 use tokio::sync::OnceCell;
 
@@ -74,6 +78,21 @@ impl<'a> Visit<'a> {
     /// Returns the node.
     pub(crate) fn node(&self) -> &'a Node {
         &self.web.node
+    }
+
+    /// Returns the board of a state, with the actions that the person can take.
+    pub(crate) fn board<'b>(&'b self, state: &'b dyn Read) -> BoardView<'b> {
+        let context = &self.node().context;
+        BoardView::new(state, context).for_person(self.person, context.cluster.node())
+    }
+
+    /// Reduces the actions of a task from a tool to those that the person can take.
+    pub(crate) fn keep_own_actions(&self, task: &mut Task) -> Result<(), ApiError> {
+        let id = parse_task_id("id", &task.id)?;
+        let read = self.node().cluster.read_local(|view| overview::actions(&self.board(view), id));
+        let own = read.map_err(read_failed)?;
+        task.actions.retain(|action| own.contains(action));
+        Ok(())
     }
 
     /// Returns the person's name.

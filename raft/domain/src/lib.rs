@@ -158,4 +158,4 @@ pub use reply::Reply;
 
 #[cfg(feature = "testing")]
 pub use store::MemoryStore;
-pub use store::{Direction, Fault, KeyRange, Overlay, Read, Store};
+pub use store::{Direction, Fault, KeyRange, Overlay, Read, Rows, Store};

@@ -173,13 +173,6 @@ impl crate::tasks::Task {
         self.code()?.outcome
     }
 
-    /// Returns whether the task is done, except that its pull request is not merged yet.
-    #[must_use]
-    pub fn awaits_pull_request(&self) -> bool {
-        let state = self.code().and_then(|code| code.pull_request_state);
-        self.stage() == Stage::Done && state == Some(PullRequestState::Open)
-    }
-
     /// Returns whether the task is in review again, because its change differs from the approved
     /// one, as after a conflict. That difference is the resolution.
     #[must_use]

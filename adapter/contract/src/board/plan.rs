@@ -3,11 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Stage;
 use crate::limits;
 use crate::marks::is_false;
 use crate::schema::brief;
-use crate::tasks::Task;
 
 /// The phase of a plan. A finished parent keeps its last one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -78,13 +76,4 @@ pub struct Plan {
     /// The combined answer, once the parent is done; lists leave it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer: Option<String>,
-}
-
-impl Task {
-    /// Returns whether the task has a plan that waits for a person.
-    #[must_use]
-    pub fn has_proposal(&self) -> bool {
-        self.stage() == Stage::Review
-            && self.plan.as_ref().is_some_and(|plan| plan.phase == PlanPhase::Proposed)
-    }
 }

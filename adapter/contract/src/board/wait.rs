@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 
 use super::Stage;
-use crate::tasks::Task;
 
 /// The reason why a task waits. Tasks are given by id, and machines by name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,16 +55,6 @@ impl Wait {
             cause,
             NoProject { .. } | UnknownProject { .. } | UnknownMachine { .. } | UnknownAgent { .. }
         ) || (is_confirmed && matches!(cause, NoWorker { .. }))
-    }
-}
-
-impl Task {
-    /// Returns whether the task is ready, but no worker can start it until a person acts.
-    #[must_use]
-    pub fn cannot_start(&self) -> bool {
-        self.board.as_ref().is_some_and(|work| {
-            work.waiting_for.as_ref().is_some_and(|wait| wait.needs_fix(work.confirmed))
-        })
     }
 }
 

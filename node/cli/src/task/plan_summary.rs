@@ -1,24 +1,12 @@
 //! The plan of a parent task, in `nexus task show` and `nexus task list`.
 
 use nexus_contract::ErrorCode;
-use nexus_contract::board::{PlanPhase, Stage};
 use nexus_contract::tasks::Task;
 use nexus_node_format::plans::file;
 
-use super::{approve, show};
+use super::approve;
 use crate::Failure;
 use crate::person::CallerArgs;
-
-/// Returns the phase of a plan, if that says more than the task's stage.
-pub(super) fn stage_label(task: &Task) -> Option<&'static str> {
-    match (task.plan.as_ref()?.phase, task.stage()) {
-        (PlanPhase::Planning, Stage::InProgress) => Some("planning"),
-        (PlanPhase::Proposed, Stage::Review) => Some("plan proposed"),
-        (PlanPhase::Running, Stage::Waiting) => Some("in progress"),
-        (PlanPhase::Combining, Stage::InProgress) => Some("combining"),
-        _ => None,
-    }
-}
 
 /// Returns a parent's progress, or a subtask's parent.
 pub(super) fn note(task: &Task) -> Option<String> {
@@ -48,7 +36,7 @@ pub(super) async fn section(caller: &CallerArgs, task: &Task) -> Result<String, 
     let mut lines = Vec::from_iter(note(task));
     for id in task.plan.as_ref().map(|plan| plan.subtasks.as_slice()).unwrap_or_default() {
         lines.push(match approve::get(caller, id).await {
-            Ok(it) => format!("{id:<4}  {:<14}  {}", show::stage_label(&it), it.display_title()),
+            Ok(it) => format!("{id:<4}  {:<14}  {}", it.situation().label(), it.display_title()),
             Err(Failure::Refused(error)) if error.code == ErrorCode::NotFound => {
                 format!("{id:<4}  deleted")
             }

@@ -1,10 +1,9 @@
 //! Prints tasks and lists of tasks.
 
 use nexus_contract::board::{
-    Action, Board, BoardInput, BoardOutput, Code, Outcome, Participant, Stage, Work,
+    Action, Board, BoardInput, BoardOutput, Code, Participant, Situation, Stage, Work,
 };
 use nexus_contract::browsers::PERSON;
-use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
@@ -68,30 +67,15 @@ fn table(tasks: &[Task], out: &mut Out) {
 
 fn row(task: &Task) -> Vec<String> {
     let tokens = plan_summary::tokens(task).map(|tokens| tokens.to_string());
-    let own = task.board.as_ref().map(note).filter(|note| !note.is_empty());
+    let own = task.board.as_ref().map(|work| note(work, task.situation()));
+    let own = own.filter(|note| !note.is_empty());
     let notes = Vec::from_iter(plan_summary::note(task).into_iter().chain(own)).join("; ");
     let mut title = task.display_title();
     title.extend(task.priority.map(|priority| format!(" [{}]", priority.label())));
-    [task.id.clone(), stage_label(task).to_owned(), title]
+    [task.id.clone(), task.situation().label().to_owned(), title]
         .into_iter()
         .chain([owner(task), tokens, Some(notes)].map(Option::unwrap_or_default))
         .collect()
-}
-
-/// Returns a task's stage, or the outcome that waits for a reply.
-pub(crate) fn stage_label(task: &Task) -> &'static str {
-    let is_for_pull_request = task.code().and_then(|code| code.land) == Some(LandMode::Pr);
-    match task.outcome() {
-        None if task.schedule.is_some() => "scheduled",
-        None if task.board.is_none() && task.stage() == Stage::Ready => "to-do",
-        None if task.cannot_start() => "cannot start",
-        None if task.awaits_pull_request() => "pull request open",
-        None if is_for_pull_request && task.stage() == Stage::Merging => "publishing",
-        None => plan_summary::stage_label(task).unwrap_or(task.stage().label()),
-        Some(Outcome::Answer) => "answered",
-        Some(Outcome::Question) => "question",
-        Some(Outcome::GaveUp) => "gave up",
-    }
 }
 
 /// Returns the owner of a task, with the machine if it is known.
@@ -112,12 +96,11 @@ fn participant_name(who: &Participant) -> &str {
 }
 
 /// Returns a task's overlaps, and what it waits for.
-fn note(work: &Work) -> String {
+fn note(work: &Work, situation: Situation) -> String {
     let overlaps = work.code.iter().flat_map(|code| &code.overlaps);
     let others: Vec<_> = overlaps.map(|overlap| overlap.task.as_str()).collect();
     let overlaps = (!others.is_empty()).then(|| format!("overlaps {}", others.join(", ")));
-    let is_held = work.code.as_ref().is_some_and(|code| code.hold.is_some());
-    let after = (work.stage == Stage::Waiting && !is_held && !work.depends_on.is_empty())
+    let after = (situation == Situation::Waiting && !work.depends_on.is_empty())
         .then(|| format!("after {}", work.depends_on.join(", ")));
     let problem = work.code.as_ref().and_then(|code| code.pull_request_problem.clone());
     let reviewer = work.approver.as_ref().filter(|_| work.stage == Stage::Review);
@@ -314,7 +297,7 @@ mod tests {
 
     #[test]
     fn unstarted_task_is_listed_as_a_to_do() {
-        assert_eq!(stage_label(&pending(&serde_json::Value::Null)), "to-do");
+        assert_eq!(pending(&serde_json::Value::Null).situation().label(), "to-do");
     }
 
     #[test]

@@ -16,7 +16,7 @@ use nexus_node_format::schedules::describe;
 use nexus_node_format::time;
 pub use timer::run;
 
-use super::tasks::to_task;
+use super::tasks::{BoardView, to_task};
 use crate::recurrence::{self, Recurrence};
 
 /// The number of upcoming times that are shown.
@@ -99,10 +99,14 @@ pub(super) async fn pause_or_resume(
         ScheduleAction::Resume { next: next.unwrap_or_default() }
     };
     let command = Command::Board(BoardCommand::Schedule { task, what });
-    context.write_and_read(call, Some(command), |view, _| changed(view, task)).await
+    context
+        .write_and_read(call, Some(command), |view, _| {
+            changed(&BoardView::new(view, context), task)
+        })
+        .await
 }
 
-fn changed(state: &dyn Read, id: TaskId) -> Result<Result<BoardOutput, ApiError>, Fault> {
+fn changed(state: &BoardView<'_>, id: TaskId) -> Result<Result<BoardOutput, ApiError>, Fault> {
     let Some(row) = tasks::task(state, id)? else {
         return Ok(Err(errors::missing(EntityKind::Task, id)));
     };
@@ -112,7 +116,7 @@ fn changed(state: &dyn Read, id: TaskId) -> Result<Result<BoardOutput, ApiError>
 }
 
 /// Lists the schedules by their next time.
-pub(super) fn list(state: &dyn Read, call: &Call<'_>) -> Result<BoardOutput, Fault> {
+pub(super) fn list(state: &BoardView<'_>, call: &Call<'_>) -> Result<BoardOutput, Fault> {
     let limit = if call.bytes_max.is_some() { LISTED_FOR_MODEL_MAX } else { usize::MAX };
     let mut rows = tasks::schedules(state);
     let tasks = rows.by_ref().take(limit).map(|row| to_task(state, &row?));

@@ -7,6 +7,7 @@
 mod actions;
 mod bases;
 pub(crate) mod board;
+mod board_view;
 mod code;
 pub mod diffs;
 mod edits;
@@ -15,13 +16,15 @@ mod finished;
 pub mod history;
 mod issues;
 pub mod overview;
+pub mod pending;
 mod plans;
 pub mod reviews;
-pub(crate) mod stuck;
+pub mod standing;
 mod todos;
 pub mod view;
 mod waiting;
 
+pub use board_view::BoardView;
 use nexus_contract::tasks::{
     CancelTaskInput, CreateTaskInput, CreateTaskOutput, GetTaskInput, ListTasksInput,
     ListTasksOutput, Progress, Task, TaskStatus, UpdateTaskInput, invalid_task_time,
@@ -32,14 +35,13 @@ use nexus_domain::command::tasks as command;
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, Read, Rejection, Reply, TaskId, tasks};
+use nexus_domain::{Command, Fault, Rejection, Reply, TaskId, tasks};
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{Call, Context, ToolResult, names};
 use nexus_node_format::time;
 use nexus_node_repos::PullRequests;
 use nexus_raft::Committed;
 use serde_json::{Map, Value};
-use stuck::StuckTasks;
 
 /// The maximum length of a metadata path in an error. Field names may be very long.
 const FIELD_CHARS_MAX: usize = 100;
@@ -142,7 +144,7 @@ pub(crate) fn duplicate_note(other: TaskId) -> String {
 }
 
 /// Returns a task with its text and its latest check.
-pub(crate) fn task_with_text(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fault> {
+pub(crate) fn task_with_text(state: &BoardView<'_>, id: TaskId) -> Result<Option<Task>, Fault> {
     let Some(row) = tasks::task(state, id)? else { return Ok(None) };
     let mut task = Task { text: tasks::text(state, id)?, ..to_task(state, &row)? };
     if let Some(plan) = &mut task.plan {
@@ -161,7 +163,7 @@ pub(crate) async fn get_task(
     input: GetTaskInput,
 ) -> ToolResult {
     let id = parse_task_id("taskId", &input.task_id)?;
-    let fresh = context.read(|view| task_with_text(view, id)).await?;
+    let fresh = context.read(|view| task_with_text(&BoardView::new(view, context), id)).await?;
     let marks = context.marks(call, &fresh);
     let task = fresh.value.ok_or_else(|| {
         errors::not_found_as_of(&marks, "taskId", &format!("task {}", input.task_id), LISTING)
@@ -183,7 +185,11 @@ pub(crate) async fn list_tasks(
         .read(|view| {
             let tasks::Page { tasks, more } = tasks::list(view, status, before, limit)?;
             let count = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
-            Ok(ListTasksOutput { count, tasks: to_tasks(view, &tasks)?, more })
+            Ok(ListTasksOutput {
+                count,
+                tasks: to_tasks(&BoardView::new(view, context), &tasks)?,
+                more,
+            })
         })
         .await?;
     context.marks(call, &fresh).stamp(&fresh.value)
@@ -297,7 +303,8 @@ async fn read_changed(
     let query = |view: &nexus_raft::View<'_>| tasks::task(view, changed.id);
     let after = context.read_after_write(call, &changed.committed, query).await?;
     let to_task = |row: &tasks::Task| {
-        context.cluster.read_local(|view| to_task(view, row)).map_err(errors::read_failed)
+        let read = context.cluster.read_local(|view| to_task(&BoardView::new(view, context), row));
+        read.map_err(errors::read_failed)
     };
     if after.includes_write {
         return Ok((to_task(&after.value.ok_or_else(not_visible)?)?, after.marks));
@@ -334,36 +341,22 @@ fn apply_change(
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn to_task(state: &dyn Read, row: &tasks::Task) -> Result<Task, Fault> {
-    to_listed_task(state, row, &mut StuckTasks::default())
-}
-
-/// Converts many tasks, faster than one by one.
-///
-/// # Errors
-/// If the local state cannot be read.
-pub fn to_tasks(state: &dyn Read, rows: &[tasks::Task]) -> Result<Vec<Task>, Fault> {
-    let mut stuck = StuckTasks::default();
-    rows.iter().map(|row| to_listed_task(state, row, &mut stuck)).collect()
-}
-
-/// Converts one of many tasks, which share the search for stuck ones.
-pub(crate) fn to_listed_task(
-    state: &dyn Read,
-    row: &tasks::Task,
-    stuck: &mut StuckTasks,
-) -> Result<Task, Fault> {
+pub fn to_task(state: &BoardView<'_>, row: &tasks::Task) -> Result<Task, Fault> {
     let metadata = row.metadata.as_deref().map(from_metadata).transpose().map_err(|error| {
         Fault::at(&[], format!("metadata of task {} is not a JSON object: {error}", row.id))
     })?;
     let name = Some(&row.updated_by_name).filter(|name| !name.is_empty());
+    let board = row.work.as_ref().map(|work| view::work(state, row, work)).transpose()?;
+    let needs_fix =
+        board.as_ref().and_then(|it| Some(it.waiting_for.as_ref()?.needs_fix(it.confirmed)));
     Ok(Task {
         id: row.id.to_string(),
         title: row.title.clone(),
         text: None,
         status: from_status(row.status),
         stage: Some(view::stage(row.stage())),
-        actions: view::actions(state, row, None)?,
+        situation: Some(standing::situation(state, row, needs_fix == Some(true))?),
+        actions: view::actions(state, row)?,
         progress: Progress::from_millionths(row.progress),
         source_meeting_id: row.source_meeting.clone(),
         metadata,
@@ -382,8 +375,16 @@ pub(crate) fn to_listed_task(
         key: row.key.clone(),
         schedule: super::schedules::view(row),
         scheduled_by: row.scheduled_by.map(|id| id.to_string()),
-        board: row.work.as_ref().map(|work| view::work(state, row, work, stuck)).transpose()?,
+        board,
     })
+}
+
+/// Converts many tasks.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn to_tasks(state: &BoardView<'_>, rows: &[tasks::Task]) -> Result<Vec<Task>, Fault> {
+    rows.iter().map(|row| to_task(state, row)).collect()
 }
 
 /// Parses the id of a task. Only a number in the form that was shown is valid.

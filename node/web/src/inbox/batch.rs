@@ -4,7 +4,7 @@
 //! update clears its checkbox, and the log refuses an approval of the older one.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Action, Board, BoardInput, Risk, Stage};
+use nexus_contract::board::{Action, Board, BoardInput, NextStep, Risk};
 use nexus_contract::inbox::RefusedTask;
 use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, ErrorCode};
@@ -20,11 +20,11 @@ use crate::visit::Visit;
 /// The id of the dialog.
 const DIALOG: &str = "approve-several";
 
-/// Returns the tasks whose result the person may approve.
-pub(super) fn candidates<'a>(all: &'a [Task], person: &str) -> Vec<&'a Task> {
-    let has_result = |task: &&Task| task.stage() == Stage::Review && task.outcome().is_none();
-    let submitted = all.iter().filter(has_result);
-    submitted.filter(|task| tasks::is_allowed(task, person, Action::Accept)).collect()
+/// Returns the tasks whose result the person may approve, perhaps after others among them.
+pub(super) fn candidates(all: &[Task]) -> Vec<&Task> {
+    let is_stacked = |task: &Task| task.code().is_some_and(|code| !code.approve_after.is_empty());
+    let in_review = all.iter().filter(|task| task.next_step() == Some(NextStep::Review));
+    in_review.filter(|task| task.allows(Action::Accept) || is_stacked(task)).collect()
 }
 
 /// Renders the button that opens the dialog.

@@ -138,7 +138,10 @@ pub(super) fn verdict_dialogs(page: &Page) -> Markup {
                 }
             }
         },
-        None => form("accept", approve, approval),
+        None => match &page.refusal {
+            Some(refusal) => crate::error::render(refusal, &page.address),
+            None => form("accept", approve, approval),
+        },
     };
     html! {
         @if page.may_decide {

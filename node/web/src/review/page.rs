@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_contract::ApiError;
-use nexus_contract::board::{Action, Stage, Step};
+use nexus_contract::board::{Action, Situation, Stage, Step};
 use nexus_node_tools::work::tasks::reviews::{self, Changes, Review};
 
 use super::diff::{Diff, File};
@@ -27,6 +27,10 @@ pub(super) struct Page {
     pub(super) is_open: bool,
     /// True if the person may give that verdict.
     pub(super) may_decide: bool,
+    /// The reason why the person cannot approve the open submission.
+    pub(super) refusal: Option<ApiError>,
+    /// True if the person has made the open submission.
+    pub(super) is_own_work: bool,
     pub(super) is_split: bool,
     /// True for only the changes since the last review.
     pub(super) is_since: bool,
@@ -54,14 +58,24 @@ impl Page {
     pub(super) async fn load(visit: &Visit<'_>, id: &str) -> Result<Self, ApiError> {
         let address = visit.address.clone();
         let fresh = reviews::load(&visit.node().context, id, number(&address)).await?;
-        let review = tasks::fresh_value(visit, fresh);
+        let mut review = tasks::fresh_value(visit, fresh);
         let is_open = review.shown.number == review.latest
-            && review.task.stage() == Stage::Review
-            && (review.task.allows(Action::Accept) || review.task.outcome().is_none());
+            && (review.task.situation() == Situation::InReview
+                || (review.task.stage() == Stage::Review && review.task.allows(Action::Accept)));
+        visit.keep_own_actions(&mut review.task)?;
+        let may_approve = review.task.allows(Action::Accept);
+        let refusal = if is_open && !may_approve {
+            reviews::approval_refusal(&visit.node().context, id, visit.person)?
+        } else {
+            None
+        };
+        let owner = review.task.board.as_ref().and_then(|work| work.owner.as_ref());
         let has_earlier = review.reviewed.is_some() || review.resolution.is_some();
         Ok(Self {
             is_open,
-            may_decide: is_open && tasks::is_allowed(&review.task, visit.person, Action::Return),
+            may_decide: is_open && (may_approve || review.task.allows(Action::Return)),
+            refusal,
+            is_own_work: is_open && owner.is_some_and(|owner| owner.id == visit.person),
             is_split: address.get("layout") == Some("split"),
             is_since: address.get("since").is_some() && has_earlier,
             is_embedded: false,

@@ -126,8 +126,10 @@ fn outcome(page: &Page, code: Option<&Code>) -> Markup {
         @if shown.number == 0 && shown.changes.is_some() {
             (ui::callout(Tone::Neutral, &html! { (strings::not_submitted()) }))
         }
-        @if page.is_open && !page.may_decide {
+        @if page.is_own_work {
             (ui::callout(Tone::Neutral, &html! { (strings::own_work()) }))
+        } @else if let Some(refusal) = page.refusal.as_ref().filter(|_| !page.may_decide) {
+            (ui::callout(Tone::Neutral, &crate::error::render(refusal, &page.address)))
         }
         @if let Some(step) = &shown.first_review {
             @let by = ui::isolated(shown_name(&step.by.id, &step.by.name));

@@ -4,7 +4,36 @@ pub(crate) mod page;
 pub(crate) mod plans;
 pub(crate) mod review;
 
-use nexus_contract::board::Stage;
+use nexus_contract::board::{Situation, Stage};
+
+pub(crate) fn situation_name(situation: Situation) -> &'static str {
+    match situation {
+        Situation::ToDo => plans::to_do(),
+        Situation::Scheduled => plans::scheduled(),
+        Situation::Stalled => plans::stalled(),
+        Situation::Paused | Situation::PausedByFailure => plans::paused(),
+        Situation::NeedsApproval => needs_approval(),
+        Situation::Waiting => waiting(),
+        Situation::Ready => ready(),
+        Situation::CannotStart => plans::cannot_start(),
+        Situation::InProgress | Situation::SubtasksRunning => in_progress(),
+        Situation::Planning => plans::planning(),
+        Situation::PlanProposed => plans::plan_ready(),
+        Situation::Summarizing => plans::combining(),
+        Situation::InReview => in_review(),
+        Situation::Answered => has_answer(),
+        Situation::Question => page::needs_reply(),
+        Situation::GaveUp => gave_up(),
+        Situation::OnHold => on_hold(),
+        Situation::Merging => merging(),
+        Situation::Publishing => publishing(),
+        Situation::PullRequestOpen => pull_request_open(),
+        Situation::Escalated | Situation::OverBudget => needs_person(),
+        Situation::Done => done(),
+        Situation::Cancelled => cancelled(),
+        Situation::Failed => failed(),
+    }
+}
 
 pub(crate) fn stage_name(stage: Stage) -> &'static str {
     match stage {
@@ -251,4 +280,16 @@ catalogue! {
     step_landed = "merged it", "完成了合并";
     step_published = "published it", "发布了改动";
     step_rescued = "rescued unsaved work", "找回了未保存的改动";
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_and_commands_give_each_situation_the_same_name() {
+        for situation in Situation::ALL {
+            assert_eq!(situation_name(situation).to_lowercase(), situation.label());
+        }
+    }
 }

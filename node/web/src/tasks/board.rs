@@ -26,22 +26,27 @@ const PROJECT_TASKS: usize = 20;
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let (context, filter) = (&visit.node().context, filters::of(visit));
     if let Some(before) = visit.address.number("before") {
-        let read =
-            context.read(|view| overview::list(view, &filter, Some(TaskId(before)), PAGE_TASKS));
+        let read = context.read(|view| {
+            overview::list(&visit.board(view), &filter, Some(TaskId(before)), PAGE_TASKS)
+        });
         let older = rows(visit, &fresh_value(visit, read.await?));
         let view = View::new(strings::older_tasks(), older).full_width();
         return Ok(view.parent(strings::tasks(), filters::url(visit, &[])));
     }
     if filters::is_list(visit) {
         let read = context.read(|view| {
-            Ok((overview::list(view, &filter, None, PAGE_TASKS)?, overview::choices(view)?))
+            Ok((
+                overview::list(&visit.board(view), &filter, None, PAGE_TASKS)?,
+                overview::choices(view)?,
+            ))
         });
         let (page, choices) = fresh_value(visit, read.await?);
         let is_empty = page.tasks.is_empty() && page.next.is_none();
         let body = if is_empty { empty(visit, &filter) } else { rows(visit, &page) };
         return frame(visit, &choices, &page.tasks, &body);
     }
-    let read = context.read(|view| Ok((overview::board(view, &filter)?, overview::choices(view)?)));
+    let read = context
+        .read(|view| Ok((overview::board(&visit.board(view), &filter)?, overview::choices(view)?)));
     let (read, workers) = tokio::try_join!(read, visit.node().agents.worker.settings.list())?;
     let (board, choices) = fresh_value(visit, read);
     let body = html! {
@@ -62,7 +67,10 @@ pub(crate) async fn rows_in_project(
     project: &str,
 ) -> Result<Option<Markup>, ApiError> {
     let filter = Filter { project: Some(project.to_owned()), ..Filter::default() };
-    let read = visit.node().context.read(|view| overview::list(view, &filter, None, PROJECT_TASKS));
+    let read = visit
+        .node()
+        .context
+        .read(|view| overview::list(&visit.board(view), &filter, None, PROJECT_TASKS));
     let page = fresh_value(visit, read.await?);
     let all = query_link(&["tasks"], &[("project", project), ("view", "list")]);
     let rows = html! {
@@ -119,17 +127,16 @@ fn columns(visit: &Visit<'_>, board: &Board) -> Markup {
 
 fn column(visit: &Visit<'_>, group: Group, tasks: &[&Task], has_more: bool) -> Markup {
     let back = filters::url(visit, &[]);
-    let usual = group.stages.first().copied().unwrap_or_default();
     let is_review = group.name == "review";
     let refusal = if is_review { strings::cannot_review() } else { strings::cannot_move() };
     html! {
         section.board-column id={ "column-" (group.name) } data-column=(group.name)
             data-refusal=(refusal) aria-label=((group.title)()) {
             h2 {
-                (cards::stage_icon(usual)) ((group.title)()) " "
+                (cards::icon(group.usual)) ((group.title)()) " "
                 span.muted { (tasks.len()) @if has_more { "+" } }
             }
-            ul { @for task in tasks { (cards::card(visit, task, usual, &back)) } }
+            ul { @for task in tasks { (cards::card(visit, task, group.usual, &back)) } }
             @if has_more { (show_all(visit, group.name)) }
         }
     }

@@ -2,11 +2,11 @@
 
 use icondata_core::Icon;
 use maud::{Markup, html};
-use nexus_contract::board::{Check, Code, Outcome, PlanPhase, Priority, Risk, Stage, Work};
-use nexus_contract::repos::LandMode;
+use nexus_contract::board::{
+    Check, Code, NextStep, Outcome, Priority, Risk, Situation, Stage, Work,
+};
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_domain::TaskId;
-use nexus_node_format::schedules::waits_for_its_turn;
 use nexus_node_format::tasks::started_agent_name;
 use nexus_node_tools::work::tasks::overview;
 
@@ -22,55 +22,37 @@ use crate::visit::Visit;
 /// The length of the acceptance criteria in the Inbox.
 const CRITERIA_CHARS_MAX: usize = 200;
 
-fn stage_style(stage: Stage) -> (Tone, Icon, &'static str) {
-    let (tone, icon) = match stage {
-        Stage::PendingApproval => (Tone::Attention, lucide::LuCirclePause),
-        Stage::Waiting => (Tone::Neutral, lucide::LuCircleDashed),
-        Stage::Ready => (Tone::Neutral, lucide::LuCircle),
-        Stage::InProgress => (Tone::Active, lucide::LuCircleDot),
-        Stage::Review => (Tone::Attention, lucide::LuGitPullRequest),
-        Stage::Merging => (Tone::Active, lucide::LuGitMerge),
-        Stage::Escalated => (Tone::Attention, lucide::LuCircleAlert),
-        Stage::Done => (Tone::Success, lucide::LuCircleCheck),
-        Stage::Cancelled => (Tone::Neutral, lucide::LuCircleSlash),
-        Stage::Failed => (Tone::Danger, lucide::LuCircleX),
-    };
-    (tone, icon, strings::stage_name(stage))
-}
-
-fn task_style(task: &Task) -> (Tone, Icon, &'static str) {
-    let phase = task.plan.as_ref().map(|plan| plan.phase);
-    let stage = shown_stage(task);
-    if let Some(schedule) = &task.schedule {
-        let tone = if schedule.reason.is_some() { Tone::Attention } else { Tone::Neutral };
-        (tone, lucide::LuRepeat, if schedule.paused { plans::paused() } else { plans::scheduled() })
-    } else if task.board.is_none() && stage == Stage::Ready {
-        (Tone::Neutral, lucide::LuCircleDotDashed, plans::to_do())
-    } else if task.cannot_start() {
-        (Tone::Attention, lucide::LuCircleAlert, plans::cannot_start())
-    } else if task.has_proposal() {
-        (Tone::Attention, lucide::LuListTree, plans::plan_ready())
-    } else if stage == Stage::InProgress && phase == Some(PlanPhase::Planning) {
-        (Tone::Active, lucide::LuListTree, plans::planning())
-    } else if stage == Stage::InProgress && phase == Some(PlanPhase::Combining) {
-        (Tone::Active, lucide::LuListTree, plans::combining())
-    } else if stage == Stage::Review && task.outcome() == Some(Outcome::Question) {
-        (Tone::Attention, lucide::LuCircleHelp, strings::page::needs_reply())
-    } else if task.awaits_pull_request() {
-        (Tone::Active, lucide::LuGitPullRequest, strings::pull_request_open())
-    } else if is_held(task) {
-        (Tone::Neutral, lucide::LuCirclePause, strings::on_hold())
-    } else if stage == Stage::Merging && task.code().and_then(|it| it.land) == Some(LandMode::Pr) {
-        (Tone::Active, lucide::LuGitPullRequest, strings::publishing())
-    } else {
-        stage_style(stage)
+fn style(situation: Situation) -> (Tone, Icon) {
+    match situation {
+        Situation::ToDo => (Tone::Neutral, lucide::LuCircleDotDashed),
+        Situation::Scheduled | Situation::Paused => (Tone::Neutral, lucide::LuRepeat),
+        Situation::Stalled | Situation::PausedByFailure => (Tone::Attention, lucide::LuRepeat),
+        Situation::NeedsApproval => (Tone::Attention, lucide::LuCirclePause),
+        Situation::Waiting => (Tone::Neutral, lucide::LuCircleDashed),
+        Situation::Ready => (Tone::Neutral, lucide::LuCircle),
+        Situation::CannotStart | Situation::Escalated | Situation::OverBudget => {
+            (Tone::Attention, lucide::LuCircleAlert)
+        }
+        Situation::InProgress | Situation::SubtasksRunning => (Tone::Active, lucide::LuCircleDot),
+        Situation::Planning | Situation::Summarizing => (Tone::Active, lucide::LuListTree),
+        Situation::PlanProposed => (Tone::Attention, lucide::LuListTree),
+        Situation::InReview => (Tone::Attention, lucide::LuGitPullRequest),
+        Situation::Answered => (Tone::Attention, lucide::LuMessageSquare),
+        Situation::Question | Situation::GaveUp => (Tone::Attention, lucide::LuCircleHelp),
+        Situation::OnHold => (Tone::Neutral, lucide::LuCirclePause),
+        Situation::Merging => (Tone::Active, lucide::LuGitMerge),
+        Situation::Publishing | Situation::PullRequestOpen => {
+            (Tone::Active, lucide::LuGitPullRequest)
+        }
+        Situation::Done => (Tone::Success, lucide::LuCircleCheck),
+        Situation::Cancelled => (Tone::Neutral, lucide::LuCircleSlash),
+        Situation::Failed => (Tone::Danger, lucide::LuCircleX),
     }
 }
 
 /// Returns the stage under which a task appears. A parent is in progress while its subtasks are.
 pub(super) fn shown_stage(task: &Task) -> Stage {
-    let is_queued = matches!(task.stage(), Stage::Waiting | Stage::Ready);
-    if is_queued && has_subtasks(task) { Stage::InProgress } else { task.stage() }
+    if task.situation() == Situation::SubtasksRunning { Stage::InProgress } else { task.stage() }
 }
 
 /// Returns whether a task has a confirmed plan.
@@ -125,37 +107,25 @@ fn plan_link(task: &Task, class: &str) -> Markup {
     html! { a class=(class) href={ (path(&task.id)) "#plan" } { (plans::review_plan()) } }
 }
 
-/// Returns whether a task is on hold.
-pub(super) fn is_held(task: &Task) -> bool {
-    task.code().is_some_and(|code| code.hold.is_some())
-}
-
-/// Renders the icon of a task's state in its colour.
-pub(super) fn task_icon(task: &Task) -> Markup {
-    let (tone, icon, _) = task_style(task);
+/// Renders the icon of a situation in its colour.
+pub(super) fn icon(situation: Situation) -> Markup {
+    let (tone, icon) = style(situation);
     html! { span.toned.(tone.class()) { (ui::icon(icon)) } }
 }
 
-/// Renders the name of a task's state in its colour.
+/// Renders the name of a task's situation in its colour.
 pub(crate) fn stage_badge(task: &Task) -> Markup {
-    let (tone, _, label) = task_style(task);
-    ui::badge(tone, label)
+    ui::badge(style(task.situation()).0, strings::situation_name(task.situation()))
 }
 
-/// Renders the icon of a stage in its colour.
-pub(super) fn stage_icon(stage: Stage) -> Markup {
-    let (tone, icon, _) = stage_style(stage);
-    html! { span.toned.(tone.class()) { (ui::icon(icon)) } }
-}
-
-/// Renders a card. It names its stage unless that is `usual` for its column.
-pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> Markup {
+/// Renders a card. It names its situation unless that is `usual` for its column.
+pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Situation, back: &str) -> Markup {
     let is_special = task.has_proposal() || task.schedule.is_some() || plan::is_over_budget(task);
-    let (main, others) =
-        if is_special { (None, Vec::new()) } else { moves::of(task, visit.person) };
-    let needs_person = task.stage() == Stage::Review
-        || (usual == Stage::Escalated && task.stage() != Stage::InProgress);
-    let names_stage = task_style(task).2 != stage_style(usual).2 && task.outcome().is_none();
+    let (main, others) = if is_special { (None, Vec::new()) } else { moves::of(task) };
+    // A to-do is claimed from the menu.
+    let needs_person = task.next_step().is_some_and(|step| step != NextStep::Claim)
+        && (task.stage() == Stage::Review || usual == Situation::Escalated);
+    let names_stage = task.situation().label() != usual.label() && task.outcome().is_none();
     let (buttons, in_menu): (Vec<_>, Vec<_>) =
         main.into_iter().chain(others).partition(|it| match it.control {
             Control::Post("start") | Control::Dialog("start") => true,
@@ -199,7 +169,7 @@ pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Stage, back: &str) -> 
 pub(super) fn row(task: &Task) -> Markup {
     html! {
         li.row.task-row id={ "task-" (task.id) } data-row {
-            (task_icon(task))
+            (icon(task.situation()))
             span.task-number { "#" (task.id) }
             a.row-title href=(path(&task.id)) { (ui::text(&reasons::title(task))) }
             span.row-detail { @if let Some(why) = detail(task) { (why) } }
@@ -220,7 +190,8 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     if let Some(found) = &task.schedule {
         return schedule::details(task, found, "/");
     }
-    let is_blocked = waits_for_its_turn(task);
+    let is_blocked = task.is_superseded();
+    let cannot_start = task.situation() == Situation::CannotStart;
     if task.has_proposal() || (plan::is_over_budget(task) && !is_blocked) {
         return html! {
             div.stack {
@@ -239,13 +210,13 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
         let read = visit.node().cluster.read_local(|view| overview::last_check(view, number));
         code.check = read.unwrap_or_default();
     }
-    let (main, mut others) = moves::of(&task, visit.person);
+    let (main, mut others) = moves::of(&task);
     // A verdict is given on the review page, which shows what it is about.
     others.retain(|it| {
         let is_alternative = matches!(it.control, Control::Dialog("assign" | "cancel"));
         let is_for_inbox = task.stage() != Stage::Review && (it.column.is_some() || is_alternative);
         let is_cancel = it.control == Control::Dialog("cancel");
-        if task.cannot_start() { is_cancel } else { is_for_inbox || (is_blocked && is_alternative) }
+        if cannot_start { is_cancel } else { is_for_inbox || (is_blocked && is_alternative) }
     });
     // `why` shows only the trouble of a task that has one.
     let troubled = task.board.as_ref().filter(|work| is_blocked && work.trouble.is_some());
@@ -254,10 +225,10 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     html! {
         div.stack {
             @if let Some(why) = why(&task, ui::sentence) { p.small { (why) } }
-            @else if task.stage() == Stage::PendingApproval {
+            @else if task.situation() == Situation::NeedsApproval {
                 p.small { (strings::waits_for_approval()) }
             }
-            @if let Some(id) = task.scheduled_by.as_ref().filter(|_| task.cannot_start()) {
+            @if let Some(id) = task.scheduled_by.as_ref().filter(|_| cannot_start) {
                 a.small.inbox-link href={ (path(id)) "#edit" } { (plans::edit_schedule_too(id)) }
             }
             @if let Some(turn) = turn { p.small { (ui::sentence(&turn)) } }
@@ -304,11 +275,11 @@ fn why(task: &Task, render: fn(&str) -> Markup) -> Option<Markup> {
     if let Some(trouble) = &work.trouble {
         return Some(html! { span.task-trouble { (render(&reasons::sentence(trouble))) } });
     }
-    if work.stage == Stage::Waiting && !is_held(task) {
+    if work.stage == Stage::Waiting && task.situation() != Situation::OnHold {
         let numbers: Vec<_> = work.depends_on.iter().map(|id| format!("#{id}")).collect();
         return Some(html! { (strings::waits_for(numbers.join(", "))) });
     }
-    if work.stage == Stage::PendingApproval {
+    if task.situation() == Situation::NeedsApproval {
         return None;
     }
     reasons::waiting(task).as_deref().map(render)

@@ -1,7 +1,7 @@
 //! The result of a task: the check that a node ran, its owner's own report, and where it lands.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Check, Code, Evidence, Stage, Step};
+use nexus_contract::board::{Check, Code, Evidence, Situation, Stage, Step};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
@@ -164,7 +164,7 @@ pub(crate) fn obstacles(task: &Task) -> Markup {
         @if let Some(trouble) = &work.trouble {
             (ui::callout(Tone::Attention, &reasons::render(trouble)))
         }
-        @if work.stage == Stage::PendingApproval {
+        @if task.situation() == Situation::NeedsApproval {
             (ui::callout(Tone::Attention, &html! { (strings::waits_for_approval()) }))
         } @else if let Some(waiting) = reasons::waiting(task) {
             (ui::callout(Tone::Neutral, &ui::sentence(&waiting)))

@@ -5,13 +5,14 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::board::{Action, Board, BoardInput, Stage};
+use nexus_contract::board::{Action, Board, BoardInput, NextStep, Stage};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_domain::tasks::comments_for_owner;
+use nexus_node_format::tasks::is_out_of_tokens;
 use nexus_node_tools::work::tasks::overview::Choices;
 
-use super::{cards, images, moves, path};
+use super::{cards, images, path};
 use crate::address::{Form, query_link};
 use crate::strings::tasks::{self as words, page as strings};
 use crate::ui::{self, Load};
@@ -75,8 +76,8 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     Ok(View::new(strings::transcript(), body).parent(format!("#{}", task.id), path(&task.id)))
 }
 
-fn delivery(task: &Task, person: &str) -> Delivery {
-    let can = |action| moves::is_allowed(task, person, action);
+fn delivery(task: &Task) -> Delivery {
+    let can = |action| task.allows(action);
     let of = |effect, prompt, button, explanation| Delivery { effect, prompt, button, explanation };
     let comment = |effect| of("comment", words::comment_prompt(), words::comment(), effect);
     let (message, changes) = (strings::message_prompt(), strings::changes_prompt());
@@ -96,7 +97,7 @@ fn delivery(task: &Task, person: &str) -> Delivery {
         comment(strings::subtasks_effect())
     } else if !is_for_agent || task.schedule.is_some() {
         comment(strings::comment_effect())
-    } else if stage == Stage::Escalated && can(Action::Assign) && !can(Action::Accept) {
+    } else if task.next_step() == Some(NextStep::Retry) && !is_out_of_tokens(task) {
         of("retry", message, strings::send_and_retry(), strings::retry_effect())
     } else if stage == Stage::InProgress && task.board.is_some() {
         of("send", message, crate::strings::ui::send(), strings::working_effect())
@@ -117,7 +118,7 @@ fn has_comments(visit: &Visit<'_>, task: &Task) -> bool {
 /// the button's value, because a restored draft would bring an old hidden field back.
 pub(super) fn composer(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Markup {
     let names: Vec<_> = choices.participants.iter().map(|it| it.name.as_str()).collect();
-    let Delivery { effect, prompt, button, explanation } = delivery(task, visit.person);
+    let Delivery { effect, prompt, button, explanation } = delivery(task);
     let epoch = task.board.as_ref().map_or(0, |work| work.epoch);
     let may_be_empty = effect == "return" && has_comments(visit, task);
     let is_in_turn = task.stage() == Stage::InProgress && cards::agent_path(task).is_some();
@@ -170,8 +171,9 @@ pub(super) async fn say(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), 
     visit.call::<Board>(form.request_id("say"), &message).await?;
     if effect == "send" {
         // The agent may have submitted its work just before the message arrived.
-        let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
-        if moves::is_allowed(&task, visit.person, Action::Return) && has_comments(visit, &task) {
+        let mut task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+        visit.keep_own_actions(&mut task)?;
+        if task.allows(Action::Return) && has_comments(visit, &task) {
             let request = input(Action::Return, task.board.map(|work| work.epoch), None);
             visit.call::<Board>(form.request_id("return"), &request).await?;
         }

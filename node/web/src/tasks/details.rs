@@ -2,7 +2,9 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::board::{Action, Board, BoardInput, Code, Evidence, Risk, Stage, Step, Work};
+use nexus_contract::board::{
+    Action, Board, BoardInput, Code, Evidence, Risk, Situation, Stage, Step, Work,
+};
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task, TaskStatus};
 use nexus_domain::{Fault, Read, profiles, repos, rooms};
 use nexus_node_core::errors::read_failed;
@@ -30,7 +32,8 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let input =
         BoardInput { action: Action::Show, task_id: Some(id.to_owned()), ..BoardInput::default() };
     let found = visit.query::<Board>(&input).await?;
-    let task = found.task.ok_or_else(|| ApiError::internal("the board shows no task"))?;
+    let mut task = found.task.ok_or_else(|| ApiError::internal("the board shows no task"))?;
+    visit.keep_own_actions(&mut task)?;
     let choices = visit.node().cluster.read_local(|view| overview::choices(view));
     let choices = choices.map_err(read_failed)?;
     let work = task.settings().cloned().unwrap_or_default();
@@ -41,7 +44,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         Box::pin(conversation::transcript(visit, &task)),
         Box::pin(embedded_review(visit, &task, found.evidence.as_ref()))
     )?;
-    let (main, mut others) = moves::of(&task, visit.person);
+    let (main, mut others) = moves::of(&task);
     // The review, the answer and the message box have these controls.
     let is_on_page = |it: &Move| matches!(it.control, Control::Review(_) | Control::Reply);
     let main = main.filter(|it| !is_on_page(it));
@@ -68,7 +71,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
                 (super::schedule::render(&task))
                 (plan::render(visit, &task, &summary, &choices)?)
                 @if task.stage() == Stage::InProgress { (transcript) }
-                (remarks::answer(visit, &task))
+                (remarks::answer(&task))
                 @if let Some(review) = &review { div.section #changes { (review.body) } }
                 @else if task.plan.is_none() {
                     (result(&task, &work, &found.steps, found.evidence.as_ref()))
@@ -85,7 +88,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     };
     Ok(View::new(format!("#{} {title}", task.id), body)
         .parent(strings::tasks(), "/tasks")
-        .symbol(cards::task_icon(&task))
+        .symbol(cards::icon(task.situation()))
         .actions(actions)
         .full_width())
 }
@@ -115,7 +118,7 @@ async fn embedded_review(
         || evidence.is_some_and(|evidence| !evidence.diff.is_empty()),
         |code| code.has_changes() && code.purged_at.is_none(),
     );
-    let is_submitted = task.stage() == Stage::Review && task.outcome().is_none();
+    let is_submitted = task.situation() == Situation::InReview;
     let is_approved = matches!(task.stage(), Stage::Merging | Stage::Done) && has_diff;
     if task.plan.is_some() || !(is_submitted || is_approved) {
         return Ok(None);
@@ -153,7 +156,7 @@ async fn related(visit: &Visit<'_>, task: &Task) -> Result<Markup, ApiError> {
 
 /// Renders what the task waits for, or how it has ended. An open review shows the warnings itself.
 fn state(visit: &Visit<'_>, task: &Task, work: &Work, has_review: bool) -> Markup {
-    let can = |action| moves::is_allowed(task, visit.person, action);
+    let can = |action| task.allows(action);
     let question = |text: &Markup, buttons: &[(&str, &str)]| {
         let body = html! {
             form.actions method="post" action=(path(&task.id)) {
@@ -167,11 +170,11 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work, has_review: bool) -> Marku
     let asked = work.promise.as_ref().filter(|it| it.by.id == visit.person && can(Action::Decline));
     let is_unconfirmed = can(Action::Confirm)
         && task.status == TaskStatus::Pending
-        && task.stage() != Stage::PendingApproval;
+        && task.situation() != Situation::NeedsApproval;
     // The list of subtasks shows what a parent waits for, and how many are done.
     let is_in_list = cards::has_subtasks(task)
         && matches!(task.stage(), Stage::Waiting | Stage::Done)
-        && !cards::is_held(task)
+        && task.situation() != Situation::OnHold
         && work.trouble.is_none();
     html! {
         @if let Some(commits) = &work.code {
@@ -179,7 +182,7 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work, has_review: bool) -> Marku
             @if !has_review { (code::overlaps(commits)) }
         }
         @if let Some(reason) = task.reason().filter(|_| !is_in_list) {
-            @let tone = if task.stage() == Stage::Failed { Tone::Danger } else { Tone::Neutral };
+            @let tone = if task.situation() == Situation::Failed { Tone::Danger } else { Tone::Neutral };
             @let reason = crate::reasons::if_generated(without_bookkeeping(reason));
             div #reason { (ui::callout(tone, &markdown::render(&reason))) }
         }

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use nexus_contract::agents::AgentKind;
-use nexus_contract::board::{Action, Placement, Priority, Stage};
+use nexus_contract::board::{Action, Placement, Priority, Situation};
 use nexus_contract::schedules::Schedule;
 use nexus_contract::tasks::Task;
 use nexus_node_tools::work::tasks::overview::Choices;
@@ -86,7 +86,7 @@ fn edit_fields(task: &Task, choices: &Choices) -> Markup {
     let label = if has_criteria { strings::criteria_field() } else { plans::criteria_field() };
     // A confirmed plan fixes the goal, and its agent cannot change while it combines the answers.
     let is_parent = cards::has_subtasks(task);
-    let is_combining = is_parent && task.stage() == Stage::InProgress;
+    let is_combining = task.situation() == Situation::Summarizing;
     html! {
         (ui::hidden("revision", &forms::revision(task)))
         @if is_parent {

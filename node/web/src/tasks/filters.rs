@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
-use nexus_contract::board::Stage;
+use nexus_contract::board::{Situation, Stage};
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_node_format::names::shown_name;
 use nexus_node_tools::work::tasks::overview::{Choices, Filter, Kind};
@@ -23,6 +23,8 @@ pub(super) struct Group {
     pub(super) name: &'static str,
     pub(super) title: fn() -> &'static str,
     pub(super) stages: &'static [Stage],
+    /// The situation that its title names.
+    pub(super) usual: Situation,
     status: Option<TaskStatus>,
     kind: Option<Kind>,
 }
@@ -31,6 +33,7 @@ pub(super) struct Group {
 pub(super) const NEEDS_YOU: Group = Group {
     name: "attention",
     title: strings::plans::needs_you,
+    usual: Situation::Escalated,
     stages: &[
         Stage::Escalated,
         Stage::PendingApproval,
@@ -48,6 +51,7 @@ pub(super) const COLUMNS: [Group; 4] = [
     Group {
         name: "pending",
         title: strings::not_started,
+        usual: Situation::Ready,
         stages: &[Stage::Ready, Stage::Waiting, Stage::PendingApproval, Stage::Escalated],
         status: Some(TaskStatus::Pending),
         kind: None,
@@ -55,6 +59,7 @@ pub(super) const COLUMNS: [Group; 4] = [
     Group {
         name: "running",
         title: strings::in_progress,
+        usual: Situation::InProgress,
         stages: &[Stage::InProgress],
         status: Some(TaskStatus::Running),
         kind: None,
@@ -62,6 +67,7 @@ pub(super) const COLUMNS: [Group; 4] = [
     Group {
         name: "review",
         title: strings::in_review,
+        usual: Situation::InReview,
         stages: &[Stage::Review, Stage::Merging],
         status: Some(TaskStatus::Running),
         kind: None,
@@ -69,6 +75,7 @@ pub(super) const COLUMNS: [Group; 4] = [
     Group {
         name: "completed",
         title: strings::done,
+        usual: Situation::Done,
         stages: &[Stage::Done],
         status: Some(TaskStatus::Completed),
         kind: None,
@@ -80,6 +87,7 @@ const OTHER_GROUPS: [Group; 3] = [
     Group {
         name: "scheduled",
         title: strings::plans::scheduled,
+        usual: Situation::Scheduled,
         stages: &[Stage::Ready],
         status: None,
         kind: Some(Kind::Schedule),
@@ -87,6 +95,7 @@ const OTHER_GROUPS: [Group; 3] = [
     Group {
         name: "failed",
         title: strings::failed,
+        usual: Situation::Failed,
         stages: &[Stage::Failed],
         status: Some(TaskStatus::Failed),
         kind: None,
@@ -94,6 +103,7 @@ const OTHER_GROUPS: [Group; 3] = [
     Group {
         name: "cancelled",
         title: strings::cancelled,
+        usual: Situation::Cancelled,
         stages: &[Stage::Cancelled],
         status: Some(TaskStatus::Cancelled),
         kind: None,

@@ -4,9 +4,10 @@
 //! `data-to` names that column.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Action, PullRequestState, Stage};
+use nexus_contract::board::{Action, NextStep, PullRequestState, Situation};
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::{Task, TaskStatus};
+use nexus_node_format::tasks::is_out_of_tokens;
 
 use super::path;
 use crate::strings::tasks as strings;
@@ -36,18 +37,6 @@ pub(super) enum Control {
     Reply,
 }
 
-/// Returns whether a task allows an action to a person. With criteria, only the owner submits or
-/// releases it, and the owner never reviews it.
-pub(crate) fn is_allowed(task: &Task, person: &str, action: Action) -> bool {
-    let is_permitted = task.board.as_ref().is_none_or(|work| {
-        let is_owner = work.owner.as_ref().is_some_and(|owner| owner.id == person);
-        let needs_owner = matches!(action, Action::HandIn | Action::Release);
-        let is_review = matches!(action, Action::Accept | Action::Return);
-        if is_owner { !is_review } else { !needs_owner }
-    });
-    task.allows(action) && is_permitted
-}
-
 /// Returns the label of the button that approves a task, which says what happens to its commit.
 pub(crate) fn approve_label(task: &Task) -> &'static str {
     let Some(code) = task.code().filter(|code| code.has_changes()) else {
@@ -70,11 +59,11 @@ pub(crate) fn epoch(task: &Task) -> Markup {
 }
 
 /// Returns the action that a task needs next from a person, if any, and all other actions.
-pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
+pub(super) fn of(task: &Task) -> (Option<Move>, Vec<Move>) {
     use Control::{Dialog, Post, Review};
-    let can = |action| is_allowed(task, person, action);
-    let (stage, has_criteria) = (task.stage(), task.board.is_some());
-    let is_queued = matches!(stage, Stage::Ready | Stage::Waiting);
+    let can = |action| task.allows(action);
+    let needs = |step| task.next_step() == Some(step);
+    let has_criteria = task.board.is_some();
     let plain = |label, control| Move { label, control, column: None, key: None };
     let to = |column, label, control| Move { column: Some(column), ..plain(label, control) };
     let confirm =
@@ -93,29 +82,37 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
         )
     };
     let needs_reply = task.outcome().is_some();
-    let is_refused = stage == Stage::Escalated && can(Action::Accept);
-    let may_retry = stage == Stage::Escalated && can(Action::Assign);
-    let may_review = !is_refused && !task.has_proposal() && can(Action::Accept);
+    let may_retry = needs(NextStep::Retry)
+        || needs(NextStep::RaiseBudget)
+        || (needs(NextStep::Requeue) && can(Action::Assign));
+    // The dialog asks for the higher limit, without which a retry is refused.
+    let retry = if is_out_of_tokens(task) { Dialog("assign") } else { Post("assign") };
+    let may_approve = !needs(NextStep::Requeue) && !task.has_proposal() && can(Action::Accept);
     let has_project = task.settings().is_some_and(|work| work.project.is_some());
     let start = if has_project { Post("start") } else { Dialog("start") };
     let start = to("running", strings::page::start(), start);
     let may_start = can(Action::Start) && task.schedule.is_none();
     let edit = plain(strings::edit(), Dialog("edit"));
     let main = [
-        (task.cannot_start(), edit),
-        (stage == Stage::PendingApproval || (is_queued && can(Action::Confirm)), confirm),
-        (is_refused, to("completed", strings::approve_again(), Post("accept"))),
-        (may_retry, to("running", strings::retry(), Post("assign"))),
-        (needs_reply && can(Action::Return), to("running", strings::reply(), Control::Reply)),
-        (!needs_reply && may_review, review),
+        (needs(NextStep::FixSettings), edit),
+        (needs(NextStep::ApproveStart), confirm),
+        (needs(NextStep::FixSettings) && can(Action::Confirm), confirm),
+        (needs(NextStep::Requeue), to("completed", strings::approve_again(), Post("accept"))),
+        (may_retry, to("running", strings::retry(), retry)),
+        (needs(NextStep::Reply), to("running", strings::reply(), Control::Reply)),
+        (needs(NextStep::Review), review),
         (may_start && has_project, start),
         (can(Action::Claim), to("running", strings::claim(), Post("claim"))),
         (may_start && !has_project, Move { column: None, ..start }),
         (can(Action::HandIn), submit),
         (can(Action::Reopen), reopen),
     ];
+    let is_worked_on = matches!(
+        task.situation(),
+        Situation::InProgress | Situation::Planning | Situation::Summarizing
+    );
     let assign = Move {
-        column: (stage == Stage::InProgress && !can(Action::Release)).then_some("pending"),
+        column: (is_worked_on && !can(Action::Release)).then_some("pending"),
         ..plain(strings::assign(), Dialog("assign"))
     };
     let is_open = matches!(task.status, TaskStatus::Pending | TaskStatus::Running);
@@ -125,11 +122,11 @@ pub(super) fn of(task: &Task, person: &str) -> (Option<Move>, Vec<Move>) {
             !needs_reply && !task.has_proposal() && can(Action::Return),
             to("running", request_changes, Review("#message")),
         ),
-        (may_review, to("completed", approve_label(task), Post("accept"))),
-        (is_open && !task.cannot_start(), edit),
+        (may_approve, to("completed", approve_label(task), Post("accept"))),
+        (is_open && !needs(NextStep::FixSettings), edit),
         (can(Action::HandIn) && !has_criteria, plain(strings::add_result(), Dialog("submit"))),
         (can(Action::Release), to("pending", strings::release(), Post("release"))),
-        (can(Action::Assign), assign),
+        (can(Action::Assign) && !(may_retry && is_out_of_tokens(task)), assign),
         (can(Action::Depend), plain(strings::set_dependencies(), Dialog("depend"))),
         (can(Action::Cancel), plain(cancel_label(task), Dialog("cancel"))),
     ];

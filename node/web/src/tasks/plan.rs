@@ -2,12 +2,12 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::board::{Action, Plan, PlanPhase, Stage};
+use nexus_contract::board::{NextStep, Plan, PlanPhase, Situation, Stage};
 use nexus_contract::tasks::Task;
 use nexus_node_core::errors::read_failed;
 use nexus_node_tools::work::tasks::overview::{self, Choices, Entry};
 
-use super::{cards, moves, path, plan_editor};
+use super::{cards, path, plan_editor};
 use crate::markdown;
 use crate::more::grouped;
 use crate::strings::tasks::{self as words, plans as strings};
@@ -47,7 +47,7 @@ pub(super) fn render(
             }
             (progress(visit, task))
             (budget_form(task, &path(&task.id)))
-            ul.rows.boxed { @for entry in &subtasks { (subtask(entry, task, visit.person)) } }
+            ul.rows.boxed { @for entry in &subtasks { (subtask(entry, task)) } }
         }
     })
 }
@@ -55,23 +55,25 @@ pub(super) fn render(
 /// Returns the first other subtask of a task's parent that waits for the person.
 pub(super) fn next_for_person(visit: &Visit<'_>, task: &Task) -> Result<Option<Task>, ApiError> {
     let Some(parent) = &task.parent else { return Ok(None) };
-    let is_next = |it: &Entry| it.task.id != task.id && next_step(it, visit.person).is_some();
+    let is_next = |it: &Entry| it.task.id != task.id && next_step(it).is_some();
     Ok(subtasks(visit, parent)?.into_iter().find(is_next).map(|entry| entry.task))
 }
 
 fn subtasks(visit: &Visit<'_>, parent: &str) -> Result<Vec<Entry>, ApiError> {
     let Ok(parent) = parent.parse() else { return Ok(Vec::new()) };
-    visit.node().cluster.read_local(|view| overview::subtasks(view, parent)).map_err(read_failed)
+    let read =
+        visit.node().cluster.read_local(|view| overview::subtasks(&visit.board(view), parent));
+    read.map_err(read_failed)
 }
 
 /// Returns the label of the action for which a subtask waits, if the person can take it.
-fn next_step(Entry { task, is_blocked }: &Entry, person: &str) -> Option<&'static str> {
-    let may_review =
-        task.stage() == Stage::Review && moves::is_allowed(task, person, Action::Return);
-    match (may_review, task.outcome()) {
-        (true, Some(_)) => Some(words::reply()),
-        (true, None) => Some(words::review()),
-        (false, _) => is_blocked.then(strings::open),
+fn next_step(Entry { task, is_blocked }: &Entry) -> Option<&'static str> {
+    if task.next_step() == Some(NextStep::Reply) {
+        Some(words::reply())
+    } else if task.next_step() == Some(NextStep::Review) {
+        Some(words::review())
+    } else {
+        is_blocked.then(strings::open)
     }
 }
 
@@ -80,13 +82,13 @@ fn project(task: &Task) -> Option<&str> {
 }
 
 /// Renders a row. It names its repository only if that differs from the parent's.
-fn subtask(entry: &Entry, parent: &Task, person: &str) -> Markup {
+fn subtask(entry: &Entry, parent: &Task) -> Markup {
     let task = &entry.task;
     let repository = project(task).filter(|it| Some(*it) != project(parent));
     let machine = task.board.as_ref().and_then(|work| work.started_on.as_deref());
     html! {
         li.row.plan-subtask id={ "task-" (task.id) } data-row {
-            (cards::task_icon(task))
+            (cards::icon(task.situation()))
             div {
                 a.row-title href=(path(&task.id)) { (ui::text(&task.display_title())) }
                 div.task-facts {
@@ -100,7 +102,7 @@ fn subtask(entry: &Entry, parent: &Task, person: &str) -> Markup {
                 }
             }
             div.row-meta {
-                @if let Some(label) = next_step(entry, person) {
+                @if let Some(label) = next_step(entry) {
                     a.button.small href=(path(&task.id)) { (label) }
                 } @else {
                     (cards::stage_badge(task))
@@ -147,13 +149,13 @@ pub(super) fn progress(visit: &Visit<'_>, parent: &Task) -> Markup {
 
 /// Returns whether a task's subtasks are stopped by its token limit.
 pub(super) fn is_over_budget(task: &Task) -> bool {
-    task.stage() == Stage::Escalated && task.plan.as_ref().is_some_and(|plan| plan.over_budget)
+    task.situation() == Situation::OverBudget
 }
 
 /// Renders the form that raises a plan's token limit, if the limit is reached.
 pub(super) fn budget_form(task: &Task, back: &str) -> Markup {
     html! {
-        @if is_over_budget(task) && task.allows(Action::Assign) {
+        @if task.next_step() == Some(NextStep::RaiseBudget) {
             form.actions id={ "budget-" (task.id) } method="post" action=(path(&task.id)) {
                 (ui::hidden("back", back))
                 input name="tokens" required inputmode="numeric" autocomplete="off"

@@ -1,7 +1,7 @@
 //! The worker's remarks on a task: warnings, refused hosts, and an answer with its reply box.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Action, Code, Outcome, Stage};
+use nexus_contract::board::{Action, Code, Outcome, Situation, Stage};
 use nexus_contract::tasks::Task;
 use nexus_domain::tasks;
 use nexus_vendors::install::quoted;
@@ -26,6 +26,10 @@ fn waiting(task: &Task) -> Option<&Code> {
     task.code().filter(|_| matches!(task.stage(), Stage::Review | Stage::Escalated))
 }
 
+fn may_accept_answer(task: &Task) -> bool {
+    task.situation() == Situation::Answered && task.allows(Action::Accept)
+}
+
 fn hidden_fields(visit: &Visit<'_>, task: &Task) -> Markup {
     html! { (moves::epoch(task)) (ui::hidden("back", &visit.address.path())) }
 }
@@ -36,7 +40,7 @@ pub(super) fn current_warnings(task: &Task) -> Markup {
 }
 
 /// Renders the agent's question or answer for the task's page, whose message box takes the reply.
-pub(super) fn answer(visit: &Visit<'_>, task: &Task) -> Markup {
+pub(super) fn answer(task: &Task) -> Markup {
     let text = waiting(task).and_then(|commits| commits.answer.as_ref());
     let Some(text) = text.filter(|_| !task.has_proposal()) else { return html! {} };
     let heading = match task.outcome() {
@@ -44,13 +48,11 @@ pub(super) fn answer(visit: &Visit<'_>, task: &Task) -> Markup {
         Some(Outcome::GaveUp) => strings::page::agent_gave_up(),
         Some(Outcome::Answer) | None => strings::page::agent_answered(),
     };
-    let may_accept = task.outcome() == Some(Outcome::Answer)
-        && moves::is_allowed(task, visit.person, Action::Accept);
     html! {
         section.card.stack.task-answer id={ "reply-" (task.id) } {
             h2 { (heading) }
             (markdown::render(text))
-            @if may_accept {
+            @if may_accept_answer(task) {
                 form.actions method="post" action=(path(&task.id)) {
                     (moves::epoch(task))
                     button.primary name="do" value="accept" { (strings::accept_answer()) }
@@ -69,12 +71,12 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task) -> Markup {
         @if let Some(answer) = &commits.answer {
             form.card.stack id={ "reply-" (task.id) } method="post" action=(path(&task.id)) {
                 (markdown::render(answer))
-                @if moves::is_allowed(task, visit.person, Action::Return) {
+                @if task.allows(Action::Return) {
                     (hidden_fields(visit, task))
                     (ui::text_field("text", strings::reply_field(), "", true))
                     div.actions {
                         button.primary name="do" value="return" { (strings::reply()) }
-                        @if commits.outcome == Some(Outcome::Answer) {
+                        @if may_accept_answer(task) {
                             button name="do" value="accept" formnovalidate {
                                 (strings::accept_answer())
                             }

@@ -87,6 +87,8 @@ const ARROWS: &[(&str, &[&str])] = &[
         "nexus-handler-tests",
         &[
             "nexus-node",
+            "nexus-node-format",
+            "nexus-node-tools",
             "nexus-tests",
             "nexus-fuzz",
             "nexus-script",

@@ -53,7 +53,7 @@ async fn plan_is_corrected_edited_and_combined_after_its_worker_is_lost() {
     wait_for_proposal(&team, &id, 1).await;
     let corrected = team.agent.wait_for_turn(&id, 3).await;
     assert_has(&corrected.prompt, "nexus rejected your plan");
-    assert_has(&team.available().nexus(&["task", "list"]).await, "plan proposed");
+    assert_has(&team.available().nexus(&["task", "list"]).await, "plan ready");
     assert_has(&team.available().nexus(&["task", "show", &id]).await, "Subtask 3: B");
 
     assert_has(&edit(&team, "false", &[&id]).await.stderr, "the editor `false` failed");

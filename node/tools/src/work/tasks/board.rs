@@ -12,12 +12,12 @@ use nexus_domain::{Command, Epoch, Fault, Read, Reply, TaskId, people, repos};
 use nexus_node_coding::Worker;
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 use nexus_node_repos::PullRequests;
+use nexus_raft::View;
 
 use super::actions::{self, Request};
-use super::stuck::StuckTasks;
 use super::{
-    LISTING, checked_metadata, diffs, duplicate_note, edits, issues, parse_task_id, task_with_text,
-    to_task, to_tasks, todos, view, waiting,
+    BoardView, LISTING, checked_metadata, diffs, duplicate_note, edits, issues, parse_task_id,
+    task_with_text, to_task, to_tasks, todos, view, waiting,
 };
 use crate::deadlines::{parse_at, parse_duration};
 use crate::messaging::rooms;
@@ -102,12 +102,14 @@ pub(crate) async fn create(
         Box::pin(issues::import(context, pull_requests, url, &mut plan)).await?;
     }
     let command = Command::Board(BoardCommand::Create(Box::new(plan)));
-    context.write_and_read(call, Some(command), |view, reply| created(view, call, reply)).await
+    let query =
+        |view: &View<'_>, reply: &Reply| created(&BoardView::new(view, context), call, reply);
+    context.write_and_read(call, Some(command), query).await
 }
 
 /// Returns the result of a creation.
 fn created(
-    state: &dyn Read,
+    state: &BoardView<'_>,
     call: &Call<'_>,
     reply: &Reply,
 ) -> Result<Result<CreateTaskOutput, ApiError>, Fault> {
@@ -130,7 +132,7 @@ fn created(
 
 /// Describes a task that was just created or started, and what happens next.
 pub(super) fn describe_new(
-    state: &dyn Read,
+    state: &BoardView<'_>,
     row: &tasks::Task,
     task: &Task,
 ) -> Result<String, Fault> {
@@ -154,11 +156,13 @@ pub(crate) async fn board(
     call: &Call<'_>,
     input: BoardInput,
 ) -> ToolResult {
-    if input.action == Action::List && input.scheduled == Some(true) {
-        return context.write_and_read(call, None, |it, _| schedules::list(it, call).map(Ok)).await;
-    }
     if input.action == Action::List {
-        return context.write_and_read(call, None, |view, _| list(view).map(Ok)).await;
+        let query = |view: &View<'_>, _: &Reply| {
+            let state = &BoardView::new(view, context);
+            let is_scheduled = input.scheduled == Some(true);
+            if is_scheduled { schedules::list(state, call) } else { list(state) }.map(Ok)
+        };
+        return context.write_and_read(call, None, query).await;
     }
     let task = parse_task_id("taskId", input.task_id.as_deref().unwrap_or_default())?;
     if matches!(input.action, Action::Pause | Action::Resume) {
@@ -204,8 +208,8 @@ pub(crate) async fn board(
         let violation = Violation::new("files, diff, output", what);
         return Err(ApiError::invalid_arguments(call.tool, violation));
     }
-    let after = context.read_after_write(call, &committed, |view| outcome(view, call, &request));
-    let after = after.await?;
+    let query = |view: &View<'_>| outcome(&BoardView::new(view, context), call, &request);
+    let after = context.read_after_write(call, &committed, query).await?;
     if !after.includes_write {
         let text = "the change was made, but this machine is too far behind to show it: check \
                     again later";
@@ -215,7 +219,7 @@ pub(crate) async fn board(
 }
 
 async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -> ToolResult {
-    let fresh = context.read(|view| details(view, id)).await?;
+    let fresh = context.read(|view| details(&BoardView::new(view, context), id)).await?;
     let marks = context.marks(call, &fresh);
     let missing = || errors::not_found_as_of(&marks, "taskId", &format!("task {id}"), LISTING);
     let mut output = fresh.value.ok_or_else(missing)?;
@@ -232,7 +236,7 @@ async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -
 }
 
 /// Returns a task with its text, its history and its latest submission.
-fn details(state: &dyn Read, id: TaskId) -> Result<Option<BoardOutput>, Fault> {
+fn details(state: &BoardView<'_>, id: TaskId) -> Result<Option<BoardOutput>, Fault> {
     let Some(task) = task_with_text(state, id)? else { return Ok(None) };
     let message = match schedules::describe_removed(state, id)? {
         Some(message) => message,
@@ -244,7 +248,7 @@ fn details(state: &dyn Read, id: TaskId) -> Result<Option<BoardOutput>, Fault> {
 
 /// Returns the result of an action. Only a claim returns the details, which its caller needs next.
 fn outcome(
-    state: &dyn Read,
+    state: &BoardView<'_>,
     call: &Call<'_>,
     request: &Request,
 ) -> Result<Option<BoardOutput>, Fault> {
@@ -275,63 +279,6 @@ fn outcome(
     Ok(Some(output))
 }
 
-/// Returns the started tasks and the schedules that wait for a person.
-pub(crate) fn waiting_for(
-    state: &dyn Read,
-    person: &str,
-    now: u64,
-    stuck: &mut StuckTasks,
-) -> Result<tasks::Page, Fault> {
-    let is_with_first_reviewer =
-        |work: &tasks::Workflow| matches!(tasks::first_review_machine(state, work), Ok(Some(_)));
-    let waits = |work: &tasks::Workflow| {
-        let is_own = work.owner.as_deref() == Some(person);
-        let is_asked = work.reviewer.as_ref().is_none_or(|reviewer| reviewer == person);
-        if work.stage == Stage::Review {
-            is_asked && !is_own && !is_with_first_reviewer(work)
-        } else if matches!(work.stage, Stage::Ready | Stage::Waiting) {
-            // Only a worker takes the task of a repository, and only after a confirmation.
-            !work.is_confirmed
-                && work.owner.is_none()
-                && matches!(repos::by_name(state, &work.project), Ok(Some(_)))
-        } else {
-            is_own || work.stage != Stage::InProgress
-        }
-    };
-    let failed = tasks::failed_schedules(state).take(STAGE_MAX + 1).collect::<Result<_, _>>()?;
-    let (mut found, mut more) = (Vec::new(), false);
-    let mut add = |mut group: Vec<tasks::Task>, is_complete: bool| {
-        more |= group.len() > STAGE_MAX || !is_complete;
-        group.truncate(STAGE_MAX);
-        found.append(&mut group);
-    };
-    add(failed, true);
-    add(tasks::stalled_schedules(state, now)?, true);
-    for stage in [
-        Stage::Escalated,
-        Stage::Unconfirmed,
-        Stage::Review,
-        Stage::InProgress,
-        Stage::Ready,
-        Stage::Waiting,
-    ] {
-        let mut all = tasks::in_stage(state, stage);
-        // Stuck tasks have their own limit, so that many of them hide no confirmation.
-        let (mut waiting, mut stuck_tasks) = (Vec::new(), Vec::new());
-        for task in all.by_ref().take(nexus_domain::limits::TASKS_LIST_MAX) {
-            let task = task?;
-            if task.work.as_ref().is_some_and(waits) {
-                waiting.push(task);
-            } else if stuck_tasks.len() <= STAGE_MAX && stuck.contains(state, &task)? {
-                stuck_tasks.push(task);
-            }
-        }
-        add(waiting, all.next().is_none());
-        add(stuck_tasks, true);
-    }
-    Ok(tasks::Page { tasks: found, more })
-}
-
 /// Returns up to `limit` tasks of a stage. Done tasks with an open pull request come first, and
 /// have the limit of unfinished tasks.
 pub(super) fn stage_page(
@@ -355,11 +302,10 @@ pub(super) fn stage_page(
 
 /// Returns whether a task is done, except that its pull request is not merged yet.
 pub(super) fn awaits_pull_request(task: &tasks::Task) -> bool {
-    let code = task.work.as_ref().and_then(|work| work.code.as_ref());
-    task.stage() == Stage::Done && code.is_some_and(tasks::CodeChange::has_open_pull_request)
+    task.stage() == Stage::Done && task.has_open_pull_request()
 }
 
-fn list(state: &dyn Read) -> Result<BoardOutput, Fault> {
+fn list(state: &BoardView<'_>) -> Result<BoardOutput, Fault> {
     let (mut tasks, mut more_in) = (Vec::new(), Vec::new());
     for stage in LISTED {
         let limit = if stage == Stage::Done { DONE_MAX } else { STAGE_MAX };

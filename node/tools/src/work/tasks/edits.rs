@@ -13,7 +13,7 @@ use nexus_domain::{Command, Epoch, Fault, Read, Reply, TaskId, limits, people};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_raft::View;
 
-use super::{board, from_metadata, to_task, todos};
+use super::{BoardView, board, from_metadata, to_task, todos};
 use crate::deadlines::parse_duration;
 use crate::work::schedules;
 
@@ -44,6 +44,7 @@ pub(super) async fn run(
     let task = if let Reply::Numbered { id } = committed.reply { TaskId(id) } else { task };
     let query = |view: &View<'_>| -> Result<_, Fault> {
         let Some(row) = tasks::task(view, task)? else { return Ok(None) };
+        let view = &BoardView::new(view, context);
         let changed = to_task(view, &row)?;
         let message = if is_start || has_times {
             board::describe_new(view, &row, &changed)?

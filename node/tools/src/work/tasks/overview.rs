@@ -3,19 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nexus_contract::board::{Check, Participant, Stage};
-use nexus_contract::browsers::PERSON;
-use nexus_contract::tasks::{ASSIGNEE, Task, TaskStatus};
+use nexus_contract::board::{Action, Check, Participant, Stage};
+use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::{
-    Fault, Read, Rule, TaskId, agents, cluster, conversations, people, profiles, repos, rooms,
-    tasks,
+    Fault, Read, Rule, TaskId, cluster, conversations, people, profiles, repos, rooms, tasks,
 };
 use nexus_node_core::caller::participant;
 
 use super::board::{DONE_MAX, LISTED, STAGE_MAX, awaits_pull_request, stage_page};
-use super::stuck::StuckTasks;
-use super::{code, finished, from_metadata, into_status, to_listed_task, to_task, view};
+use super::standing::{self, Standing};
+use super::{BoardView, code, finished, into_status, to_task, view};
 
 /// The number of tasks of each stage among which the board looks for those that match a filter.
 const STAGE_SCAN_MAX: usize = 250;
@@ -55,12 +53,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    fn matches(
-        &self,
-        state: &dyn Read,
-        row: &tasks::Task,
-        stuck: &mut StuckTasks,
-    ) -> Result<bool, Fault> {
+    fn matches(&self, state: &BoardView<'_>, row: &tasks::Task) -> Result<bool, Fault> {
         let project = row.settings().map_or("", |work| &work.project);
         let is_in_project = |wanted: &String| wanted.to_lowercase() == project.to_lowercase();
         let is_match = (self.stages.is_empty() || self.stages.contains(&view::stage(row.stage())))
@@ -68,7 +61,7 @@ impl Filter {
             && self.text.as_deref().is_none_or(|text| has_text(row, text))
             && match self.kind {
                 None => true,
-                Some(Kind::Blocked) => is_blocked(state, row, stuck)?,
+                Some(Kind::Blocked) => Standing::of(state, row)?.is_blocked(),
                 Some(Kind::Schedule) => row.live_schedule().is_some(),
             };
         let Some(wanted) = self.owner.as_ref().filter(|_| is_match) else { return Ok(is_match) };
@@ -80,34 +73,6 @@ impl Filter {
         Ok(owner == people::name_of(state, wanted)?
             || conversations::by_address(state, &owner)?.is_some_and(|it| it.id == *wanted))
     }
-}
-
-fn is_blocked(state: &dyn Read, row: &tasks::Task, stuck: &mut StuckTasks) -> Result<bool, Fault> {
-    use tasks::{PauseCause, Stage};
-    let Some(work) = &row.work else {
-        let pause = row.live_schedule().and_then(|schedule| schedule.pause.as_ref());
-        return Ok(pause.is_some_and(|(_, cause)| *cause != PauseCause::Person));
-    };
-    Ok(match work.stage {
-        Stage::Escalated | Stage::Unconfirmed => true,
-        Stage::Ready | Stage::Waiting => {
-            let needs_confirmation = !work.is_confirmed
-                && work.owner.is_none()
-                && repos::by_name(state, &work.project)?.is_some();
-            needs_confirmation || stuck.contains(state, row)?
-        }
-        Stage::Review => {
-            let is_for_person = work.reviewer.as_ref().is_none_or(|it| it.starts_with(PERSON));
-            work.phase() == Some(tasks::Phase::Proposed)
-                || (is_for_person && work.outcome() != tasks::Outcome::Result)
-        }
-        Stage::InProgress => {
-            let owner = work.owner.as_deref().and_then(|id| id.split_once(':'));
-            let approvals = agents::waiting(state)?;
-            approvals.iter().any(|it| owner == Some((it.agent.as_str(), it.session.as_str())))
-        }
-        Stage::Merging | Stage::Done | Stage::Cancelled | Stage::Failed => false,
-    })
 }
 
 fn has_text(row: &tasks::Task, text: &str) -> bool {
@@ -122,8 +87,7 @@ fn owner(row: &tasks::Task) -> Option<String> {
         return work.owner.clone();
     }
     if row.stage() == tasks::Stage::Ready {
-        let metadata = from_metadata(row.metadata.as_deref()?).ok()?;
-        return metadata.get(ASSIGNEE)?.as_str().map(str::to_owned);
+        return standing::assignee(row);
     }
     matches!(row.stage(), tasks::Stage::InProgress | tasks::Stage::Done)
         .then(|| row.updated_by.clone())
@@ -148,8 +112,8 @@ pub struct Board {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
-    let (mut board, stuck) = (Board::default(), &mut StuckTasks::default());
+pub fn board(state: &BoardView<'_>, filter: &Filter) -> Result<Board, Fault> {
+    let mut board = Board::default();
     for stage in LISTED {
         let limit = if stage == tasks::Stage::Done { DONE_MAX } else { STAGE_MAX };
         let scanned = if *filter == Filter::default() { limit } else { STAGE_SCAN_MAX };
@@ -157,29 +121,32 @@ pub fn board(state: &dyn Read, filter: &Filter) -> Result<Board, Fault> {
         // Tasks with and without criteria have a limit each, so that neither kind hides the other.
         let (mut with_criteria, mut without, mut has_more) = (0..limit, 0..limit, page.more);
         for row in &page.tasks {
-            if !filter.matches(state, row, stuck)? {
+            if !filter.matches(state, row)? {
                 continue;
             }
             let room = if row.work.is_some() { &mut with_criteria } else { &mut without };
             if awaits_pull_request(row) || room.next().is_some() {
-                board.tasks.push(with_check(state, row, stuck)?);
-                board.blocked.extend(is_blocked(state, row, stuck)?.then(|| row.id.to_string()));
+                board.tasks.push(with_check(state, row)?);
+                board
+                    .blocked
+                    .extend(Standing::of(state, row)?.is_blocked().then(|| row.id.to_string()));
             } else {
                 has_more = true;
             }
         }
         board.more_in.extend(has_more.then(|| view::stage(stage)));
     }
-    for row in tasks::failed_schedules(state).take(STAGE_MAX) {
+    let stalled = tasks::stalled_schedules(state, state.now)?.into_iter().take(STAGE_MAX).map(Ok);
+    for row in tasks::failed_schedules(state).take(STAGE_MAX).chain(stalled) {
         let row = row?;
-        if filter.matches(state, &row, stuck)? {
+        if filter.matches(state, &row)? {
             board.blocked.insert(row.id.to_string());
             board.tasks.push(to_task(state, &row)?);
         }
     }
     for row in tasks::schedules(state) {
         let row = row?;
-        if filter.matches(state, &row, stuck)? && !board.blocked.contains(&row.id.to_string()) {
+        if filter.matches(state, &row)? && !board.blocked.contains(&row.id.to_string()) {
             if board.schedules.len() == SCHEDULES_MAX {
                 board.has_more_schedules = true;
                 break;
@@ -203,15 +170,14 @@ pub struct Entry {
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub fn subtasks(state: &dyn Read, parent: TaskId) -> Result<Vec<Entry>, Fault> {
+pub fn subtasks(state: &BoardView<'_>, parent: TaskId) -> Result<Vec<Entry>, Fault> {
     let Some(work) = tasks::task(state, parent)?.and_then(|task| task.work) else {
         return Ok(Vec::new());
     };
-    let stuck = &mut StuckTasks::default();
     let entry = |row: &tasks::Task| {
         Ok(Entry {
-            task: with_check(state, row, stuck)?,
-            is_blocked: is_blocked(state, row, stuck)?,
+            task: with_check(state, row)?,
+            is_blocked: Standing::of(state, row)?.is_blocked(),
         })
     };
     tasks::subtasks(state, &work)?.iter().map(entry).collect()
@@ -257,7 +223,7 @@ pub struct Page {
 /// # Errors
 /// If the local state cannot be read.
 pub fn list(
-    state: &dyn Read,
+    state: &BoardView<'_>,
     filter: &Filter,
     mut before: Option<TaskId>,
     limit: usize,
@@ -266,7 +232,6 @@ pub fn list(
         return list_schedules(state, filter, before, limit);
     }
     let (status, mut found) = (filter.status.map(into_status), Vec::new());
-    let stuck = &mut StuckTasks::default();
     let finished_status = status.filter(|status| status.is_finished());
     let recent = finished_status.map(|status| finished::recent(state, status)).transpose()?;
     let sorted = recent.as_ref().map_or(&[][..], |recent| &recent.tasks);
@@ -276,11 +241,11 @@ pub fn list(
     let mut older_than = before;
     if let Some((recent, start)) = recent.as_ref().zip(start) {
         for row in sorted.iter().skip(start) {
-            if filter.matches(state, row, stuck)? {
+            if filter.matches(state, row)? {
                 if found.len() >= limit {
                     return Ok(Page { tasks: found, next: before });
                 }
-                found.push(with_check(state, row, stuck)?);
+                found.push(with_check(state, row)?);
             }
             before = Some(row.id);
         }
@@ -293,11 +258,11 @@ pub fn list(
         let batch = tasks::list(state, status, older_than, BATCH)?;
         older_than = batch.tasks.last().map(|row| row.id);
         for row in batch.tasks.iter().filter(|row| position(row.id).is_none()) {
-            if filter.matches(state, row, stuck)? {
+            if filter.matches(state, row)? {
                 if found.len() >= limit {
                     return Ok(Page { tasks: found, next: before });
                 }
-                found.push(with_check(state, row, stuck)?);
+                found.push(with_check(state, row)?);
             }
             before = Some(row.id);
         }
@@ -310,15 +275,15 @@ pub fn list(
 
 /// Lists schedules, which have their own index and a bounded number.
 fn list_schedules(
-    state: &dyn Read,
+    state: &BoardView<'_>,
     filter: &Filter,
     before: Option<TaskId>,
     limit: usize,
 ) -> Result<Page, Fault> {
-    let (mut rows, stuck) = (Vec::new(), &mut StuckTasks::default());
+    let mut rows = Vec::new();
     for row in tasks::schedules(state) {
         let row = row?;
-        if before.is_none_or(|before| row.id < before) && filter.matches(state, &row, stuck)? {
+        if before.is_none_or(|before| row.id < before) && filter.matches(state, &row)? {
             rows.push(row);
         }
     }
@@ -329,13 +294,21 @@ fn list_schedules(
     Ok(Page { tasks, next: rows.last().filter(|_| has_more).map(|row| row.id) })
 }
 
-fn with_check(state: &dyn Read, row: &tasks::Task, stuck: &mut StuckTasks) -> Result<Task, Fault> {
-    let mut task = to_listed_task(state, row, stuck)?;
+fn with_check(state: &BoardView<'_>, row: &tasks::Task) -> Result<Task, Fault> {
+    let mut task = to_task(state, row)?;
     let commits = task.board.as_mut().and_then(|work| work.code.as_mut());
     if let Some(commits) = commits.filter(|commits| commits.commit.is_some()) {
         commits.check = last_check(state, row.id)?;
     }
     Ok(task)
+}
+
+/// Returns the actions that the view's person can take on a task.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn actions(state: &BoardView<'_>, task: TaskId) -> Result<Vec<Action>, Fault> {
+    tasks::task(state, task)?.map_or(Ok(Vec::new()), |row| view::actions(state, &row))
 }
 
 /// Returns a task's latest check, which the lists of the tools leave out.

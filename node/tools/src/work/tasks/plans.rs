@@ -7,7 +7,7 @@ use nexus_domain::tasks::{self, Phase, Stage, Workflow};
 use nexus_domain::{Command, Fault, Read, TaskId};
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
-use super::{to_task, view};
+use super::{BoardView, to_task, view};
 
 /// Converts a parent's plan, without its long texts.
 pub(super) fn plan(work: &Workflow) -> Option<Plan> {
@@ -66,7 +66,7 @@ pub(super) async fn confirm(
             let Some(row) = tasks::task(state, task)? else {
                 return Ok(Err(errors::missing(EntityKind::Task, task)));
             };
-            let parent = to_task(state, &row)?;
+            let parent = to_task(&BoardView::new(state, context), &row)?;
             let message = view::describe(&parent);
             Ok(Ok(BoardOutput { message, task: Some(parent), ..BoardOutput::default() }))
         })

@@ -10,11 +10,11 @@ use nexus_contract::tasks::Task;
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Commits, Stage, StepKind, Workflow};
 use nexus_domain::{CommitId, Fault, Read, RepoId, TaskId};
-use nexus_node_core::Context;
-use nexus_raft::Fresh;
+use nexus_node_core::{Context, errors};
+use nexus_raft::{Fresh, ProposeError};
 use nexus_rt::boxed;
 
-use super::{code, parse_task_id, task_not_found, task_with_text};
+use super::{BoardView, code, parse_task_id, task_not_found, task_with_text};
 
 /// The source of a diff.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,11 +132,31 @@ pub async fn load(
     number: Option<u32>,
 ) -> Result<Fresh<Review>, ApiError> {
     let id = parse_task_id("id", given)?;
-    let Fresh { value, applied, stale } = context.read(|view| review(view, id, number)).await?;
+    let read = context.read(|view| review(&BoardView::new(view, context), id, number));
+    let Fresh { value, applied, stale } = read.await?;
     Ok(Fresh { value: value.ok_or_else(|| task_not_found("id", given))?, applied, stale })
 }
 
-fn review(state: &dyn Read, id: TaskId, number: Option<u32>) -> Result<Option<Review>, Fault> {
+/// Returns the refusal that a person's approval of a task would get on this machine.
+///
+/// # Errors
+/// If the id is invalid, or the local state cannot be read.
+pub fn approval_refusal(
+    context: &Context,
+    given: &str,
+    person: &str,
+) -> Result<Option<ApiError>, ApiError> {
+    let id = parse_task_id("id", given)?;
+    let person = tasks::Person { id: person, node: context.cluster.node() };
+    let read = context.cluster.read_local(|view| match tasks::task(view, id)? {
+        Some(task) => tasks::refusal_of(view, &task, person, tasks::Action::Accept),
+        None => Ok(None),
+    });
+    let refusal = read.map_err(errors::read_failed)?.map(ProposeError::Rejected);
+    Ok(refusal.map(|refusal| errors::write_failed("board", refusal)))
+}
+
+fn review(state: &BoardView<'_>, id: TaskId, number: Option<u32>) -> Result<Option<Review>, Fault> {
     let (Some(row), Some(task)) = (tasks::task(state, id)?, task_with_text(state, id)?) else {
         return Ok(None);
     };

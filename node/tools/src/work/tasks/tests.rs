@@ -37,20 +37,23 @@ fn known() -> tasks::Task {
 
 #[test]
 fn task_converts_all_fields() {
-    let shown =
-        serde_json::to_value(to_task(&nexus_domain::MemoryStore::default(), &known()).unwrap())
-            .unwrap();
+    let shown = serde_json::to_value(
+        to_task(&BoardView::at(&nexus_domain::MemoryStore::default(), 0), &known()).unwrap(),
+    )
+    .unwrap();
     let expected = json!({
         "id": "7", "status": "pending", "progress": 0.25, "source_meeting_id": "m",
         "metadata": {"target": "issue 7"}, "result_uri": null, "error_message": "before",
         "created_at": "1970-01-01T00:00:01.000Z", "created_by": "codex:a",
         "updated_at": "1970-01-01T00:00:02.000Z", "updated_by": "codex:a",
         "updated_by_name": "codex@app", "ttl": 60_000,
-        "stage": "ready", "actions": ["claim", "hand_in", "assign", "cancel"],
+        "stage": "ready", "situation": "to_do",
+        "actions": ["claim", "hand_in", "assign", "cancel"],
     });
     assert_eq!(shown, expected);
     let broken = tasks::Task { metadata: Some("[]".into()), ..known() };
-    let fault = to_task(&nexus_domain::MemoryStore::default(), &broken).unwrap_err();
+    let fault =
+        to_task(&BoardView::at(&nexus_domain::MemoryStore::default(), 0), &broken).unwrap_err();
     assert!(fault.to_string().contains("metadata"), "{fault}");
 }
 

@@ -9,8 +9,7 @@ use nexus_domain::{Fault, Read, Rule, TaskId, system};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_repos::PullRequests;
 
-use super::stuck::StuckTasks;
-use super::{board, create_without_settings, to_task, view};
+use super::{BoardView, board, create_without_settings, to_task, view};
 use crate::content::assets::hex;
 use crate::content::uploads::digest;
 
@@ -63,16 +62,18 @@ pub(super) fn can_start(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
 }
 
 /// Converts the settings of a to-do; `None` if all have their defaults.
-pub(super) fn draft(state: &dyn Read, task: &Task) -> Result<Option<Box<Work>>, Fault> {
+pub(super) fn draft(state: &BoardView<'_>, task: &Task) -> Result<Option<Box<Work>>, Fault> {
     let Some(row) = &task.draft else { return Ok(None) };
     let stage = view::stage(task.stage());
-    let work =
-        Work { stage, waiting: None, ..view::work(state, task, row, &mut StuckTasks::default())? };
+    let work = Work { stage, waiting: None, ..view::work(state, task, row)? };
     Ok((work != Work { stage, ..Work::default() }).then(|| Box::new(work)))
 }
 
 /// Returns the result of a creation whose key belongs to an earlier task.
-pub(super) fn existing(state: &dyn Read, id: TaskId) -> Result<Option<CreateTaskOutput>, Fault> {
+pub(super) fn existing(
+    state: &BoardView<'_>,
+    id: TaskId,
+) -> Result<Option<CreateTaskOutput>, Fault> {
     let kept = tasks::task(state, id)?;
     let is_deleted = kept.is_none();
     let Some(row) = kept.or(tasks::deleted_with_key(state, id)?) else { return Ok(None) };

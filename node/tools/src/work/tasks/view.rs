@@ -1,7 +1,7 @@
 //! Converts the parts of tasks from the state's types to the contract's.
 
 use nexus_contract::board::{
-    Action, Code, Outcome, Placement, Promise, PullRequestState, Risk, Stage, Work,
+    Action, Code, NextStep, Placement, Promise, PullRequestState, Risk, Situation, Stage, Work,
 };
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
@@ -10,13 +10,11 @@ use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
 use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
-use nexus_node_format::schedules::waits_for_its_turn;
 use nexus_node_format::tasks::{retry_command, short_commit, started_agent_name};
 use nexus_node_format::waiting::describe_wait;
 use nexus_node_format::{time, to_u64};
 
-use super::stuck::StuckTasks;
-use super::{bases, code, waiting};
+use super::{BoardView, bases, code, waiting};
 use crate::messaging::gates::{QUOTED_MAX, quote};
 
 /// The maximum length of each message in a digest.
@@ -26,10 +24,9 @@ const FAILURE_CHARS_MAX: usize = 300;
 
 /// Converts the criteria, assignment and review of a task.
 pub(super) fn work(
-    state: &dyn Read,
+    state: &BoardView<'_>,
     task: &tasks::Task,
     row: &tasks::Workflow,
-    stuck: &mut StuckTasks,
 ) -> Result<Work, Fault> {
     let named = |id: &Option<String>| id.as_ref().map(|id| participant(state, id)).transpose();
     let machine = row.started.as_ref().map(|started| cluster::member(state, started.node));
@@ -38,7 +35,7 @@ pub(super) fn work(
         Ok::<_, Fault>(time::text(now.at.saturating_add(tick.saturating_sub(now.tick))))
     };
     let change = row.change.clone().unwrap_or_default();
-    let wait = stuck.reason(state, task, row)?;
+    let wait = state.wait_of(task, row)?;
     Ok(Work {
         stage: stage(row.stage),
         criteria: row.criteria.clone(),
@@ -111,17 +108,13 @@ pub(super) fn full_text(step: &tasks::Step) -> String {
     }
 }
 
-/// Returns the actions that are possible now: for this person, or else for someone.
-pub(super) fn actions(
-    state: &dyn Read,
-    task: &tasks::Task,
-    person: Option<tasks::Person<'_>>,
-) -> Result<Vec<Action>, Fault> {
+/// Returns the actions that are possible now: for the view's person, or else for someone.
+pub(super) fn actions(state: &BoardView<'_>, task: &tasks::Task) -> Result<Vec<Action>, Fault> {
     if task.schedule.is_some() {
         return Ok(crate::work::schedules::actions(task));
     }
     let mut actions: Vec<_> =
-        tasks::offered_actions(state, task, person)?.into_iter().map(action).collect();
+        tasks::offered_actions(state, task, state.person)?.into_iter().map(action).collect();
     if actions.contains(&Action::Accept) && bases::first_unapproved(state, task)?.is_some() {
         actions.retain(|it| *it != Action::Accept);
     }
@@ -131,58 +124,59 @@ pub(super) fn actions(
     Ok(actions)
 }
 
-/// Describes a task's stage, and what it waits for.
+/// Describes a task's situation, and what it waits for.
 pub fn describe(task: &Task) -> String {
-    if let Some(text) = nexus_node_format::schedules::describe(task) {
-        return text;
-    }
-    let (id, stage) = (&task.id, task.stage());
-    if let Some(code) = task.code().filter(|_| task.awaits_pull_request()) {
-        let url = code.pull_request.as_deref().unwrap_or_default();
-        let problem = code.pull_request_problem.as_ref().map(|problem| format!(" ({problem})"));
-        return format!("Task {id} has an open pull request: {url}{}", problem.unwrap_or_default());
-    }
+    let id = &task.id;
     let no_work = Work::default();
     let work = task.board.as_ref().unwrap_or(&no_work);
     let started = work.owner.as_ref().filter(|_| work.started_on.is_some()).map(started_agent_name);
     let owner = started.or_else(|| task.owner_name());
     let approver = work.approver.as_ref().map_or("a person", |approver| &approver.name);
-    let is_held = task.code().is_some_and(|code| code.hold.is_some());
-    let predicate = match stage {
-        Stage::Waiting if task.plan.as_ref().is_some_and(|plan| !plan.subtasks.is_empty()) => {
-            "has a confirmed plan".to_owned()
+    let stage = task.stage();
+    let predicate = match task.situation() {
+        Situation::Scheduled
+        | Situation::Stalled
+        | Situation::Paused
+        | Situation::PausedByFailure => {
+            return nexus_node_format::schedules::describe(task).unwrap_or_default();
         }
-        Stage::Review if task.has_proposal() => format!("waits for {approver} to confirm its plan"),
-        Stage::Waiting if is_held => "is on hold".to_owned(),
-        Stage::Merging if is_held => "is approved, and is on hold in the merge queue".to_owned(),
-        Stage::PendingApproval | Stage::Waiting => "has not started".to_owned(),
-        Stage::Ready => match owner {
+        Situation::PullRequestOpen => return describe_pull_request(task),
+        Situation::NeedsApproval | Situation::Waiting => "has not started".to_owned(),
+        Situation::SubtasksRunning if stage == Stage::Waiting => "has a confirmed plan".to_owned(),
+        Situation::ToDo
+        | Situation::Ready
+        | Situation::CannotStart
+        | Situation::SubtasksRunning => match owner {
             Some(owner) => format!("is ready for {owner}"),
             None if work.waiting.is_some() => "is not assigned yet".to_owned(),
             None if task.board.is_some() => "is ready".to_owned(),
             None => "is ready to be claimed".to_owned(),
         },
-        Stage::InProgress => {
+        Situation::InProgress | Situation::Planning | Situation::Summarizing => {
             let epoch = task.board.as_ref().map(|work| format!(", epoch {}", work.epoch));
             let owner = owner.unwrap_or("a new agent");
             format!("is in progress with {owner}{}", epoch.unwrap_or_default())
         }
-        Stage::Review => match task.outcome() {
-            None => format!("waits for {approver} to approve it"),
-            Some(Outcome::Answer) => format!("has an answer for {approver}, and no changes"),
-            Some(Outcome::Question) => format!("has a question for {approver}"),
-            Some(Outcome::GaveUp) => format!("waits for {approver}, because its agent gave up"),
-        },
-        Stage::Merging => {
+        Situation::PlanProposed => format!("waits for {approver} to confirm its plan"),
+        Situation::InReview => format!("waits for {approver} to approve it"),
+        Situation::Answered => format!("has an answer for {approver}, and no changes"),
+        Situation::Question => format!("has a question for {approver}"),
+        Situation::GaveUp => format!("waits for {approver}, because its agent gave up"),
+        Situation::OnHold if stage == Stage::Merging => {
+            "is approved, and is on hold in the merge queue".to_owned()
+        }
+        Situation::OnHold => "is on hold".to_owned(),
+        Situation::Merging | Situation::Publishing => {
             let position = work.code.as_ref().and_then(|code| code.queue_position);
             format!("is approved, and is number {} in the merge queue", position.unwrap_or(1))
         }
-        Stage::Escalated => "needs a person".to_owned(),
-        Stage::Cancelled if task.plan.as_ref().is_some_and(has_undone_subtasks) => {
+        Situation::Escalated | Situation::OverBudget => "needs a person".to_owned(),
+        Situation::Done => "is done".to_owned(),
+        Situation::Cancelled if task.plan.as_ref().is_some_and(has_undone_subtasks) => {
             "is cancelled, and so are its unfinished subtasks".to_owned()
         }
-        Stage::Done | Stage::Cancelled => format!("is {}", stage.label()),
-        Stage::Failed => "has failed".to_owned(),
+        Situation::Cancelled => "is cancelled".to_owned(),
+        Situation::Failed => "has failed".to_owned(),
     };
     let trouble = work.trouble.as_deref().map(|why| why.trim_end_matches('.'));
     let trouble = trouble.map(|why| format!(": {why}")).unwrap_or_default();
@@ -193,6 +187,13 @@ pub fn describe(task: &Task) -> String {
     format!("Task {id} {predicate}{trouble}.{landing}{due_date}{waiting}{}", next_step(task))
 }
 
+fn describe_pull_request(task: &Task) -> String {
+    let url = task.code().and_then(|code| code.pull_request.as_deref()).unwrap_or_default();
+    let problem = task.code().and_then(|code| code.pull_request_problem.as_ref());
+    let problem = problem.map(|problem| format!(" ({problem})")).unwrap_or_default();
+    format!("Task {} has an open pull request: {url}{problem}", task.id)
+}
+
 /// Returns whether a cancelled parent takes subtasks with it. They are cancelled shortly after it.
 fn has_undone_subtasks(plan: &nexus_contract::board::Plan) -> bool {
     plan.cancelled > 0 || (!plan.subtasks.is_empty() && plan.done < plan.total)
@@ -201,26 +202,35 @@ fn has_undone_subtasks(plan: &nexus_contract::board::Plan) -> bool {
 /// Names the commands for a task that has come back to a person.
 fn next_step(task: &Task) -> String {
     let id = &task.id;
-    if task.has_resolution() {
-        format!(
+    match task.next_step() {
+        _ if task.has_resolution() => format!(
             " It has changed since its approval: `nexus task show {id} --resolution` prints only \
              that difference, and `--diff` the whole change."
-        )
-    } else if task.stage() != Stage::Escalated || waits_for_its_turn(task) {
-        String::new()
-    } else if task.plan.as_ref().is_some_and(|plan| plan.over_budget) {
-        format!(" To resume its subtasks, run `nexus task edit {id} --max-tokens NUMBER`.")
-    } else if task.allows(Action::Accept) {
-        format!(
+        ),
+        Some(NextStep::RaiseBudget) => {
+            format!(" To resume its subtasks, run `nexus task edit {id} --max-tokens NUMBER`.")
+        }
+        Some(NextStep::Requeue) if task.allows(Action::Assign) => format!(
             " To queue the same change again, run `nexus task approve {id}`. To have it changed, \
              {}.",
             waiting::retry(id)
-        )
-    } else {
-        format!(
+        ),
+        Some(NextStep::Retry) => format!(
             " To retry, run `{}`; its `--comment` gives the agent instructions.",
             retry_command(task)
+        ),
+        // The reason for waiting, or the sentence itself, says what to do.
+        Some(
+            NextStep::Claim
+            | NextStep::FixSettings
+            | NextStep::ApproveStart
+            | NextStep::ConfirmPlan
+            | NextStep::Review
+            | NextStep::Reply
+            | NextStep::Requeue
+            | NextStep::Cancel,
         )
+        | None => String::new(),
     }
 }
 
@@ -397,7 +407,9 @@ mod tests {
 
     #[test]
     fn only_a_refused_task_suggests_another_approval() {
-        assert!(described("escalated", &["accept"], json!({})).contains("task approve 7"));
+        assert!(
+            described("escalated", &["accept", "assign"], json!({})).contains("task approve 7")
+        );
         assert!(!described("escalated", &[], json!({})).contains("task approve 7"));
     }
 

@@ -6,13 +6,15 @@ use nexus_contract::board::{self, LandingWait, Wait, WorkerError, WorkerWait};
 use nexus_contract::spelling;
 use nexus_domain::command::repos::Pause;
 use nexus_domain::tasks::{self, Hold, Stage, Task, Waiting, Workflow};
-use nexus_domain::{Epoch, Fault, NodeId, Read, TaskId, agents, cluster, conversations, repos};
+use nexus_domain::{Epoch, Fault, NodeId, Read, TaskId, cluster, conversations, repos};
 use nexus_node_format::time;
 use nexus_node_format::waiting::describe_wait;
 
+use super::BoardView;
+
 /// Returns why a task waits.
 pub(super) fn reason(
-    state: &dyn Read,
+    state: &BoardView<'_>,
     task: &Task,
     work: &Workflow,
 ) -> Result<Option<Wait>, Fault> {
@@ -26,7 +28,8 @@ pub(super) fn reason(
     }
     match tasks::waiting_for(state, task)? {
         Some(waiting) => convert(state, work, waiting).map(Some),
-        None => Ok(needs_approval(state, work)?.then_some(Wait::Approval)),
+        // The reason leaves out the request, which only those who may answer it can see.
+        None => Ok(state.is_asking(work)?.then_some(Wait::Approval)),
     }
 }
 
@@ -120,14 +123,6 @@ fn held(state: &dyn Read, work: &Workflow) -> Result<Option<LandingWait>, Fault>
     })
 }
 
-/// Returns whether the task's agent waits for an approval. The reason leaves out the request, which
-/// only those who may answer it can see.
-fn needs_approval(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
-    let owner = work.owner.as_deref().filter(|_| work.stage == Stage::InProgress);
-    let Some((agent, session)) = owner.and_then(|id| id.split_once(':')) else { return Ok(false) };
-    Ok(agents::waiting(state)?.iter().any(|it| it.agent == agent && it.session == session))
-}
-
 /// Returns the clause that says how to retry an escalated task.
 pub(super) fn retry(id: &str) -> String {
     format!("run `nexus task reassign {id}`; its `--comment` gives the agent instructions")
@@ -203,9 +198,10 @@ pub(super) fn next_step(state: &dyn Read, work: &Workflow) -> Result<String, Fau
 
 /// Returns the reason why no worker could start the tasks of a new schedule. A typo would otherwise
 /// go unnoticed until the schedule is due.
-pub(super) fn schedule_obstacle(state: &dyn Read, schedule: &Task) -> Result<String, Fault> {
+pub(super) fn schedule_obstacle(state: &BoardView<'_>, schedule: &Task) -> Result<String, Fault> {
     let Some(mut work) = schedule.settings().cloned() else { return Ok(String::new()) };
-    (work.stage, work.is_confirmed) = (Stage::Ready, true);
+    work.stage = Stage::Ready;
+    work.is_confirmed = true;
     let mut occurrence = schedule.clone();
     occurrence.work = Some(work.clone());
     let wait = reason(state, &occurrence, &work)?.filter(|wait| wait.needs_fix(true));

@@ -96,6 +96,7 @@ catalogue! {
 
     schedule = "Schedule", "定时";
     scheduled = "Scheduled", "已定时";
+    stalled = "Missed a time", "已错过执行时间";
     paused = "Paused", "已暂停";
     repeat = "Repeat", "重复";
     repeat_field = "Repeat (optional)", "重复（可选）";

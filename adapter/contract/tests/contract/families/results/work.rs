@@ -1,6 +1,6 @@
 //! Results of the tools for tasks, projects and documents.
 
-use nexus_contract::board::{Action, Stage};
+use nexus_contract::board::{Action, Situation, Stage};
 use nexus_contract::documents::{
     DocumentEntry, GetGlobalDoc, GetGlobalDocOutput, GetGlobalStrategy, GetGlobalStrategyOutput,
     ListGlobalDocs, ListGlobalDocsOutput, Replaced, SyncGlobalDoc, SyncGlobalDocOutput,
@@ -29,6 +29,7 @@ pub(super) fn tasks(coverage: &mut Coverage) {
         text: None,
         status: TaskStatus::Pending,
         stage: None,
+        situation: None,
         actions: vec![],
         progress: Progress::default(),
         source_meeting_id: None,
@@ -56,6 +57,7 @@ pub(super) fn tasks(coverage: &mut Coverage) {
         text: Some("All of it.".into()),
         status: TaskStatus::Failed,
         stage: Some(Stage::Failed),
+        situation: Some(Situation::Failed),
         actions: vec![Action::Reopen],
         progress: Progress::from_millionths(333_333),
         source_meeting_id: Some("m".into()),

@@ -1,0 +1,154 @@
+//! One read of the board: the state, the time, the person who looks, and what many tasks share.
+
+use std::cell::{OnceCell, RefCell};
+
+use nexus_contract::board::{Wait, WorkerWait};
+use nexus_domain::command::board::Placement;
+use nexus_domain::tasks::{Person, Stage, Task, Workflow};
+use nexus_domain::{Direction, Epoch, Fault, KeyRange, NodeId, Read, Rows, agents};
+use nexus_node_core::Context;
+
+use super::waiting;
+
+/// A state, from which tasks are converted.
+pub struct BoardView<'a> {
+    state: &'a dyn Read,
+    /// Milliseconds since 1970. The state's own clock stands still while nothing is written.
+    pub(super) now: u64,
+    /// The person whose actions are listed. Without one, those of all callers are.
+    pub(super) person: Option<Person<'a>>,
+    stuck: RefCell<StuckTasks>,
+    /// The ids of the agents that wait for an approval.
+    asking: OnceCell<Vec<String>>,
+}
+
+impl<'a> BoardView<'a> {
+    /// Creates a view of a running node's state.
+    pub fn new(state: &'a dyn Read, context: &Context) -> Self {
+        Self::at(state, context.cluster.time_millis())
+    }
+
+    /// Creates a view of a state at a time.
+    pub fn at(state: &'a dyn Read, now: u64) -> Self {
+        Self { state, now, person: None, stuck: RefCell::default(), asking: OnceCell::new() }
+    }
+
+    /// Lists only the actions that a person can take from a machine.
+    #[must_use]
+    pub fn for_person(self, id: &'a str, node: NodeId) -> Self {
+        Self { person: Some(Person { id, node }), ..self }
+    }
+
+    /// Returns whether a ready task starts only after a person has fixed something.
+    pub(super) fn is_stuck(&self, task: &Task) -> Result<bool, Fault> {
+        self.stuck.borrow_mut().contains(self, task)
+    }
+
+    /// Returns why a task waits.
+    pub(super) fn wait_of(&self, task: &Task, work: &Workflow) -> Result<Option<Wait>, Fault> {
+        self.stuck.borrow_mut().reason(self, task, work)
+    }
+
+    /// Returns whether a task's agent waits for an approval.
+    pub(super) fn is_asking(&self, work: &Workflow) -> Result<bool, Fault> {
+        let Some(owner) = work.owner.as_ref().filter(|_| work.stage == Stage::InProgress) else {
+            return Ok(false);
+        };
+        if let Some(asking) = self.asking.get() {
+            return Ok(asking.contains(owner));
+        }
+        let approvals = agents::waiting(self.state)?;
+        let ids = approvals.iter().map(|it| format!("{}:{}", it.agent, it.session));
+        Ok(self.asking.get_or_init(|| ids.collect()).contains(owner))
+    }
+}
+
+impl std::fmt::Debug for BoardView<'_> {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("BoardView").field("person", &self.person).finish_non_exhaustive()
+    }
+}
+
+impl Read for BoardView<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        self.state.get(key)
+    }
+
+    fn scan(&self, range: KeyRange, direction: Direction) -> Rows<'_> {
+        self.state.scan(range, direction)
+    }
+}
+
+/// The settings that decide whether a worker can start a new task.
+#[derive(Debug, PartialEq, Eq)]
+struct Settings {
+    project: String,
+    placement: Option<Placement>,
+    is_confirmed: bool,
+    /// Only a worker writes a plan.
+    wants_plan: bool,
+}
+
+impl Settings {
+    /// Returns the settings of a task that is ready, and has never been assigned.
+    fn of(work: &Workflow) -> Option<Self> {
+        let is_new = work.stage == Stage::Ready && work.epoch == Epoch(0) && work.owner.is_none();
+        is_new.then(|| Self {
+            project: work.project.clone(),
+            placement: work.placement.clone(),
+            is_confirmed: work.is_confirmed,
+            wants_plan: work.breakdown.is_some(),
+        })
+    }
+}
+
+/// The search for ready tasks that no worker can start. Every page counts the Inbox, so of many
+/// tasks with the same settings, only the first is matched against the workers and open agents.
+#[derive(Debug, Default)]
+struct StuckTasks {
+    startable: Vec<Settings>,
+    /// The reasons that depend on nothing but the settings.
+    reasons: Vec<(Settings, Wait)>,
+}
+
+impl StuckTasks {
+    fn contains(&mut self, state: &BoardView<'_>, task: &Task) -> Result<bool, Fault> {
+        let Some(work) = task.work.as_ref().filter(|work| work.stage == Stage::Ready) else {
+            return Ok(false);
+        };
+        if Settings::of(work).is_some_and(|settings| self.startable.contains(&settings)) {
+            return Ok(false);
+        }
+        Ok(self.reason(state, task, work)?.is_some_and(|wait| wait.needs_fix(work.is_confirmed)))
+    }
+
+    fn reason(
+        &mut self,
+        state: &BoardView<'_>,
+        task: &Task,
+        work: &Workflow,
+    ) -> Result<Option<Wait>, Fault> {
+        let Some(settings) = Settings::of(work) else { return waiting::reason(state, task, work) };
+        let known = self.reasons.iter().find(|(known, _)| *known == settings);
+        // A parent or a schedule may hold a task back for a reason that comes first.
+        let stands_alone = work.parent.is_none() && task.scheduled_by.is_none();
+        if let Some((_, wait)) = known.filter(|_| stands_alone) {
+            return Ok(Some(wait.clone()));
+        }
+        let wait = waiting::reason(state, task, work)?;
+        match &wait {
+            Some(wait) if wait.needs_fix(work.is_confirmed) || lacks_worker(wait) => {
+                self.reasons.push((settings, wait.clone()));
+            }
+            None | Some(Wait::Worker(_) | Wait::Confirmation) => self.startable.push(settings),
+            // Any other reason is the task's own, and hides whether a worker could start it.
+            Some(_) => {}
+        }
+        Ok(wait)
+    }
+}
+
+/// Returns whether no machine is a worker for a task. Finding that out reads every open agent.
+fn lacks_worker(wait: &Wait) -> bool {
+    matches!(wait, Wait::Worker(WorkerWait::FreeAgent | WorkerWait::NoWorker { .. }))
+}
