@@ -1,6 +1,7 @@
 //! The `board` tool, which lists tasks by stage and moves them through their life cycle.
 
 mod code;
+mod history;
 mod plan;
 mod priority;
 mod situation;
@@ -9,6 +10,7 @@ mod wait;
 pub use code::{
     Check, Code, Hold, HoldKind, Outcome, Overlap, PATH_TASKS, Placement, PullRequestState,
 };
+pub use history::{Happened, Step, StepDetail, StepKind};
 pub use plan::{Plan, PlanPhase, Subtask};
 pub use priority::Priority;
 use schemars::JsonSchema;
@@ -178,59 +180,6 @@ pub struct Promise {
     pub at: String,
     /// `asked`, `confirmed`, `kept`, `broken` or `void`.
     pub state: String,
-}
-
-/// One step in a task's history.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Step {
-    /// The time.
-    pub at: String,
-    /// The actor.
-    pub by: Participant,
-    /// The machine from which the actor sent it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub machine: Option<String>,
-    /// The action, such as `handed in`.
-    pub did: String,
-    /// The meaning of the action, if it has several. State version 18.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub detail: Option<StepDetail>,
-    /// The comment.
-    pub text: String,
-    /// Up to 500 characters of the agent's words, if it has answered, asked or given up.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quote: Option<String>,
-    /// The file that a comment is about.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub file: Option<String>,
-    /// The line in that file.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub line: Option<u64>,
-}
-
-/// The meaning of a step whose action has several.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum StepDetail {
-    /// The agent has answered without changing a file.
-    Answer,
-    /// The agent has asked a question.
-    Question,
-    /// The agent cannot do the task.
-    GaveUp,
-    /// A person has replied to the agent's answer or question.
-    Reply,
-    /// Work has resumed in the task's workspace.
-    FollowUp,
-    /// A commit hook has rejected the files.
-    HookRefusal,
-    /// A plan was proposed or confirmed.
-    Plan,
-    /// The answers of a plan's subtasks were combined.
-    CombinedAnswer,
-    /// A meaning from a newer version.
-    #[serde(other)]
-    Other,
 }
 
 /// The submission for a task.

@@ -1,12 +1,9 @@
 //! The owner, check and history of a task as text, shared by the web UI and the command line.
 
-use nexus_contract::board::{
-    Check, Overlap, Participant, Placement, Stage, Step, StepDetail, Work,
-};
+use nexus_contract::board::{Check, Happened, Overlap, Participant, Placement, Stage, Step, Work};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
-use nexus_domain::chat::CLUSTER;
 use nexus_domain::command::repos;
 
 use crate::names::shown_name;
@@ -161,44 +158,51 @@ pub fn name_with_machine(id: &str, name: &str, machine: Option<&str>) -> String 
 
 /// Describes a step of the history with the names of the subcommands.
 pub fn step_text(step: &Step) -> String {
-    let did = match step.did.as_str() {
-        "assigned" if step.text.starts_with("to ") => return format!("assigned it {}", step.text),
-        // A purge erases the texts of steps.
-        "prepared" if step.text.is_empty() => "prepared a workspace",
-        "rescued" if step.text.is_empty() => "rescued unsaved work",
-        "landed" if step.text.is_empty() => "published it",
-        "promise" if step.text.is_empty() => "updated the due date",
-        "promise" => return due_date_text(&step.text),
-        "prepared" | "rescued" => return format!("{} {}", step.did, step.text),
-        "queued" => return format!("queued it {}", step.text),
-        "landed" => match step.text.strip_prefix("on ") {
-            Some(target) => return format!("merged it into {target}"),
-            None => return format!("published it {}", step.text),
-        },
-        "confirmed" if step.detail == Some(StepDetail::Plan) => "confirmed the plan",
-        "confirmed" => "approved the start",
-        "was refused" if step.by.id == CLUSTER => "refused the work",
-        "was refused" => return "submitted it without evidence".to_owned(),
-        "check failed" => "found that the check fails",
-        "conflicted" => "could not merge it",
-        "interrupted" => "interrupted it",
-        "escalated" => "asked a person",
-        _ if step.detail == Some(StepDetail::Plan) => "proposed a plan",
-        _ if step.detail == Some(StepDetail::CombinedAnswer) => "combined the answers",
-        _ if step.detail == Some(StepDetail::Answer) => "answered",
-        _ if step.detail == Some(StepDetail::Question) => "asked",
-        _ if step.detail == Some(StepDetail::GaveUp) => "gave up",
-        _ if step.detail == Some(StepDetail::Reply) => "replied",
-        _ if step.detail == Some(StepDetail::FollowUp) => "resumed the work",
-        "paused" => "paused it",
-        "resumed" => "resumed it",
-        "handed in" => "submitted",
-        "returned" => "requested changes",
-        "accepted" => "approved",
-        "reviewed" => "reported",
-        other => other,
+    let text = &step.text;
+    let did = match step.happened() {
+        Happened::Assigned(Some(owner)) => return format!("assigned it to {owner}"),
+        Happened::Promised(at) => return format!("committed to the due date {}", local_text(at)),
+        Happened::DeclinedDueDate => return "declined the due date".to_owned(),
+        Happened::RecordedMissedDueDate => return "recorded a missed due date".to_owned(),
+        Happened::SubmittedWithoutEvidence => return "submitted it without evidence".to_owned(),
+        Happened::Merged(target) => return format!("merged it into {target}"),
+        Happened::PreparedWorkspace if text.is_empty() => "prepared a workspace",
+        Happened::PreparedWorkspace => return format!("prepared {text}"),
+        Happened::RescuedWork if text.is_empty() => "rescued unsaved work",
+        Happened::RescuedWork => return format!("rescued {text}"),
+        Happened::Published if text.is_empty() => "published it",
+        Happened::Published => return format!("published it {text}"),
+        Happened::Queued => return format!("queued it {text}"),
+        Happened::UpdatedDueDate => "updated the due date",
+        Happened::Assigned(None) => "assigned",
+        Happened::ApprovedStart => "approved the start",
+        Happened::Released => "released",
+        Happened::Interrupted => "interrupted it",
+        Happened::Submitted => "submitted",
+        Happened::RefusedWork => "refused the work",
+        Happened::FoundFailingCheck => "found that the check fails",
+        Happened::Answered => "answered",
+        Happened::Asked => "asked",
+        Happened::GaveUp => "gave up",
+        Happened::ProposedPlan => "proposed a plan",
+        Happened::ConfirmedPlan => "confirmed the plan",
+        Happened::CombinedAnswers => "combined the answers",
+        Happened::ReviewedFirst => "reported",
+        Happened::Commented => "commented",
+        Happened::RequestedChanges => "requested changes",
+        Happened::Replied => "replied",
+        Happened::ResumedWork => "resumed the work",
+        Happened::Approved => "approved",
+        Happened::CouldNotMerge => "could not merge it",
+        Happened::Escalated => "asked a person",
+        Happened::Cancelled => "cancelled",
+        Happened::Reopened => "reopened",
+        Happened::Edited => "edited",
+        Happened::PausedSchedule => "paused it",
+        Happened::ResumedSchedule => "resumed it",
+        Happened::Other(name) => name,
     };
-    let text = step.quote.as_ref().unwrap_or(&step.text);
+    let text = step.quote.as_ref().unwrap_or(text);
     let colon = if text.is_empty() { "" } else { ": " };
     let location = match (&step.file, step.line) {
         (Some(file), Some(line)) => format!(" on {file}:{line}"),
@@ -206,15 +210,6 @@ pub fn step_text(step: &Step) -> String {
         (None, _) => String::new(),
     };
     format!("{did}{location}{colon}{text}")
-}
-
-/// Describes a step about a due date, whose text is `for DATE`, `declined` or `broken`.
-fn due_date_text(text: &str) -> String {
-    match text.strip_prefix("for ") {
-        Some(at) => format!("committed to the due date {}", local_text(at)),
-        None if text == "declined" => "declined the due date".to_owned(),
-        None => "recorded a missed due date".to_owned(),
-    }
 }
 
 #[cfg(test)]

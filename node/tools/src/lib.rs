@@ -5,8 +5,9 @@
 //! list it in the table in [`dispatch`].
 //!
 //! Layers: directory, inbox → dispatch, people → `token_rules` → work → messaging, content, events,
-//! visitors → consent, deadlines, pagination, recurrence, suggestions.
+//! visitors → compat, consent, deadlines, pagination, recurrence, suggestions.
 
+mod compat;
 pub mod consent;
 pub mod content;
 mod deadlines;

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, Code, Outcome, Stage};
+use nexus_contract::board::{
+    Action, Board, BoardInput, BoardOutput, Code, Outcome, Stage, StepKind,
+};
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_format::names::shown_name;
@@ -22,8 +24,13 @@ use crate::{Exit, Failure, call, prompt};
 /// The interval at which `--wait` reads a queued task, however many it follows.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The steps with which a task leaves the merge queue without landing.
-const RETURN_STEPS: [&str; 5] =
-    ["conflicted", "returned", "check failed", "escalated", "cancelled"];
+const RETURN_STEPS: [StepKind; 5] = [
+    StepKind::Conflicted,
+    StepKind::Returned,
+    StepKind::CheckFailed,
+    StepKind::Escalated,
+    StepKind::Cancelled,
+];
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ApproveArgs {
@@ -180,7 +187,7 @@ fn epoch_of_commit(task: &Task, wanted: &str) -> Result<u64, ApiError> {
     let (id, work) = (&task.id, task.board.clone().unwrap_or_default());
     let problem = match work.code.and_then(|code| code.commit) {
         _ if task.stage() != Stage::Review && !task.allows(Action::Accept) => {
-            format!("task {id} is not in review: its stage is \"{}\"", task.stage().label())
+            format!("task {id} is not in review: its stage is \"{}\"", task.situation().label())
         }
         Some(commit) if commit.starts_with(wanted) => return Ok(work.epoch),
         Some(commit) => format!("task {id} has the commit {}, not {wanted}", short_commit(&commit)),
@@ -267,10 +274,10 @@ fn approved(done: &BoardOutput, out: &mut Out) -> Option<String> {
 
 /// Prints why a task left the merge queue without landing.
 fn came_back(id: &str, found: &BoardOutput, out: &mut Out) {
-    let step = found.steps.iter().rfind(|step| RETURN_STEPS.contains(&step.did.as_str()));
+    let step = found.steps.iter().rfind(|step| RETURN_STEPS.contains(&step.did));
     let code = found.task.as_ref().and_then(Task::code);
     let red_check = code.and_then(|code| code.check.as_ref()).filter(|check| {
-        check.red_base.is_some() && step.is_some_and(|step| step.did == "check failed")
+        check.red_base.is_some() && step.is_some_and(|step| step.did == StepKind::CheckFailed)
     });
     let cause = if let Some(check) = red_check {
         // The step's text is an instruction for the agent.

@@ -255,6 +255,7 @@ catalogue! {
     step_promised(date) = "committed to the due date {date}", "承诺在 {date} 前完成";
     step_declined = "declined the due date", "拒绝了截止时间";
     step_missed = "recorded a missed due date", "记录了一次逾期";
+    step_due_date = "updated the due date", "更新了截止时间";
     step_confirmed = "approved the start", "批准了开始";
     step_released = "released it", "放弃了任务";
     step_submitted = "submitted it", "提交了任务";

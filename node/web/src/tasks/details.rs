@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::board::{
-    Action, Board, BoardInput, Code, Evidence, Risk, Situation, Stage, Step, Work,
+    Action, Board, BoardInput, Code, Evidence, Risk, Situation, Stage, Step, StepKind, Work,
 };
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task, TaskStatus};
 use nexus_domain::{Fault, Read, profiles, repos, rooms};
@@ -182,7 +182,8 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work, has_review: bool) -> Marku
             @if !has_review { (code::overlaps(commits)) }
         }
         @if let Some(reason) = task.reason().filter(|_| !is_in_list) {
-            @let tone = if task.situation() == Situation::Failed { Tone::Danger } else { Tone::Neutral };
+            @let has_failed = task.situation() == Situation::Failed;
+            @let tone = if has_failed { Tone::Danger } else { Tone::Neutral };
             @let reason = crate::reasons::if_generated(without_bookkeeping(reason));
             div #reason { (ui::callout(tone, &markdown::render(&reason))) }
         }
@@ -216,7 +217,7 @@ fn plan_summary(task: &Task, steps: &[Step], evidence: Option<&Evidence>) -> Mar
         return html! {};
     }
     let output = evidence.map(|it| it.output.as_str()).filter(|it| !it.is_empty());
-    let submitted = steps.iter().rfind(|step| step.did == "handed in");
+    let submitted = steps.iter().rfind(|step| step.did == StepKind::Submitted);
     let text = output.or(submitted.map(|step| step.text.as_str())).unwrap_or_default();
     html! { @if !text.trim().is_empty() { div #plan-summary { (markdown::render(text)) } } }
 }
@@ -225,7 +226,7 @@ fn result(task: &Task, work: &Work, steps: &[Step], evidence: Option<&Evidence>)
     let commits = work.code.as_ref();
     let has_diff = commits.is_some_and(Code::has_changes)
         || evidence.is_some_and(|evidence| !evidence.diff.is_empty());
-    let submitted = steps.iter().rfind(|step| step.did == "handed in");
+    let submitted = steps.iter().rfind(|step| step.did == StepKind::Submitted);
     // The card with the answer shows the same words.
     let submitted = submitted.filter(|_| task.outcome().is_none());
     let check = commits.and_then(|commits| code::current_check(work.stage, commits));

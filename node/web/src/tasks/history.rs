@@ -1,7 +1,7 @@
 //! The history of a task as a timeline.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Step, StepDetail};
+use nexus_contract::board::{Happened, Step, StepKind};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::Task;
 use nexus_node_core::caller::display_name;
@@ -9,7 +9,7 @@ use nexus_node_format::tasks::{name_with_machine, started_agent_name, step_autho
 use nexus_node_format::time::local_text;
 use nexus_node_tools::work::tasks::overview;
 
-use super::{cards, images, review_path};
+use super::{images, review_path};
 use crate::strings::tasks as strings;
 use crate::visit::Visit;
 use crate::{reasons, ui};
@@ -34,16 +34,12 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
     let read = |id| visit.node().cluster.read_local(|view| overview::author_machine(view, id)).ok();
     let machine = task.id.parse().ok().and_then(read).flatten();
     let machine = machine.as_deref().filter(|_| task.created_by.starts_with(PERSON));
-    let of_plan = plan_steps(task, steps);
     html! {
         section.section #history {
             h2 { (strings::history()) }
             ol.task-history {
                 (plain(&task.created_by, machine, strings::step_created(), &task.created_at))
-                @for (at, step) in steps.iter().enumerate() {
-                    @let is_of_plan = step.detail == Some(StepDetail::Plan);
-                    (entry(task, step, is_of_plan || of_plan.contains(&Some(at))))
-                }
+                @for step in steps { (entry(task, step)) }
                 @if steps.is_empty() && was_updated(task) {
                     (plain(&task.updated_by, None, strings::step_changed(), &task.updated_at))
                 }
@@ -59,20 +55,6 @@ fn was_updated(task: &Task) -> bool {
     task.schedule.is_none() && millis(&task.updated_at) - millis(&task.created_at) > 10
 }
 
-/// Returns the positions of the steps that proposed and confirmed a task's current plan. Steps from
-/// before state version 18 do not say so themselves.
-fn plan_steps(task: &Task, steps: &[Step]) -> [Option<usize>; 2] {
-    let mut proposed = None;
-    for (at, step) in steps.iter().enumerate() {
-        if step.did == "handed in" {
-            proposed = Some(at);
-        } else if step.did == "confirmed" && proposed.is_some() && cards::has_subtasks(task) {
-            return [proposed, Some(at)];
-        }
-    }
-    [proposed.filter(|_| task.has_proposal()), None]
-}
-
 fn heading(id: &str, name: &str, did: &Markup, at: &str) -> Markup {
     html! {
         (ui::avatar(id, name))
@@ -80,12 +62,12 @@ fn heading(id: &str, name: &str, did: &Markup, at: &str) -> Markup {
     }
 }
 
-fn entry(task: &Task, step: &Step, is_of_plan: bool) -> Markup {
-    let (description, text) = describe(step, is_of_plan);
+fn entry(task: &Task, step: &Step) -> Markup {
+    let (description, text) = describe(step);
     let has_worker = task.board.as_ref().is_some_and(|work| work.started_on.is_some());
     let is_started = has_worker && !step.by.id.starts_with(PERSON);
     // A worker writes the text of its agent's submission, and the paths in it are not Markdown.
-    let is_of_worker = is_started && step.did == "handed in" && task.plan.is_none();
+    let is_of_worker = is_started && step.did == StepKind::Submitted && task.plan.is_none();
     let text = if is_of_worker { Text::Generated } else { text };
     let name = if is_started { started_agent_name(&step.by) } else { step.by.name.as_str() };
     let did = html! {
@@ -111,65 +93,70 @@ fn entry(task: &Task, step: &Step, is_of_plan: bool) -> Markup {
 
 /// Translates the text of a step, if nexus wrote it.
 fn translated(step: &Step, text: Text) -> String {
-    match step.did.as_str() {
-        "prepared" => step.text.lines().map(reasons::plain).collect::<Vec<_>>().join("\n"),
+    let is_comment_of_person = step.did == StepKind::Commented && step.by.id.starts_with(PERSON);
+    if step.did == StepKind::Prepared {
+        step.text.lines().map(reasons::plain).collect::<Vec<_>>().join("\n")
+    } else if is_comment_of_person && step.file.is_none() {
         // A comment on a file may begin with the number of a removed line.
-        "commented" if step.by.id.starts_with(PERSON) && step.file.is_none() => step.text.clone(),
-        _ if text == Text::Written => reasons::if_generated(&step.text),
-        _ => reasons::plain(&step.text),
+        step.text.clone()
+    } else if text == Text::Written {
+        reasons::if_generated(&step.text)
+    } else {
+        reasons::plain(&step.text)
     }
 }
 
 /// Describes a step, without its actor.
-fn describe(step: &Step, is_of_plan: bool) -> (String, Text) {
-    let included = |description: String| (description, Text::Included);
-    let (description, text) = match step.did.as_str() {
-        "assigned" if step.text.starts_with("to ") => {
-            return included(ui::isolated(&reasons::plain(&step_text(step))));
+fn describe(step: &Step) -> (String, Text) {
+    use Text::{Generated, Included, Written};
+    let (description, text) = match step.happened() {
+        Happened::Assigned(Some(_)) => {
+            return (ui::isolated(&reasons::plain(&step_text(step))), Included);
         }
-        "assigned" => (strings::step_assigned(), Text::Generated),
-        "promise" => match step.text.strip_prefix("for ") {
-            Some(at) => return included(strings::step_promised(ui::isolated(&local_text(at)))),
-            None if step.text == "declined" => (strings::step_declined(), Text::Included),
-            None => (strings::step_missed(), Text::Included),
-        },
-        "handed in" if is_of_plan => (strings::plans::step_proposed(), Text::Written),
-        _ if step.detail == Some(StepDetail::Answer) => (strings::step_answered(), Text::Written),
-        _ if step.detail == Some(StepDetail::Question) => (strings::step_asked(), Text::Written),
-        _ if step.detail == Some(StepDetail::GaveUp) => (strings::step_gave_up(), Text::Written),
-        _ if step.detail == Some(StepDetail::Reply) => (strings::step_replied(), Text::Written),
-        _ if step.detail == Some(StepDetail::FollowUp) => {
-            (strings::step_followed_up(), Text::Written)
+        Happened::Promised(at) => {
+            return (strings::step_promised(ui::isolated(&local_text(at))), Included);
         }
-        _ if step.detail == Some(StepDetail::CombinedAnswer) => {
-            (strings::plans::step_combined(), Text::Written)
+        Happened::Other(_) => return (ui::isolated(&step_text(step)), Included),
+        Happened::Assigned(None) => (strings::step_assigned(), Generated),
+        Happened::DeclinedDueDate => (strings::step_declined(), Included),
+        Happened::RecordedMissedDueDate => (strings::step_missed(), Included),
+        Happened::UpdatedDueDate => (strings::step_due_date(), Included),
+        Happened::ProposedPlan => (strings::plans::step_proposed(), Written),
+        Happened::ConfirmedPlan => (strings::plans::step_confirmed(), Written),
+        Happened::CombinedAnswers => (strings::plans::step_combined(), Written),
+        Happened::Answered => (strings::step_answered(), Written),
+        Happened::Asked => (strings::step_asked(), Written),
+        Happened::GaveUp => (strings::step_gave_up(), Written),
+        Happened::Replied => (strings::step_replied(), Written),
+        Happened::ResumedWork => (strings::step_followed_up(), Written),
+        Happened::PausedSchedule => (strings::plans::step_paused(), Generated),
+        Happened::ResumedSchedule => (strings::plans::step_resumed(), Included),
+        Happened::ApprovedStart => (strings::step_confirmed(), Written),
+        Happened::Released => (strings::step_released(), Written),
+        Happened::Submitted => (strings::step_submitted(), Written),
+        Happened::RequestedChanges => (strings::step_returned(), Written),
+        Happened::Approved => (strings::step_approved(), Written),
+        Happened::Cancelled => (strings::step_cancelled(), Written),
+        Happened::Reopened => (strings::step_reopened(), Written),
+        Happened::Commented => (strings::step_commented(), Written),
+        Happened::ReviewedFirst => (strings::step_reviewed(), Written),
+        Happened::RefusedWork | Happened::SubmittedWithoutEvidence => {
+            (strings::step_refused(), Generated)
         }
-        "paused" => (strings::plans::step_paused(), Text::Generated),
-        "resumed" => (strings::plans::step_resumed(), Text::Included),
-        "confirmed" if is_of_plan => (strings::plans::step_confirmed(), Text::Written),
-        "confirmed" => (strings::step_confirmed(), Text::Written),
-        "released" => (strings::step_released(), Text::Written),
-        "handed in" => (strings::step_submitted(), Text::Written),
-        "returned" => (strings::step_returned(), Text::Written),
-        "accepted" => (strings::step_approved(), Text::Written),
-        "cancelled" => (strings::step_cancelled(), Text::Written),
-        "reopened" => (strings::step_reopened(), Text::Written),
-        "commented" => (strings::step_commented(), Text::Written),
-        "reviewed" => (strings::step_reviewed(), Text::Written),
-        "was refused" => (strings::step_refused(), Text::Generated),
-        "escalated" => (strings::step_escalated(), Text::Generated),
-        "edited" => (strings::step_edited(), Text::Generated),
+        Happened::Escalated => (strings::step_escalated(), Generated),
+        Happened::Edited => (strings::step_edited(), Generated),
         // The first line names only the base commit. Any further lines are notes.
-        "prepared" if !step.text.contains('\n') => (strings::step_prepared(), Text::Included),
-        "prepared" => (strings::step_prepared(), Text::Generated),
-        "check failed" => (strings::step_check_failed(), Text::Generated),
-        "interrupted" => (strings::step_interrupted(), Text::Generated),
-        "queued" => (strings::step_queued(), Text::Included),
-        "conflicted" => (strings::step_conflicted(), Text::Generated),
-        "landed" if step.text.starts_with("on ") => (strings::step_landed(), Text::Generated),
-        "landed" => (strings::step_published(), Text::Generated),
-        "rescued" => (strings::step_rescued(), Text::Generated),
-        _ => return included(ui::isolated(&step_text(step))),
+        Happened::PreparedWorkspace if !step.text.contains('\n') => {
+            (strings::step_prepared(), Included)
+        }
+        Happened::PreparedWorkspace => (strings::step_prepared(), Generated),
+        Happened::FoundFailingCheck => (strings::step_check_failed(), Generated),
+        Happened::Interrupted => (strings::step_interrupted(), Generated),
+        Happened::Queued => (strings::step_queued(), Included),
+        Happened::CouldNotMerge => (strings::step_conflicted(), Generated),
+        Happened::Merged(_) => (strings::step_landed(), Generated),
+        Happened::Published => (strings::step_published(), Generated),
+        Happened::RescuedWork => (strings::step_rescued(), Generated),
     };
     (description.to_owned(), text)
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use data_encoding::{BASE64, HEXLOWER};
 use maud::{Markup, html};
-use nexus_contract::board::{Action, Board, BoardInput};
+use nexus_contract::board::{Action, Board, BoardInput, StepKind};
 use nexus_contract::projects::{SyncProjectAssets, UploadProjectAsset, UploadProjectAssetInput};
 use nexus_contract::tasks::{GetTask, GetTaskInput};
 use nexus_contract::{ApiError, ErrorCode};
@@ -66,7 +66,7 @@ pub(super) async fn check_count(visit: &Visit<'_>, id: &str, text: &str) -> Resu
     let input =
         BoardInput { action: Action::Show, task_id: Some(id.to_owned()), ..BoardInput::default() };
     let steps = visit.query::<Board>(&input).await?.steps;
-    let recent = steps.iter().rev().take_while(|step| step.did != "handed in");
+    let recent = steps.iter().rev().take_while(|step| step.did != StepKind::Submitted);
     let texts = recent.map(|step| step.text.as_str()).chain([text]);
     if texts.flat_map(attachments::names).collect::<BTreeSet<_>>().len() > COUNT_MAX {
         return Err(ApiError::new(ErrorCode::BadRequest, strings::too_many_images(COUNT_MAX)));

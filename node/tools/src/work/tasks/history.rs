@@ -1,7 +1,7 @@
 //! Converts a task's history from the state's types to the contract's.
 
-use nexus_contract::board::{Evidence, Step, StepDetail};
-use nexus_domain::tasks::{self, PauseCause, PauseChange, StepKind};
+use nexus_contract::board::{Evidence, Step, StepDetail, StepKind};
+use nexus_domain::tasks::{self, PauseCause, PauseChange};
 use nexus_domain::{Fault, Read, TaskId};
 use nexus_node_core::caller::participant;
 use nexus_node_format::time;
@@ -26,7 +26,7 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
             at: time::text(at),
             by: participant(state, &by)?,
             machine,
-            did: step_label(kind).into(),
+            did: step_kind(kind),
             detail: detail.map(step_detail),
             text,
             quote,
@@ -35,7 +35,10 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
         });
     }
     steps.reverse();
-    add_pauses(state, task, &mut steps)?;
+    if let Some(row) = tasks::task(state, task)? {
+        crate::compat::mark_plan_steps(&row, &mut steps);
+        add_pauses(state, row, &mut steps)?;
+    }
     Ok((
         steps,
         last.map(|last| Evidence {
@@ -65,10 +68,10 @@ fn quote(step: &tasks::Step) -> Option<String> {
 }
 
 /// Adds the starts and ends of a schedule's pauses to its steps, in the order of their times.
-fn add_pauses(state: &dyn Read, task: TaskId, steps: &mut Vec<Step>) -> Result<(), Fault> {
-    let changes = tasks::task(state, task)?.and_then(|task| task.schedule?.pause_changes);
+fn add_pauses(state: &dyn Read, task: tasks::Task, steps: &mut Vec<Step>) -> Result<(), Fault> {
+    let changes = task.schedule.and_then(|schedule| schedule.pause_changes);
     for PauseChange { at, by, cause, machine } in changes.unwrap_or_default() {
-        let did = if cause.is_some() { "paused" } else { "resumed" }.to_owned();
+        let did = if cause.is_some() { StepKind::Paused } else { StepKind::Resumed };
         let text = match cause {
             Some(PauseCause::Failures) => "three of its tasks failed in a row".to_owned(),
             Some(PauseCause::Error(why)) => why,
@@ -94,28 +97,28 @@ fn step_detail(detail: tasks::StepDetail) -> StepDetail {
     }
 }
 
-fn step_label(kind: StepKind) -> &'static str {
+fn step_kind(kind: tasks::StepKind) -> StepKind {
     match kind {
-        StepKind::Confirmed => "confirmed",
-        StepKind::Assigned => "assigned",
-        StepKind::Released => "released",
-        StepKind::Refused => "was refused",
-        StepKind::Submitted => "handed in",
-        StepKind::Returned => "returned",
-        StepKind::Accepted => "accepted",
-        StepKind::Escalated => "escalated",
-        StepKind::Cancelled => "cancelled",
-        StepKind::Reopened => "reopened",
-        StepKind::Promised => "promise",
-        StepKind::Edited => "edited",
-        StepKind::Commented => "commented",
-        StepKind::Prepared => "prepared",
-        StepKind::CheckFailed => "check failed",
-        StepKind::Interrupted => "interrupted",
-        StepKind::Queued => "queued",
-        StepKind::Conflicted => "conflicted",
-        StepKind::Landed => "landed",
-        StepKind::Rescued => "rescued",
-        StepKind::Reviewed => "reviewed",
+        tasks::StepKind::Confirmed => StepKind::Confirmed,
+        tasks::StepKind::Assigned => StepKind::Assigned,
+        tasks::StepKind::Released => StepKind::Released,
+        tasks::StepKind::Refused => StepKind::Refused,
+        tasks::StepKind::Submitted => StepKind::Submitted,
+        tasks::StepKind::Returned => StepKind::Returned,
+        tasks::StepKind::Accepted => StepKind::Accepted,
+        tasks::StepKind::Escalated => StepKind::Escalated,
+        tasks::StepKind::Cancelled => StepKind::Cancelled,
+        tasks::StepKind::Reopened => StepKind::Reopened,
+        tasks::StepKind::Promised => StepKind::Promised,
+        tasks::StepKind::Edited => StepKind::Edited,
+        tasks::StepKind::Commented => StepKind::Commented,
+        tasks::StepKind::Prepared => StepKind::Prepared,
+        tasks::StepKind::CheckFailed => StepKind::CheckFailed,
+        tasks::StepKind::Interrupted => StepKind::Interrupted,
+        tasks::StepKind::Queued => StepKind::Queued,
+        tasks::StepKind::Conflicted => StepKind::Conflicted,
+        tasks::StepKind::Landed => StepKind::Landed,
+        tasks::StepKind::Rescued => StepKind::Rescued,
+        tasks::StepKind::Reviewed => StepKind::Reviewed,
     }
 }
