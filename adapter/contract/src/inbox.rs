@@ -232,3 +232,62 @@ pub struct Item {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<String>,
 }
+
+/// The sentence that says what an [`Item`] wants. Its subject is the item's `from`, if it has one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names are the sentences")]
+pub enum Headline {
+    NeedsApproval,
+    HasQuestion,
+    MachinesDiffer,
+    WorkerCannotStartTasks,
+    RepositoryNeedsAttention,
+    ScheduleIsPaused,
+    ScheduleMissedTime,
+    TaskNeedsPerson,
+    PlanNeedsConfirmation,
+    /// The number of tasks, which is at least two.
+    TasksNeedApproval(usize),
+    TaskNeedsApproval,
+    RequestsAccess,
+    ChangeNeedsConsent,
+    TaskIsInReview,
+    HasAnswered,
+    GaveUp,
+    VoteIsOpen,
+    DraftNeedsOpinion,
+    Message,
+    TaskIsAssigned,
+}
+
+impl Item {
+    /// Decodes the kind and the flags that refine it.
+    #[must_use]
+    pub fn headline(&self) -> Headline {
+        match self.kind {
+            ItemKind::Approval => Headline::NeedsApproval,
+            ItemKind::Question => Headline::HasQuestion,
+            ItemKind::Escalation if self.is_cluster => Headline::MachinesDiffer,
+            ItemKind::Escalation if self.is_worker => Headline::WorkerCannotStartTasks,
+            ItemKind::Escalation if self.is_repository => Headline::RepositoryNeedsAttention,
+            ItemKind::Escalation if self.is_paused => Headline::ScheduleIsPaused,
+            ItemKind::Escalation if self.is_schedule => Headline::ScheduleMissedTime,
+            ItemKind::Escalation => Headline::TaskNeedsPerson,
+            ItemKind::Confirmation if self.is_plan => Headline::PlanNeedsConfirmation,
+            ItemKind::Confirmation if self.tasks.is_empty() => Headline::TaskNeedsApproval,
+            ItemKind::Confirmation => Headline::TasksNeedApproval(self.tasks.len()),
+            ItemKind::AccessRequest => Headline::RequestsAccess,
+            ItemKind::Consent => Headline::ChangeNeedsConsent,
+            ItemKind::Review => match self.outcome {
+                None => Headline::TaskIsInReview,
+                Some(Outcome::Answer) => Headline::HasAnswered,
+                Some(Outcome::Question) => Headline::HasQuestion,
+                Some(Outcome::GaveUp) => Headline::GaveUp,
+            },
+            ItemKind::Vote => Headline::VoteIsOpen,
+            ItemKind::Draft => Headline::DraftNeedsOpinion,
+            ItemKind::Message => Headline::Message,
+            ItemKind::Assignment => Headline::TaskIsAssigned,
+        }
+    }
+}

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
-use nexus_contract::board::{Outcome, Participant, Risk, Situation, Work};
+use nexus_contract::board::{Participant, Risk, Situation, Work};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
-use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
+use nexus_contract::inbox::{Headline, Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
 use nexus_contract::meetings::Meeting;
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
@@ -123,31 +123,30 @@ pub fn rank(item: &Item) -> (bool, ItemKind, &str) {
 /// Returns the first line of a notification.
 pub fn headline(item: &Item) -> String {
     let from = &item.from;
-    let text = match item.kind {
-        ItemKind::Approval => format!("{from} needs approval"),
-        ItemKind::Question => format!("{from} has a question"),
-        ItemKind::Escalation if item.is_cluster => "The machines have different data".to_owned(),
-        ItemKind::Escalation if item.is_worker => format!("{from} cannot start tasks"),
-        ItemKind::Escalation if item.is_repository => format!("Repository {from} needs attention"),
-        ItemKind::Escalation if item.is_schedule => "A schedule creates no tasks".to_owned(),
-        ItemKind::Escalation => "A task needs a person".to_owned(),
-        ItemKind::Confirmation if item.is_plan => "A plan needs your confirmation".to_owned(),
-        ItemKind::Confirmation if !item.tasks.is_empty() => {
-            format!("{} tasks from {from} need approval to start", item.tasks.len())
+    let text = match item.headline() {
+        Headline::NeedsApproval => format!("{from} needs approval"),
+        Headline::HasQuestion => format!("{from} has a question"),
+        Headline::MachinesDiffer => "The machines have different data".to_owned(),
+        Headline::WorkerCannotStartTasks => format!("{from} cannot start tasks"),
+        Headline::RepositoryNeedsAttention => format!("Repository {from} needs attention"),
+        Headline::ScheduleIsPaused | Headline::ScheduleMissedTime => {
+            "A schedule creates no tasks".to_owned()
         }
-        ItemKind::Confirmation => "A task needs approval to start".to_owned(),
-        ItemKind::AccessRequest => format!("{from} requests access"),
-        ItemKind::Consent => format!("A change from {from} needs your consent"),
-        ItemKind::Review => match item.outcome {
-            None => "A task is ready for review".to_owned(),
-            Some(Outcome::Answer) => format!("{from} has answered"),
-            Some(Outcome::Question) => format!("{from} has a question"),
-            Some(Outcome::GaveUp) => format!("{from} gave up"),
-        },
-        ItemKind::Vote => "A vote is open".to_owned(),
-        ItemKind::Draft => "A draft needs your opinion".to_owned(),
-        ItemKind::Message => format!("Message from {from}"),
-        ItemKind::Assignment => "A task is assigned to you".to_owned(),
+        Headline::TaskNeedsPerson => "A task needs a person".to_owned(),
+        Headline::PlanNeedsConfirmation => "A plan needs your confirmation".to_owned(),
+        Headline::TasksNeedApproval(count) => {
+            format!("{count} tasks from {from} need approval to start")
+        }
+        Headline::TaskNeedsApproval => "A task needs approval to start".to_owned(),
+        Headline::RequestsAccess => format!("{from} requests access"),
+        Headline::ChangeNeedsConsent => format!("A change from {from} needs your consent"),
+        Headline::TaskIsInReview => "A task is ready for review".to_owned(),
+        Headline::HasAnswered => format!("{from} has answered"),
+        Headline::GaveUp => format!("{from} gave up"),
+        Headline::VoteIsOpen => "A vote is open".to_owned(),
+        Headline::DraftNeedsOpinion => "A draft needs your opinion".to_owned(),
+        Headline::Message => format!("Message from {from}"),
+        Headline::TaskIsAssigned => "A task is assigned to you".to_owned(),
     };
     if item.is_risky { format!("High risk: {text}") } else { text }
 }

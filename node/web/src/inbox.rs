@@ -13,7 +13,7 @@ use maud::{Markup, html};
 use nexus_contract::approvals::ApprovalView;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::consent::Answer;
-use nexus_contract::inbox::{Item, ItemKind, Pending};
+use nexus_contract::inbox::{Headline, Item, ItemKind, Pending};
 use nexus_contract::mail::{Read, ReadInput};
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, board, limits};
@@ -130,30 +130,27 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
 /// Returns the sentence that says what an item wants, in the language of the request.
 pub(crate) fn headline(item: &Item) -> String {
     let from = ui::isolated(&item.from);
-    match item.kind {
-        ItemKind::Approval => strings::approval(from),
-        ItemKind::Question => strings::question(from),
-        ItemKind::Escalation if item.is_cluster => strings::cluster_problem().to_owned(),
-        ItemKind::Escalation if item.is_worker => strings::worker_paused(from),
-        ItemKind::Escalation if item.is_repository => strings::repository_alert(from),
-        ItemKind::Escalation if item.is_paused => plans::schedule_headline().to_owned(),
-        ItemKind::Escalation if item.is_schedule => plans::stalled_headline().to_owned(),
-        ItemKind::Escalation => strings::escalation().to_owned(),
-        ItemKind::Confirmation if item.is_plan => plans::plan_headline().to_owned(),
-        ItemKind::Confirmation if !item.tasks.is_empty() => plans::group_headline(item.tasks.len()),
-        ItemKind::Confirmation => strings::confirmation().to_owned(),
-        ItemKind::AccessRequest => strings::access_request(from),
-        ItemKind::Consent => strings::consent(from),
-        ItemKind::Review => match item.outcome {
-            None => strings::review().to_owned(),
-            Some(board::Outcome::Answer) => strings::answered(from),
-            Some(board::Outcome::Question) => strings::question(from),
-            Some(board::Outcome::GaveUp) => strings::gave_up(from),
-        },
-        ItemKind::Vote => strings::vote().to_owned(),
-        ItemKind::Draft => strings::draft().to_owned(),
-        ItemKind::Message => strings::message(from),
-        ItemKind::Assignment => strings::assignment().to_owned(),
+    match item.headline() {
+        Headline::NeedsApproval => strings::approval(from),
+        Headline::HasQuestion => strings::question(from),
+        Headline::MachinesDiffer => strings::cluster_problem().to_owned(),
+        Headline::WorkerCannotStartTasks => strings::worker_paused(from),
+        Headline::RepositoryNeedsAttention => strings::repository_alert(from),
+        Headline::ScheduleIsPaused => plans::schedule_headline().to_owned(),
+        Headline::ScheduleMissedTime => plans::stalled_headline().to_owned(),
+        Headline::TaskNeedsPerson => strings::escalation().to_owned(),
+        Headline::PlanNeedsConfirmation => plans::plan_headline().to_owned(),
+        Headline::TasksNeedApproval(count) => plans::group_headline(count),
+        Headline::TaskNeedsApproval => strings::confirmation().to_owned(),
+        Headline::RequestsAccess => strings::access_request(from),
+        Headline::ChangeNeedsConsent => strings::consent(from),
+        Headline::TaskIsInReview => strings::review().to_owned(),
+        Headline::HasAnswered => strings::answered(from),
+        Headline::GaveUp => strings::gave_up(from),
+        Headline::VoteIsOpen => strings::vote().to_owned(),
+        Headline::DraftNeedsOpinion => strings::draft().to_owned(),
+        Headline::Message => strings::message(from),
+        Headline::TaskIsAssigned => strings::assignment().to_owned(),
     }
 }
 
@@ -193,23 +190,33 @@ fn title(item: &Item, content: &Content<'_>) -> String {
     }
 }
 
-fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Markup {
-    let (symbol, tone) = match item.kind {
-        ItemKind::Approval | ItemKind::Consent => (lucide::LuShieldAlert, Tone::Attention),
-        ItemKind::Question => (lucide::LuCircleHelp, Tone::Attention),
-        ItemKind::Escalation => (lucide::LuTriangleAlert, Tone::Attention),
-        ItemKind::Confirmation => (lucide::LuCirclePause, Tone::Attention),
-        ItemKind::AccessRequest => (lucide::LuKeyRound, Tone::Attention),
-        ItemKind::Review if item.outcome == Some(board::Outcome::Answer) => {
-            (lucide::LuMessageSquare, Tone::Attention)
+fn style(headline: Headline) -> (icondata_core::Icon, Tone) {
+    match headline {
+        Headline::NeedsApproval | Headline::ChangeNeedsConsent => {
+            (lucide::LuShieldAlert, Tone::Attention)
         }
-        ItemKind::Review if item.outcome.is_some() => (lucide::LuCircleHelp, Tone::Attention),
-        ItemKind::Review => (lucide::LuGitPullRequest, Tone::Attention),
-        ItemKind::Vote => (lucide::LuVote, Tone::Neutral),
-        ItemKind::Draft => (lucide::LuFilePen, Tone::Neutral),
-        ItemKind::Message => (lucide::LuMessageSquare, Tone::Neutral),
-        ItemKind::Assignment => (lucide::LuCircleDot, Tone::Neutral),
-    };
+        Headline::HasQuestion | Headline::GaveUp => (lucide::LuCircleHelp, Tone::Attention),
+        Headline::MachinesDiffer
+        | Headline::WorkerCannotStartTasks
+        | Headline::RepositoryNeedsAttention
+        | Headline::ScheduleIsPaused
+        | Headline::ScheduleMissedTime
+        | Headline::TaskNeedsPerson => (lucide::LuTriangleAlert, Tone::Attention),
+        Headline::PlanNeedsConfirmation
+        | Headline::TasksNeedApproval(_)
+        | Headline::TaskNeedsApproval => (lucide::LuCirclePause, Tone::Attention),
+        Headline::RequestsAccess => (lucide::LuKeyRound, Tone::Attention),
+        Headline::HasAnswered => (lucide::LuMessageSquare, Tone::Attention),
+        Headline::TaskIsInReview => (lucide::LuGitPullRequest, Tone::Attention),
+        Headline::VoteIsOpen => (lucide::LuVote, Tone::Neutral),
+        Headline::DraftNeedsOpinion => (lucide::LuFilePen, Tone::Neutral),
+        Headline::Message => (lucide::LuMessageSquare, Tone::Neutral),
+        Headline::TaskIsAssigned => (lucide::LuCircleDot, Tone::Neutral),
+    }
+}
+
+fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Markup {
+    let (symbol, tone) = style(item.headline());
     let tone = if item.is_risky { Tone::Danger } else { tone };
     let preview = match content {
         Content::Pending(Subject::Approval(request)) if item.kind == ItemKind::Approval => {
