@@ -222,6 +222,7 @@ impl Runs {
             freedom: request.freedom,
             usage: None,
             outage: None,
+            purpose: Some(request.purpose.clone()),
         };
         tracing::info!(run = id, agent = request.agent.id(), by = request.by, "run requested");
         let stop = shared.jobs.token().child_token();

@@ -13,9 +13,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::marks::is_false;
 
+mod purpose;
 #[macro_use]
 #[path = "../../vendors/src/registry.rs"]
 mod registry;
+
+pub use purpose::Purpose;
 
 /// Defines [`AgentKind`] from the lines of the registry.
 macro_rules! define_agent_kind {
@@ -318,6 +321,9 @@ pub struct Run {
     /// Present if the run failed because its model was unavailable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
+    /// The reason why it was started. Runs of older versions lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<Purpose>,
 }
 
 /// A failure of an agent's model provider. The same prompt can succeed later.

@@ -7,4 +7,3 @@ pub(crate) mod meeting_answers;
 pub(crate) mod permissions;
 pub(crate) mod remote_approval;
 pub(crate) mod requests;
-pub(crate) mod task_authors;

@@ -11,13 +11,15 @@
 //! Layers: agents → approver, events, grants, hooks, `meeting_turns`, mentions, mover, tool,
 //! `usage_reports`, watch, worker → lists, replies, search → router → overview, queries, transfer
 //! → runs → copies → archives → components → approvals, profiles, `remote_agents` → access, models,
-//! usage → sessions → peers → protocol, persisted, `log_entries`, `turn_runs`.
+//! usage → sessions → peers → protocol, persisted, `log_entries` → authors, purposes → compat.
 
 mod access;
 mod agents;
 mod approvals;
 mod approver;
 mod archives;
+mod authors;
+mod compat;
 mod components;
 mod copies;
 mod events;
@@ -34,6 +36,7 @@ mod peers;
 mod persisted;
 mod profiles;
 mod protocol;
+mod purposes;
 mod queries;
 mod remote_agents;
 mod replies;
@@ -43,7 +46,6 @@ mod search;
 mod sessions;
 mod tool;
 mod transfer;
-mod turn_runs;
 mod usage;
 mod usage_reports;
 mod watch;

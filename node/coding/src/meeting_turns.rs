@@ -13,6 +13,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_agents::runs::Runs;
+use nexus_contract::agents::Purpose;
 use nexus_contract::agents::{AgentKind, PermissionMode};
 use nexus_contract::rights::Terms;
 use nexus_domain::command::meetings::TurnAnswer;
@@ -233,6 +234,7 @@ impl MeetingTurns {
             Ok(text.map_err(errors::read_failed)?? + addition)
         };
         let reply = ReplyRequest {
+            purpose: Purpose::MeetingTurn,
             speaker: speaker(member, session.as_ref()).ok_or("its session is unknown")?,
             room: &Room::Meeting(meeting.to_owned()),
             message: turn.asked,

@@ -12,7 +12,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_agents::runs::Runs;
 use nexus_contract::ApiError;
-use nexus_contract::agents::{PermissionMode, RunStatus};
+use nexus_contract::agents::{PermissionMode, Purpose, RunStatus};
 use nexus_contract::rights::Terms;
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::limits::profiles as limits;
@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use crate::components::Components;
 use crate::log_entries::propose_while;
 use crate::peers::Peers;
+use crate::purposes;
 use crate::replies::permission::{Action, Cause};
 use crate::replies::{Replies, ReplyRequest, Speaker, answer_of};
 
@@ -120,13 +121,14 @@ impl Mentions {
             None => self.permit(mention, may_edit).await.map_err(|error| error.to_string())?,
             Some(_) => None,
         };
+        let purpose = Purpose::Mention { mention: mention.id };
         let claim = ProfileCommand::Claim { mention: mention.id, process: self.process };
         let claim = Command::Profile(claim);
         if !propose_while(&self.context.cluster, claim, || self.is_current(mention)).await {
             // An earlier process has claimed it, and may have left an answer that it did not post.
             let mut runs = self.runs.list(usize::MAX).into_iter();
-            let done = runs
-                .find(|run| run.status == RunStatus::Done && prompt::is_for(&run.text, mention));
+            let done =
+                runs.find(|run| run.status == RunStatus::Done && purposes::of(run) == purpose);
             return done.map(|run| answer_of(&run)).ok_or_else(|| {
                 format!("{} was restarted meanwhile; mention it again", self.peers.own_name())
             });
@@ -137,6 +139,7 @@ impl Mentions {
             text.ok_or_else(|| ApiError::invalid("the message was deleted"))
         };
         let reply = ReplyRequest {
+            purpose,
             speaker: Speaker::Profile(&mention.profile),
             room: &mention.room,
             message: mention.message,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use nexus_agents::sessions::Listing;
 use nexus_agents::transfer::{Manifest, Offer};
+use nexus_contract::agents::Purpose;
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session};
 use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::SendRequest;
@@ -17,6 +18,8 @@ use nexus_domain::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+
+use crate::authors::Author;
 
 /// Maximum number of sessions in one answer.
 pub(crate) const PAGE_MAX: usize = 500;
@@ -374,12 +377,23 @@ pub(crate) struct Requester<'a> {
     pub(crate) by: &'a str,
     /// The further permission that a person has given for this one request.
     pub(crate) allowed: Option<&'a Terms>,
+    /// The reason for a run that the request starts. It is never read from a request.
+    pub(crate) purpose: &'a Purpose,
+    /// The author of the task that the run is for.
+    pub(crate) author: Option<&'a Author>,
 }
 
 impl<'a> Requester<'a> {
     /// Returns a requester that has only its grants, and raises no access request.
     pub(crate) fn new(node: NodeId, by: &'a str) -> Self {
-        Self { requests_access: false, node, by, allowed: None }
+        Self {
+            requests_access: false,
+            node,
+            by,
+            allowed: None,
+            purpose: &Purpose::Prompt,
+            author: None,
+        }
     }
 
     /// Returns whether the caller is a person. Runs started by agents are read-only unless a person

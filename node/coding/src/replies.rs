@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
+use nexus_contract::agents::Purpose;
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::{Access, Terms};
@@ -26,7 +27,6 @@ use permission::{Action, ActionRequests, Place};
 use sessions::RoomSessions;
 use tokio::time::{Instant, sleep};
 
-use crate::access::audit::AuditLog;
 use crate::access::control::AccessControl;
 use crate::components::Components;
 use crate::models::Models;
@@ -54,6 +54,7 @@ pub(crate) enum Speaker<'a> {
 
 /// A request for an answer in a room.
 pub(crate) struct ReplyRequest<'a> {
+    pub(crate) purpose: Purpose,
     pub(crate) speaker: Speaker<'a>,
     pub(crate) room: &'a Room,
     /// The number of the message to answer.
@@ -86,7 +87,6 @@ pub struct Replies {
     programs: Arc<Programs>,
     peers: Arc<Peers>,
     control: Arc<AccessControl>,
-    audit: Arc<AuditLog>,
     models: Arc<Models>,
     profiles: Arc<Profiles>,
     router: Arc<Router>,
@@ -108,7 +108,6 @@ impl Replies {
             programs: Arc::clone(&components.programs),
             peers: Arc::clone(&components.peers),
             control: Arc::clone(&components.control),
-            audit: Arc::clone(&components.audit),
             models: Arc::clone(&components.models),
             profiles: Arc::clone(&components.profiles),
             router: Arc::clone(router),
@@ -183,7 +182,11 @@ impl Replies {
     /// Starts the run. While the machine or the session is busy, it tries again.
     pub(crate) async fn start(&self, reply: &ReplyRequest<'_>) -> Result<Started, ApiError> {
         let by = reply.by;
-        let requester = Requester { allowed: reply.allowed, ..self.requester(reply.machines, by) };
+        let requester = Requester {
+            allowed: reply.allowed,
+            purpose: &reply.purpose,
+            ..self.requester(reply.machines, by)
+        };
         let (since, mut may_resume) = (Instant::now(), true);
         loop {
             let (profile, request) = match reply.speaker {
@@ -195,7 +198,6 @@ impl Replies {
                 Speaker::Session(agent, id) => (None, for_session(agent, id, reply)?),
             };
             let can_start_anew = profile.is_some() && request.session_id.is_some();
-            self.audit.task_authors.register(&request.text, by);
             let send = AgentRequest::send(None, request);
             match Box::pin(self.router.answer_for::<Run>(requester, send)).await {
                 Ok(run) => return Ok(Started { run: run.id, profile }),

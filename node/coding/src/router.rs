@@ -8,6 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dispatch::{Audited, Dispatcher};
 use nexus_contract::ApiError;
+use nexus_contract::agents::{Purpose, Run};
+use nexus_contract::coding::SendRequest;
 use nexus_contract::error::coding::PeerError;
 use nexus_domain::NodeId;
 use nexus_raft::Cluster;
@@ -15,6 +17,7 @@ use nexus_rt::boxed;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::authors::Author;
 use crate::components::Components;
 use crate::peers::Peers;
 use crate::protocol::{AgentRequest, RequestEnvelope, Requester, decode};
@@ -100,6 +103,24 @@ impl Router {
             self.remote_runs.follow(RemoteRun { machine: member.name, by: by.to_owned(), run });
         }
         Ok(answer)
+    }
+
+    /// Starts the run of a task on this machine, with the permissions of `by`.
+    pub(crate) async fn start_for_task(
+        &self,
+        by: &str,
+        purpose: &Purpose,
+        author: &Author,
+        prompt: SendRequest,
+    ) -> Result<Run, ApiError> {
+        let requester = Requester {
+            requests_access: true,
+            purpose,
+            author: Some(author),
+            ..Requester::new(self.cluster.node(), by)
+        };
+        let request = AgentRequest::send(None, prompt);
+        decode(self.dispatcher.answer(requester, request, Audited::Commands).await?)
     }
 
     /// Answers and audits a request that has reached this machine through the log.

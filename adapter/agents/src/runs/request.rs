@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use nexus_contract::acp_agents::AcpAgent;
-use nexus_contract::agents::{AgentKind, PermissionMode, SessionMessage};
+use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, SessionMessage};
 
 use super::{RunContainer, RunSandbox};
 use crate::confinement::Protected;
@@ -54,8 +54,8 @@ pub struct RunRequest {
     pub path: Option<OsString>,
     /// The names of the further variables and secrets that such an agent gets.
     pub passed: Vec<String>,
-    /// True if nexus has built the prompt, which may then be longer.
-    pub is_built_prompt: bool,
+    /// The reason for the run.
+    pub purpose: Purpose,
     /// A remark that is shown as the first step of the run.
     pub remark: Option<&'static str>,
     /// The sender.
@@ -160,8 +160,8 @@ impl RunRequest {
             return Err(RunError::NoText(self.agent));
         }
         let characters = self.text.chars().count();
-        if characters > if self.is_built_prompt { TASK_CHARACTERS_MAX } else { TEXT_CHARACTERS_MAX }
-        {
+        let is_built = self.purpose.has_built_prompt();
+        if characters > if is_built { TASK_CHARACTERS_MAX } else { TEXT_CHARACTERS_MAX } {
             return Err(RunError::TooLong(characters));
         }
         if let Some(id) = self.session_id.iter().chain(&self.fork_of).find(|id| !is_session_id(id))

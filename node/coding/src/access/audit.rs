@@ -28,7 +28,7 @@ use nexus_rt::state_file::StateFile;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::task_authors::TaskAuthors;
+use crate::authors::Author;
 use crate::protocol::{AgentRequest, TransferStep, internal_error};
 
 /// The file size at which the log is rotated. One older file is kept.
@@ -142,7 +142,6 @@ const ACTION_END: &str = "end";
 pub struct AuditLog {
     context: Context,
     file: AuditFile,
-    pub(crate) task_authors: TaskAuthors,
 }
 
 impl AuditLog {
@@ -150,7 +149,6 @@ impl AuditLog {
         Arc::new(Self {
             context: context.clone(),
             file: AuditFile::new(&context.data.join("coding")),
-            task_authors: TaskAuthors::default(),
         })
     }
 
@@ -170,8 +168,14 @@ impl AuditLog {
     }
 
     pub(crate) fn record(&self, entry: AuditEntry, from: String, on: String) {
-        let entry = AuditEntry { from, on, ..entry };
-        let entry = if entry.from == entry.on { self.task_authors.attribute(entry) } else { entry };
+        self.record_as(None, AuditEntry { from, on, ..entry });
+    }
+
+    /// Records an entry, in the name of a task's author if there is one.
+    pub(crate) fn record_as(&self, author: Option<&Author>, mut entry: AuditEntry) {
+        if let Some(author) = author {
+            author.attribute(&mut entry);
+        }
         self.file.record(entry, self.context.clock.wall_millis());
     }
 }

@@ -6,13 +6,13 @@ use std::sync::Weak;
 use data_encoding::HEXLOWER;
 use nexus_adapter::hook::permission;
 use nexus_agents::runs::{ApprovalHandler, ApprovalPrompt, Decision};
-use nexus_contract::agents::Run;
+use nexus_contract::agents::{Purpose, Run};
 use nexus_contract::approvals::{ACTION_TOOL, AskCall};
 use nexus_domain::command::agents::End;
 use serde_json::Value;
 
 use super::pending::Approvals;
-use crate::turn_runs::is_meeting_turn;
+use crate::purposes;
 
 /// Forwards agents' prompts to people as approvals.
 #[derive(Debug)]
@@ -53,7 +53,9 @@ impl ApprovalHandler for PromptForwarder {
             let Some(approvals) = approvals else { return denial("the nexus node is stopping.") };
             // Nobody watches a turn in a meeting, and the other members wait for it.
             let is_turn = |run: &Run| {
-                run.ended_at.is_none() && run.session_id == call.session_id && is_meeting_turn(run)
+                run.ended_at.is_none()
+                    && run.session_id == call.session_id
+                    && purposes::of(run) == Purpose::MeetingTurn
             };
             if approvals.runs.list(usize::MAX).iter().any(is_turn) {
                 let why = "nobody approves tools during a meeting: read files, and answer in text.";

@@ -8,7 +8,6 @@ use nexus_domain::meetings::{self, Step, Turn};
 use nexus_domain::{Fault, Read, people};
 
 use crate::replies::quotes::{newest, quote, quote_text};
-use crate::turn_runs::MEETING_HEADING;
 
 /// The most characters of all quoted text. With a profile's instructions, they fit a prompt.
 const QUOTED_CHARS_MAX: usize = 14_300;
@@ -64,7 +63,7 @@ pub(super) fn build(
             .insert(0, format!("({} earlier messages are left out)", messages.len() - lines.len()));
     }
     Ok(Ok(format!(
-        "{MEETING_HEADING} {}, as {}\n\n{RULES}\n\nThe question: {question}\n\n\
+        "Your turn in the meeting {}, as {}\n\n{RULES}\n\nThe question: {question}\n\n\
          New messages:\n{}\n\n{draft}{}",
         quote_text(&meeting.topic, 400),
         people::address_of(state, &turn.member.id)?,

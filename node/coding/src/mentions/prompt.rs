@@ -42,11 +42,6 @@ pub(super) fn build(
     Ok(Some(join(mention, &earlier, &message)))
 }
 
-/// Returns whether a prompt is that of a mention, so that its run is found after a restart.
-pub(super) fn is_for(prompt: &str, mention: &Mention) -> bool {
-    prompt.lines().next() == Some(heading(mention).as_str())
-}
-
 /// Returns the first line of a prompt, which becomes the session's title.
 fn heading(Mention { id, profile, room, .. }: &Mention) -> String {
     format!("Mention of @{profile} in {} ({id})", rooms::id_of(room))
@@ -96,6 +91,6 @@ mod tests {
         assert!(prompt.chars().count() + INSTRUCTIONS_CHARS_MAX + 100 <= TEXT_CHARACTERS_MAX);
         assert!(prompt.contains("\n#20 x") && !prompt.contains("\n#1 x"));
         assert!(prompt.contains("The message to answer:\n#21 anna (person): "));
-        assert!(is_for(&prompt, &asked) && !is_for(&prompt, &mention(2, "bot", "dev")));
+        assert!(prompt.starts_with("Mention of @bot in dev ("));
     }
 }

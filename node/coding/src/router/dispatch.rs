@@ -102,8 +102,10 @@ impl Dispatcher {
         let answer = Box::pin(self.dispatch(requester, request)).await;
         if let Some(entry) = entry {
             let by = requester.by.to_owned();
-            let entry = AuditEntry { by, ..audit::with_outcome(entry, &answer) };
-            self.audit.record(entry, self.peers.name_of(requester.node), self.peers.own_name());
+            let from = self.peers.name_of(requester.node);
+            let on = self.peers.own_name();
+            let entry = AuditEntry { by, from, on, ..audit::with_outcome(entry, &answer) };
+            self.audit.record_as(requester.author, entry);
         }
         answer
     }

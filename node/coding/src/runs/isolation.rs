@@ -74,7 +74,7 @@ impl RunIsolation {
             request.freedom = PermissionMode::ReadOnly;
             request.remark = Some(PLANS_ONLY);
         }
-        if !request.is_built_prompt && request.freedom != PermissionMode::ReadOnly {
+        if !request.purpose.has_built_prompt() && request.freedom != PermissionMode::ReadOnly {
             self.refuse_overlap(folder)?;
         }
         // Erasing the type keeps the callers' futures within the compiler's depth limit.

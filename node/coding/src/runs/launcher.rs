@@ -21,7 +21,6 @@ use nexus_node_format::time;
 use super::isolation::RunIsolation;
 use super::recorder::RunRecorder;
 use super::shared_home::Claims;
-use crate::access::audit::AuditLog;
 use crate::access::control::AccessControl;
 use crate::access::permissions::{Permissions, required_for};
 use crate::components::Components;
@@ -44,7 +43,6 @@ pub(crate) struct RunLauncher {
     peers: Arc<Peers>,
     programs: Arc<Programs>,
     control: Arc<AccessControl>,
-    audit: Arc<AuditLog>,
     store: Arc<SessionStore>,
     owners: Arc<SessionOwners>,
     status: Arc<LiveStatus>,
@@ -66,7 +64,6 @@ impl RunLauncher {
             peers: Arc::clone(&components.peers),
             programs: Arc::clone(&components.programs),
             control: Arc::clone(&components.control),
-            audit: Arc::clone(&components.audit),
             store: Arc::clone(&components.store),
             owners: Arc::clone(&components.owners),
             status: Arc::clone(&components.status),
@@ -123,13 +120,12 @@ impl RunLauncher {
                 permissions,
                 freedom,
                 workspace.as_deref(),
-                &request.text,
             )?,
             container: None,
             sandbox: None,
             path: None,
             passed: Vec::new(),
-            is_built_prompt: self.audit.task_authors.is_pending(&request.text),
+            purpose: requester.purpose.clone(),
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
             endpoint: added.endpoint,
@@ -150,7 +146,7 @@ impl RunLauncher {
         };
         let run =
             Box::pin(self.start(run_request, request.image.as_deref(), requester.node)).await?;
-        self.recorder.record_in_background(run.clone(), requester.node);
+        self.recorder.record_in_background(run.clone(), requester);
         Ok(run)
     }
 
@@ -179,7 +175,7 @@ impl RunLauncher {
         // Identify the binary first: an unrelated program may have the same name.
         self.programs.find(request.agent).await;
         let start = |request| self.runs.start(request).map_err(api_error);
-        let is_built_prompt = request.is_built_prompt;
+        let is_built_prompt = request.purpose.has_built_prompt();
         let run = self.isolation.start(request, image, start).await?;
         let is_follow_up = !is_built_prompt && run.freedom != PermissionMode::ReadOnly;
         if is_follow_up && let Some(folder) = self.isolation.workspace_of(run.workspace.as_ref()) {
@@ -237,13 +233,12 @@ impl RunLauncher {
         permissions: &Permissions,
         freedom: PermissionMode,
         workspace: Option<&str>,
-        prompt: &str,
     ) -> Result<Option<Protected>, ApiError> {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let data = real(&self.context.data);
         let worktrees = real(&data.join(nexus_domain::tasks::WORKTREES));
         // A task that has moved here works in a folder outside the worktrees.
-        let is_task = self.audit.task_authors.is_pending(prompt)
+        let is_task = requester.purpose.has_built_prompt()
             || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
         let is_sender_trusted = !is_task && requester.is_person() && permissions.has(Access::Steer);
         let is_owner = is_sender_trusted

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::Run;
-use nexus_domain::NodeId;
+use nexus_contract::audit::AuditEntry;
 use nexus_node_core::Context;
 
 use crate::access::audit::{self, AuditLog};
@@ -12,6 +12,7 @@ use crate::components::Components;
 use crate::copies::sender::CopySender;
 use crate::log_entries;
 use crate::peers::Peers;
+use crate::protocol::Requester;
 
 /// Follows each local run to its end.
 #[derive(Debug)]
@@ -35,8 +36,10 @@ impl RunRecorder {
     }
 
     /// Records a run in the log and the audit, and refreshes its session's copy when it ends.
-    pub(super) fn record_in_background(self: &Arc<Self>, run: Run, from: NodeId) {
+    pub(super) fn record_in_background(self: &Arc<Self>, run: Run, requester: Requester<'_>) {
         let this = Arc::clone(self);
+        let from = requester.node;
+        let author = requester.author.cloned();
         self.context.jobs.spawn("log run", async move {
             let (token, id) = (this.context.jobs.token(), run.id.clone());
             let log = log_entries::record_run(this.context.cluster.clone(), this.runs.clone(), run);
@@ -45,11 +48,12 @@ impl RunRecorder {
                 let is_live = || this.runs.get(&id).is_some_and(|run| run.ended_at.is_none());
                 while is_live() && changes.changed().await.is_ok() {}
                 if let Some(run) = this.runs.get(&id) {
-                    this.audit.record(
-                        audit::run_end_entry(&run),
-                        this.peers.name_of(from),
-                        this.peers.own_name(),
-                    );
+                    let entry = AuditEntry {
+                        from: this.peers.name_of(from),
+                        on: this.peers.own_name(),
+                        ..audit::run_end_entry(&run)
+                    };
+                    this.audit.record_as(author.as_ref(), entry);
                 }
             };
             Box::pin(token.run_until_cancelled(async { tokio::join!(log, audit) })).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nexus_agents::repos::{Isolation, workspace_isolation};
 use nexus_agents::runs::Runs;
-use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run, RunStatus};
 use nexus_contract::coding::{SendRequest, Stopped};
 use nexus_contract::{ErrorCode, Reason};
 use nexus_domain::command::board::Observation;
@@ -19,14 +19,13 @@ use super::assignments::{Assignment, Assignments, POLL_INTERVAL, RETRY_DELAY, ha
 use super::attempt::{Attempt, TaskError};
 use super::settings::WorkerSettings;
 use super::{dependencies, plan_prompts, prompt};
-use crate::access::audit::AuditLog;
-use crate::access::task_authors::author_machine;
 use crate::approvals::pending::Approvals;
+use crate::authors::Author;
 use crate::components::Components;
 use crate::models::Models;
 use crate::protocol::AgentRequest;
+use crate::purposes;
 use crate::router::Router;
-use crate::turn_runs::is_meeting_turn;
 
 /// The time for which a task's folder stays reserved for an agent that was told to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -41,7 +40,6 @@ pub(crate) struct AgentRuns {
     gate: Arc<ConsentGate>,
     runs: Runs,
     models: Arc<Models>,
-    audit: Arc<AuditLog>,
     approvals: Arc<Approvals>,
     router: Arc<Router>,
     assignments: Arc<Assignments>,
@@ -60,7 +58,6 @@ impl AgentRuns {
             gate: Arc::clone(&components.repos.gate),
             runs: components.runs.clone(),
             models: Arc::clone(&components.models),
-            audit: Arc::clone(&components.audit),
             approvals: Arc::clone(&components.approvals),
             router: Arc::clone(router),
             assignments: Arc::clone(assignments),
@@ -72,14 +69,15 @@ impl AgentRuns {
     /// Such a run exists if the node stopped before it had submitted the result.
     pub(crate) fn finished(&self, attempt: &Attempt, folder: &Path, earlier: u64) -> Option<Run> {
         let Assignment { task, work } = &attempt.assignment;
-        let epochs = (work.epoch.0.saturating_sub(earlier)..=work.epoch.0).map(Epoch);
+        let epochs = Epoch(work.epoch.0.saturating_sub(earlier))..=work.epoch;
         let comments = self.comments(attempt).ok()?.unwrap_or_default();
         self.runs.list(usize::MAX).into_iter().find(|run| {
+            let Some(epoch) = purposes::epoch_in(run, task.id) else { return false };
             run.status == RunStatus::Done
+                && epochs.contains(&epoch)
                 // The log assumes that a new attempt delivers all earlier comments.
-                && (run.text.contains(&comments) || prompt::is_for(&run.text, task.id, work.epoch))
+                && (epoch == work.epoch || purposes::has_delivered(run, &comments))
                 && Path::new(&run.workspace) == folder
-                && epochs.clone().any(|epoch| prompt::is_for(&run.text, task.id, epoch))
         })
     }
 
@@ -89,7 +87,7 @@ impl AgentRuns {
         let is_follow_up = work.code.as_ref().is_some_and(|it| it.is_follow_up == Some(true));
         self.latest_in(folder).is_some_and(|run| {
             run.status == RunStatus::Done
-                && (is_follow_up || prompt::is_for(&run.text, task.id, work.epoch))
+                && (is_follow_up || purposes::epoch_in(&run, task.id) == Some(work.epoch))
         })
     }
 
@@ -120,9 +118,11 @@ impl AgentRuns {
         paragraphs: &[String],
     ) -> Result<Run, TaskError> {
         let Assignment { task, work } = &attempt.assignment;
-        let brief = self.cluster.read_local(|view| {
-            let background = plan_prompts::background(view, task.id, work)?;
-            Ok(tasks::brief(view, task, work)? + &background + &dependencies::answers(view, work)?)
+        let (brief, comments) = self.cluster.read_local(|view| {
+            let mut brief = tasks::brief(view, task, work)?;
+            brief += &plan_prompts::background(view, task.id, work)?;
+            brief += &dependencies::answers(view, work)?;
+            Ok((brief, tasks::comments_for_prompt(view, task.id)?.unwrap_or_default()))
         })?;
         let mut request = SendRequest {
             agent: session.map_or(attempt.agent(), |(agent, _)| agent).to_owned(),
@@ -134,13 +134,13 @@ impl AgentRuns {
             freedom: self.permission_mode(attempt),
             ..SendRequest::default()
         };
-        let machine = author_machine(&self.cluster, task.id);
-        self.audit.task_authors.register_from(&request.text, &task.created_by, machine);
+        let purpose = purposes::assignment(task.id, work.epoch, &comments);
+        let author = Author::of_task(&self.cluster, task.id, &task.created_by);
         while self.assignments.is_current(&attempt.assignment) {
             // This follows the reading of the brief, so that it covers all comments in it.
             attempt.require_consent(&self.gate)?;
-            let send = AgentRequest::send(None, request.clone());
-            match Box::pin(self.router.ask::<Run>(&attempt.by, None, send)).await {
+            let start = self.router.start_for_task(&attempt.by, &purpose, &author, request.clone());
+            match Box::pin(start).await {
                 Ok(run) => return Ok(run),
                 Err(error) if error.code == ErrorCode::Busy => sleep(RETRY_DELAY).await,
                 // The agent died before it wrote its session file, or the session uses an added
@@ -149,7 +149,8 @@ impl AgentRuns {
                     if request.session_id.is_some()
                         && (error.is(Reason::NoSession) || error.is(Reason::NotInstalled)) =>
                 {
-                    (request.session_id, request.agent) = (None, attempt.agent().to_owned());
+                    request.session_id = None;
+                    attempt.agent().clone_into(&mut request.agent);
                 }
                 Err(error) => return Err(TaskError::NotStarted(error.to_string())),
             }
@@ -255,7 +256,7 @@ impl AgentRuns {
         let runs = self.runs.list(usize::MAX).into_iter();
         runs.filter(|run| [folder, &real].contains(&Path::new(&run.workspace)))
             // A turn in a meeting is no work on the task.
-            .filter(|run| !is_meeting_turn(run))
+            .filter(|run| purposes::of(run) != Purpose::MeetingTurn)
             .max_by(|one, other| one.started_at.total_cmp(&other.started_at))
     }
 

@@ -16,7 +16,7 @@ use nexus_agents::GitError;
 use nexus_agents::repos::{Changes, Workspace};
 use nexus_agents::runs::Runs;
 use nexus_contract::ErrorCode;
-use nexus_contract::agents::{PermissionMode, Run, RunStatus};
+use nexus_contract::agents::{PermissionMode, Purpose, Run, RunStatus};
 use nexus_contract::coding::SendRequest;
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::command::profiles::FirstReview;
@@ -32,12 +32,10 @@ use tokio::time::sleep;
 
 use super::assignments::{POLL_INTERVAL, RETRY_DELAY, wait_for_event};
 use super::settings::WorkerSettings;
-use crate::access::audit::AuditLog;
-use crate::access::task_authors::author_machine;
+use crate::authors::Author;
 use crate::components::Components;
 use crate::log_entries::propose_while;
 use crate::profiles::apply;
-use crate::protocol::AgentRequest;
 use crate::router::Router;
 
 /// The number of reviews that this machine makes at once.
@@ -51,7 +49,6 @@ pub(crate) struct FirstReviews {
     context: Context,
     runs: Runs,
     repos: Arc<Repos>,
-    audit: Arc<AuditLog>,
     router: Arc<Router>,
     settings: Arc<WorkerSettings>,
     slots: Semaphore,
@@ -119,7 +116,6 @@ impl FirstReviews {
             context: components.context.clone(),
             runs: components.runs.clone(),
             repos: Arc::clone(&components.repos),
-            audit: Arc::clone(&components.audit),
             router: Arc::clone(router),
             settings: Arc::clone(settings),
             slots: Semaphore::new(REVIEWS_MAX),
@@ -234,12 +230,12 @@ impl FirstReviews {
     /// Starts the agent with the permissions of this worker's owner, like that of a task.
     async fn start(&self, job: &Job, request: SendRequest) -> Result<Run, String> {
         let by = self.settings.own().by;
-        let machine = author_machine(&self.context.cluster, job.task);
-        self.audit.task_authors.register_from(&request.text, &job.author, machine);
+        let purpose = Purpose::FirstReview { task: job.task.0 };
+        let author = Author::of_task(&self.context.cluster, job.task, &job.author);
         while self.is_current(job) {
             self.require_consent(job).map_err(|error| error.to_string())?;
-            let send = AgentRequest::send(None, request.clone());
-            match Box::pin(self.router.ask::<Run>(&by, None, send)).await {
+            let start = self.router.start_for_task(&by, &purpose, &author, request.clone());
+            match Box::pin(start).await {
                 Err(error) if error.code == ErrorCode::Busy => sleep(RETRY_DELAY).await,
                 result => return result.map_err(|error| error.to_string()),
             }

@@ -56,15 +56,6 @@ pub(crate) fn title(task: &Task) -> String {
     }
 }
 
-/// Returns whether a prompt is that of an assignment, so that its run is found after a restart. The
-/// title may have been edited since.
-pub(crate) fn is_for(prompt: &str, task: TaskId, epoch: Epoch) -> bool {
-    let has_heading = prompt.starts_with(&format!("Task {task}: "))
-        && prompt.lines().nth(1).is_some_and(|line| line == format!("Attempt {epoch}"));
-    // The heading of nexus 0.7, whose runs survive an upgrade.
-    has_heading || prompt.starts_with(&format!("Task {task}, epoch {epoch}: "))
-}
-
 /// Returns the last commit message that an agent has given, without Markdown around it.
 pub(crate) fn commit_message(answer: &str) -> Option<&str> {
     let is_markup = |letter: char| letter.is_whitespace() || letter == '*';
@@ -195,15 +186,6 @@ mod tests {
         assert!(text.ends_with("Which price is right?"));
         assert!(text.chars().count() <= nexus_domain::limits::team::OUTPUT_CHARS_MAX);
         assert_eq!(refusal_with_answer("unfinished", " \n"), "unfinished");
-    }
-
-    #[test]
-    fn prompt_identifies_its_assignment() {
-        let prompt = heading(TaskId(7), "Add a cart", Epoch(12)) + "\n\nAttempt 1";
-        assert!(is_for(&prompt, TaskId(7), Epoch(12)));
-        assert!(!is_for(&prompt, TaskId(7), Epoch(1)));
-        assert!(!is_for(&prompt, TaskId(70), Epoch(12)));
-        assert!(is_for("Task 7, epoch 12: Add a cart", TaskId(7), Epoch(12)));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use nexus_agents::programs::Programs;
 use nexus_agents::runs::{PriorSession, RunRequest, Runs};
 use nexus_agents::sessions::{ListFilter, Page, Sessions};
 use nexus_agents::transfer::{self, MoveError};
-use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run, RunStatus};
 use nexus_rt::{Jobs, SystemClock};
 use nexus_vendors::Homes;
 use nexus_vendors::install::{self, Plan, Setup};
@@ -52,7 +52,7 @@ fn request(text: &str) -> RunRequest {
         sandbox: None,
         path: None,
         passed: Vec::new(),
-        is_built_prompt: false,
+        purpose: Purpose::Prompt,
         remark: None,
         by: "a test".to_owned(),
         from_node: None,

@@ -27,6 +27,7 @@ fn record() -> Record {
         freedom: nexus_contract::agents::PermissionMode::Edit,
         usage: None,
         outage: None,
+        purpose: None,
         endpoint: None,
     })
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::{SinkExt as _, StreamExt as _};
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::{Limits, RunRequest, Runs};
+use nexus_contract::agents::Purpose;
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunEvent, RunEventKind, RunStatus};
 use nexus_rt::{Jobs, SystemClock, lock};
 use nexus_vendors::Homes;
@@ -177,7 +178,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
         sandbox: None,
         path: None,
         passed: Vec::new(),
-        is_built_prompt: false,
+        purpose: Purpose::Prompt,
         remark: None,
         from_node: None,
         freedom: PermissionMode::Edit,
