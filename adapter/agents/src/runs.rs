@@ -59,7 +59,9 @@ use nexus_vendors::driver::ServerRequest;
 pub use nexus_vendors::driver::{Decision, McpServer};
 use process_tree::ProcessTree;
 use record::Record;
-pub use request::{PriorSession, RunError, RunRequest, TASK_CHARACTERS_MAX, TEXT_CHARACTERS_MAX};
+pub use request::{
+    HostRules, Place, PriorSession, RunError, RunRequest, TASK_CHARACTERS_MAX, TEXT_CHARACTERS_MAX,
+};
 pub use sandboxed::RunSandbox;
 use table::{RunTable, Task};
 use tokio::sync::{mpsc, oneshot, watch};

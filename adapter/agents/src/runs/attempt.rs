@@ -126,7 +126,7 @@ impl Runner<'_> {
         match driver
             .fallback()
             .filter(|_| !first.supports_protocol() && self.task.request.endpoint.is_none())
-            .filter(|_| self.task.request.sandbox.is_none())
+            .filter(|_| self.task.request.place.sandbox().is_none())
         {
             Some(other) => self.start(other, session, text).await,
             None => first,
@@ -198,7 +198,7 @@ impl Runner<'_> {
         let mut arguments = preparation::arguments(shared, task, (driver, &turn), &mut environment)
             .map_err(cannot_start)?;
         let mut protocol = driver.protocol(&turn);
-        if task.request.container.is_none() && task.request.endpoint.is_none() {
+        if task.request.place.container().is_none() && task.request.endpoint.is_none() {
             arguments.splice(..0, protocol.log_in(shared.programs.homes().of(agent), &environment));
         }
         let (mut listener, input) = RunListener::new(shared, task, protocol);
@@ -233,7 +233,7 @@ impl Runner<'_> {
             if listener.progress.has_started { it.to_string() } else { cannot_start(it) }
         });
         let attempt = Attempt { driver, progress: listener.progress, ended };
-        Ok(match &task.request.container {
+        Ok(match task.request.place.container() {
             Some(container) => attempt.in_container(container.login_hint(agent)),
             None => attempt,
         })
@@ -253,7 +253,7 @@ impl Runner<'_> {
             PermissionMode::Edit => protected.is_some_and(|protected| !protected.is_sender_trusted),
             PermissionMode::Full => false,
         };
-        if !is_strict && protected.is_none() && request.container.is_none() {
+        if !is_strict && protected.is_none() && request.place.container().is_none() {
             return Ok(None);
         }
         if is_strict && !driver.can_confine() {
@@ -267,7 +267,7 @@ impl Runner<'_> {
             ));
         }
         let jobs = &self.shared.jobs;
-        if request.container.is_some() {
+        if request.place.container().is_some() {
             let prepared =
                 confinement::in_container(self.vendor(), folder, protected, is_strict, jobs).await;
             return prepared.map(|it| Some(Arc::new(it))).map_err(|error| error.to_string());
@@ -369,7 +369,7 @@ impl Listener for RunListener<'_> {
                     self.progress.note(&event);
                     waits |= matches!(event, Event::ApprovalRequested(_));
                     let is_session = matches!(event, Event::Session { .. });
-                    if is_session && self.task.request.container.is_some() {
+                    if is_session && self.task.request.place.container().is_some() {
                         self.reported.send_replace(Some(event));
                     } else {
                         self.shared.change(&self.task.run, |record| record.apply(event));

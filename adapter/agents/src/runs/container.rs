@@ -141,7 +141,7 @@ impl Place<'_> {
         listener: &mut impl Listener,
     ) -> io::Result<Ended> {
         let (shared, task) = (self.shared, self.task);
-        let Some(wanted) = task.request.container.as_deref() else {
+        let Some(wanted) = task.request.place.container() else {
             let Some(sandboxed) = self.sandboxed else {
                 return run_process(launch, controls, limits, listener).await;
             };

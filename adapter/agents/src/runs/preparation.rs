@@ -8,8 +8,8 @@ use std::sync::Arc;
 use nexus_rt::secrets;
 use nexus_vendors::driver::{Driver, RunContext, Turn};
 
-use super::Shared;
 use super::table::Task;
+use super::{Place, Shared};
 use crate::containers::vendor_info;
 
 type Environment = Vec<(OsString, OsString)>;
@@ -22,20 +22,23 @@ pub(super) async fn locate(
     let agent = task.request.agent;
     // The run may have waited for hours, while an agent changed its folder.
     let confine = || task.request.confine(&task.folder).map_err(|error| error.to_string());
-    if let Some(container) = &task.request.container {
+    if let Some(container) = task.request.place.container() {
         confine()?;
         let environment = container.environment(shared.programs.homes(), agent);
         return Ok((vendor_info(agent)?.binary.into(), container.folder.clone(), environment));
     }
     let program = program(shared, task).await?;
     let (folder, mut environment) = (confine()?, shared.environment(agent, &program));
-    environment.extend(secrets::named(&task.request.passed));
-    if let Some(mut path) = task.request.path.clone() {
+    let Place::Host(rules) = &task.request.place else {
+        let in_sandbox = task.request.place.sandbox().map(|sandbox| sandbox.folder.clone());
+        return Ok((program, in_sandbox.unwrap_or(folder), environment));
+    };
+    environment.extend(secrets::named(&rules.passed));
+    if let Some(mut path) = rules.path.clone() {
         // The agent may be a script beside its interpreter.
         path.extend([":".into(), program.with_file_name("").into_os_string()]);
         environment.push(("PATH".into(), path));
     }
-    let folder = task.request.sandbox.as_ref().map_or(folder, |sandbox| sandbox.folder.clone());
     Ok((program, folder, environment))
 }
 
@@ -65,7 +68,7 @@ pub(super) fn context(
         return Ok(None);
     }
     let (request, programs) = (&task.request, &shared.programs);
-    let mcp_server = match &request.container {
+    let mcp_server = match request.place.container() {
         Some(container) => Some(container.mcp_server()),
         None => shared.mcp_server.get().cloned(),
     };
@@ -76,7 +79,7 @@ pub(super) fn context(
         scratch: nexus_git::scratch_folder().map_err(io::Error::other)?,
         transcripts: programs.homes().transcripts(request.agent),
         mcp_server,
-        is_in_container: request.container.is_some(),
+        is_in_container: request.place.container().is_some(),
         clock: Arc::clone(&shared.clock),
     })))
 }

@@ -49,7 +49,7 @@ const GIT: Options = (
 
 /// Returns the folder of a run whose requests [`decide`] answers.
 pub(super) fn workspace_of(request: &RunRequest) -> Option<PathBuf> {
-    let folder = &request.container.as_ref()?.folder;
+    let folder = &request.place.container()?.folder;
     let is_read_only = request.freedom == PermissionMode::ReadOnly;
     (is_read_only && crate::repos::borrowed_folder(folder).is_some()).then(|| folder.clone())
 }

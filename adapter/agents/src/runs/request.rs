@@ -46,14 +46,8 @@ pub struct RunRequest {
     pub is_restricted: bool,
     /// The node's data, if the run is started for someone else and must not access it.
     pub protected: Option<Protected>,
-    /// The container in which the agent runs; `None` for the host.
-    pub container: Option<Box<RunContainer>>,
-    /// The sandbox in which its commands run, if it has no container.
-    pub sandbox: Option<Box<RunSandbox>>,
-    /// The `PATH` of an agent that has neither; `None` for the node's.
-    pub path: Option<OsString>,
-    /// The names of the further variables and secrets that such an agent gets.
-    pub passed: Vec<String>,
+    /// The place in which the agent runs. `is_restricted` and `protected` apply in each.
+    pub place: Place,
     /// The reason for the run.
     pub purpose: Purpose,
     /// A remark that is shown as the first step of the run.
@@ -64,6 +58,42 @@ pub struct RunRequest {
     pub from_node: Option<u64>,
     /// Facts from the session's file; `None` if it was not read.
     pub prior: Option<PriorSession>,
+}
+
+/// The place in which an agent and its commands run.
+#[derive(Debug, Clone)]
+pub enum Place {
+    /// Both run directly on this machine.
+    Host(HostRules),
+    /// Both run in sandboxes, and only the agent has the host's network.
+    Sandbox(Box<RunSandbox>),
+    /// Both run in a container.
+    Container(Box<RunContainer>),
+}
+
+impl Default for Place {
+    fn default() -> Self {
+        Self::Host(HostRules::default())
+    }
+}
+
+impl Place {
+    pub(super) fn container(&self) -> Option<&RunContainer> {
+        if let Self::Container(container) = self { Some(container) } else { None }
+    }
+
+    pub(super) fn sandbox(&self) -> Option<&RunSandbox> {
+        if let Self::Sandbox(sandbox) = self { Some(sandbox) } else { None }
+    }
+}
+
+/// The environment of an agent on the host.
+#[derive(Debug, Clone, Default)]
+pub struct HostRules {
+    /// Its `PATH`; `None` for the node's.
+    pub path: Option<OsString>,
+    /// The names of the further variables and secrets that it gets.
+    pub passed: Vec<String>,
 }
 
 /// Facts about the session to resume.
@@ -171,7 +201,10 @@ impl RunRequest {
         if !nexus_vendors::can_start(self.agent) {
             return Err(RunError::NoDriver(self.agent));
         }
-        if self.acp_agent.is_none() && self.container.is_none() && !programs.may_have(self.agent) {
+        if self.acp_agent.is_none()
+            && self.place.container().is_none()
+            && !programs.may_have(self.agent)
+        {
             return Err(RunError::NoProgram(self.agent));
         }
         let files = programs.homes().of(self.agent);
@@ -187,12 +220,12 @@ impl RunRequest {
     /// Returns the reason not to use an open session, which keeps the permissions that its user
     /// gave it.
     pub(super) fn refuses_open(&self) -> Option<String> {
-        let limit = match self.freedom {
-            _ if self.container.is_some() => "a container",
-            _ if self.sandbox.is_some() => "a sandbox",
-            PermissionMode::ReadOnly => "read-only access",
-            PermissionMode::Edit | PermissionMode::Full if self.is_restricted => "your permissions",
-            PermissionMode::Edit | PermissionMode::Full => return None,
+        let limit = match self.place {
+            Place::Container(_) => "a container",
+            Place::Sandbox(_) => "a sandbox",
+            Place::Host(_) if self.freedom == PermissionMode::ReadOnly => "read-only access",
+            Place::Host(_) if self.is_restricted => "your permissions",
+            Place::Host(_) => return None,
         };
         Some(format!(
             "this session is open, so it cannot be restricted to {limit}: send its agent a direct \

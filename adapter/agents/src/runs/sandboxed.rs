@@ -63,7 +63,7 @@ impl Sandboxed {
         driver: &'static dyn Driver,
         program: &Path,
     ) -> io::Result<Option<Self>> {
-        let Some(wanted) = task.request.sandbox.as_deref() else { return Ok(None) };
+        let Some(wanted) = task.request.place.sandbox() else { return Ok(None) };
         let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
         let (to_node, to_service) = (listen().await?, listen().await?);
         let token = HEXLOWER.encode(&nexus_rt::unique_bytes::<32>());

@@ -12,7 +12,9 @@ use futures::FutureExt as _;
 use nexus_agents::Executor;
 use nexus_agents::containers::{Container, Rules, Variables};
 use nexus_agents::repos::{Isolation, Visits, Workspace, workspace_isolation};
-use nexus_agents::runs::{RunContainer, RunRequest, RunSandbox, Runs, SOCKET_FOLDER};
+use nexus_agents::runs::{
+    HostRules, Place, RunContainer, RunRequest, RunSandbox, Runs, SOCKET_FOLDER,
+};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run};
 use nexus_contract::client_url::{ClientUrl, ENV_URL};
 use nexus_contract::{ApiError, ErrorCode, Reason};
@@ -99,7 +101,7 @@ impl RunIsolation {
         self.connect(&mut container.container, token.secret);
         let folder = container.folder.clone();
         request.workspace = request.workspace.take().or(last);
-        request.container = Some(Box::new(container));
+        request.place = Place::Container(Box::new(container));
         let run = start(request);
         self.follow(run.as_ref().ok(), Some(folder), token.name);
         run
@@ -115,8 +117,10 @@ impl RunIsolation {
         let Some(((repo, isolation), root)) = workspace else { return start(request) };
         if isolation != Isolation::Sandbox || !nexus_vendors::takes_sandbox(request.agent) {
             let environments = &self.repos.environments;
-            request.path = environments.path(&repo).ok();
-            request.passed = environments.rules(&repo).unwrap_or_default().variables;
+            request.place = Place::Host(HostRules {
+                path: environments.path(&repo).ok(),
+                passed: environments.rules(&repo).unwrap_or_default().variables,
+            });
             if let (Some(protected), PermissionMode::Edit) =
                 (&mut request.protected, request.freedom)
             {
@@ -134,7 +138,7 @@ impl RunIsolation {
         let variables =
             [(ENV_URL, client_url(token.secret.clone())), (ENV_MCP_TOKEN, token.secret)];
         sandbox.variables.0.extend(variables.map(|(name, value)| (name.to_owned(), value)));
-        request.sandbox = Some(Box::new(sandbox));
+        request.place = Place::Sandbox(Box::new(sandbox));
         let run = start(request);
         self.follow(run.as_ref().ok(), None, token.name);
         run

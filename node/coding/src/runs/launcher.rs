@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_agents::confinement::Protected;
 use nexus_agents::programs::Programs;
 use nexus_agents::repos::Visits;
-use nexus_agents::runs::{PriorSession, RunError, RunRequest, Runs};
+use nexus_agents::runs::{Place, PriorSession, RunError, RunRequest, Runs};
 use nexus_agents::sessions::{ACTIVE_WINDOW, Origin};
 use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session, SessionStatus};
 use nexus_contract::coding::SendRequest;
@@ -121,10 +121,7 @@ impl RunLauncher {
                 freedom,
                 workspace.as_deref(),
             )?,
-            container: None,
-            sandbox: None,
-            path: None,
-            passed: Vec::new(),
+            place: Place::default(),
             purpose: requester.purpose.clone(),
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use nexus_agents::programs::Programs;
-use nexus_agents::runs::{PriorSession, RunRequest, Runs};
+use nexus_agents::runs::{Place, PriorSession, RunRequest, Runs};
 use nexus_agents::sessions::{ListFilter, Page, Sessions};
 use nexus_agents::transfer::{self, MoveError};
 use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run, RunStatus};
@@ -48,10 +48,7 @@ fn request(text: &str) -> RunRequest {
         freedom: PermissionMode::Edit,
         is_restricted: false,
         protected: None,
-        container: None,
-        sandbox: None,
-        path: None,
-        passed: Vec::new(),
+        place: Place::default(),
         purpose: Purpose::Prompt,
         remark: None,
         by: "a test".to_owned(),

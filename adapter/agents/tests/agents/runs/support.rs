@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use futures::{SinkExt as _, StreamExt as _};
 use nexus_agents::programs::Programs;
-use nexus_agents::runs::{Limits, RunRequest, Runs};
-use nexus_contract::agents::Purpose;
-use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunEvent, RunEventKind, RunStatus};
+use nexus_agents::runs::{Limits, Place, RunRequest, Runs};
+use nexus_contract::agents::{
+    AgentKind, PermissionMode, Purpose, Run, RunEvent, RunEventKind, RunStatus,
+};
 use nexus_rt::{Jobs, SystemClock, lock};
 use nexus_vendors::Homes;
 use serde_json::{Value, json};
@@ -174,10 +175,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
         within: Vec::new(),
         is_restricted: false,
         protected: None,
-        container: None,
-        sandbox: None,
-        path: None,
-        passed: Vec::new(),
+        place: Place::default(),
         purpose: Purpose::Prompt,
         remark: None,
         from_node: None,
