@@ -12,12 +12,13 @@
 //!
 //! Layers: `cluster_tests`, `store_tests`, fuzzing → testing → cluster → `recovery` → start, server
 //! → jobs → leader, membership → calls → core → machine, network → peers → messages → snapshot →
-//! store, progress, timing → wire → types.
+//! store, progress, timing → wire → compat, types.
 
 mod calls;
 mod cluster;
 #[cfg(test)]
 mod cluster_tests;
+mod compat;
 mod core;
 #[cfg(feature = "testing")]
 pub mod fuzzing;

@@ -3,7 +3,6 @@
 //! `network` sends them, and `server` answers them.
 
 mod consensus;
-pub(crate) mod legacy;
 pub(crate) mod status;
 
 use bytes::Bytes;
@@ -206,7 +205,7 @@ pub(crate) enum Answer {
         #[n(1)]
         retryable: bool,
         /// True if the node does not know an application call. Older nodes send `None`: see
-        /// [`legacy`].
+        /// `crate::compat`.
         #[n(2)]
         is_unsupported: Option<bool>,
     },

@@ -1,8 +1,8 @@
 //! Permissions for this machine's agents: grants, their enforcement, and the audit log.
 
 pub(crate) mod audit;
+pub(crate) mod compat;
 pub(crate) mod control;
-pub(crate) mod expiries;
 pub(crate) mod meeting_answers;
 pub(crate) mod permissions;
 pub(crate) mod remote_approval;

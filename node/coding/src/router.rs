@@ -1,7 +1,7 @@
 //! Routes each request about coding agents to the machine that answers it.
 
+mod compat;
 pub(crate) mod dispatch;
-mod older_nodes;
 
 use std::sync::Arc;
 

@@ -9,10 +9,11 @@
 //! Layers: repos → backups, `consent_reports`, queue, registry → `pull_requests` →
 //! origins → forges → reviews → checks → `consent_gate` → environments →
 //! containers → consent, jobs, landed, lease, replicas → log →
-//! error, text, fixture, `workspace_folders`.
+//! compat, error, text, fixture, `workspace_folders`.
 
 pub mod backups;
 mod checks;
+mod compat;
 mod consent;
 mod consent_gate;
 mod consent_reports;

@@ -10,6 +10,7 @@ use nexus_rt::{boxed, secrets, terminal};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
+use crate::compat;
 use crate::error::RepoError;
 
 /// Proposes a repository command as this node, and waits until it is applied here.
@@ -25,7 +26,7 @@ pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), Repo
     }
     let step = if let RepoCommand::Report { task, report, .. } = &mut command {
         if !lands_changes(cluster) {
-            strip_new_fields(report);
+            compat::strip_new_fields(report);
         }
         describe(report).map(|step| (step, subjects(*task, report)))
     } else {
@@ -65,32 +66,6 @@ pub(crate) fn has_consent_version(cluster: &Cluster) -> bool {
 
 pub(crate) fn has_rule(cluster: &Cluster, rule: Rule) -> bool {
     cluster.read_local(|view| rule.holds_in(view)).unwrap_or(false)
-}
-
-/// Removes the fields of state version 15 from a report that older machines know.
-fn strip_new_fields(report: &mut Report) {
-    let check = match report {
-        Report::Submitted(submission) => {
-            submission.change = None;
-            submission.check.as_mut()
-        }
-        Report::Landed { check, .. } | Report::Checked { check } => check.as_mut(),
-        Report::MergeCheckFailed { check, .. } => Some(check),
-        Report::Prepared { .. }
-        | Report::Checkpoint(_)
-        | Report::NotCommitted { .. }
-        | Report::Blocked { .. }
-        | Report::Interrupted { .. }
-        | Report::NeedsPerson { .. }
-        | Report::Conflict { .. }
-        | Report::FollowedUp { .. }
-        | Report::Passed(_)
-        | Report::Publishing { .. }
-        | Report::Decided { .. } => None,
-    };
-    if let Some(check) = check {
-        (check.flake, check.red_base) = (None, None);
-    }
 }
 
 /// Describes a report for the diagnostic log. Of a reason, it has only the first line, because

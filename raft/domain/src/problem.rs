@@ -68,28 +68,6 @@ impl Cause {
                 | Self::Forge { is_login: true, .. }
         )
     }
-
-    /// Recognizes a text that was stored without its cause, before state version 18. These words
-    /// are in existing data, so they never change.
-    pub(crate) fn infer(text: &str) -> Option<Self> {
-        let is_login = text.ends_with("so that `git push origin` works without a prompt");
-        let starts = [
-            ("the merge queue of ", Self::Queue { is_login }),
-            ("cannot synchronize with origin", Self::Origin { is_login }),
-            ("origin was rewritten", Self::Rewritten),
-            ("origin refused the push to ", Self::PushRefused),
-            ("the forge reports that it conflicts with", Self::PullRequestConflict),
-            ("the agent did not get the comments of ", Self::UnconfirmedComments),
-        ];
-        if text.contains("A checkpoint may already have copied the rejected files to other") {
-            Some(Self::Hook)
-        } else if let Some((_, cause)) = starts.iter().find(|(start, _)| text.starts_with(start)) {
-            Some(*cause)
-        } else {
-            let (_, why) = text.split_once(" cannot open or follow pull requests: ")?;
-            Some(Self::Forge { node: None, is_login: why.contains("login") })
-        }
-    }
 }
 
 /// A problem. Two problems with the same text are equal, because a cluster before state version 18
@@ -111,7 +89,7 @@ impl Problem {
     /// Returns the cause, if code has to recognize it.
     #[must_use]
     pub fn cause(&self) -> Option<Cause> {
-        self.cause.or_else(|| Cause::infer(&self.text))
+        self.cause.or_else(|| crate::compat::infer_cause(&self.text))
     }
 
     /// Returns whether the encoding has a cause, which needs state version 18.

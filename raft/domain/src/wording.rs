@@ -1,23 +1,22 @@
 //! The texts that the state machine stores or sends: notifications, posts and history entries.
 //!
 //! A command describes a text as a value, and [`render`] words it. The texts are replicated, so
-//! changing one needs a new state version. `legacy` has the wording of the versions before 9.
+//! changing one needs a new state version. `compat` has the wording of the versions before 9.
 //!
-//! To add a text, add a variant and its wording to its family's file. In `legacy`, add the variant
+//! To add a text, add a variant and its wording to its family's file. In `compat`, add the variant
 //! to the arm that returns `None`.
 
 mod changes;
-mod legacy;
 pub(crate) mod plans;
 mod repos;
-mod rooms;
+pub(crate) mod rooms;
 mod tasks;
 
 use alloc::string::String;
 
 use crate::Rule;
+use crate::compat::Legacy;
 pub(crate) use crate::wording::changes::ChangeText;
-use crate::wording::legacy::Legacy;
 pub(crate) use crate::wording::repos::{Absence, RepoText, absent_machine, assigned_machine};
 pub(crate) use crate::wording::rooms::{
     ApproverChange, Named, Refusal, RoomText, SeatNews, VoteText,

@@ -7,9 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_domain::NodeId;
 
+use crate::compat;
 use crate::core::Core;
 use crate::core::ask_handler::AskError;
-use crate::messages::{Answer, Call, failed, legacy};
+use crate::messages::{Answer, Call, failed};
 use crate::transport::{CallError, code};
 
 impl Core {
@@ -56,7 +57,7 @@ fn to_error(answer: Answer) -> AskError {
     let Answer::Failed { text, is_unsupported, .. } = answer else {
         return AskError::Failed(format!("unexpected response: {answer:?}"));
     };
-    if is_unsupported.unwrap_or_else(|| legacy::is_unknown_question(&text)) {
+    if is_unsupported.unwrap_or_else(|| compat::is_unknown_question(&text)) {
         AskError::Unsupported(text)
     } else {
         AskError::Failed(text)

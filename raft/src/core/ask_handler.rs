@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use nexus_domain::NodeId;
 
-use crate::messages::legacy::UNKNOWN_QUESTION;
+use crate::compat::UNKNOWN_QUESTION;
 use crate::transport::Duplex;
 
 /// A failed application call.

@@ -17,7 +17,8 @@ use nexus_domain::{NodeId, SUPPORTED};
 use nexus_rt::lock;
 use rustls::pki_types::CertificateDer;
 
-use crate::messages::{KnownMember, MemberAddresses, legacy};
+use crate::compat;
+use crate::messages::{KnownMember, MemberAddresses};
 use crate::peers::clocks::Clocks;
 use crate::peers::history::{History, Sender};
 use crate::snapshot::manifest;
@@ -308,7 +309,7 @@ fn check_record(seen: &PeerRecord, peer: &Hello) -> Result<(), String> {
 
 /// Returns whether a refusal says that the refused node is not a member.
 pub(crate) fn is_not_a_member(refusal: &Refusal) -> bool {
-    refusal.code == NOT_A_MEMBER || legacy::is_not_a_member(refusal.code, &refusal.text)
+    refusal.code == NOT_A_MEMBER || compat::is_not_a_member(refusal.code, &refusal.text)
 }
 
 impl Directory for PeerDirectory {
@@ -344,7 +345,7 @@ impl Directory for PeerDirectory {
                 let text = format!(
                     "node {node} {} (removed, or not known here yet); a removed machine joins \
                      again with a new invite and an empty folder",
-                    legacy::NOT_A_MEMBER
+                    compat::NOT_A_MEMBER
                 );
                 Err(Refusal::new(NOT_A_MEMBER, text))
             }

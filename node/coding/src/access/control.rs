@@ -17,7 +17,7 @@ use nexus_node_core::Context;
 use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
 
-use super::expiries::LocalExpiries;
+use super::compat::LocalExpiries;
 use super::meeting_answers::MeetingAnswers;
 use super::permissions::{EVERYBODY, Permissions, terms_from_log};
 use super::requests::{AccessRequest, AccessRequests};

@@ -11,8 +11,8 @@ use nexus_domain::{Command, Rule, agents, limits, system};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, errors};
 
+use crate::access::compat::{Expiry, expiries_for_write, grantee_key};
 use crate::access::control::AccessControl;
-use crate::access::expiries::{Expiry, expiries_for_write, grantee_key};
 use crate::access::permissions::{LOG_RIGHTS, terms_from_log};
 use crate::components::Components;
 use crate::peers::Peers;

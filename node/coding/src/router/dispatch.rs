@@ -9,7 +9,7 @@ use nexus_contract::coding::{AgentsView, SendRequest};
 use nexus_contract::rights::{Access, GrantList, RightsRequest};
 use serde_json::Value;
 
-use super::older_nodes::{self, SKIPS_IN_GRANTS, SKIPS_IN_LISTS};
+use super::compat::{self, SKIPS_IN_GRANTS, SKIPS_IN_LISTS};
 use crate::access::audit::{self, AuditLog};
 use crate::access::control::AccessControl;
 use crate::access::permissions::Permissions;
@@ -182,7 +182,7 @@ impl Dispatcher {
     ) -> AgentsView {
         let mut view = self.overview.view(requester, permissions, fresh).await;
         if self.peers.is_older_than(requester.node, SKIPS_IN_LISTS) {
-            older_nodes::strip_overview(&mut view);
+            compat::strip_overview(&mut view);
         }
         view
     }
@@ -190,7 +190,7 @@ impl Dispatcher {
     /// Returns the permissions for a list or a search, limited to what the requester can parse.
     fn for_lists(&self, requester: Requester<'_>, permissions: Permissions) -> Permissions {
         let is_older = self.peers.is_older_than(requester.node, SKIPS_IN_LISTS);
-        if is_older { older_nodes::limit(permissions) } else { permissions }
+        if is_older { compat::limit(permissions) } else { permissions }
     }
 
     async fn decide(
@@ -200,7 +200,7 @@ impl Dispatcher {
     ) -> Result<GrantList, ApiError> {
         let mut list = self.remote_approval.decide(requester, request).await?;
         if self.peers.is_older_than(requester.node, SKIPS_IN_GRANTS) {
-            older_nodes::strip_grants(&mut list);
+            compat::strip_grants(&mut list);
         }
         Ok(list)
     }

@@ -181,12 +181,12 @@ impl Text for VoteText<'_> {
 }
 
 /// Returns the end of a vote's current phase.
-pub(super) fn deadline(vote: &Decision) -> String {
+pub(crate) fn deadline(vote: &Decision) -> String {
     calendar::text(vote.at.saturating_add(vote.motion.ticks))
 }
 
 /// Returns each option with its number of votes.
-pub(super) fn counts(vote: &Decision) -> String {
+pub(crate) fn counts(vote: &Decision) -> String {
     let counted = |option: &String| format!("{option} ({})", vote.votes_for(option));
     vote.motion.options.iter().map(counted).collect::<Vec<_>>().join(" | ")
 }

@@ -52,7 +52,8 @@ impl Step {
     #[must_use]
     pub fn is_hook_refusal(&self) -> bool {
         self.detail == Some(StepDetail::HookRefusal)
-            || (self.kind == StepKind::Refused && Cause::infer(&self.text) == Some(Cause::Hook))
+            || (self.kind == StepKind::Refused
+                && crate::compat::infer_cause(&self.text) == Some(Cause::Hook))
     }
 }
 

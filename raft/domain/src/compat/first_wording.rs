@@ -4,14 +4,14 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::rooms::{counts, deadline};
-use super::{
-    Approval, ApproverChange, Brief, Named, Reason, Refusal, RoomText, TaskNews, TaskNotification,
-    VoteText,
-};
 use crate::command::board::Evidence;
 use crate::decisions::Decision;
 use crate::limits::team;
+use crate::wording::rooms::{counts, deadline};
+use crate::wording::{
+    Approval, ApproverChange, Brief, Named, Reason, Refusal, RoomText, TaskNews, TaskNotification,
+    VoteText,
+};
 use crate::{calendar, texts};
 
 /// A text that may be older than state version 9.
