@@ -15,7 +15,7 @@ use crate::schema;
 pub const PATH_BROWSERS: &str = "/api/browsers";
 
 /// The prefix of a person's id, as `claude:` is that of a Claude Code conversation.
-pub const PERSON: &str = "person:";
+pub const PERSON: &str = nexus_ids::callers::PERSON;
 
 /// A request for a login link.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -5,6 +5,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::CallerId as _;
 use crate::marks::is_false;
 use crate::schema::no_description;
 use crate::text;
@@ -40,7 +41,7 @@ pub enum Program {
 impl Program {
     /// Returns the program of a conversation by its id.
     pub fn of(conversation: &str) -> Self {
-        match conversation.split(':').next() {
+        match conversation.caller_kind().program().or(Some(conversation)) {
             Some("claude") => Self::Claude,
             Some("codex") => Self::Codex,
             Some("opencode") => Self::OpenCode,
@@ -237,7 +238,7 @@ pub struct Listen;
 impl Tool for Listen {
     const NAME: &'static str = "listen";
     const TITLE: &'static str = "Listen";
-    const DESCRIPTION: &'static str = "Sets whether you wait for messages after each turn.";
+    const DESCRIPTION: &'static str = "Sets whether you wait for messages between turns.";
     const HINTS: Hints = Hints::REPLACES_ONCE;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = ListenInput;

@@ -3,8 +3,8 @@
 //! The command line and the node both use them, so that they refuse the same ids.
 
 use crate::limits::{ID_CHARS_MAX, PROJECT_ID_CHARS_MAX};
-use crate::text;
 use crate::validate::Violation;
+use crate::{CallerId as _, text};
 
 /// The characters that an id of a caller may have.
 const ALLOWED: &str = "A-Z a-z 0-9 . _ @ # + = ~ -";
@@ -14,7 +14,7 @@ const ALLOWED: &str = "A-Z a-z 0-9 . _ @ # + = ~ -";
 /// # Errors
 /// Fails if the id is invalid. The error names the field.
 pub fn check_instance(field: &str, id: &str) -> Result<(), Violation> {
-    if id.contains(':') {
+    if id.caller_kind().is_conversation() {
         let message = format!(
             "contains a colon, which is reserved for session ids; give 1 to {ID_CHARS_MAX} of \
              {ALLOWED}"

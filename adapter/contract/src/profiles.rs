@@ -20,7 +20,7 @@ use crate::schema;
 pub const PATH_PROFILES: &str = "/api/profiles";
 
 /// The prefix with which the `agent` of a run names a profile, as in `profile:critic`.
-pub const PROFILE: &str = "profile:";
+pub const PROFILE: &str = nexus_ids::callers::PROFILE;
 
 /// A request to add or change a profile. An absent field keeps its value, and an empty text clears
 /// it.

@@ -2,7 +2,7 @@
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::Done;
-use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing};
 use nexus_domain::cluster::{self, Member};
 use nexus_domain::{NodeId, Rule};
 use nexus_node_config::value;
@@ -32,7 +32,7 @@ pub async fn set_owner(context: &Context, name: &str, person: &str) -> Result<Do
     let member = find(&members, name)?;
     owner::set(context, member.id, format!("{PERSON}{person}")).await?;
     let mut report = format!("{} belongs to {person}.", member.name);
-    let former = member.owner.as_deref().and_then(|id| id.strip_prefix(PERSON));
+    let former = member.owner.as_deref().and_then(|id| id.caller_kind().person());
     if let Some(former) = former.filter(|former| *former != person) {
         report.push_str(&format!(
             " The messages and tasks of {former} stay theirs: see `nexus inbox --as {former}`. To \

@@ -1,11 +1,10 @@
 //! The cluster as `nexus status` shows it.
 
-use nexus_contract::ApiError;
-use nexus_contract::browsers::PERSON;
 use nexus_contract::http::{
     ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, MemberState, MemberView,
     Role,
 };
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::{NodeId, cluster};
 use nexus_node_config::rejoins;
 use nexus_node_core::{Context, errors, problems};
@@ -32,7 +31,7 @@ pub async fn view(context: &Context) -> ClusterView {
         let row = rows.iter().find(|row| row.id.0 == member.id);
         member.never_votes = row.is_some_and(|row| row.role == nexus_raft::Role::Learner);
         member.temporary = row.is_some_and(|row| row.temporary.is_some());
-        member.owner = row.and_then(|row| Some(row.owner.as_ref()?.strip_prefix(PERSON)?.into()));
+        member.owner = row.and_then(|row| Some(row.owner.as_ref()?.caller_kind().person()?.into()));
     }
     let founder = handle.read_local(|view| cluster::founder(view)).ok().flatten();
     view.founder = founder.map(|founder| founder.name);

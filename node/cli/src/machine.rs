@@ -2,7 +2,7 @@
 
 use nexus_contract::agents::Session;
 use nexus_contract::coding::{AgentMachine, AgentsView, PATH_CODING, PATH_SESSIONS, SessionList};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 
 use crate::address::Lookup;
 use crate::person::{CallerArgs, PersonArgs};
@@ -122,7 +122,7 @@ impl MachineArgs {
             )));
         }
         let lookup = lookup?;
-        let peer = lookup.holders.first().filter(|_| !name.contains(':'));
+        let peer = lookup.holders.first().filter(|_| !name.caller_kind().is_conversation());
         let (id, machine) = match (peer, name.split_once('@')) {
             (Some(peer), _) => (peer.as_str(), self.on.as_deref()),
             (None, Some((id, machine))) => (id, Some(machine)),
@@ -133,7 +133,7 @@ impl MachineArgs {
                 "the session id is empty: run `nexus sessions` to list them".to_owned(),
             ));
         }
-        let (agent, own) = id.split_once(':').unwrap_or(("", id));
+        let (agent, own) = id.caller_kind().conversation().unwrap_or(("", id));
         let mut found = self.named(if peer.is_some() { id } else { own }, machine).await?;
         found.retain(|session| agent.is_empty() || agent.parse() == Ok(session.agent));
         let mut found = found.into_iter();

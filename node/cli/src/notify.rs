@@ -1,7 +1,7 @@
 //! `nexus notify`: manages the webhooks, commands and desktop that a person is notified on.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use nexus_contract::browsers::PERSON;
+use nexus_contract::CallerId as _;
 use nexus_contract::http::Done;
 use nexus_contract::notifications::{
     AddRequest, AddedTarget, AttemptView, DesktopRequest, DesktopState, DesktopView, Format,
@@ -173,7 +173,7 @@ fn attempt_text(attempt: &AttemptView) -> String {
 }
 
 fn show_desktop(desktop: &DesktopView, out: &mut Out) {
-    let name = desktop.person.strip_prefix(PERSON).unwrap_or(&desktop.person);
+    let name = desktop.person.caller_kind().person().unwrap_or(&desktop.person);
     out.line(&match desktop.state {
         DesktopState::On => format!("Desktop notifications are on for {name}."),
         DesktopState::Off => "Desktop notifications are off.".to_owned(),

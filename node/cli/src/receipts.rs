@@ -1,6 +1,7 @@
 //! `nexus receipts`: shows the delivery status of sent direct messages.
 
 use nexus_adapter::LocalNode;
+use nexus_contract::CallerId as _;
 use nexus_contract::http::{PATH_RECEIPTS, ReceiptList, ReceiptView};
 use nexus_contract::mail::Receipt;
 use nexus_rt::boxed;
@@ -39,7 +40,7 @@ pub async fn run(args: ReceiptsArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?;
     let of = match args.of {
         None => args.person.id(&args.local),
-        Some(id) if id.contains(':') => id,
+        Some(id) if id.caller_kind().is_conversation() => id,
         Some(name) => sender(&node, name).await?,
     };
     let (of, limit) = (percent_encoded(&of), args.limit);

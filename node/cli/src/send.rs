@@ -5,7 +5,7 @@ mod wait;
 use std::io::{IsTerminal as _, Read as _};
 use std::time::Duration;
 
-use nexus_contract::browsers::PERSON;
+use nexus_contract::CallerId as _;
 use nexus_contract::conversations::Status;
 use nexus_contract::mail::{Receipt, Reply, ReplyInput, Send, SendInput, SentOutput};
 use nexus_node_config::value;
@@ -108,7 +108,7 @@ fn describe(sent: &SentOutput) -> String {
     let to = shown_name(&sent.to.id, &sent.to.name);
     if sent.state == Receipt::Queued {
         format!("Queued for {to}. It arrives {}.", sent.delivery)
-    } else if sent.to.id.starts_with(PERSON) {
+    } else if sent.to.id.caller_kind().is_person() {
         format!("Sent to {to}.")
     } else {
         format!("Sent to {to}. It arrives {}.", sent.delivery)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use nexus_contract::CallerId as _;
 use nexus_contract::conversations::PeersOutput;
 use nexus_contract::http::PATH_PEERS;
 
@@ -42,7 +43,7 @@ impl AgentNames {
 
     /// Returns the name of an agent, or else its id with the session shortened by [`short_id`].
     pub(crate) fn label(&self, id: &str, listed: &[&str]) -> String {
-        match (self.get(id), id.split_once(':')) {
+        match (self.get(id), id.caller_kind().conversation()) {
             (Some(name), _) => name.to_owned(),
             (None, Some((kind, session))) => format!("{kind}:{}", short_id(session, listed)),
             (None, None) => id.to_owned(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nexus_contract::CallerId as _;
 use nexus_contract::usage::{Cost, DAYS, Grouping, PATH_USAGE, UsageReport, UsageRow};
 use nexus_node_config::value;
 use nexus_rt::boxed;
@@ -84,7 +85,8 @@ pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Returns the name of each row's agent, or else its short id.
 fn agent_labels(rows: &[UsageRow], names: &AgentNames) -> Vec<String> {
-    let ids: Vec<&str> = rows.iter().filter_map(|row| Some(row.name.split_once(':')?.1)).collect();
+    let ids: Vec<&str> =
+        rows.iter().filter_map(|row| Some(row.name.caller_kind().conversation()?.1)).collect();
     rows.iter().map(|row| names.label(&row.name, &ids)).collect()
 }
 

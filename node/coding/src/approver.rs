@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_contract::approvals::{AnswerRequest, ApprovalView};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::AccessRequestView;
-use nexus_contract::{ApiError, ErrorCode, Hint, Reason, limits};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Reason, limits};
 use nexus_domain::agents::{self, Approval};
 use nexus_domain::command::agents::{AgentCommand, Level, Verdict};
 use nexus_domain::conversations::{caller_row, shown_address};
@@ -93,7 +92,7 @@ impl Approver {
     /// If the local state cannot be read.
     pub fn pending_approvals(&self, by: &str) -> Result<Vec<ApprovalView>, ApiError> {
         let own = self.context.cluster.node();
-        let person = Some(by).filter(|by| by.starts_with(PERSON));
+        let person = Some(by).filter(|by| by.caller_kind().is_person());
         let read = self.context.cluster.read_local(|view| {
             let machines = Machines::load(view)?;
             let mut found = Vec::new();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::command::agents::Grantee;
 use nexus_domain::conversations;
 use nexus_node_core::{Context, errors};
@@ -83,8 +83,8 @@ impl Grants {
         let configured =
             control.configured.iter().cloned().filter_map(|(who, may)| Grant::new(who, may));
         grants.extend(configured.map(|grant| {
-            let any_machine =
-                grant.who.starts_with(PERSON) && control.parse_bound_person(&grant.who).is_none();
+            let any_machine = grant.who.caller_kind().is_person()
+                && control.parse_bound_person(&grant.who).is_none();
             Grant { in_settings: true, any_machine, ..grant }
         }));
         Ok(GrantList { grants, requests: control.pending_requests() })
@@ -164,7 +164,7 @@ impl Grants {
         if lower == EVERYBODY {
             return Ok(Grantee::Everybody);
         }
-        if lower.starts_with(PERSON) {
+        if lower.caller_kind().is_person() {
             // Beside older members, a known person such as `person:root@desk` stays unbound.
             let known =
                 self.context.cluster.read_local(|view| conversations::caller_row(view, &lower));

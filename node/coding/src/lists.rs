@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_contract::agents::{AgentKind, Hit, Session, SessionStatus};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{AgentMachine, AgentsView, SearchResult, SessionList};
-use nexus_contract::{ApiError, Reason};
+use nexus_contract::{ApiError, CallerId as _, Reason};
 use nexus_domain::{NodeId, agents};
 use nexus_node_core::Context;
 use nexus_node_format::time;
@@ -236,7 +235,8 @@ impl ClusterLists {
                 let (id, copies) = (filter.id.as_deref(), &self.copies);
                 let mut copied = copies.sessions_from(&member.name, id);
                 // An agent's id also matches the earlier session that it has left.
-                let is_found = !copied.is_empty() && id.is_some_and(|id| id.contains(':'));
+                let is_found =
+                    !copied.is_empty() && id.is_some_and(|id| id.caller_kind().is_conversation());
                 response
                     .sessions
                     .retain(|session| !is_found && session.id.starts_with(without_prefix(id)));
@@ -278,7 +278,7 @@ impl ClusterLists {
     /// Returns whether the log permits a caller to read all agents of another machine.
     fn may_read(&self, machine: NodeId, by: &str) -> bool {
         let (own, person) =
-            (self.context.cluster.node(), Some(by).filter(|by| by.starts_with(PERSON)));
+            (self.context.cluster.node(), Some(by).filter(|by| by.caller_kind().is_person()));
         let now = self.context.clock.wall_millis();
         let level = self
             .context

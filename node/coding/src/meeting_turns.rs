@@ -13,8 +13,8 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_agents::runs::Runs;
-use nexus_contract::agents::Purpose;
-use nexus_contract::agents::{AgentKind, PermissionMode};
+use nexus_contract::CallerId as _;
+use nexus_contract::agents::{AgentKind, PermissionMode, Purpose};
 use nexus_contract::rights::Terms;
 use nexus_domain::command::meetings::TurnAnswer;
 use nexus_domain::command::{Room, Status};
@@ -22,7 +22,7 @@ use nexus_domain::limits::moderation::DRAFTS_MAX;
 use nexus_domain::limits::profiles::FAILURE_CHARS_MAX;
 use nexus_domain::meetings::{self, Member, Turn};
 use nexus_domain::{Command, Event, Fault, MeetingCommand, NodeId, Read, Rule};
-use nexus_domain::{conversations, people, profiles, rooms, tasks};
+use nexus_domain::{conversations, people, rooms, tasks};
 use nexus_node_core::{Context, errors};
 use nexus_raft::Hint;
 use nexus_rt::boxed;
@@ -100,7 +100,7 @@ impl MeetingTurns {
     /// Returns whether a member is a profile, or an agent that nexus has started.
     fn can_start(&self, Member { id, session, .. }: &Member) -> bool {
         let row = self.context.cluster.read_local(|view| conversations::caller_row(view, id));
-        id.starts_with(profiles::PREFIX)
+        id.caller_kind().is_profile()
             || session.is_some()
             || row.ok().flatten().is_some_and(|row| conversations::workspace_task(&row).is_some())
             || self.replies.last_run_of(id).is_some()
@@ -108,7 +108,7 @@ impl MeetingTurns {
 
     fn session_of(&self, member: &str) -> Option<(AgentKind, String)> {
         let session = self.context.presence.session_of(member);
-        let (agent, id) = session.split_once(':')?;
+        let (agent, id) = session.caller_kind().conversation()?;
         Some((agent.parse().ok()?, id.to_owned()))
     }
 
@@ -286,7 +286,7 @@ fn speaker<'a>(
     member: &'a Member,
     session: Option<&'a (AgentKind, String)>,
 ) -> Option<Speaker<'a>> {
-    let profile = member.id.strip_prefix(profiles::PREFIX).map(Speaker::Profile);
+    let profile = member.id.caller_kind().profile().map(Speaker::Profile);
     profile.or(session.map(|(agent, id)| Speaker::Session(*agent, id)))
 }
 

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use nexus_contract::agents::PermissionMode;
 use nexus_contract::coding::SendRequest;
-use nexus_contract::profiles::{PROFILE, ProfileList, ProfileRequest, ProfileView, TrustRequest};
+use nexus_contract::profiles::{ProfileList, ProfileRequest, ProfileView, TrustRequest};
 use nexus_contract::rights::Access;
-use nexus_contract::{ApiError, ErrorCode, Reason};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Reason};
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::command::profiles::{Host, ProfileSettings};
 use nexus_domain::profiles::{self, Author, Profile};
@@ -135,7 +135,7 @@ impl Profiles {
         requester: Requester<'_>,
         request: SendRequest,
     ) -> Result<SendRequest, ApiError> {
-        let Some(name) = request.agent.strip_prefix(PROFILE) else { return Ok(request) };
+        let Some(name) = request.agent.caller_kind().profile() else { return Ok(request) };
         let found = self.find(name).await;
         let profile = found.map_err(|error| error.with_reason(Reason::UnknownAgent))?;
         self.check_trusted(&profile, requester)?;
@@ -321,6 +321,6 @@ mod tests {
 
     #[test]
     fn runs_and_rooms_use_the_same_prefix() {
-        assert_eq!(PROFILE, profiles::PREFIX);
+        assert_eq!(nexus_contract::profiles::PROFILE, profiles::PREFIX);
     }
 }

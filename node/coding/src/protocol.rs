@@ -6,14 +6,12 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use nexus_agents::sessions::Listing;
 use nexus_agents::transfer::{Manifest, Offer};
-use nexus_contract::agents::Purpose;
-use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session};
-use nexus_contract::browsers::PERSON;
+use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run, Session};
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::{Access, RightsRequest, Terms};
 use nexus_contract::timeline::Anchor;
 use nexus_contract::usage::Grouping;
-use nexus_contract::{ApiError, Reason};
+use nexus_contract::{ApiError, CallerId as _, Reason};
 use nexus_domain::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -399,7 +397,7 @@ impl<'a> Requester<'a> {
     /// Returns whether the caller is a person. Runs started by agents are read-only unless a person
     /// approves more, so that an agent cannot escalate its permissions through another.
     pub(crate) fn is_person(&self) -> bool {
-        self.by.starts_with(PERSON)
+        self.by.caller_kind().is_person()
     }
 }
 

@@ -12,11 +12,10 @@ use std::time::Duration;
 
 use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
-use nexus_contract::agents::Purpose;
-use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run, RunStatus};
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::{Access, Terms};
-use nexus_contract::{ApiError, ErrorCode, Reason};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Reason};
 use nexus_domain::NodeId;
 use nexus_domain::command::Room;
 use nexus_domain::limits::profiles as limits;
@@ -137,7 +136,7 @@ impl Replies {
         } else if self.confirms_runs {
             "confirmOrders"
         } else if is_in_container
-            || agent.starts_with(profiles::PREFIX)
+            || agent.caller_kind().is_profile()
             || self.last_run_of(agent).is_some()
         {
             // It may work for a sender who has no permission of its own.

@@ -5,10 +5,9 @@
 use std::net::SocketAddr;
 
 use bytesize::ByteSize;
-use nexus_contract::browsers::PERSON;
 use nexus_contract::catalog::ToolSet;
-use nexus_contract::ids;
 use nexus_contract::validate::Violation;
+use nexus_contract::{CallerId as _, ids};
 
 /// Parses a non-negative integer.
 ///
@@ -99,7 +98,7 @@ pub fn node_name(text: &str) -> Result<String, String> {
 /// # Errors
 /// A message that says which values are valid.
 pub fn person(text: &str) -> Result<String, String> {
-    let name = text.strip_prefix(PERSON).unwrap_or(text).to_lowercase();
+    let name = text.caller_kind().person().unwrap_or(text).to_lowercase();
     crate::check_name(&name)?;
     Ok(name)
 }

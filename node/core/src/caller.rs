@@ -12,8 +12,8 @@ use nexus_contract::agents::AgentKind;
 use nexus_contract::board::Participant;
 use nexus_contract::chat::Identity;
 use nexus_contract::http::{self, ToolCall};
-use nexus_contract::ids;
 use nexus_contract::validate::Violation;
+use nexus_contract::{CallerId as _, ids};
 use nexus_domain::chat::CLUSTER;
 use nexus_domain::command::Client;
 use nexus_domain::people::address_of;
@@ -273,7 +273,7 @@ pub fn conversation_id(field: &str, agent: AgentKind, given: &str) -> Result<Str
 /// clients are reserved.
 fn other_conversation(named: &str) -> Result<String, Violation> {
     ids::check_session("conversation", named)?;
-    let (program, id) = named.split_once(':').unwrap_or_default();
+    let (program, id) = named.caller_kind().conversation().unwrap_or_default();
     if program.is_empty() || id.is_empty() || clients::client_of(named) != Client::Other {
         let reserved = clients::reserved_names();
         let what = format!("is {named}; give PROGRAM:ID, with a PROGRAM other than {reserved}");

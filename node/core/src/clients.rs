@@ -8,7 +8,7 @@
 //! notices, tasks and meetings. The one exception is `listen`: see [`check_can_listen`].
 
 use nexus_contract::agents::AgentKind;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::command::Client;
 use nexus_vendors::hooks::IdentitySource;
 
@@ -23,12 +23,12 @@ pub fn log_client(agent: AgentKind) -> Client {
 
 /// Returns the log's name for the client of a caller. Only the ids of conversations have a colon.
 pub fn client_of(id: &str) -> Client {
-    id.split_once(':').map_or(Client::Instance, |(prefix, _)| client_of_prefix(prefix))
+    id.caller_kind().conversation().map_or(Client::Instance, |(prefix, _)| client_of_prefix(prefix))
 }
 
 /// Returns the agent of a conversation, if that agent has hooks.
 pub fn agent_with_hooks(id: &str) -> Option<AgentKind> {
-    Some(nexus_vendors::hooks_by_id(id.split_once(':')?.0)?.info().agent)
+    Some(nexus_vendors::hooks_by_id(id.caller_kind().program()?)?.info().agent)
 }
 
 /// Returns whether a caller is a conversation of an agent with hooks.

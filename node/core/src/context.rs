@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use nexus_contract::browsers::PERSON;
-use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, ReadMarks};
 use nexus_domain::command::{Client, ConversationCommand};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::{Actor, Command, Fault, Rejection, Reply, requests};
@@ -299,7 +299,7 @@ impl Context {
 
     /// Gives a newly registered person their own name, unless it is taken.
     pub(crate) async fn name_person(&self, caller: &Caller, registered: &Reply) {
-        let Some(own) = caller.id.strip_prefix(PERSON) else { return };
+        let Some(own) = caller.id.caller_kind().person() else { return };
         let Reply::Registered { name, .. } = registered else { return };
         // Any other name was set explicitly.
         if !name.starts_with(PERSON.trim_end_matches(':')) {

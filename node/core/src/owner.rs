@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use nexus_contract::ApiError;
 use nexus_contract::browsers::PERSON;
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, NodeId, Rule, cluster};
 use nexus_raft::{Hint, Request};
@@ -43,7 +43,7 @@ pub async fn wait_after_join(context: &Context) -> Option<String> {
     context.cluster.ready(JOIN_TIMEOUT).await;
     tokio::time::timeout(JOIN_TIMEOUT, claim(context)).await.ok()?.ok()?;
     let owner = recorded(context, context.cluster.node())?;
-    owner.strip_prefix(PERSON).map(str::to_owned)
+    owner.caller_kind().person().map(str::to_owned)
 }
 
 /// Claims an owner once the cluster records owners, and keeps the data folder's copy current.
@@ -91,6 +91,8 @@ async fn propose(context: &Context, command: ClusterCommand) -> Result<(), ApiEr
 /// Copies the recorded owner to the data folder.
 fn save(context: &Context) -> Result<(), ApiError> {
     let owner = recorded(context, context.cluster.node());
-    let Some(name) = owner.as_deref().and_then(|id| id.strip_prefix(PERSON)) else { return Ok(()) };
+    let Some(name) = owner.as_deref().and_then(|id| id.caller_kind().person()) else {
+        return Ok(());
+    };
     nexus_node_config::owner::save(&context.data, name).map_err(ApiError::internal)
 }

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use nexus_contract::CallerId as _;
 use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
 use nexus_contract::board::{Participant, Risk, Situation, Work};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
 use nexus_contract::inbox::{Headline, Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
@@ -78,7 +78,7 @@ fn group_confirmations(all: &mut Vec<(Item, Subject<'_>)>) {
         if let Subject::Task(task) = subject
             && item.kind == ItemKind::Confirmation
             && !item.is_plan
-            && !task.created_by.starts_with(PERSON)
+            && !task.created_by.caller_kind().is_person()
         {
             by_author.entry(&task.created_by).or_default().push((item, task));
         } else {

@@ -1,6 +1,7 @@
 //! The names under which people and models see senders.
 
-use nexus_contract::browsers::PERSON;
+use nexus_contract::CallerId as _;
+
 pub use nexus_domain::chat::CLUSTER;
 pub use nexus_domain::tokens::token_of;
 
@@ -16,7 +17,7 @@ pub fn shown_name<'a>(id: &'a str, name: &'a str) -> &'a str {
     if id == CLUSTER {
         return PRODUCT;
     }
-    let name = if name.is_empty() { id.strip_prefix(PERSON).unwrap_or(id) } else { name };
+    let name = if name.is_empty() { id.caller_kind().person().unwrap_or(id) } else { name };
     [name, id].into_iter().find(|it| !it.eq_ignore_ascii_case(PRODUCT)).unwrap_or(LOOKALIKE)
 }
 

@@ -1,7 +1,7 @@
 //! The owner, check and history of a task as text, shared by the web UI and the command line.
 
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{Check, Happened, Overlap, Participant, Placement, Stage, Step, Work};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
 use nexus_domain::command::repos;
@@ -60,7 +60,7 @@ pub fn short_commit(commit: &str) -> &str {
 
 /// Returns the name of an agent that a worker started; its kind, such as `codex`, if it has none.
 pub fn started_agent_name(agent: &Participant) -> &str {
-    match agent.id.split_once(':') {
+    match agent.id.caller_kind().conversation() {
         Some((kind, _session)) if agent.name == agent.id => kind,
         Some(_) | None => shown_name(&agent.id, &agent.name),
     }
@@ -82,7 +82,7 @@ pub fn summary_heading(task: &Task, work: &Work) -> &'static str {
     if task.plan.is_some() && task.stage() == Stage::Done {
         return "The combined answer";
     }
-    let is_person = work.owner.as_ref().is_some_and(|owner| owner.id.starts_with(PERSON));
+    let is_person = work.owner.as_ref().is_some_and(|owner| owner.id.caller_kind().is_person());
     if is_person { "The assignee's summary" } else { "The agent's summary" }
 }
 
@@ -150,7 +150,7 @@ pub fn step_author(name: &str, step: &Step) -> String {
 pub fn name_with_machine(id: &str, name: &str, machine: Option<&str>) -> String {
     match machine {
         // The name of an agent often has an @ already.
-        Some(machine) if !id.starts_with(PERSON) => format!("{name} ({machine})"),
+        Some(machine) if !id.caller_kind().is_person() => format!("{name} ({machine})"),
         Some(machine) if !name.ends_with(&format!("@{machine}")) => format!("{name}@{machine}"),
         Some(_) | None => name.to_owned(),
     }

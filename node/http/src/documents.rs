@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
-use nexus_contract::browsers::PERSON;
+use nexus_contract::CallerId as _;
 use nexus_node_config::check_name;
 use nexus_node_tools::content::documents;
 use serde_json::{Map, Value};
@@ -21,7 +21,7 @@ pub(super) async fn delete(
     Query(ByPerson { by }): Query<ByPerson>,
 ) -> Result<Json<Map<String, Value>>, ErrorResponse> {
     let id = path_segment(id, "the document's id")?;
-    if by.strip_prefix(PERSON).is_none_or(|name| check_name(name).is_err()) {
+    if by.caller_kind().person().is_none_or(|name| check_name(name).is_err()) {
         return Err(bad_query("by does not name a person: give by=person:NAME").into());
     }
     Ok(Json(documents::delete_document(&shared.node.context, &by, id).await?))

@@ -6,11 +6,10 @@
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use nexus_contract::board::{Action, Board};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::coding_tool::CodingAgents;
 use nexus_contract::http::ToolCall;
 use nexus_contract::tasks::{TaskStatus, UpdateTask};
-use nexus_contract::{ApiError, ErrorCode, Tool as _, validate};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Tool as _, validate};
 use nexus_domain::tasks;
 use nexus_node_core::Context;
 use nexus_node_tools::work::tasks::parse_task_id;
@@ -29,7 +28,7 @@ pub(super) fn has_token(headers: &HeaderMap) -> bool {
 /// # Errors
 /// `unauthorized` if the call needs the token.
 pub(super) fn check(call: &ToolCall) -> Result<(), ApiError> {
-    let names_person = |id: &str| id.trim().to_ascii_lowercase().starts_with(PERSON);
+    let names_person = |id: &str| id.trim().to_ascii_lowercase().caller_kind().is_person();
     if call.conversation.as_deref().is_some_and(names_person) {
         return Err(needs_token("acting as a person"));
     }

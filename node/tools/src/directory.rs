@@ -5,11 +5,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use nexus_contract::ApiError;
 use nexus_contract::agents::{Run, RunStatus, Session, SessionStatus};
 use nexus_contract::coding::SessionList;
 use nexus_contract::conversations::{Profile, Program, Status};
 use nexus_contract::directory::{ListedAgent, State};
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::TaskId;
 use nexus_domain::conversations::{CallerRow, caller_row};
 use nexus_domain::tasks::{self, Stage};
@@ -289,7 +289,7 @@ pub fn is_live(run: &Run) -> bool {
 }
 
 fn unknown(id: &str) -> Agent {
-    let kind = id.split(':').next().unwrap_or_default().to_owned();
+    let kind = id.caller_kind().program().unwrap_or(id).to_owned();
     Agent {
         id: id.to_owned(),
         name: kind.clone(),

@@ -5,6 +5,7 @@ mod summary;
 use std::collections::BTreeMap;
 
 use nexus_contract::ApiError;
+use nexus_contract::CallerId as _;
 use nexus_contract::chat::GLOBAL;
 use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RefusedTask, RepositoryAlert};
 use nexus_domain::command::Room;
@@ -182,7 +183,9 @@ pub fn message_item(message: &DirectMessageView) -> Item {
     let item = inbox::item(ItemKind::Message, key, message.text.as_deref().unwrap_or_default());
     let link = match message.room.as_deref().zip(message.room_message) {
         Some((room, id)) => mention_link(room, id),
-        None if message.with.contains(':') => link(&["chat", "with", &message.with]),
+        None if message.with.caller_kind().is_conversation() => {
+            link(&["chat", "with", &message.with])
+        }
         None => item.link.clone(),
     };
     Item {

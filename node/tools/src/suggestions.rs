@@ -1,9 +1,8 @@
 //! "Did you mean" for calls that name an agent, person, room, meeting, document or project that
 //! does not exist. Suggestions come from the local state, and never change an error's code.
 
-use nexus_contract::browsers::PERSON;
 use nexus_contract::tool::Tool as _;
-use nexus_contract::{ApiError, ErrorCode, Hint, mail};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, mail};
 use nexus_domain::command::Status;
 use nexus_domain::{Fault, Read, conversations, documents, meetings, projects, rooms};
 use nexus_node_core::{Call, Context};
@@ -47,7 +46,10 @@ impl GivenNames {
     pub(crate) fn of(args: &Value) -> Self {
         let given = ARGUMENTS.into_iter().filter_map(|(argument, field, kind)| {
             // A value with a colon is the id of an agent, not a name.
-            let name = args.get(argument)?.as_str().filter(|name| !name.contains(':'))?;
+            let name = args
+                .get(argument)?
+                .as_str()
+                .filter(|name| !name.caller_kind().is_conversation())?;
             Some((field, kind, name.to_owned()))
         });
         Self(given.collect())
@@ -100,7 +102,7 @@ pub(crate) fn participants(state: &dyn Read, except: Option<&str>) -> Result<Vec
     let mut known = Vec::new();
     for row in rows.filter(|row| except != Some(row.id.as_str())) {
         // A person can always be reached by name, but an agent only while it is online.
-        if let Some(person) = row.id.strip_prefix(PERSON) {
+        if let Some(person) = row.id.caller_kind().person() {
             known.push(person.to_owned());
         } else if row.status != Status::Offline {
             let address = conversations::shown_address(state, &row)?;

@@ -11,12 +11,11 @@ use std::collections::BTreeMap;
 pub(crate) use approval::approval_card;
 use maud::{Markup, html};
 use nexus_contract::approvals::ApprovalView;
-use nexus_contract::browsers::PERSON;
 use nexus_contract::consent::Answer;
 use nexus_contract::inbox::{Headline, Item, ItemKind, Pending};
 use nexus_contract::mail::{Read, ReadInput};
 use nexus_contract::rights::Access;
-use nexus_contract::{ApiError, board, limits};
+use nexus_contract::{ApiError, CallerId as _, board, limits};
 use nexus_node_format::inbox::{Subject, entries, one_line, rank};
 use nexus_node_format::time;
 use nexus_node_tools::inbox::{Inbox, message_item};
@@ -354,7 +353,7 @@ fn recently_answered(visit: &Visit<'_>) -> Result<Markup, ApiError> {
                             span.row-title { (text(&event.target)) }
                             span.row-detail { (text(&detail)) }
                             span.row-meta {
-                                @if event.actor.starts_with(PERSON) {
+                                @if event.actor.caller_kind().is_person() {
                                     (visit.name_of(&event.actor))
                                 }
                                 (ui::time(&time::text(event.at)))

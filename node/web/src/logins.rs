@@ -9,7 +9,7 @@ use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
 use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PERSON};
 use nexus_contract::http::{Done, InviteRequest, NewInvite};
-use nexus_contract::{ApiError, ErrorCode, Violation, ids};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Violation, ids};
 use nexus_node_admin::invites;
 use nexus_node_config::check_name;
 use nexus_node_format::time;
@@ -173,7 +173,7 @@ pub(super) async fn revoke(
 fn check_person(person: &str) -> Result<(), ApiError> {
     let invalid = |violation| ApiError::invalid_arguments("browsers", violation);
     ids::check_session("person", person).map_err(invalid)?;
-    let name = person.strip_prefix(PERSON).unwrap_or_default();
+    let name = person.caller_kind().person().unwrap_or_default();
     check_name(name).map_err(|expected| {
         invalid(Violation::new("person", format!("is not {PERSON}NAME; {expected}")))
     })

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use maud::{Markup, html};
-use nexus_contract::browsers::PERSON;
+use nexus_contract::CallerId as _;
 use nexus_contract::http::ToolCall;
 use nexus_contract::inbox::Item;
 use nexus_contract::tasks::Task;
@@ -97,7 +97,7 @@ impl<'a> Visit<'a> {
 
     /// Returns the person's name.
     pub(crate) fn name(&self) -> &'a str {
-        self.person.strip_prefix(PERSON).unwrap_or(self.person)
+        self.person.caller_kind().person().unwrap_or(self.person)
     }
 
     /// Returns the address for rate limiting. It is loopback, so only the person's own limit
@@ -136,7 +136,7 @@ impl<'a> Visit<'a> {
     /// Renders the name for an id. An unregistered person has no page to link to.
     pub(crate) fn name_of(&self, id: &str) -> Markup {
         let name = display_name(&self.node().context, id);
-        if name == id && id.starts_with(PERSON) {
+        if name == id && id.caller_kind().is_person() {
             return html! { span.name { (ui::text(shown_name(id, ""))) } };
         }
         ui::name(id, &name)

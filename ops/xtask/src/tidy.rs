@@ -1,5 +1,6 @@
 //! The list of tidy rules.
 
+mod callers;
 mod data;
 mod docs;
 mod layers;
@@ -18,7 +19,7 @@ pub(crate) const COLUMNS_MAX: usize = 100;
 /// Returns the findings of all rules, sorted by path and line.
 #[must_use]
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    let rules: [fn(&Tree) -> Vec<Finding>; 14] = [
+    let rules: [fn(&Tree) -> Vec<Finding>; 15] = [
         text::sizes,
         text::leftovers,
         text::ignored_tests,
@@ -33,6 +34,7 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         docs::pages_and_limits,
         security::check,
         versions::check,
+        callers::check,
     ];
     let mut findings: Vec<Finding> = rules.iter().flat_map(|rule| rule(tree)).collect();
     findings.sort();

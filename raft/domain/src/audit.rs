@@ -25,7 +25,7 @@ use crate::limits::audit::{
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{AUDIT, REFUSALS, Table};
-use crate::{NodeId, RepoId, Rule, TaskId, cluster, people, repos, tasks, texts};
+use crate::{CallerId as _, NodeId, RepoId, Rule, TaskId, cluster, people, repos, tasks, texts};
 
 /// One record of the audit log. Its texts have no control characters.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -175,7 +175,7 @@ fn new_record(
     [action, subject, detail]: [&str; 3],
 ) -> Result<AuditRecord, Fault> {
     let line = |text: &str, max| texts::truncate(text, max).replace(char::is_control, " ");
-    let by = match by.strip_prefix(people::PERSON) {
+    let by = match by.caller_kind().person() {
         Some(name) => name.into(),
         None => people::name_of(context.state, by)?,
     };

@@ -31,11 +31,12 @@ use crate::store::{Direction, Fault, Read};
 use crate::tables::{self, BROADCAST_ORDER, BROADCASTS, BUS_AGENTS};
 use crate::tasks::{self, Stage};
 use crate::{
-    Epoch, TaskId, chat, conversations, decisions, meetings, names, people, reminders, tally, texts,
+    CallerId as _, Epoch, TaskId, chat, conversations, decisions, meetings, names, people,
+    reminders, tally, texts,
 };
 
 /// The prefix of an agent's conversation id.
-pub const PREFIX: &str = "bus:";
+pub const PREFIX: &str = nexus_ids::callers::BUS;
 
 /// The maximum number of agents, since all of them are in one room. Further agents are refused.
 const AGENTS_MAX: usize = limits::MEETING_MEMBERS_MAX;
@@ -160,7 +161,7 @@ fn register(
     card: Option<&str>,
 ) -> Result<Reply, CommandError> {
     let id = &context.caller()?.id;
-    if !id.starts_with(PREFIX) {
+    if !id.caller_kind().is_bus() {
         return Err(Rejection::invalid("caller", "must begin with bus:").into());
     }
     texts::check_length("url", url, LINE_CHARS_MAX)?;
@@ -210,7 +211,7 @@ fn set_status(context: &mut Context<'_>, status: Status) -> Result<Reply, Comman
 
 fn open(context: &mut Context<'_>, room: &str, channel: &str) -> Result<Reply, CommandError> {
     let id = &context.caller()?.id;
-    if !id.starts_with(PREFIX) {
+    if !id.caller_kind().is_bus() {
         return rooms::open(context, room, channel).map(|()| Reply::Done);
     }
     own_agent(context)?;
@@ -229,7 +230,8 @@ fn close(context: &mut Context<'_>, room: &str) -> Result<Reply, CommandError> {
         return Err(Rejection::invalid("channel", "must be a named room").into());
     }
     meetings::end(context, room, "")?;
-    for member in rooms::members(context.state, room)?.iter().filter(|id| id.starts_with(PREFIX)) {
+    for member in rooms::members(context.state, room)?.iter().filter(|id| id.caller_kind().is_bus())
+    {
         tables::MEETING_MEMBERS.delete(context.state, (room, member))?;
         tables::NEWS_INDEX.delete_if_present(context.state, (member, room))?;
     }

@@ -30,7 +30,7 @@ use crate::command::{DueKind, Role};
 use crate::due::{self, Due};
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::tables::{self, Table};
-use crate::{NodeId, conversations, digest, events};
+use crate::{CallerId as _, NodeId, conversations, digest, events};
 
 /// Returns the violated invariants, one sentence each.
 ///
@@ -104,7 +104,8 @@ fn conversations(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault>
             found.push(format!("conversation {id}: its row says {}", conversation.id));
         }
         let key = (conversation.last_active_tick, id.as_str());
-        let is_apart = !id.contains(':') && tables::INSTANCE_ACTIVITY.has(state, key)?;
+        let is_apart =
+            !id.caller_kind().is_conversation() && tables::INSTANCE_ACTIVITY.has(state, key)?;
         if !is_apart && !tables::ACTIVITY.has(state, key)? {
             found.push(format!("conversation {id}: is not in the index of activity"));
         }

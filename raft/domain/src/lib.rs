@@ -151,7 +151,7 @@ pub use compat::versions::{
 };
 pub use entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 pub use event::Event;
-pub use nexus_ids::{CommitId, Epoch, NodeId, RepoId, TaskId};
+pub use nexus_ids::{CallerId, CallerKind, CommitId, Epoch, NodeId, RepoId, TaskId};
 pub use problem::{Cause, Problem};
 pub use rejection::Rejection;
 pub use reply::Reply;

@@ -19,7 +19,9 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
-use crate::{NodeId, Rule, cluster, consent, conversations, people, tally, texts, visits};
+use crate::{
+    CallerId as _, NodeId, Rule, cluster, consent, conversations, people, tally, texts, visits,
+};
 
 /// A person's webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -247,7 +249,7 @@ fn check_machine(context: &Context<'_>, person: &str) -> Result<(), CommandError
         && let Some(own) = people::own_machine(context.state, person)?
         && !consent::trusts(context.state, own, context.node)?
     {
-        let name = person.strip_prefix(people::PERSON).unwrap_or(person);
+        let name = person.caller_kind().person().unwrap_or(person);
         let own = cluster::display_name(context.state, own)?;
         let sender = cluster::display_name(context.state, context.node)?;
         let what = format!(

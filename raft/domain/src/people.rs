@@ -9,15 +9,15 @@ use crate::conversations::{CallerRow, by_address, caller_row, shown_address};
 use crate::entry::Actor;
 use crate::rejection::{EntityKind, Rejection};
 use crate::store::{Fault, Read};
-use crate::{NodeId, profiles, tables};
+use crate::{CallerId as _, NodeId, tables};
 
 /// The prefix of a person's id.
-pub(crate) const PERSON: &str = "person:";
+pub(crate) const PERSON: &str = nexus_ids::callers::PERSON;
 
 /// Returns whether an id is that of a person's conversation.
 #[must_use]
 pub fn is_person(id: &str) -> bool {
-    id.strip_prefix(PERSON).is_some_and(|name| !name.is_empty())
+    id.caller_kind().person().is_some_and(|name| !name.is_empty())
 }
 
 /// Returns the id of the person who sent a command, or a refusal if the sender is not a person.
@@ -46,7 +46,7 @@ pub(crate) fn own_machine(state: &dyn Read, person: &str) -> Result<Option<NodeI
 /// Finds a conversation or person by id or address. A person's name also resolves while they are
 /// offline.
 pub(crate) fn find(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fault> {
-    if name.contains(':') {
+    if name.caller_kind().is_conversation() {
         return caller_row(state, name);
     }
     let lowercase = name.to_ascii_lowercase();
@@ -78,7 +78,7 @@ pub(crate) fn resolve(
 /// A fault if the state cannot be read.
 pub fn address_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
     match caller_row(state, id)? {
-        Some(row) if !row.name.is_empty() && !id.starts_with(profiles::PREFIX) => {
+        Some(row) if !row.name.is_empty() && !id.caller_kind().is_profile() => {
             shown_address(state, &row)
         }
         Some(_) | None => name_of(state, id),
@@ -91,7 +91,7 @@ pub fn address_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
 /// A fault if the state cannot be read.
 pub fn name_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
     let name = caller_row(state, id)?.map(|row| row.name).filter(|name| !name.is_empty());
-    if let Some(profile) = id.strip_prefix(profiles::PREFIX)
+    if let Some(profile) = id.caller_kind().profile()
         && tables::PROFILES.has(state, profile)?
     {
         return Ok(profile.into());

@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// The prefix of the id under which a profile posts and reviews. No client can register such an id.
-pub const PREFIX: &str = "profile:";
+pub const PREFIX: &str = nexus_ids::callers::PROFILE;
 
 /// A profile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

@@ -6,11 +6,14 @@
 
 extern crate alloc;
 
+pub mod callers;
+
 use alloc::string::String;
 use core::fmt;
 use core::ops::Deref;
 use core::str::FromStr;
 
+pub use callers::{CallerId, CallerKind};
 use minicbor::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use nexus_contract::CallerId as _;
 use nexus_contract::agents::AgentKind;
-use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::AgentMachine;
 use nexus_contract::colleagues::{MachinePermissions, PATH_PERMISSIONS, PermissionList};
 use nexus_contract::consent::{ConsentList, PATH_CONSENT};
@@ -123,7 +123,7 @@ pub(super) fn describe_end(grant: &Grant) -> String {
 pub(super) fn warn_ineffective(list: &GrantList, machines: &[AgentMachine], out: &mut Out) {
     for Grant { who, terms, .. } in list.grants.iter().filter(|grant| grant.in_settings) {
         let is_known = machines.iter().any(|machine| machine.name.eq_ignore_ascii_case(who));
-        if !is_known && who != "all" && !who.starts_with(PERSON) {
+        if !is_known && who != "all" && !who.caller_kind().is_person() {
             out.warning(&format!("agentRights in settings.json names an unknown machine: {who}"));
         }
         for folder in terms.folders.iter().filter(|folder| !Path::new(folder).is_dir()) {
@@ -233,7 +233,7 @@ async fn grant(
 fn is_person_without_grant(list: &PermissionList, who: &str) -> bool {
     let who = who.to_lowercase();
     let mut grants = list.unbound.iter().chain(list.machines.iter().flat_map(|it| &it.grants));
-    who.starts_with(PERSON)
+    who.caller_kind().is_person()
         && !list.machines.is_empty()
         && !grants.any(|grant| grant.who.to_lowercase().starts_with(&who))
 }

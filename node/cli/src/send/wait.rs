@@ -6,12 +6,11 @@
 
 use std::time::Duration;
 
-use nexus_contract::browsers::PERSON;
 use nexus_contract::conversations::{Peers, PeersOutput, Status};
 use nexus_contract::http::ToolCall;
 use nexus_contract::mail::{DirectMessage, Read, ReadInput, Receipt, SentOutput};
 use nexus_contract::receipts::{Receipts, ReceiptsInput};
-use nexus_contract::{ApiError, ErrorCode, Hint, Tool as _};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Tool as _};
 use nexus_node_format::names::shown_name;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -83,7 +82,7 @@ impl<'a> Wait<'a> {
     pub(super) fn new(person: &'a PersonArgs, local: &'a LocalArgs, sent: &'a SentOutput) -> Self {
         let delay = if sent.state == Receipt::Queued {
             Delay::Queued
-        } else if sent.to.id.starts_with(PERSON) {
+        } else if sent.to.id.caller_kind().is_person() {
             Delay::Person
         } else {
             Delay::Agent { status: sent.to.status, has_read: false }
@@ -150,7 +149,7 @@ impl<'a> Wait<'a> {
             self.delay = Delay::Queued;
         } else if result.get("stale") == Some(&Value::Bool(true)) {
             self.delay = Delay::NoMajority;
-        } else if receipt.to.starts_with(PERSON) {
+        } else if receipt.to.caller_kind().is_person() {
             self.delay = Delay::Person;
         } else if self.next_status_at <= Instant::now() {
             self.delay = self.agent_delay(receipt.to, receipt.state).await?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use nexus_agents::repos::{Visits, is_state_folder, is_worktree};
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{Stage, Work};
 use nexus_contract::tasks::Task;
 use serde_json::json;
@@ -43,7 +44,8 @@ pub(super) async fn run(
     let Some(Work { started_on: Some(machine), owner, .. }) = &task.board else {
         return Err(anyhow!("task {id} has no workspace, because no worker has started it").into());
     };
-    let session = owner.as_ref().and_then(|owner| owner.id.split_once(':')).map(|(_, id)| id);
+    let session =
+        owner.as_ref().and_then(|owner| owner.id.caller_kind().conversation()).map(|(_, id)| id);
     if args.session {
         let session = session.with_context(|| format!("the agent of task {id} has not started"))?;
         let machine = MachineArgs { on: Some(machine.clone()), ..MachineArgs::here(caller) };

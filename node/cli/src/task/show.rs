@@ -1,9 +1,9 @@
 //! Prints tasks and lists of tasks.
 
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{
     Action, Board, BoardInput, BoardOutput, Code, Participant, Situation, Stage, Work,
 };
-use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
@@ -90,8 +90,9 @@ fn owner(task: &Task) -> Option<String> {
 
 /// Returns the name of a person or an agent; the agent's kind, such as `codex`, if it has none.
 fn participant_name(who: &Participant) -> &str {
-    let is_unnamed = who.name == who.id && !who.id.starts_with(PERSON);
-    let kind = who.id.split_once(':').filter(|_| is_unnamed).map(|(kind, _session)| kind);
+    let is_unnamed = who.name == who.id && !who.id.caller_kind().is_person();
+    let kind =
+        who.id.caller_kind().conversation().filter(|_| is_unnamed).map(|(kind, _session)| kind);
     shown_name(&who.id, kind.unwrap_or(who.name.as_str()))
 }
 

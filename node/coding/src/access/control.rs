@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use nexus_contract::agents::{AgentKind, Run};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, AccessRequestView, Terms};
-use nexus_contract::{ApiError, Hint, Reason};
+use nexus_contract::{ApiError, CallerId as _, Hint, Reason};
 use nexus_domain::command::agents::Grantee;
 use nexus_domain::{NodeId, agents, cluster, consent};
 use nexus_node_core::Context;
@@ -74,7 +73,7 @@ impl AccessControl {
         if requester.node == own {
             return Ok(Permissions::all());
         }
-        let person = Some(requester.by).filter(|by| by.starts_with(PERSON));
+        let person = Some(requester.by).filter(|by| by.caller_kind().is_person());
         let read_error = |error: ReadError| ApiError::internal(error);
         let member = self.cluster.read_local(|view| cluster::member(view, requester.node));
         if member.map_err(read_error)?.is_none() {
@@ -149,7 +148,7 @@ impl AccessControl {
             let member = members.iter().find(|it| it.name.eq_ignore_ascii_case(machine))?;
             Some(Grantee::PersonAt(person.to_owned(), member.id))
         };
-        word.match_indices('@').filter(|_| word.starts_with(PERSON)).find_map(bound)
+        word.match_indices('@').filter(|_| word.caller_kind().is_person()).find_map(bound)
     }
 
     /// Returns the requester's permissions if they include one of `any`, or if `any` is empty.

@@ -15,7 +15,7 @@ use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
 use nexus_contract::approvals::{AskAnswer, AskCall, QUESTION_TOOL};
 use nexus_contract::hook::WAIT_SECONDS;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::command::agents::{AgentCommand, End, Level, Verdict};
 use nexus_domain::{NodeId, agents};
 use nexus_node_core::Context;
@@ -318,7 +318,8 @@ impl Approvals {
         let approval =
             self.context.cluster.read_local(|view| agents::approval(view, node, id)).ok()??;
         let answer = approval.answer?;
-        let name = answer.by.split_once(':').map_or(answer.by.as_str(), |(_, name)| name);
+        let name =
+            answer.by.caller_kind().conversation().map_or(answer.by.as_str(), |(_, name)| name);
         let reply = dialog.replies.get(&answer.by);
         let reason = reply.and_then(|reply| reply.reason.as_deref());
         let decision = match answer.verdict {

@@ -1,9 +1,8 @@
 //! Lists this machine's grants and consents by the machine that has them.
 
-use nexus_contract::ApiError;
-use nexus_contract::browsers::PERSON;
 use nexus_contract::colleagues::{AllowedMeeting, MachinePermissions, PermissionList};
 use nexus_contract::rights::Grant;
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::{Fault, NodeId, Read, cluster, consent, meetings, people, repos};
 use nexus_node_core::errors;
 
@@ -44,7 +43,7 @@ fn collect(
         }
         let consented = tasks.iter().filter(|(_, source)| *source == member.id && !is_trusted);
         machines.push(MachinePermissions {
-            owner: member.owner.and_then(|id| Some(id.strip_prefix(PERSON)?.to_owned())),
+            owner: member.owner.and_then(|id| Some(id.caller_kind().person()?.to_owned())),
             grants: unbound.extract_if(.., |grant| is_bound_to(grant, &member.name)).collect(),
             machine: member.name,
             is_trusted,
@@ -77,5 +76,7 @@ fn sandboxed_repositories(state: &dyn Read, node: NodeId) -> Result<Vec<String>,
 fn is_bound_to(grant: &Grant, machine: &str) -> bool {
     let (who, machine) = (grant.who.to_lowercase(), machine.to_lowercase());
     who == machine
-        || (who.starts_with(PERSON) && !grant.any_machine && who.ends_with(&format!("@{machine}")))
+        || (who.caller_kind().is_person()
+            && !grant.any_machine
+            && who.ends_with(&format!("@{machine}")))
 }

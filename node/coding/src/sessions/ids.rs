@@ -1,7 +1,7 @@
 //! Session ids, with and without the prefix of their agent.
 
 use nexus_contract::agents::AgentKind;
-use nexus_contract::{ApiError, Reason};
+use nexus_contract::{ApiError, CallerId as _, Reason};
 
 /// Returns a session id with its agent prefix, as in `claude:ID`.
 pub(crate) fn session_key(agent: AgentKind, id: &str) -> String {
@@ -24,6 +24,6 @@ pub(crate) fn no_session_error(agent: AgentKind, id: &str) -> ApiError {
 
 /// Splits `claude:ID` into the agent and the session id.
 pub(crate) fn parse_session_key(conversation: &str) -> Option<(AgentKind, String)> {
-    let (agent, id) = conversation.split_once(':')?;
+    let (agent, id) = conversation.caller_kind().conversation()?;
     Some((agent.parse().ok()?, id.to_owned()))
 }

@@ -14,9 +14,9 @@ use nexus_adapter::{hook as client, process};
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
 use nexus_agents::terminals;
-use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, SessionStatus};
 use nexus_contract::hook::{HookAnswer, POST_TOOL_USE_FAILURE, Process};
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_rt::boxed;
@@ -93,7 +93,7 @@ impl TerminalState {
         let mut interrupts = nexus_rt::lock(&self.interrupts);
         interrupts.retain(|_, interrupt| interrupt.until > Instant::now());
         let by = &interrupts.get(session)?.by;
-        let name = by.split_once(':').map_or(by.as_str(), |(_, name)| name);
+        let name = by.caller_kind().conversation().map_or(by.as_str(), |(_, name)| name);
         Some(format!("{name} stopped this turn"))
     }
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use nexus_contract::browsers::PERSON;
+use nexus_contract::CallerId as _;
 use nexus_domain::{Fault, Read, TaskId, bodies, projects, tasks};
 use nexus_node_format::{attachments, to_u64};
 use nexus_raft::Cluster;
@@ -52,7 +52,7 @@ fn in_messages(state: &dyn Read, task: TaskId) -> Result<Vec<String>, Fault> {
     let mut names: Vec<String> = Vec::new();
     for step in tasks::steps(state, task) {
         let step = step?;
-        for name in attachments::names(&step.text).filter(|_| step.by.starts_with(PERSON)) {
+        for name in attachments::names(&step.text).filter(|_| step.by.caller_kind().is_person()) {
             if names.len() < attachments::COUNT_MAX && names.iter().all(|known| known != name) {
                 names.push(name.to_owned());
             }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use nexus_contract::CallerId as _;
 use nexus_contract::agents::{PermissionMode, Run};
 use nexus_domain::RepoId;
 use nexus_domain::command::board::{Evidence, Offer, Placement};
@@ -79,7 +80,7 @@ impl Attempt {
 
     /// Returns the agent and the id of the session that last worked on the task.
     pub(crate) fn session(&self) -> Option<(&str, &str)> {
-        self.assignment.work.owner.as_ref()?.split_once(':')
+        self.assignment.work.owner.as_ref()?.caller_kind().conversation()
     }
 
     pub(crate) fn title(&self) -> &str {

@@ -11,7 +11,7 @@
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::{HookCall, HookInput, WaitCall};
 use nexus_contract::http::{Caller, ToolCall};
-use nexus_contract::{ApiError, ErrorCode, Reason, ids};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Reason, ids};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::{agents, people, tokens};
 use nexus_raft::View;
@@ -178,7 +178,7 @@ impl Bearer {
 
     /// Like [`Self::session`], for a conversation that is claimed as `PROGRAM:ID`.
     fn conversation(&self, context: &Context, claimed: &str) -> Result<String, ApiError> {
-        let (program, id) = claimed.split_once(':').unwrap_or((claimed, ""));
+        let (program, id) = claimed.caller_kind().conversation().unwrap_or((claimed, ""));
         if RESERVED_PROGRAMS.iter().any(|reserved| reserved.eq_ignore_ascii_case(program.trim())) {
             return Err(self.not_own(claimed));
         }

@@ -1,7 +1,8 @@
 //! Resolves the recipients of queued messages, without a quorum.
 
+use nexus_contract::CallerId as _;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
-use nexus_domain::{Fault, bus, cluster, mail, meetings};
+use nexus_domain::{Fault, cluster, mail, meetings};
 use nexus_raft::View;
 
 use crate::context::Context;
@@ -33,7 +34,9 @@ pub(super) fn resolve_for_queue(
     };
     // The log refuses messages to oneself and to an instance, whose id has no colon. Agents of the
     // bus poll only the log.
-    let can_read = |id: &String| id != sender && id.contains(':') && !id.starts_with(bus::PREFIX);
+    let can_read = |id: &String| {
+        id != sender && id.caller_kind().is_conversation() && !id.caller_kind().is_bus()
+    };
     Ok(Some((address, reader.filter(can_read))))
 }
 

@@ -1,6 +1,7 @@
 //! The people who may approve a repository's tasks, written as `NAME@MACHINE`.
 
 use nexus_contract::ApiError;
+use nexus_contract::CallerId as _;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::repos::AddRequest;
 use nexus_domain::command::repos::Approver;
@@ -35,7 +36,7 @@ impl Registry {
 /// Returns approvers as `NAME@MACHINE`.
 pub(super) fn names(approvers: &[Approver], machines: &Machines) -> Vec<String> {
     let name = |Approver { person, node }: &Approver| {
-        format!("{}@{}", person.trim_start_matches(PERSON), machines.name(*node))
+        format!("{}@{}", person.caller_kind().person().unwrap_or(person), machines.name(*node))
     };
     approvers.iter().map(name).collect()
 }

@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use news::News;
 use nexus_adapter::hook as client;
+use nexus_contract::CallerId as _;
 use nexus_contract::hook::{ConversationHookStatus, HookAnswer, HookStatus, WaitKind};
 use nexus_domain::command::Status;
 use nexus_domain::conversations::caller_row;
@@ -327,7 +328,7 @@ impl Delivery {
         let ((announced, revision), turns) =
             self.with_state(id, |state| (state.announced(now), state.turns()));
         let session = self.presence.session_of(id);
-        let (agent, session) = session.split_once(':').unwrap_or_default();
+        let (agent, session) = session.caller_kind().conversation().unwrap_or_default();
         let news = self.cluster.read_local(|view| {
             // The copy that a moved session left behind must not consume its news.
             let holder = agents::session_owner(view, agent, session)?;

@@ -12,7 +12,7 @@ use nexus_contract::mail::{
     BroadcastInput, BroadcastOutput, DirectMessage, ReadInput, ReadOutput, Receipt, Recipient,
     ReplyInput, SendInput, Sender, SentOutput,
 };
-use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::rejection::EntityKind;
@@ -47,7 +47,7 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
     require_conversation(call)?;
     local_mail::confirm_reads(context, call);
     let SendInput { to, text, notify_when_idle, expects_reply, wake } = input;
-    if to.contains(':') {
+    if to.caller_kind().is_conversation() {
         context.wait_for_registration(&to).await;
     }
     let resolved =
@@ -428,7 +428,7 @@ async fn sent_output(
 /// Describes when a recipient with this status will see a message. Prompt delivery is promised only
 /// if the recipient has a waiter.
 fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'static str {
-    if reader.id.starts_with(PERSON) {
+    if reader.id.caller_kind().is_person() {
         return match status {
             Status::Listening => "at once: this person has the web UI open",
             Status::Idle | Status::Working | Status::Asleep | Status::Offline => {
@@ -437,7 +437,7 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
         };
     }
     match status {
-        Status::Listening if reader.id.starts_with(nexus_domain::bus::PREFIX) => {
+        Status::Listening if reader.id.caller_kind().is_bus() => {
             "within seconds: it polls for messages"
         }
         Status::Listening | Status::Idle | Status::Working if !clients::has_hooks(&reader.id) => {
@@ -466,7 +466,8 @@ fn resolve_ignoring_case(view: &View<'_>, to: &str) -> Result<Option<String>, Fa
     if caller_row(view, &person)?.is_some() {
         return Ok(Some(person));
     }
-    let known = conversations::peers(view, to.contains(':').then_some(0), usize::MAX)?;
+    let known =
+        conversations::peers(view, to.caller_kind().is_conversation().then_some(0), usize::MAX)?;
     let mut matching = known
         .into_iter()
         .filter(|row| row.id.to_lowercase() == given || row.name.to_lowercase() == given);
@@ -481,7 +482,7 @@ fn recipient(view: &View<'_>, row: &CallerRow) -> Result<Recipient, Fault> {
 /// Returns the error for an unknown recipient, with suggestions.
 async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, ApiError> {
     // Names never have a colon, and ids of conversations always do.
-    if to.contains(':') {
+    if to.caller_kind().is_conversation() {
         return Ok(errors::not_found("to", &format!("agent or person {to}"), Listing::AllPeers));
     }
     if let Ok(Some(task)) = context.cluster.read_local(|view| addresses::task_at(view, to)) {

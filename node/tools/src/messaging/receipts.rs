@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use nexus_contract::http::{ReceiptList, ReceiptView};
 use nexus_contract::mail::Receipt;
 use nexus_contract::receipts::ReceiptsInput;
-use nexus_contract::{ApiError, ErrorCode, Listing, ReadMarks, ids};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Listing, ReadMarks, ids};
 use nexus_domain::mail::{self, ReceiptState};
 use nexus_domain::{Fault, conversations, limits};
 use nexus_node_core::caller::CallerState;
@@ -73,7 +73,7 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
         return Err(bad_request(LIMIT_ERROR.to_owned()));
     }
     let mut senders = vec![query.of.clone()];
-    if !query.of.contains(':') {
+    if !query.of.caller_kind().is_conversation() {
         senders.extend(context.read(|view| conversations::holders(view, &query.of)).await?.value);
     }
     let queued: Vec<_> = senders.iter().flat_map(|id| context.outbox.of(id)).collect();

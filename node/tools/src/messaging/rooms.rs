@@ -1,8 +1,7 @@
 //! The `room` tool, for named rooms. The chat tools post and read their messages.
 
-use nexus_contract::browsers::PERSON;
 use nexus_contract::rooms::{Action, RoomView, RoomsInput, RoomsOutput};
-use nexus_contract::spelling;
+use nexus_contract::{CallerId as _, spelling};
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{Room, RoomCommand};
 use nexus_domain::rooms::{self, gates, mentions};
@@ -25,7 +24,7 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
             } else {
                 (Mode::Async, "A mention")
             };
-            let message = if call.known_caller().is_some_and(|it| it.id.starts_with(PERSON)) {
+            let message = if call.known_caller().is_some_and(|it| it.id.caller_kind().is_person()) {
                 format!("Joined room {name}.")
             } else {
                 format!("Joined room {name}. {what} wakes you.")

@@ -8,8 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use nexus_contract::ApiError;
-use nexus_contract::browsers::PERSON;
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::people::address_of;
 use nexus_domain::tokens::token_of;
@@ -150,8 +149,8 @@ impl Index {
             if let Some((to, envelope)) = mail::envelope(view, id)?
                 && envelope.subject.is_none()
                 && envelope.broadcast.is_none()
-                && !envelope.from.starts_with(PERSON)
-                && !to.starts_with(PERSON)
+                && !envelope.from.caller_kind().is_person()
+                && !to.caller_kind().is_person()
             {
                 self.threads.entry(sorted([envelope.from, to])).or_default().push(id);
             }

@@ -2,6 +2,7 @@
 //! queued prompt, and the reason for a failure.
 
 use maud::{Markup, html};
+use nexus_contract::CallerId as _;
 use nexus_contract::agents::{Run, RunStatus, Usage};
 use nexus_contract::timeline::{Content, Entry};
 use nexus_node_format::time;
@@ -58,7 +59,9 @@ pub(super) fn alone(visit: &Visit<'_>, run: &Run, path: &str) -> Markup {
 /// Renders a run. `written` are its entries in the transcript, if that has its prompt.
 fn render(visit: &Visit<'_>, run: &Run, written: Option<&[Entry]>, path: &str) -> Markup {
     let caption = html! {
-        @if run.by != visit.person && run.by.contains(':') { (visit.name_of(&run.by)) }
+        @if run.by != visit.person && run.by.caller_kind().is_conversation() {
+            (visit.name_of(&run.by))
+        }
         @if run.status == RunStatus::Queued {
             (ui::badge(Tone::Neutral, strings::queued()))
             form method="post" action=(path) {

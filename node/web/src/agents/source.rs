@@ -3,7 +3,7 @@
 use nexus_contract::agents::{AgentKind, Run, Session, Transcript};
 use nexus_contract::coding::RunUpdate;
 use nexus_contract::timeline::{Anchor, Content, Entry, Timeline, ToolUse};
-use nexus_contract::{ApiError, Reason};
+use nexus_contract::{ApiError, CallerId as _, Reason};
 use nexus_node_coding::{AgentRequest, SessionFilter};
 use serde::de::DeserializeOwned;
 
@@ -44,7 +44,7 @@ pub(super) async fn find(
     id: &str,
     machine: Option<&str>,
 ) -> Result<Place, Option<String>> {
-    let (kind, own_id) = id.split_once(':').unwrap_or_default();
+    let (kind, own_id) = id.caller_kind().conversation().unwrap_or_default();
     let Ok(agent) = kind.parse::<AgentKind>() else { return Err(None) };
     // The session of a token's agent is not on the machine through which it connects.
     if nexus_domain::tokens::token_of(id).is_some() {

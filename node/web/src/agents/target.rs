@@ -1,8 +1,8 @@
 //! The agent in a page's path: `claude:ID`, `claude:ID@MACHINE`, `run_ID@MACHINE`, or the id of an
 //! agent whose sessions nexus cannot read.
 
-use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Run};
+use nexus_contract::{ApiError, CallerId as _};
 
 use crate::address::link;
 use crate::pages;
@@ -31,14 +31,14 @@ impl Target {
     pub(super) fn parse(text: &str) -> Result<Self, ApiError> {
         let on_machine = text.split_once('@').and_then(|(id, machine)| {
             let machine = machine.to_owned();
-            Some(match id.split_once(':') {
+            Some(match id.caller_kind().conversation() {
                 Some((agent, id)) => {
                     Self::Session(Place { agent: agent.parse().ok()?, id: id.to_owned(), machine })
                 }
                 None => Self::Run { id: id.to_owned(), machine },
             })
         });
-        let agent = || text.contains(':').then(|| Self::Agent(text.to_owned()));
+        let agent = || text.caller_kind().is_conversation().then(|| Self::Agent(text.to_owned()));
         on_machine.or_else(agent).ok_or_else(pages::not_found)
     }
 }

@@ -1,10 +1,10 @@
 //! Renders the entries of a timeline, with the person's notes between them.
 
 use maud::{Markup, html};
-use nexus_contract::ApiError;
 use nexus_contract::directory::State;
 use nexus_contract::mail::Receipt;
 use nexus_contract::timeline::{Anchor, Content, Entry};
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_node_format::time;
 use nexus_node_tools::people::{DirectMessageView, Direction};
 use nexus_vendors::sessions::text::truncate_bytes;
@@ -178,7 +178,9 @@ fn render_entry(page: &Page<'_>, entry: &Entry, notes: &[DirectMessageView]) -> 
             let sender = run.map(|run| run.by.as_str()).filter(|by| *by != page.visit.person);
             let caption = html! {
                 (rest(text))
-                @if let Some(by) = sender.filter(|by| by.contains(':')) { (page.visit.name_of(by)) }
+                @if let Some(by) = sender.filter(|by| by.caller_kind().is_conversation()) {
+                    (page.visit.name_of(by))
+                }
                 (time_of(entry))
             };
             prompt(&id, text, &caption)

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::conversations::{Program, Status};
 use nexus_contract::mail::{self, Receipt, Reply, ReplyInput, SendInput};
-use nexus_contract::{ApiError, ErrorCode, limits};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, limits};
 use nexus_domain::chat::CLUSTER;
 use nexus_node_format::names::shown_name;
 use nexus_node_tools::people::{self, DirectMessageView, Direction};
@@ -71,7 +71,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     };
     let readable = readable(&list.messages, |message| is_seen(message, id));
     let actions = html! {
-        @if id.contains(':') && Program::of(id) != Program::Person {
+        @if id.caller_kind().is_conversation() && Program::of(id) != Program::Person {
             a.button href=(ui::profile_link(id)) { (strings::open_agent()) }
         }
         @if let Some(last) = readable.last() { (ui::menu(&stream::read_form(&path, &last.id))) }

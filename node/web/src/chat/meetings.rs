@@ -1,7 +1,6 @@
 //! The list of meetings, and the members and life cycle of one.
 
 use maud::{Markup, html};
-use nexus_contract::ApiError;
 use nexus_contract::conversations::Status;
 use nexus_contract::directory::State;
 use nexus_contract::mail::{self, SendInput};
@@ -10,7 +9,7 @@ use nexus_contract::meetings::{
     JoinMeeting, JoinMeetingInput, LeaveMeeting, ListMeetings, ListMeetingsInput, Meeting,
     MeetingInput, MeetingStatus, Mode, Opinion, ReopenMeeting, Seat, Stance, StanceInput,
 };
-use nexus_contract::profiles::PROFILE;
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::people::is_person;
 use nexus_domain::rooms::is_named;
 
@@ -125,7 +124,7 @@ pub(super) fn presence(id: &str, status: Status) -> Markup {
 pub(super) fn members_dialog(meeting: &Meeting, list: &ChatList) -> Markup {
     let is_member = |id: &str| meeting.members.iter().any(|member| member.id == id);
     let is_room = is_named(&meeting.id);
-    let may_join = |id: &str| !(is_member(id) || is_room && id.starts_with(PROFILE));
+    let may_join = |id: &str| !(is_member(id) || is_room && id.caller_kind().is_profile());
     let guests: Vec<_> = list.invitees().filter(|(id, _)| may_join(id)).collect();
     let guests: Vec<_> = guests.iter().map(|(id, name)| (id.as_str(), *name)).collect();
     let body = html! {

@@ -5,10 +5,9 @@ mod colleagues;
 
 use maud::{Markup, html};
 use nexus_contract::agents::AgentKind;
-use nexus_contract::browsers::PERSON;
 use nexus_contract::coding::{AgentMachine, AgentsView};
 use nexus_contract::rights::{Access, AccessRequestView, Grant, RightsRequest, Terms};
-use nexus_contract::{ApiError, ErrorCode, Reason};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Reason};
 use nexus_node_coding::{AgentRequest, SessionFilter, WatchTarget};
 use nexus_node_config::value;
 
@@ -122,7 +121,8 @@ fn describe(terms: &Terms) -> String {
 
 fn grant_row(grant: &Grant) -> Markup {
     let id = if grant.in_settings { "configured" } else { "grant" };
-    let symbol = if grant.who.starts_with(PERSON) { lucide::LuUser } else { lucide::LuServer };
+    let symbol =
+        if grant.who.caller_kind().is_person() { lucide::LuUser } else { lucide::LuServer };
     html! {
         li.row id={ (id) "-" (ui::isolated(&grant.who)) } data-row {
             (ui::icon(symbol))
@@ -220,7 +220,8 @@ pub(crate) fn access_request_form(visit: &Visit<'_>, request: &AccessRequestView
 
 /// Renders an access request for this machine, or for the machine `on`.
 fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>) -> Markup {
-    let by = ui::isolated(&super::clipped(request.by.strip_prefix(PERSON).unwrap_or(&request.by)));
+    let by =
+        ui::isolated(&super::clipped(request.by.caller_kind().person().unwrap_or(&request.by)));
     let (from, to) =
         (ui::isolated(&request.machine), ui::isolated(on.unwrap_or(&visit.node().name())));
     let question = match request.access {

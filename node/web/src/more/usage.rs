@@ -1,8 +1,8 @@
 //! The Usage page: the tokens and the time of the agents on all machines.
 
 use maud::{Markup, html};
-use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS, Grouping, UNKNOWN_MODEL, UsageReport, UsageRow};
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_node_coding::WatchTarget;
 
 use crate::address::link;
@@ -100,7 +100,9 @@ fn name(row: &UsageRow, per: Grouping) -> Markup {
     let title = if row.title.is_empty() { &row.name } else { &row.title };
     let title = ui::text(&super::clipped(task_heading(title).unwrap_or(title.as_str())));
     let to = match per {
-        Grouping::Conversation if row.name.contains(':') => Some(ui::profile_link(&row.name)),
+        Grouping::Conversation if row.name.caller_kind().is_conversation() => {
+            Some(ui::profile_link(&row.name))
+        }
         Grouping::Conversation => return html! { (strings::other_sessions()) },
         Grouping::Task => Some(link(&["tasks", &row.name])),
         Grouping::Model if row.name == UNKNOWN_MODEL => return html! { (strings::unknown()) },

@@ -6,12 +6,11 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, PathRejection};
 use axum::extract::{Path, State};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::http::Done;
 use nexus_contract::notifications::{
     AddRequest, AddedTarget, DesktopRequest, DesktopView, TargetList, TestReport, TestRequest,
 };
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_node_config::check_name;
 use nexus_node_http::query::{ByPerson, Query};
 use nexus_node_http::respond::{ErrorResponse, parse_body, path_segment};
@@ -78,7 +77,7 @@ pub(super) async fn phone_url(web: &Arc<WebUi>, person: &str) -> Option<String> 
 }
 
 fn check_person(by: &str) -> Result<(), ApiError> {
-    if by.strip_prefix(PERSON).is_some_and(|name| check_name(name).is_ok()) {
+    if by.caller_kind().person().is_some_and(|name| check_name(name).is_ok()) {
         return Ok(());
     }
     Err(ApiError::of_field(ErrorCode::InvalidArguments, "by", "must be a person: use person:NAME"))

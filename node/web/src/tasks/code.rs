@@ -1,8 +1,8 @@
 //! The result of a task: the check that a node ran, its owner's own report, and where it lands.
 
 use maud::{Markup, html};
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{Check, Code, Evidence, Situation, Stage, Step};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
 use nexus_node_format::tasks::{overlap_files, short_commit};
@@ -80,7 +80,7 @@ pub(crate) fn report(
     evidence: &Evidence,
     lists_files: bool,
 ) -> Markup {
-    let is_person = submitted.by.id.starts_with(PERSON);
+    let is_person = submitted.by.id.caller_kind().is_person();
     let has_worker = task.board.as_ref().is_some_and(|work| work.started_on.is_some());
     let is_of_worker = has_worker && !is_person && task.plan.is_none();
     let text = submitted.text.trim();

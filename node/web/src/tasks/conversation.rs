@@ -5,8 +5,8 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{Action, Board, BoardInput, NextStep, Stage};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_domain::tasks::comments_for_owner;
 use nexus_node_format::tasks::is_out_of_tokens;
@@ -34,7 +34,7 @@ struct Delivery {
 /// Returns the id of a task's agent, and the worker that started it.
 fn agent(task: &Task) -> Option<(&str, Option<&str>)> {
     let work = task.board.as_ref()?;
-    let owner = work.owner.as_ref().filter(|owner| !owner.id.starts_with(PERSON))?;
+    let owner = work.owner.as_ref().filter(|owner| !owner.id.caller_kind().is_person())?;
     Some((owner.id.as_str(), work.started_on.as_deref()))
 }
 
@@ -83,7 +83,8 @@ fn delivery(task: &Task) -> Delivery {
     let (message, changes) = (strings::message_prompt(), strings::changes_prompt());
     let owner = task.board.as_ref().and_then(|work| work.owner.as_ref());
     let has_subtasks = task.plan.as_ref().is_some_and(|plan| !plan.subtasks.is_empty());
-    let is_for_agent = !has_subtasks && owner.is_none_or(|owner| !owner.id.starts_with(PERSON));
+    let is_for_agent =
+        !has_subtasks && owner.is_none_or(|owner| !owner.id.caller_kind().is_person());
     let stage = task.stage();
     if can(Action::Return) {
         if task.has_proposal() {

@@ -1,8 +1,8 @@
 //! The history of a task as a timeline.
 
 use maud::{Markup, html};
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{Happened, Step, StepKind};
-use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::Task;
 use nexus_node_core::caller::display_name;
 use nexus_node_format::tasks::{name_with_machine, started_agent_name, step_author, step_text};
@@ -33,7 +33,7 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
     };
     let read = |id| visit.node().cluster.read_local(|view| overview::author_machine(view, id)).ok();
     let machine = task.id.parse().ok().and_then(read).flatten();
-    let machine = machine.as_deref().filter(|_| task.created_by.starts_with(PERSON));
+    let machine = machine.as_deref().filter(|_| task.created_by.caller_kind().is_person());
     html! {
         section.section #history {
             h2 { (strings::history()) }
@@ -65,7 +65,7 @@ fn heading(id: &str, name: &str, did: &Markup, at: &str) -> Markup {
 fn entry(task: &Task, step: &Step) -> Markup {
     let (description, text) = describe(step);
     let has_worker = task.board.as_ref().is_some_and(|work| work.started_on.is_some());
-    let is_started = has_worker && !step.by.id.starts_with(PERSON);
+    let is_started = has_worker && !step.by.id.caller_kind().is_person();
     // A worker writes the text of its agent's submission, and the paths in it are not Markdown.
     let is_of_worker = is_started && step.did == StepKind::Submitted && task.plan.is_none();
     let text = if is_of_worker { Text::Generated } else { text };
@@ -93,7 +93,8 @@ fn entry(task: &Task, step: &Step) -> Markup {
 
 /// Translates the text of a step, if nexus wrote it.
 fn translated(step: &Step, text: Text) -> String {
-    let is_comment_of_person = step.did == StepKind::Commented && step.by.id.starts_with(PERSON);
+    let is_comment_of_person =
+        step.did == StepKind::Commented && step.by.id.caller_kind().is_person();
     if step.did == StepKind::Prepared {
         step.text.lines().map(reasons::plain).collect::<Vec<_>>().join("\n")
     } else if is_comment_of_person && step.file.is_none() {

@@ -4,6 +4,7 @@
 //! `data-to` names that column.
 
 use maud::{Markup, html};
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{Action, NextStep, PullRequestState, Situation};
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::{Task, TaskStatus};
@@ -152,7 +153,7 @@ impl Move {
             html! { a class=[class] href=(url) data-to=[self.column] data-key=[key] { (label) } }
         };
         let question = (self.control == Control::Post("confirm")).then(|| {
-            let author = task.created_by.strip_prefix("person:").unwrap_or(&task.created_by);
+            let author = task.created_by.caller_kind().person().unwrap_or(&task.created_by);
             strings::confirm_start(task.display_title(), author)
         });
         match self.control {

@@ -1,9 +1,8 @@
 //! Names and avatars of agents and people.
 
 use maud::{Markup, html};
+use nexus_contract::CallerId as _;
 use nexus_contract::board::Participant;
-use nexus_contract::browsers::PERSON;
-use nexus_contract::profiles::PROFILE;
 use nexus_domain::chat::CLUSTER;
 use nexus_node_format::names::shown_name;
 
@@ -12,13 +11,13 @@ use crate::address::link;
 
 /// Returns the page of an agent, or the direct messages with a person.
 pub(crate) fn profile_link(id: &str) -> String {
-    if id.starts_with(PERSON) { link(&["chat", "with", id]) } else { link(&["agents", id]) }
+    if id.caller_kind().is_person() { link(&["chat", "with", id]) } else { link(&["agents", id]) }
 }
 
 /// Renders a name: as a link for an agent or a person, otherwise as text.
 pub(crate) fn name(id: &str, name: &str) -> Markup {
     let shown = text(shown_name(id, name));
-    let has_page = id.contains(':') && !id.starts_with(PROFILE);
+    let has_page = id.caller_kind().is_conversation() && !id.caller_kind().is_profile();
     html! {
         @if has_page { a.name href=(profile_link(id)) { (shown) } }
         @else { span.name { (shown) } }
@@ -32,7 +31,7 @@ pub(crate) fn actor(one: &Participant) -> Markup {
 
 /// Renders a person's initial, or the symbol of a kind of agent. `id` is an id or a kind.
 pub(crate) fn avatar(id: &str, name: &str) -> Markup {
-    let (class, symbol) = match id.split(':').next().unwrap_or_default() {
+    let (class, symbol) = match id.caller_kind().program().unwrap_or(id) {
         "person" => {
             let initial = shown_name(id, name).chars().find(|it| it.is_alphanumeric());
             let initial: String = initial.into_iter().flat_map(char::to_uppercase).collect();

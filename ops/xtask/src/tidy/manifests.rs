@@ -16,7 +16,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-transport", &["nexus-transport", "nexus-ids", "nexus-rt"]),
     ("nexus-raft", &["nexus-transport", "nexus-domain", "nexus-rt"]),
     ("nexus-discovery", &["nexus-rt"]),
-    ("nexus-contract", &["nexus-contract", "nexus-domain"]),
+    ("nexus-contract", &["nexus-contract", "nexus-domain", "nexus-ids"]),
     ("nexus-vendors", &["nexus-contract", "nexus-rt"]),
     ("nexus-git", &["nexus-rt"]),
     ("nexus-agents", &["nexus-git", "nexus-ids", "nexus-vendors", "nexus-contract", "nexus-rt"]),

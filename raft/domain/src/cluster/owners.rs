@@ -16,7 +16,7 @@ use crate::people::{self, PERSON};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{NodeId, audit, conversations, mail, names, tables};
+use crate::{CallerId as _, NodeId, audit, conversations, mail, names, tables};
 
 /// Returns the id of the person who owns a member, once that is recorded.
 ///
@@ -80,7 +80,7 @@ pub(crate) fn tell_owners(
 
 fn checked_name(person: &str) -> Result<&str, Rejection> {
     conversations::check_id_in("person", person)?;
-    let name = person.strip_prefix(PERSON).unwrap_or_default();
+    let name = person.caller_kind().person().unwrap_or_default();
     names::check("person", name, NAME_CHARS_MAX)?;
     Ok(name)
 }

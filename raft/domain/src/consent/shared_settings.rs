@@ -13,7 +13,7 @@ use crate::command::repos::{
 use crate::limits::repos::APPROVERS_MAX;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
-use crate::{cluster, people};
+use crate::{CallerId as _, cluster};
 
 /// The name of a setting, and its value if it has one.
 type Line = (&'static str, Option<String>);
@@ -82,7 +82,7 @@ impl SharedSettings {
             self.container.clone().unwrap_or_default();
         let mut names = Vec::new();
         for it in approvers.into_iter().flatten().take(APPROVERS_MAX) {
-            let person = it.person.strip_prefix(people::PERSON).unwrap_or(&it.person);
+            let person = it.person.caller_kind().person().unwrap_or(&it.person);
             names.push(format!("{person}@{}", cluster::display_name(state, it.node)?));
         }
         let land = match land {

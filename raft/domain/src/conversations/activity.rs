@@ -9,13 +9,13 @@ use alloc::vec::Vec;
 use super::CallerRow;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::tables::{ACTIVITY, INSTANCE_ACTIVITY};
-use crate::{Rule, limits, tables};
+use crate::{CallerId as _, Rule, limits, tables};
 
 /// The tick of a caller's last activity, and its id.
 pub(super) type Position = (u64, String);
 
 fn is_instance(id: &str) -> bool {
-    !id.contains(':')
+    !id.caller_kind().is_conversation()
 }
 
 /// Adds a caller to the index.

@@ -12,7 +12,7 @@ use super::{CallerRow, by_name, caller_row, node_state, peers};
 use crate::command::presence::NodeState;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{CALLERS, NAMES};
-use crate::{Rule, TaskId, cluster, limits, names, people, tasks, tokens};
+use crate::{CallerId as _, Rule, TaskId, cluster, limits, names, people, tasks, tokens};
 
 /// The number of namesakes among which [`shown_address`] looks for another machine. Lists call it
 /// for every row.
@@ -137,7 +137,7 @@ pub fn candidates(state: &dyn Read, address: &str) -> Result<Vec<CallerRow>, Fau
 /// A fault if the state cannot be read.
 pub fn full_address(state: &dyn Read, row: &CallerRow) -> Result<String, Fault> {
     let machine = cluster::display_name(state, row.home)?;
-    let person = row.id.strip_prefix(people::PERSON).map(String::from);
+    let person = row.id.caller_kind().person().map(String::from);
     let task = workspace_task(row).map(|id| format!("task-{id}"));
     let qualified =
         [names::base(&row.name, '#'), row.name.as_str()].map(|name| format!("{name}@{machine}"));

@@ -16,7 +16,8 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Read;
 use crate::{
-    Rule, chat, cluster, events, limits, mail, names, people, tables, tasks, texts, tokens,
+    CallerId as _, Rule, chat, cluster, events, limits, mail, names, people, tables, tasks, texts,
+    tokens,
 };
 
 pub(crate) fn run(
@@ -56,11 +57,12 @@ fn check_client(id: &str, client: Client) -> Result<(), Rejection> {
         Client::Instance if id == chat::CLUSTER => {
             (false, "n2n-nexus is reserved for nexus itself")
         }
-        Client::Instance => {
-            (!id.contains(':'), "must not contain a colon, which is reserved for session ids")
-        }
+        Client::Instance => (
+            !id.caller_kind().is_conversation(),
+            "must not contain a colon, which is reserved for session ids",
+        ),
         Client::Other => {
-            let program = id.split_once(':').filter(|(_, rest)| !rest.is_empty());
+            let program = id.caller_kind().conversation().filter(|(_, rest)| !rest.is_empty());
             let fits = |(program, _)| !["", "claude", "codex"].contains(&program);
             (program.is_some_and(fits), "must begin with the client's name and a colon")
         }
@@ -80,7 +82,7 @@ fn register(
         return Err(Rejection::forbidden("caller: must be an agent or person").into());
     };
     check_client(id, registration.client)?;
-    if context.has(Rule::ProfileIdsAreReserved) && id.starts_with(crate::profiles::PREFIX) {
+    if context.has(Rule::ProfileIdsAreReserved) && id.caller_kind().is_profile() {
         let rule = "must not begin with profile:, which is reserved for `nexus profile`";
         return Err(Rejection::invalid("caller", rule).into());
     }

@@ -11,7 +11,7 @@ use crate::conversations::{CallerRow, activity, addresses, closed, turns};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
-use crate::{NodeId, Rule, limits, mail, names, people, tables, texts, tokens};
+use crate::{CallerId as _, NodeId, Rule, limits, mail, names, people, tables, texts, tokens};
 
 /// Writes a caller's row with its index rows; `before` is the present row.
 pub(super) fn save(
@@ -154,7 +154,7 @@ pub(super) fn default_name(version: u32, client: Client, id: &str, cwd: &str) ->
         Client::Claude => "claude",
         Client::Codex => "codex",
         Client::Instance => return String::new(),
-        Client::Other => id.split(':').next().unwrap_or_default(),
+        Client::Other => id.caller_kind().program().unwrap_or(id),
     };
     if Rule::AgentsHaveAddresses.holds_at(version)
         && !people::is_person(id)

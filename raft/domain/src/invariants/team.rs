@@ -12,7 +12,7 @@ use crate::decisions::{self, Decision, Phase};
 use crate::limits::team;
 use crate::principles::{self, Rank};
 use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::{Rule, reminders, tables};
+use crate::{CallerId as _, Rule, reminders, tables};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let all = KeyRange { start: tables::TALLY.all().start, ..tables::BROADCAST_ORDER.all() };
@@ -50,7 +50,7 @@ fn gates(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for row in rows!(tables::SPEAKER_STATES, state) {
         let (((_, room), speaker), _) = row?;
         let is_owned = if room.is_empty() {
-            let profile = speaker.strip_prefix(crate::profiles::PREFIX).unwrap_or_default();
+            let profile = speaker.caller_kind().profile().unwrap_or_default();
             tables::CALLERS.has(state, &speaker)? || tables::PROFILES.has(state, profile)?
         } else {
             tables::MEETINGS.has(state, &room)? || is_being_deleted(state, &room)?

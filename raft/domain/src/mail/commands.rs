@@ -17,7 +17,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::{IdRange, Reply};
 use crate::store::{Direction, Fault, Read};
 use crate::wording::Refusal;
-use crate::{Rule, chat};
+use crate::{CallerId as _, Rule, chat};
 use crate::{limits, tables, texts};
 
 pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
@@ -170,7 +170,7 @@ fn deliver_unless_full(
 /// Returns the conversation with an id, offline or not, or the one that has an address.
 fn find_recipient(state: &dyn Read, to: &str) -> Result<CallerRow, CommandError> {
     // Names have no colon, and the ids of all conversations have one.
-    if to.contains(':') {
+    if to.caller_kind().is_conversation() {
         let found = conversations::caller_row(state, to)?;
         return found.ok_or_else(|| Rejection::not_found(EntityKind::Conversation, to).into());
     }

@@ -18,7 +18,7 @@ use crate::limits::STANCE_NOTE_CHARS_MAX;
 use crate::limits::profiles::FAILURE_CHARS_MAX;
 use crate::rejection::Rejection;
 use crate::tables::MEETING_MEMBERS;
-use crate::{people, profiles, texts};
+use crate::{CallerId as _, people, profiles, texts};
 
 pub(super) fn take_turn(
     context: &mut Context<'_>,
@@ -51,9 +51,7 @@ pub(super) fn take_turn(
         member.runs = Some(member.runs.unwrap_or_default().saturating_add(1));
     }
     // A profile's agent must not keep the name of a terminal in the same folder.
-    if let Some((profile, session)) =
-        who.strip_prefix(profiles::PREFIX).zip(member.session.as_ref())
-    {
+    if let Some((profile, session)) = who.caller_kind().profile().zip(member.session.as_ref()) {
         conversations::relabel(context, session, &format!("{profile}@meeting"), &meeting.topic)?;
     }
     let speaker = speaker(context, who)?;

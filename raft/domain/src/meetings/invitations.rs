@@ -18,7 +18,7 @@ use crate::people::{self, is_person};
 use crate::rejection::Rejection;
 use crate::tables::{BUS_AGENTS, MEETING_MEMBERS, MEETINGS, MEMBERS};
 use crate::wording::Named;
-use crate::{NodeId, chat, conversations, profiles, rooms, texts};
+use crate::{CallerId as _, NodeId, chat, conversations, profiles, rooms, texts};
 
 /// The invitation of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -146,7 +146,7 @@ fn checked_meeting(
 
 fn check_invitee(context: &Context<'_>, id: &str, may_start: bool) -> Result<(), CommandError> {
     let state = &*context.state;
-    let Some(name) = id.strip_prefix(profiles::PREFIX) else {
+    let Some(name) = id.caller_kind().profile() else {
         let row = conversations::caller_row(state, id)?;
         if row.is_some_and(|row| row.client != Client::Instance) && !BUS_AGENTS.has(state, id)? {
             return Ok(());

@@ -13,7 +13,7 @@ use crate::limits::{STANCES_MAX, moderation as limits};
 use crate::mail::{self, Subject};
 use crate::people::{PERSON, address_of, is_person};
 use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::{conversations, tables, texts};
+use crate::{CallerId as _, conversations, tables, texts};
 
 /// Sends the outcome of an ended meeting to its people, and makes it the summary if there is none.
 pub(super) fn conclude(
@@ -157,7 +157,7 @@ fn people_of(state: &dyn Read, meeting: &Meeting) -> Result<Vec<String>, Fault> 
     let (mut near, mut far) = (Vec::new(), Vec::new());
     for row in tables::CALLERS.rows(state, range, Direction::Forward).take(limits::SCANNED_MAX) {
         match row? {
-            (id, _) if !id.starts_with(PERSON) => break,
+            (id, _) if !id.caller_kind().is_person() => break,
             (id, row) if Some(row.home) == home => near.push(id),
             (id, _) => far.push(id),
         }

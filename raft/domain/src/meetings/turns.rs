@@ -8,7 +8,7 @@ use super::{Meeting, Member, Phase, Step};
 use crate::command::meetings::Approver;
 use crate::people::is_person;
 use crate::store::{Direction, Fault, Read};
-use crate::{NodeId, conversations, profiles, tables};
+use crate::{CallerId as _, NodeId, conversations, profiles, tables};
 
 /// A member's turn to act.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ pub fn owed_by(state: &dyn Read, conversation: &str) -> Result<Vec<(String, Turn
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn host_of(state: &dyn Read, member: &str) -> Result<Option<NodeId>, Fault> {
-    Ok(match member.strip_prefix(profiles::PREFIX) {
+    Ok(match member.caller_kind().profile() {
         Some(name) => profiles::profile(state, name)?.and_then(|it| Some(it.settings.host?.node)),
         None => conversations::caller_row(state, member)?.map(|row| row.home),
     })

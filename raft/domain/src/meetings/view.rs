@@ -9,7 +9,7 @@ use crate::command::meetings::{Approver, Mode};
 use crate::command::{Category, Client, Status};
 use crate::conversations;
 use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::{NodeId, agents, chat, limits, people, profiles, tables};
+use crate::{CallerId as _, NodeId, agents, chat, limits, people, tables};
 
 /// The start of an approval's session if a node asks to let an agent answer. The name follows.
 const ACTION_SESSION: &str = "action-";
@@ -138,7 +138,7 @@ fn full(state: &dyn Read, meeting: Meeting) -> Result<View, Fault> {
     let requests = if turns.is_empty() { Vec::new() } else { agents::waiting(state)? };
     let mut blocked = Vec::new();
     for Turn { member, .. } in turns.iter().filter(|_| !requests.is_empty()) {
-        let session = member.session.as_ref().unwrap_or(&member.id).split_once(':');
+        let session = member.session.as_ref().unwrap_or(&member.id).caller_kind().conversation();
         let name = people::name_of(state, &member.id)?;
         if requests.iter().any(|request| {
             session == Some((&request.agent, &request.session))
@@ -167,7 +167,7 @@ fn member_views(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
     for member in members_of(state, id)? {
         let row = conversations::caller_row(state, &member.id)?;
         let seen = row.as_ref().filter(|row| row.client != Client::Instance);
-        let profile = member.id.strip_prefix(profiles::PREFIX);
+        let profile = member.id.caller_kind().profile();
         let home = match profile {
             Some(_) => turns::host_of(state, &member.id)?,
             None => row.as_ref().map(|row| row.home),

@@ -29,7 +29,7 @@ use crate::reply::Reply;
 use crate::rooms::gates::{self, Gate};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{BUS_AGENTS, MEMBERS, MENTIONS};
-use crate::{NodeId, cluster, meetings, people, rooms, tally, texts, tokens};
+use crate::{CallerId as _, NodeId, cluster, meetings, people, rooms, tally, texts, tokens};
 
 const LOOP_PROTECTION: &str = "loop protection pauses agents here until a person posts";
 
@@ -170,7 +170,9 @@ pub(crate) fn refusal(
 
 /// Returns whether a caller is a script, a bus agent or the agent of a token.
 pub(crate) fn is_guest(state: &dyn Read, id: &str) -> Result<bool, Fault> {
-    Ok(!id.contains(':') || tokens::token_of(id).is_some() || BUS_AGENTS.has(state, id)?)
+    Ok(!id.caller_kind().is_conversation()
+        || tokens::token_of(id).is_some()
+        || BUS_AGENTS.has(state, id)?)
 }
 
 /// Returns the profile's machine, or the reason why it cannot take a mention now.

@@ -14,7 +14,7 @@ use crate::mail::{self, Subject};
 use crate::profiles::{self, Sender};
 use crate::store::{Fault, Read};
 use crate::wording::RoomText;
-use crate::{Rule, names, people, tables, texts};
+use crate::{CallerId as _, Rule, names, people, tables, texts};
 
 /// Notifies the callers that a message mentions, and starts the profiles.
 pub(crate) fn notify(
@@ -65,7 +65,7 @@ pub(crate) fn notify(
 fn find(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fault> {
     let is_number = name.bytes().all(|byte| byte.is_ascii_digit());
     let is_meant = |row: &CallerRow| {
-        !is_number || row.name == name || row.id.strip_prefix(people::PERSON) == Some(name)
+        !is_number || row.name == name || row.id.caller_kind().person() == Some(name)
     };
     Ok(people::find(state, name)?.filter(is_meant))
 }

@@ -19,7 +19,7 @@ use crate::limits::repos::APPROVERS_MAX;
 use crate::rejection::Rejection;
 use crate::store::{Fault, Read};
 use crate::tasks::{self, CodeChange, Task, Workflow};
-use crate::{NodeId, RepoId, TaskId, cluster, conversations, people, repos};
+use crate::{CallerId as _, NodeId, RepoId, TaskId, cluster, conversations, people, repos};
 
 /// Returns the refusal of a command that needs an approver, if its sender is none.
 pub(super) fn refusal(
@@ -156,7 +156,7 @@ fn only_approvers(state: &dyn Read, listed: &[Approver], action: &str) -> Result
     let mut names = Vec::new();
     for Approver { person, node } in listed {
         if let Some(member) = cluster::member(state, *node)? {
-            let name = person.strip_prefix(people::PERSON).unwrap_or(person);
+            let name = person.caller_kind().person().unwrap_or(person);
             names.push(format!("{name}@{}", member.name));
         }
     }

@@ -13,7 +13,7 @@ use crate::limits::tokens as limits;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{CALLERS, NAMES, TOKEN_CALLERS, TOKEN_PROCESSES};
-use crate::{Rule, people};
+use crate::{CallerId as _, Rule, people};
 
 /// The text between the id that a client claims and the name of its token.
 const SEPARATOR: &str = "~token.";
@@ -113,7 +113,8 @@ fn refusal(
              another token"
         ))));
     }
-    let comes_online = id.contains(':') && row.is_none_or(|row| row.status == Status::Offline);
+    let comes_online =
+        id.caller_kind().is_conversation() && row.is_none_or(|row| row.status == Status::Offline);
     if comes_online && online_agents(context.state, token)?.len() >= limits::ONLINE_MAX {
         return Ok(Some(Rejection::full(format!(
             "token {token}: has 100 agents online, which is the limit; end one, or use another \

@@ -1,7 +1,7 @@
 //! Maps the free-form agent and channel names of the bus to conversation and room ids.
 
 use data_encoding::HEXLOWER;
-use nexus_contract::ApiError;
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::bus::PREFIX;
 use nexus_domain::meetings::Meeting;
 use nexus_domain::rooms::gates::Gate;
@@ -38,7 +38,7 @@ pub(super) fn conversation(agent: &str) -> Result<String, ApiError> {
 
 /// Returns the agent id of a conversation, if it is a bus agent.
 pub(super) fn agent(conversation: &str) -> Option<String> {
-    let escaped = conversation.strip_prefix(PREFIX)?.replace('=', "%");
+    let escaped = conversation.caller_kind().bus()?.replace('=', "%");
     Some(percent_decode_str(&escaped).decode_utf8_lossy().into_owned())
 }
 

@@ -4,14 +4,14 @@
 //! or the decision and round, come from that message, so a late response changes nothing.
 
 use nexus_contract::text::remove_terminal_codes;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::command::board::{Evidence, Move, TimeSpec};
 use nexus_domain::command::bus::BusAction;
 use nexus_domain::command::{BusCommand, DecisionCommand, ReminderCommand, Room};
 use nexus_domain::limits::{self, team};
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::rooms::gates::Gate;
-use nexus_domain::{Command, Epoch, MailCommand, Reply, TaskId, bus};
+use nexus_domain::{Command, Epoch, MailCommand, Reply, TaskId};
 use nexus_rt::boxed;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -103,7 +103,7 @@ impl Registry {
         let to = agent.or_else(named).ok_or_else(|| forbidden("Target not in channel"))?;
         let expects_reply = text(sent.envelope, "type") == "request";
         let text =
-            if to.starts_with(bus::PREFIX) { sent.stored_envelope()? } else { sent.display_text() };
+            if to.caller_kind().is_bus() { sent.stored_envelope()? } else { sent.display_text() };
         let send =
             MailCommand::Send { to, text, expects_reply, wake: true, notify_when_idle: false };
         self.submit(sent, BusAction::Mail(send)).await.map(drop)

@@ -1,7 +1,7 @@
 //! Resolves the names of invitees, and the tool `invite_to_meeting`.
 
 use nexus_contract::meetings::{InviteInput, InviteOutput};
-use nexus_contract::{ApiError, ErrorCode, Hint, Listing, Reason};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing, Reason};
 use nexus_domain::command::meetings::Invitees;
 use nexus_domain::limits::NAME_CHARS_MAX;
 use nexus_domain::limits::moderation::INVITEES_MAX;
@@ -40,7 +40,7 @@ pub(super) async fn invitees(
     let ids = resolve(context, meeting, "with", names).await?;
     let allowed = if people::is_person(caller) { Ok(()) } else { replies.check_agent(caller) };
     match allowed {
-        Err(why) if ids.iter().any(|id| id.starts_with(profiles::PREFIX)) => {
+        Err(why) if ids.iter().any(|id| id.caller_kind().is_profile()) => {
             Err(ApiError::because(Reason::NotAllowed, why).with_field("with"))
         }
         allowed => Ok(Invitees { ids, may_start: allowed.is_ok() }),
@@ -98,7 +98,7 @@ fn find_invitee(state: &dyn Read, name: &str) -> Matches {
             if is_person { row.id.clone() } else { conversations::full_address(state, &row)? };
         found.push((row.id, address));
     }
-    let profile = profiles::profile(state, name.strip_prefix(profiles::PREFIX).unwrap_or(name))?;
+    let profile = profiles::profile(state, name.caller_kind().profile().unwrap_or(name))?;
     found.extend(profile.map(|it| (profiles::id_of(&it.name), profiles::id_of(&it.name))));
     Ok(found)
 }

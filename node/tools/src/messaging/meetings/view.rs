@@ -1,5 +1,6 @@
 //! Converts meetings from the state's types to the contract's.
 
+use nexus_contract::CallerId as _;
 use nexus_contract::conversations::Status;
 use nexus_contract::meetings::{
     Agenda, Approvals, Approver, Contribution, Delay, EndReason, Limit, Meeting, MeetingMember,
@@ -8,7 +9,7 @@ use nexus_contract::meetings::{
 use nexus_domain::command::Status as OwnStatus;
 use nexus_domain::command::meetings as command;
 use nexus_domain::meetings::{self, Ending, MemberView, Phase, StanceNote, Step, Turn, View};
-use nexus_domain::{people, profiles};
+use nexus_domain::people;
 use nexus_node_core::machines::Machines;
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
@@ -92,7 +93,7 @@ fn waiting(found: &View, turn: &Turn, machines: &Machines) -> Option<Waiting> {
 
 /// Returns why an agent whose machine is online has not taken its turn.
 fn delay(Turn { member, asked, .. }: &Turn, status: OwnStatus) -> Delay {
-    let is_profile = member.id.starts_with(profiles::PREFIX);
+    let is_profile = member.id.caller_kind().is_profile();
     match status {
         OwnStatus::Working => Delay::Thinking,
         _ if member.answered >= Some(*asked) && member.failure.is_some() => Delay::Failed,

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{Action, Check, Participant, Stage};
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_domain::command::presence::NodeState;
@@ -363,7 +364,7 @@ pub fn usual_project(state: &dyn Read, choices: &Choices, person: &str) -> Resul
 /// If the local state cannot be read.
 pub fn choices(state: &dyn Read) -> Result<Choices, Fault> {
     let mut peers = conversations::peers(state, None, NAMES_MAX)?;
-    peers.retain(|peer| peer.id.contains(':') && !peer.name.is_empty());
+    peers.retain(|peer| peer.id.caller_kind().is_conversation() && !peer.name.is_empty());
     let participants = peers.iter().map(|peer| participant(state, &peer.id));
     let folders = peers.iter().filter_map(|peer| peer.cwd.rsplit(['/', '\\']).next());
     let added = repos::all(state)?.into_iter().filter(|repo| repo.target.is_some());

@@ -1,8 +1,8 @@
 //! Decides a task's situation, and for whom it waits. The board, the Inbox and every interface
 //! follow from this one answer.
 
+use nexus_contract::CallerId as _;
 use nexus_contract::board::Situation;
-use nexus_contract::browsers::PERSON;
 use nexus_contract::tasks::ASSIGNEE;
 use nexus_domain::command::repos::LandMode;
 use nexus_domain::tasks::{self, Outcome, PauseCause, Phase, Stage, Task, Workflow};
@@ -38,7 +38,7 @@ impl Party {
             Self::Person(id) => id == person,
             Self::Assignee(named) => {
                 named == person
-                    || named.eq_ignore_ascii_case(person.strip_prefix(PERSON).unwrap_or(person))
+                    || named.eq_ignore_ascii_case(person.caller_kind().person().unwrap_or(person))
             }
             Self::People { except } => except.as_deref() != Some(person),
         }

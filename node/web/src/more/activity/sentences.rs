@@ -2,6 +2,7 @@
 
 use icondata_core::Icon;
 use maud::{Markup, html};
+use nexus_contract::CallerId as _;
 use nexus_domain::events::{self, EventRow};
 use nexus_domain::{Fault, Read, TaskId, documents, meetings, projects, rooms, tasks};
 use nexus_node_core::caller::display_name;
@@ -129,7 +130,8 @@ impl Entry {
         let (tone, symbol) = symbol(event);
         let sentence = self.sentence();
         // For a task, a machine is the actor only because it has scheduled or reported the change.
-        let is_by_machine = event.action.starts_with("task.") && !event.actor.contains(':');
+        let is_by_machine =
+            event.action.starts_with("task.") && !event.actor.caller_kind().is_conversation();
         html! {
             li.row id={ "event-" (self.number) } data-row {
                 span.toned.(tone.class()) { (ui::icon(symbol)) }

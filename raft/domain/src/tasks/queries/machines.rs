@@ -16,7 +16,7 @@ use crate::tables::WORKER_CONFIGS;
 use crate::tasks::model::{self, WorkerConfig, Workflow};
 use crate::tasks::queries::routing::Gate;
 use crate::tasks::queries::{lookup, plan_steps};
-use crate::{NodeId, RepoId, cluster, people};
+use crate::{CallerId as _, NodeId, RepoId, cluster, people};
 
 /// The reason why a machine cannot take a task, from the most lasting to the briefest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -184,7 +184,7 @@ impl Machines {
         let code = work.code.as_ref();
         let is_handed_over = code.is_some_and(|code| code.is_handed_over);
         let checkpoint = code.and_then(|code| code.checkpoint.as_ref());
-        let session_agent = work.owner.as_deref().and_then(|owner| Some(owner.split_once(':')?.0));
+        let session_agent = work.owner.as_deref().and_then(|owner| owner.caller_kind().program());
         let fitting = self.all.iter().filter_map(|it| Some((it, it.check(work, repo).ok()?)));
         let consenting = fitting.filter(|(it, offer)| {
             gate.worker(it.node, self.repository(offer.repo.as_ref())).consents()

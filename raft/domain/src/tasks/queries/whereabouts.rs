@@ -9,7 +9,7 @@ use crate::store::{Direction, Fault, Read};
 use crate::tables::{IN_PROGRESS, STEPS, TASKS};
 use crate::tasks::model::{StepKind, Task, Workflow};
 use crate::wording::{Absence, absent_machine, assigned_machine};
-use crate::{NodeId, TaskId, agents};
+use crate::{CallerId as _, NodeId, TaskId, agents};
 
 /// A task's move away from an absent machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +81,9 @@ pub fn started_for(state: &dyn Read, agent: &str, session: &str) -> Result<Optio
 
 /// Returns the machine to which the session of a task's owner was moved, if it ever was.
 pub fn moved_to(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
-    let Some((agent, session)) = work.owner.as_ref().and_then(|owner| owner.split_once(':')) else {
+    let Some((agent, session)) =
+        work.owner.as_ref().and_then(|owner| owner.caller_kind().conversation())
+    else {
         return Ok(None);
     };
     Ok(agents::session_owner(state, agent, session)?.map(|owner| owner.node))

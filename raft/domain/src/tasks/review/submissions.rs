@@ -14,7 +14,7 @@ use crate::tasks::updates::notifications;
 use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::validation::evidence;
 use crate::wording::{ChangeText, Reason};
-use crate::{Rule, people, tally, tokens};
+use crate::{CallerId as _, Rule, people, tally, tokens};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -80,7 +80,8 @@ pub(super) fn ask_approver(
     evidence: &Evidence,
     check: Option<&Check>,
 ) -> Result<(), Fault> {
-    let author = Some(&update.task.created_by).filter(|id| id.contains(':') && **id != update.by);
+    let author = Some(&update.task.created_by)
+        .filter(|id| id.caller_kind().is_conversation() && **id != update.by);
     let author = author.filter(|id| tokens::token_at_version(context.version, id).is_none());
     update.work.reviewer = update.work.approver.as_ref().or(author).cloned();
     if context.has(Rule::SendersAreRestricted)

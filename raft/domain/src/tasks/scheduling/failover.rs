@@ -20,7 +20,7 @@ use crate::tasks::queries::{mergers, routing, whereabouts};
 use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{queue_order, timers};
 use crate::wording::{Absence, RepoText};
-use crate::{NodeId, Rule, TaskId, agents, cluster, consent, repos, tally};
+use crate::{CallerId as _, NodeId, Rule, TaskId, agents, cluster, consent, repos, tally};
 
 /// Moves a batch of stranded tasks, and sets the timer again if there are more.
 pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError> {
@@ -114,7 +114,9 @@ pub(super) fn resume(
         return Ok(false);
     };
     update.work.started = Some(Started { node, project: offer.project.clone() });
-    if let Some(session) = update.work.owner.as_ref().and_then(|owner| owner.split_once(':')) {
+    if let Some(session) =
+        update.work.owner.as_ref().and_then(|owner| owner.caller_kind().conversation())
+    {
         agents::follow_task(context, session, node)?;
     }
     if let Some(last) = last.filter(|last| *last != node) {
