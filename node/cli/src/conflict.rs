@@ -70,7 +70,7 @@ pub async fn find(folder: &Folder) -> Result<Option<Plan>, Failure> {
                     data. To let a machine join again, run `nexus invite`";
         return Err(Failure::Usage(text.to_owned()));
     }
-    Ok(Some(Plan { step: Step::Invite, machines, behind: None }))
+    Ok(Some(Plan { step: Step::Invite, machines, behind: None, may_remove_original: false }))
 }
 
 /// Records the machines that have to join again, so that their commands can be printed again.
@@ -144,22 +144,34 @@ pub fn describe(plan: &Plan) -> String {
          To keep the data of this machine, add --yes. {step} Each join exports what only that \
          machine has."
     );
+    text.extend(warnings(plan).iter().map(|warning| format!("\n{warning}")));
+    text
+}
+
+/// Returns what a person must know about a plan, also if they have given `--yes` at once.
+pub fn warnings(plan: &Plan) -> Vec<String> {
+    let mut warnings = Vec::new();
     if let Some(newer) = &plan.behind {
-        text.push_str(&format!(
-            "\nThis data folder is outdated. To keep the newer data, run `nexus recover` on \
-             {newer} instead."
+        warnings.push(format!(
+            "This data folder is outdated. To keep the newer data, run `nexus recover` on {newer} \
+             instead."
         ));
+    }
+    if plan.may_remove_original {
+        let text = "If the refused machine is a copy, and its original is only switched off, the \
+                    original is removed too, and has to join again.";
+        warnings.push(text.to_owned());
     }
     let own = plan.machines.iter().filter(|machine| machine.is_mine);
     let own: Vec<&str> = own.map(|machine| machine.name.as_str()).collect();
     if !own.is_empty() {
-        text.push_str(&format!(
-            "\nYou own {}, which will be invited with --mine: your machines may use each other's \
+        warnings.push(format!(
+            "You own {}, which will be invited with --mine: your machines may use each other's \
              agents, and so run any command as you.",
             join_names(&own, "and")
         ));
     }
-    text
+    warnings
 }
 
 /// Prints the commands for the other machines.

@@ -17,6 +17,9 @@ pub struct Plan {
     pub(super) machines: Vec<Machine>,
     /// A machine that has writes which this one lacks, if this one has none of its own.
     pub(super) behind: Option<String>,
+    /// True if a machine is removed for an outdated folder, which a copy of it also has.
+    #[serde(skip)]
+    pub(super) may_remove_original: bool,
 }
 
 /// The step that this machine takes before it invites the others.
@@ -54,6 +57,7 @@ impl Plan {
         let outdated = view.conflicts.iter().find(|it| !it.is_fork && it.machine == view.node);
         Some(Self {
             step,
+            may_remove_original: step == Step::Remove && view.stale.is_none(),
             machines: names.into_iter().map(|name| machine(view, name)).collect(),
             behind: outdated.filter(|_| view.stale.is_some()).map(|it| it.other.clone()),
         })
@@ -161,6 +165,8 @@ mod tests {
         let mut rolled_back = writing(("mini", "desk", false));
         rolled_back.members[2].state = Down;
         assert_eq!(summary(&rolled_back), "Remove mini");
+        let warnings = crate::conflict::warnings(&Plan::of(&rolled_back).unwrap());
+        assert!(warnings.concat().contains("the original is removed too"), "{warnings:?}");
         let healthy = ClusterView { conflicts: Vec::new(), ..writing(("desk", "lap", false)) };
         assert_eq!(Plan::of(&healthy), None);
     }

@@ -26,6 +26,7 @@ pub(super) async fn run(
         }
         return Ok(Exit::Done);
     }
+    conflict::warnings(plan).iter().for_each(|warning| out.warning(warning));
     let mut new_cluster = None;
     match plan.step {
         Step::Invite => {}
