@@ -4,10 +4,9 @@
 //! permission on the worker, and survives a failover.
 
 use maud::{Markup, html};
-use nexus_contract::ApiError;
-use nexus_contract::CallerId as _;
-use nexus_contract::board::{Action, Board, BoardInput, NextStep, Stage};
+use nexus_contract::board::{Action, Board, BoardInput, NextStep, Situation, Stage};
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::tasks::comments_for_owner;
 use nexus_node_format::tasks::is_out_of_tokens;
 use nexus_node_tools::work::tasks::overview::Choices;
@@ -23,7 +22,7 @@ use crate::{agents, pages};
 /// The value of `do` for a message.
 pub(super) const SAY: &str = "say";
 
-/// The effect of a message in a task's current stage, and the texts that announce it.
+/// The effect of a message in a task's situation, and the texts that announce it.
 struct Delivery {
     effect: &'static str,
     prompt: &'static str,
@@ -77,7 +76,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
 }
 
 fn delivery(task: &Task) -> Delivery {
-    let can = |action| task.allows(action);
+    let may_return = task.allows(Action::Return);
     let of = |effect, prompt, button, explanation| Delivery { effect, prompt, button, explanation };
     let comment = |effect| of("comment", words::comment_prompt(), words::comment(), effect);
     let (message, changes) = (strings::message_prompt(), strings::changes_prompt());
@@ -85,27 +84,57 @@ fn delivery(task: &Task) -> Delivery {
     let has_subtasks = task.plan.as_ref().is_some_and(|plan| !plan.subtasks.is_empty());
     let is_for_agent =
         !has_subtasks && owner.is_none_or(|owner| !owner.id.caller_kind().is_person());
-    let stage = task.stage();
-    if can(Action::Return) {
-        if task.has_proposal() {
+    let reply = || of("return", words::reply_field(), words::reply(), strings::reply_effect());
+    let before_start = || Delivery { effect: "send", ..comment(strings::before_start_effect()) };
+    let may_retry = task.next_step() == Some(NextStep::Retry) && !is_out_of_tokens(task);
+    match task.situation() {
+        Situation::PlanProposed if may_return => {
             of("return", changes, strings::plan_again(), strings::plan_effect())
-        } else if task.outcome().is_some() {
-            of("return", words::reply_field(), words::reply(), strings::reply_effect())
-        } else {
+        }
+        Situation::Answered | Situation::Question | Situation::GaveUp if may_return => reply(),
+        Situation::InReview if may_return => {
             of("return", changes, words::review::request_changes(), strings::changes_effect())
         }
-    } else if has_subtasks && matches!(stage, Stage::Waiting | Stage::Escalated) {
-        comment(strings::subtasks_effect())
-    } else if !is_for_agent || task.schedule.is_some() {
-        comment(strings::comment_effect())
-    } else if task.next_step() == Some(NextStep::Retry) && !is_out_of_tokens(task) {
-        of("retry", message, strings::send_and_retry(), strings::retry_effect())
-    } else if stage == Stage::InProgress && task.board.is_some() {
-        of("send", message, crate::strings::ui::send(), strings::working_effect())
-    } else if matches!(stage, Stage::PendingApproval | Stage::Waiting | Stage::Ready) {
-        Delivery { effect: "send", ..comment(strings::before_start_effect()) }
-    } else {
-        comment(strings::comment_effect())
+        Situation::SubtasksRunning | Situation::OverBudget | Situation::Escalated
+            if has_subtasks =>
+        {
+            comment(strings::subtasks_effect())
+        }
+        _ if !is_for_agent => comment(strings::comment_effect()),
+        Situation::Escalated if may_retry => {
+            of("retry", message, strings::send_and_retry(), strings::retry_effect())
+        }
+        Situation::InProgress | Situation::Planning if task.board.is_some() => {
+            of("send", message, crate::strings::ui::send(), strings::working_effect())
+        }
+        Situation::ToDo
+        | Situation::NeedsApproval
+        | Situation::Waiting
+        | Situation::Ready
+        | Situation::CannotStart => before_start(),
+        Situation::OnHold if task.stage() == Stage::Waiting => before_start(),
+        Situation::Scheduled
+        | Situation::Stalled
+        | Situation::Paused
+        | Situation::PausedByFailure
+        | Situation::InProgress
+        | Situation::Planning
+        | Situation::PlanProposed
+        | Situation::SubtasksRunning
+        | Situation::OverBudget
+        | Situation::Summarizing
+        | Situation::InReview
+        | Situation::Answered
+        | Situation::Question
+        | Situation::GaveUp
+        | Situation::OnHold
+        | Situation::Merging
+        | Situation::Publishing
+        | Situation::PullRequestOpen
+        | Situation::Escalated
+        | Situation::Done
+        | Situation::Cancelled
+        | Situation::Failed => comment(strings::comment_effect()),
     }
 }
 
