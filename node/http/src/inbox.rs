@@ -7,6 +7,7 @@ use axum::extract::State;
 use nexus_contract::ApiError;
 use nexus_contract::inbox::Pending;
 use nexus_node_tools::inbox::Inbox;
+use nexus_node_tools::people::Detail;
 
 use crate::Shared;
 use crate::node::Node;
@@ -47,7 +48,7 @@ pub(super) async fn get(
     let person = by.ok_or_else(|| bad_query("by is missing: give by=person:NAME"))?;
     let Node { context, agents, notifier, .. } = &*shared.node;
     let approver = &agents.approver;
-    let mut inbox = Inbox::load(context, approver, &person).await?;
+    let mut inbox = Inbox::load(context, approver, &person, Detail::WithActions).await?;
     inbox.pending.approvals = approver.with_details(&person, inbox.pending.approvals).await;
     let items = inbox.items();
     notifier.mark_seen(&person, items.iter().map(|item| item.key.clone()).collect());

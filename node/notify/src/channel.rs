@@ -19,6 +19,7 @@ use nexus_node_format::inbox::{Subject, entries};
 use nexus_node_format::time;
 use nexus_node_repos::wait_for_event;
 use nexus_node_tools::inbox::{Inbox, approval_key};
+use nexus_node_tools::people::Detail;
 use nexus_raft::ProposeError;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -137,7 +138,7 @@ impl<'a> Channel<'a> {
                 return Ok(None);
             }
         }
-        let inbox = Inbox::load(context, &agents.approver, self.person).await?;
+        let inbox = Inbox::load(context, &agents.approver, self.person, Detail::ItemsOnly).await?;
         let mut items = inbox.items();
         let facts = context.cluster.read_local(|view| self.facts(view, &target, &inbox));
         let facts = facts.map_err(errors::read_failed)?;

@@ -4,10 +4,9 @@ mod summary;
 
 use std::collections::BTreeMap;
 
-use nexus_contract::ApiError;
-use nexus_contract::CallerId as _;
 use nexus_contract::chat::GLOBAL;
 use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RefusedTask, RepositoryAlert};
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::command::Room;
 use nexus_domain::{Fault, Read, chat, repos, rooms};
 use nexus_node_coding::Approver;
@@ -20,7 +19,7 @@ use nexus_rt::boxed;
 use nexus_rt::terminal::plain;
 
 use crate::consent;
-use crate::people::{self, DirectMessageView};
+use crate::people::{self, Detail, DirectMessageView};
 use crate::work::decisions;
 
 /// The Inbox of a person.
@@ -47,11 +46,12 @@ impl Inbox {
         context: &Context,
         approver: &Approver,
         person: &str,
+        detail: Detail,
     ) -> Result<Self, ApiError> {
         // Without a quorum, each read waits for its timeout.
         let (status, work, messages) = tokio::join!(
             context.cluster.status(),
-            people::pending_items(context, person),
+            people::pending_items(context, person, detail),
             people::direct_messages(context, person)
         );
         let (work, (mut messages, _marks)) = (work?, messages?);

@@ -159,11 +159,24 @@ fn add_local_mail(
     Ok(())
 }
 
+/// The parts of an Inbox that its reader needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    /// The items, for counts and notifications. The tasks have no actions.
+    ItemsOnly,
+    /// Also the actions that the person can take on each task.
+    WithActions,
+}
+
 /// Returns the drafts and the tasks that wait for a person. The other lists are empty.
 ///
 /// # Errors
 /// If the local state cannot be read.
-pub(crate) async fn pending_items(context: &Context, person: &str) -> Result<Pending, ApiError> {
+pub(crate) async fn pending_items(
+    context: &Context,
+    person: &str,
+    detail: Detail,
+) -> Result<Pending, ApiError> {
     let query = |view: &View<'_>| {
         let machines = Machines::load(view)?;
         let mut drafts = Vec::new();
@@ -174,7 +187,11 @@ pub(crate) async fn pending_items(context: &Context, person: &str) -> Result<Pen
                 drafts.push(crate::messaging::meetings::view::meeting(&found, &machines));
             }
         }
-        let board = BoardView::new(view, context).for_person(person, context.cluster.node());
+        let board = BoardView::new(view, context);
+        let board = match detail {
+            Detail::WithActions => board.for_person(person, context.cluster.node()),
+            Detail::ItemsOnly => board.without_actions(),
+        };
         Ok(Pending { drafts, ..pending::tasks_for(&board, person)? })
     };
     Ok(context.read(query).await?.value)

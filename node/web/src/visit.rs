@@ -5,11 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use maud::{Markup, html};
-use nexus_contract::CallerId as _;
 use nexus_contract::http::ToolCall;
 use nexus_contract::inbox::Item;
 use nexus_contract::tasks::Task;
-use nexus_contract::{ApiError, ErrorCode, Tool};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Tool};
 use nexus_domain::Read;
 use nexus_node_coding::WatchTarget;
 use nexus_node_core::caller::display_name;
@@ -17,6 +16,7 @@ use nexus_node_core::errors::read_failed;
 use nexus_node_format::names::shown_name;
 use nexus_node_http::node::Node;
 use nexus_node_tools::inbox::Inbox;
+use nexus_node_tools::people::Detail;
 use nexus_node_tools::work::tasks::{BoardView, overview, parse_task_id};
 use serde_json::{Map, Value};
 use tokio::sync::OnceCell;
@@ -110,7 +110,10 @@ impl<'a> Visit<'a> {
     /// since the page's own reads report the error.
     pub(crate) async fn inbox(&self) -> &Inbox {
         let (context, approver) = (&self.node().context, &self.node().agents.approver);
-        let load = async || Inbox::load(context, approver, self.person).await.unwrap_or_default();
+        let is_shown = self.address.path() == "/";
+        let detail = if is_shown { Detail::WithActions } else { Detail::ItemsOnly };
+        let load =
+            async || Inbox::load(context, approver, self.person, detail).await.unwrap_or_default();
         Box::pin(self.inbox.get_or_init(load)).await
     }
 

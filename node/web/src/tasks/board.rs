@@ -27,7 +27,12 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let (context, filter) = (&visit.node().context, filters::of(visit));
     if let Some(before) = visit.address.number("before") {
         let read = context.read(|view| {
-            overview::list(&visit.board(view), &filter, Some(TaskId(before)), PAGE_TASKS)
+            overview::list(
+                &visit.board(view).without_actions(),
+                &filter,
+                Some(TaskId(before)),
+                PAGE_TASKS,
+            )
         });
         let older = rows(visit, &fresh_value(visit, read.await?));
         let view = View::new(strings::older_tasks(), older).full_width();
@@ -36,7 +41,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     if filters::is_list(visit) {
         let read = context.read(|view| {
             Ok((
-                overview::list(&visit.board(view), &filter, None, PAGE_TASKS)?,
+                overview::list(&visit.board(view).without_actions(), &filter, None, PAGE_TASKS)?,
                 overview::choices(view)?,
             ))
         });
@@ -67,10 +72,9 @@ pub(crate) async fn rows_in_project(
     project: &str,
 ) -> Result<Option<Markup>, ApiError> {
     let filter = Filter { project: Some(project.to_owned()), ..Filter::default() };
-    let read = visit
-        .node()
-        .context
-        .read(|view| overview::list(&visit.board(view), &filter, None, PROJECT_TASKS));
+    let read = visit.node().context.read(|view| {
+        overview::list(&visit.board(view).without_actions(), &filter, None, PROJECT_TASKS)
+    });
     let page = fresh_value(visit, read.await?);
     let all = query_link(&["tasks"], &[("project", project), ("view", "list")]);
     let rows = html! {

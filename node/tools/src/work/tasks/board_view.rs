@@ -17,6 +17,8 @@ pub struct BoardView<'a> {
     pub(super) now: u64,
     /// The person whose actions are listed. Without one, those of all callers are.
     pub(super) person: Option<Person<'a>>,
+    /// False if the tasks are only counted or named, and need no actions.
+    pub(super) lists_actions: bool,
     stuck: RefCell<StuckTasks>,
     /// The ids of the agents that wait for an approval.
     asking: OnceCell<Vec<String>>,
@@ -30,13 +32,26 @@ impl<'a> BoardView<'a> {
 
     /// Creates a view of a state at a time.
     pub fn at(state: &'a dyn Read, now: u64) -> Self {
-        Self { state, now, person: None, stuck: RefCell::default(), asking: OnceCell::new() }
+        Self {
+            state,
+            now,
+            person: None,
+            lists_actions: true,
+            stuck: RefCell::default(),
+            asking: OnceCell::new(),
+        }
     }
 
     /// Lists only the actions that a person can take from a machine.
     #[must_use]
     pub fn for_person(self, id: &'a str, node: NodeId) -> Self {
         Self { person: Some(Person { id, node }), ..self }
+    }
+
+    /// Leaves out the actions, for which the guard is asked several times for each task.
+    #[must_use]
+    pub fn without_actions(self) -> Self {
+        Self { lists_actions: false, ..self }
     }
 
     /// Returns whether a ready task starts only after a person has fixed something.

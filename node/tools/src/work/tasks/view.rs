@@ -110,6 +110,9 @@ pub(super) fn full_text(step: &tasks::Step) -> String {
 
 /// Returns the actions that are possible now: for the view's person, or else for someone.
 pub(super) fn actions(state: &BoardView<'_>, task: &tasks::Task) -> Result<Vec<Action>, Fault> {
+    if !state.lists_actions {
+        return Ok(Vec::new());
+    }
     if task.schedule.is_some() {
         return Ok(crate::work::schedules::actions(task));
     }
