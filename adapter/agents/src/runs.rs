@@ -160,7 +160,8 @@ impl Runs {
         let file = RunsFile::new(folder);
         let earlier = file.load();
         let table = Mutex::default();
-        let (changes, approval_handler) = (watch::Sender::new(0), OnceLock::new());
+        let changes = watch::Sender::new(0);
+        let approval_handler = OnceLock::new();
         let watched = Mutex::default();
         let shared = Shared {
             table,

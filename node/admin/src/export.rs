@@ -128,7 +128,9 @@ pub fn write(state: &dyn Read, folder: &Path) -> Result<ExportCounts, ExportErro
     let event_list: Vec<Value> = events::all(state)
         .map(|row| {
             let row = row?;
-            let (at, actor, action) = (time::text(row.at), row.actor, row.action);
+            let at = time::text(row.at);
+            let actor = row.actor;
+            let action = row.action;
             Ok(json!({
                 "timestamp": at, "actor": actor, "action": action, "target": row.target,
                 "detail": row.detail,
@@ -254,8 +256,10 @@ fn write_tasks(
     root: &mut Folder,
     counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
-    let (mut list, mut text) = (Vec::new(), "# Tasks\n\n".to_owned());
-    let (mut before, mut histories) = (None, Vec::new());
+    let mut list = Vec::new();
+    let mut text = "# Tasks\n\n".to_owned();
+    let mut before = None;
+    let mut histories = Vec::new();
     let board = BoardView::at(state, nexus_domain::clock::clock(state)?.at);
     loop {
         let page = tasks::list(state, None, before, limits::TASKS_LIST_MAX)?;
@@ -263,7 +267,8 @@ fn write_tasks(
         for (row, mut task) in page.tasks.iter().zip(converted) {
             task.text = tasks::text(state, row.id)?;
             let title = task.title.as_deref().unwrap_or("Untitled");
-            let (status, at) = (json_name(&task.status), &task.updated_at);
+            let status = json_name(&task.status);
+            let at = &task.updated_at;
             write!(text, "## {title} (task {}, {status}, {at})\n\n", task.id).ok();
             if let Some(what) = &task.text {
                 write!(text, "{what}\n\n").ok();
@@ -328,7 +333,8 @@ impl Folder {
         // Shortened in two parts, so that there is always room for a number.
         let shorten =
             |text: &str, bytes| text.split_at(text.floor_char_boundary(bytes)).0.to_owned();
-        let (stem, short_end) = (shorten(id, STEM_BYTES_MAX), shorten(end, EXTENSION_BYTES_MAX));
+        let stem = shorten(id, STEM_BYTES_MAX);
+        let short_end = shorten(end, EXTENSION_BYTES_MAX);
         let mut name = projects::clean_name(&format!("{id}{end}"));
         let mut number = 1_u64;
         loop {

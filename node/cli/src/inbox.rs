@@ -88,7 +88,8 @@ async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Fai
         return Ok(None);
     }
     let path = format!("{PATH_INBOX}?by={}", percent_encoded(&args.person.id(&args.local)));
-    let (node, visit) = (args.local.node()?, format!("{path}&visit={}", !out.is_json()));
+    let node = args.local.node()?;
+    let visit = format!("{path}&visit={}", !out.is_json());
     let mut answer = node.get::<Pending>(&visit).await.map_err(|error| error.into_api_error(None));
     if answer.as_ref().is_err_and(|error| error.code == ErrorCode::BadRequest) {
         // An older node refuses `visit`.
@@ -140,7 +141,8 @@ fn show_pending(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) 
         match subject {
             Subject::Approval(approval) => agents::show_approval(approval, out),
             Subject::AccessRequest(AccessRequestView { machine, by, access }) => {
-                let (is_steer, access) = (*access == Access::Steer, access.as_str());
+                let is_steer = *access == Access::Steer;
+                let access = access.as_str();
                 out.line(&format!("{by} on {machine} requests the permission {access}"));
                 if is_steer {
                     out.line("  It lets that machine read your sessions, and run anything as you.");
@@ -167,7 +169,8 @@ fn show_pending(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) 
             Subject::Task(_) if !item.tasks.is_empty() => show_unconfirmed(item, tasks, out),
             Subject::Task(task) => show_task(task, out),
             Subject::Vote(decision) => {
-                let (id, options) = (decision.id, decision.options.join(" | "));
+                let id = decision.id;
+                let options = decision.options.join(" | ");
                 let verb = if decision.state == State::Voting { "vote" } else { "settle" };
                 out.line(&format!("Vote {id} is open: {} ({options})", decision.question));
                 out.hint(&format!("nexus decide {verb} {id} OPTION"));

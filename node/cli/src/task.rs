@@ -347,7 +347,9 @@ async fn cancel(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exi
     if task.comment_is_ids() && !out.is_json() {
         out.warning(&format!("{reason:?} is read as the reason: cancel each task separately"));
     }
-    let (action, task_id, text) = (Action::Cancel, Some(task.id), Some(reason));
+    let action = Action::Cancel;
+    let task_id = Some(task.id);
+    let text = Some(reason);
     change(caller, &BoardInput { action, task_id, text, ..BoardInput::default() }, out).await
 }
 

@@ -46,7 +46,8 @@ pub struct MeetingTurns {
 
 impl MeetingTurns {
     pub(crate) fn new(components: &Components, replies: &Arc<Replies>) -> Arc<Self> {
-        let (context, runs) = (components.context.clone(), components.runs.clone());
+        let context = components.context.clone();
+        let runs = components.runs.clone();
         Arc::new(Self { context, runs, replies: Arc::clone(replies) })
     }
 
@@ -61,7 +62,8 @@ impl MeetingTurns {
         let active = || cluster.read_local(|view| meetings::active_ids(view).collect());
         let mut hints = cluster.background_hints();
         let mut changed: BTreeSet<String> = active().unwrap_or_default();
-        let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut known = BTreeSet::new();
+        let mut running = FuturesUnordered::new();
         loop {
             for meeting in std::mem::take(&mut changed) {
                 for turn in self.due_here(&meeting) {
@@ -222,8 +224,10 @@ impl MeetingTurns {
         addition: &str,
         allowed: Option<&Terms>,
     ) -> Result<String, String> {
-        let (cluster, member) = (&self.context.cluster, &turn.member);
-        let (last, session) = (self.replies.last_run_of(&member.id), self.session_of(&member.id));
+        let cluster = &self.context.cluster;
+        let member = &turn.member;
+        let last = self.replies.last_run_of(&member.id);
+        let session = self.session_of(&member.id);
         let (by, machine) = match (&member.invitation, &last) {
             (Some(invitation), _) if invitation.may_start => (&invitation.by, invitation.node),
             (None, Some(run)) => (&run.by, run.from_node.map_or(cluster.node(), NodeId)),
@@ -266,7 +270,8 @@ impl MeetingTurns {
 
     async fn report(&self, id: &str, Turn { member, asked, .. }: &Turn, answer: TurnAnswer) {
         let is_needed = || self.is_member(id, &member.id);
-        let (meeting, member) = (id.to_owned(), member.id.clone());
+        let meeting = id.to_owned();
+        let member = member.id.clone();
         let command = MeetingCommand::TakeTurn { meeting, member, asked: *asked, answer };
         propose_while(&self.context.cluster, Command::Meeting(command), is_needed).await;
     }

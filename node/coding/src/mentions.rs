@@ -61,7 +61,8 @@ impl Mentions {
     async fn follow_log(&self) {
         let cluster = &self.context.cluster;
         let mut hints = cluster.background_hints();
-        let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut known = BTreeSet::new();
+        let mut running = FuturesUnordered::new();
         loop {
             let all = cluster.read_local(|view| profiles::unanswered(view)).unwrap_or_default();
             for mention in due_here(all, cluster.node()) {

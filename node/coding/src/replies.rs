@@ -186,7 +186,8 @@ impl Replies {
             purpose: &reply.purpose,
             ..self.requester(reply.machines, by)
         };
-        let (since, mut may_resume) = (Instant::now(), true);
+        let since = Instant::now();
+        let mut may_resume = true;
         loop {
             let (profile, request) = match reply.speaker {
                 Speaker::Profile(name) => {

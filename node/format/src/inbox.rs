@@ -110,7 +110,8 @@ fn add_alert<'a>(all: &mut Vec<(Item, Subject<'a>)>, alert: &'a RepositoryAlert)
     let mut item = alert_item(alert);
     if let Some((oldest, _)) = replaced.min_by(|one, other| one.0.at.cmp(&other.0.at)) {
         item.link = format!("/#{}", oldest.key);
-        (item.key, item.at) = (oldest.key, oldest.at);
+        item.key = oldest.key;
+        item.at = oldest.at;
     }
     all.push((item, Subject::Repository(alert)));
 }
@@ -153,8 +154,11 @@ pub fn headline(item: &Item) -> String {
 
 /// Creates an item without a sender and a time. Its link opens it in the Inbox.
 pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
-    let (link, title) = (format!("/#{key}"), one_line(title));
-    let (from_id, from, at) = (String::new(), String::new(), String::new());
+    let link = format!("/#{key}");
+    let title = one_line(title);
+    let from_id = String::new();
+    let from = String::new();
+    let at = String::new();
     Item {
         key,
         kind,
@@ -197,7 +201,8 @@ fn approval_item(request: &ApprovalView) -> Item {
     if let Some(agent) = request.agent_of_action() {
         let question = approval::Action::of(request).map(|action| action.question);
         let title = question.as_deref().unwrap_or("Let it answer a colleague?");
-        let (from, at) = (one_line(agent), request.asked_at.clone());
+        let from = one_line(agent);
+        let at = request.asked_at.clone();
         return Item { from, at, ..item(ItemKind::Approval, key, title) };
     }
     let base = if request.tool == QUESTION_TOOL {

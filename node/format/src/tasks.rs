@@ -94,7 +94,8 @@ pub fn check_text(check: &Check) -> String {
         Some(code) => format!("failed with exit code {code}"),
         None => "was killed".to_owned(),
     };
-    let (seconds, tenths) = (check.duration_ms / 1_000, check.duration_ms % 1_000 / 100);
+    let seconds = check.duration_ms / 1_000;
+    let tenths = check.duration_ms % 1_000 / 100;
     let remark = match (&check.red_base, &check.flake) {
         (Some(base), _) => format!("; it also fails without this task, on {}", short_commit(base)),
         (None, Some(_)) => "; it is flaky: the first run failed".to_owned(),

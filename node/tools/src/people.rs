@@ -119,7 +119,8 @@ pub async fn direct_messages(
     let replies = waiting.iter().chain(&received).filter(|it| it.is_queued());
     let answered: Vec<String> = replies.filter_map(answered_id).collect();
     for message in messages.iter_mut().filter(|message| answered.contains(&message.id)) {
-        (message.is_answered, message.is_open) = (true, false);
+        message.is_answered = true;
+        message.is_open = false;
     }
     messages.sort_by(|one, other| (&one.at, &one.id).cmp(&(&other.at, &other.id)));
     Ok((messages, marks))
@@ -314,7 +315,8 @@ fn received_view(
         && posted.id == *id
     {
         shown.name = address_of(view, &posted.from)?;
-        (shown.with, shown.text) = (posted.from, Some(posted.text));
+        shown.with = posted.from;
+        shown.text = Some(posted.text);
         shown.room = Some(nexus_domain::rooms::id_of(room).to_owned());
         shown.room_message = Some(*id);
     }

@@ -109,7 +109,8 @@ impl<'a> Visit<'a> {
     /// Returns the person's Inbox, whose count every page shows. A read error leaves it empty,
     /// since the page's own reads report the error.
     pub(crate) async fn inbox(&self) -> &Inbox {
-        let (context, approver) = (&self.node().context, &self.node().agents.approver);
+        let context = &self.node().context;
+        let approver = &self.node().agents.approver;
         let is_shown = self.address.path() == "/";
         let detail = if is_shown { Detail::WithActions } else { Detail::ItemsOnly };
         let load =

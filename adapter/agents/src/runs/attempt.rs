@@ -105,7 +105,8 @@ impl Runner<'_> {
     /// Uses the shared server if it has the session open. Otherwise starts the agent, and retries
     /// with the fallback driver if the agent does not support the protocol.
     async fn attempt(&mut self, session: Option<&str>, text: &str) -> Attempt {
-        let (agent, driver) = (self.task.request.agent, self.driver());
+        let agent = self.task.request.agent;
+        let driver = self.driver();
         if let Some(session) = session
             && let Some(server) =
                 shared::connect_if_open(&self.shared.programs, agent, session).await
@@ -174,7 +175,8 @@ impl Runner<'_> {
         text: &str,
     ) -> Result<Attempt, String> {
         let Self { shared, task, until, .. } = *self;
-        let (agent, vendor) = (task.request.agent, self.vendor());
+        let agent = task.request.agent;
+        let vendor = self.vendor();
         let cannot_start = |error: std::io::Error| format!("cannot start {agent}: {error}");
         let (program, folder, mut environment) = preparation::locate(shared, task).await?;
         let sandboxed =
@@ -195,14 +197,15 @@ impl Runner<'_> {
             context: context.as_ref(),
             ..turn(task, &folder, session, text, false)
         };
-        let mut arguments = preparation::arguments(shared, task, (driver, &turn), &mut environment)
+        let mut arguments = preparation::arguments(shared, task, driver, &turn, &mut environment)
             .map_err(cannot_start)?;
         let mut protocol = driver.protocol(&turn);
         if task.request.place.container().is_none() && task.request.endpoint.is_none() {
             arguments.splice(..0, protocol.log_in(shared.programs.homes().of(agent), &environment));
         }
         let (mut listener, input) = RunListener::new(shared, task, protocol);
-        let (run, fence) = (task.run.as_str(), &*task.fence);
+        let run = task.run.as_str();
+        let fence = &*task.fence;
         let mut launch = Launch {
             run,
             fence,
@@ -215,7 +218,8 @@ impl Runner<'_> {
             input,
         };
         let scratch = context.as_ref().map(|context| context.scratch.path());
-        let (sandboxed, reported) = (sandboxed.as_ref(), listener.reported.subscribe());
+        let sandboxed = sandboxed.as_ref();
+        let reported = listener.reported.subscribe();
         let place = Place { shared, task, sandboxed, session, scratch, reported };
         let controls = Controls { stop: &task.stop, inputs: &mut self.inputs };
         let limits = (&shared.limits, until);
@@ -246,8 +250,10 @@ impl Runner<'_> {
         program: &Path,
         folder: &Path,
     ) -> Result<Option<Arc<Confinement>>, String> {
-        let (request, programs) = (&self.task.request, &self.shared.programs);
-        let (agent, protected) = (request.agent, request.protected.as_ref());
+        let request = &self.task.request;
+        let programs = &self.shared.programs;
+        let agent = request.agent;
+        let protected = request.protected.as_ref();
         let is_strict = match request.freedom {
             PermissionMode::ReadOnly => true,
             PermissionMode::Edit => protected.is_some_and(|protected| !protected.is_sender_trusted),
@@ -272,7 +278,8 @@ impl Runner<'_> {
                 confinement::in_container(self.vendor(), folder, protected, is_strict, jobs).await;
             return prepared.map(|it| Some(Arc::new(it))).map_err(|error| error.to_string());
         }
-        let (home, path) = (programs.homes().of(agent), programs.path_for(program));
+        let home = programs.homes().of(agent);
+        let path = programs.path_for(program);
         let prepared =
             confinement::prepare((driver, home), folder, protected, is_strict, &path, jobs);
         let confinement =
@@ -292,7 +299,8 @@ fn turn<'a>(
     text: &'a str,
     is_shared: bool,
 ) -> driver::Turn<'a> {
-    let (freedom, model) = (task.request.freedom, task.request.model.as_deref());
+    let freedom = task.request.freedom;
+    let model = task.request.model.as_deref();
     let is_fork = task.request.fork_of.is_some();
     driver::Turn {
         session,
@@ -344,7 +352,8 @@ impl<'a> RunListener<'a> {
         task: &'a Task,
         protocol: Box<dyn Protocol>,
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
-        let (agent, inputs) = (task.request.agent, task.inputs.0.clone());
+        let agent = task.request.agent;
+        let inputs = task.inputs.0.clone();
         let (mut exchange, input) = Exchange::begin(agent, task.folder.clone(), protocol, inputs);
         exchange.read_only_workspace = read_only::workspace_of(&task.request);
         let progress = Progress { is_starting: exchange.is_starting(), ..Progress::default() };

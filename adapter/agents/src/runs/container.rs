@@ -116,7 +116,8 @@ struct Renewal {
 
 impl Renewal {
     async fn update(self: &Arc<Self>, shared: &Shared) -> io::Result<()> {
-        let (own, now) = (Arc::clone(self), shared.clock.wall_millis() / 1_000);
+        let own = Arc::clone(self);
+        let now = shared.clock.wall_millis() / 1_000;
         let update = move || lock(&own.login).update(&own.run_folder, own.host.as_ref(), now);
         shared.jobs.blocking("renew a login", update).await.map_err(io::Error::other)?
     }
@@ -140,7 +141,8 @@ impl Place<'_> {
         limits: (&Limits, Instant),
         listener: &mut impl Listener,
     ) -> io::Result<Ended> {
-        let (shared, task) = (self.shared, self.task);
+        let shared = self.shared;
+        let task = self.task;
         let Some(wanted) = task.request.place.container() else {
             let Some(sandboxed) = self.sandboxed else {
                 return run_process(launch, controls, limits, listener).await;
@@ -158,7 +160,8 @@ impl Place<'_> {
         let container = self.describe(wanted, std::mem::take(&mut launch.environment));
         let (instance, copy, renewal) = Box::pin(self.create(container, wanted)).await?;
         renewal.update(shared).await?;
-        let (copy, home) = (Arc::new(Mutex::new(copy)), instance.home().to_owned());
+        let copy = Arc::new(Mutex::new(copy));
+        let home = instance.home().to_owned();
         let instance = Started::Container(Box::new(instance));
         let mut copier = Copier { copy, home, applied: None };
         // The login and the session are in the default folder, whatever the image says.
@@ -187,7 +190,8 @@ impl Place<'_> {
 
     /// Returns the container with the agent's variables, which include `own`.
     fn describe(&self, wanted: &RunContainer, own: Vec<(OsString, OsString)>) -> Container {
-        let (request, mut container) = (&self.task.request, wanted.container.clone());
+        let request = &self.task.request;
+        let mut container = wanted.container.clone();
         let mut all: Vec<(OsString, OsString)> =
             VARIABLES.map(|(name, value)| (name.into(), value.into())).into();
         all.extend(own);
@@ -210,16 +214,19 @@ impl Place<'_> {
         container: Container,
         wanted: &RunContainer,
     ) -> io::Result<(Instance, SessionCopy, Arc<Renewal>)> {
-        let (request, homes) = (&self.task.request, self.shared.programs.homes());
+        let request = &self.task.request;
+        let homes = self.shared.programs.homes();
         if request.endpoint.is_some() && container.network.as_deref() != Some("host") {
             return Err(io::Error::other(
                 "an added model is served on the host's loopback address, which the container \
                  cannot reach: set containerNetwork to \"host\" in settings.json",
             ));
         }
-        let (vendor, host) = (homes.vendor(request.agent), homes.of(request.agent).to_owned());
+        let vendor = homes.vendor(request.agent);
+        let host = homes.of(request.agent).to_owned();
         let mut copy = SessionCopy::new(vendor, host, wanted.folder.clone());
-        let (session, is_fork) = (self.session.map(str::to_owned), request.fork_of.is_some());
+        let session = self.session.map(str::to_owned);
+        let is_fork = request.fork_of.is_some();
         let login = PassedLogin::find(homes, request.agent, &wanted.rules);
         let host = self.shared.programs.cli(request.agent).map(|program| {
             let environment = self.shared.environment(request.agent, &program);
@@ -228,7 +235,8 @@ impl Place<'_> {
         let create = move || -> io::Result<(Instance, SessionCopy, Arc<Renewal>)> {
             let instance = Instance::create(container)?;
             let home = instance.initial_home();
-            let (written, run_folder) = (login.install(&home)?, instance.run_folder());
+            let written = login.install(&home)?;
+            let run_folder = instance.run_folder();
             let renewal = Renewal { login: Mutex::new(login), run_folder, host, written };
             session.map_or(Ok(()), |session| copy.put(&session, &home, is_fork))?;
             Ok((instance, copy, Arc::new(renewal)))
@@ -251,7 +259,9 @@ impl Place<'_> {
     async fn copy_session(&self, copier: &mut Copier) -> io::Result<()> {
         let reported = Option::clone(&self.reported.borrow());
         let Some(Event::Session { id, .. }) = &reported else { return Ok(()) };
-        let (id, copy, home) = (id.clone(), Arc::clone(&copier.copy), copier.home.clone());
+        let id = id.clone();
+        let copy = Arc::clone(&copier.copy);
+        let home = copier.home.clone();
         let update = move || -> io::Result<()> {
             let mut copy = lock(&copy);
             if id.is_empty() {

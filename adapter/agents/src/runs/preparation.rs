@@ -28,7 +28,8 @@ pub(super) async fn locate(
         return Ok((vendor_info(agent)?.binary.into(), container.folder.clone(), environment));
     }
     let program = program(shared, task).await?;
-    let (folder, mut environment) = (confine()?, shared.environment(agent, &program));
+    let folder = confine()?;
+    let mut environment = shared.environment(agent, &program);
     let Place::Host(rules) = &task.request.place else {
         let in_sandbox = task.request.place.sandbox().map(|sandbox| sandbox.folder.clone());
         return Ok((program, in_sandbox.unwrap_or(folder), environment));
@@ -67,7 +68,8 @@ pub(super) fn context(
     if !driver.needs_context() {
         return Ok(None);
     }
-    let (request, programs) = (&task.request, &shared.programs);
+    let request = &task.request;
+    let programs = &shared.programs;
     let mcp_server = match request.place.container() {
         Some(container) => Some(container.mcp_server()),
         None => shared.mcp_server.get().cloned(),
@@ -88,7 +90,8 @@ pub(super) fn context(
 pub(super) fn arguments(
     shared: &Shared,
     task: &Task,
-    (driver, turn): (&dyn Driver, &Turn<'_>),
+    driver: &dyn Driver,
+    turn: &Turn<'_>,
     environment: &mut Environment,
 ) -> io::Result<Vec<OsString>> {
     let mut arguments = driver.arguments(turn);

@@ -65,7 +65,8 @@ impl Sandboxed {
     ) -> io::Result<Option<Self>> {
         let Some(wanted) = task.request.place.sandbox() else { return Ok(None) };
         let listen = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
-        let (to_node, to_service) = (listen().await?, listen().await?);
+        let to_node = listen().await?;
+        let to_service = listen().await?;
         let token = HEXLOWER.encode(&nexus_rt::unique_bytes::<32>());
         let facts = Arc::new(TaskSandbox {
             folder: wanted.folder.clone(),
@@ -87,16 +88,19 @@ impl Sandboxed {
             mount.is_writable &= task.request.freedom != PermissionMode::ReadOnly;
         }
         let mut variables = variables(wanted, &sandbox);
-        let (own, socket) = (Arc::clone(&facts), wanted.socket.clone());
+        let own = Arc::clone(&facts);
+        let socket = wanted.socket.clone();
         let create = move || {
-            let (needs, sockets) = (driver.sandbox_needs(&own)?, socket.with_file_name(""));
+            let needs = driver.sandbox_needs(&own)?;
+            let sockets = socket.with_file_name("");
             let side = AgentSide { facts: &own, needs: &needs, sockets: &sockets };
             io::Result::Ok((Instance::create(&sandbox, Some(side))?, needs.variables))
         };
         let created = shared.jobs.blocking("create a sandbox", create).await;
         let (instance, needed) = created.map_err(io::Error::other)??;
         variables.extend(needed.into_iter().map(|(name, value)| (name.into(), value.into())));
-        let (place, socket) = (Started::Sandbox(instance), wanted.socket.clone());
+        let place = Started::Sandbox(instance);
+        let socket = wanted.socket.clone();
         Ok(Some(Self { facts, place, variables, ports: [to_node, to_service], socket }))
     }
 
@@ -145,7 +149,8 @@ async fn relay<F: Future<Output = io::Result<UnixStream>>>(
     loop {
         tokio::select! {
             accepted = port.accept(), if connections.len() < CONNECTIONS_MAX => {
-                let (mut client, server) = (accepted?.0, connect());
+                let mut client = accepted?.0;
+                let server = connect();
                 connections.push(async move {
                     client.set_nodelay(true)?;
                     tokio::io::copy_bidirectional(&mut client, &mut server.await?).await

@@ -72,7 +72,8 @@ pub(super) async fn run(
     if commit.is_some() && tasks.len() > 1 {
         return Err(Failure::Usage("--commit names one task's commit: give one id".to_owned()));
     }
-    let (mut wanted, mut exit) = (Vec::new(), Exit::Done);
+    let mut wanted = Vec::new();
+    let mut exit = Exit::Done;
     for TaskRef { id, text } in tasks {
         if wait && is_queued(caller, &id, commit.as_deref()).await {
             if !text.is_empty() {
@@ -93,7 +94,9 @@ pub(super) async fn run(
             exit = Exit::Failed;
         }
     }
-    let (mut followed, mut refusal, has_several) = (Vec::new(), None, wanted.len() > 1);
+    let mut followed = Vec::new();
+    let mut refusal = None;
+    let has_several = wanted.len() > 1;
     let mut hints = BTreeSet::new();
     for (request, id) in wanted {
         match caller.person.call::<Board>(&caller.local, &request).await {
@@ -184,7 +187,8 @@ pub(super) async fn get(caller: &CallerArgs, id: &str) -> Result<Task, Failure> 
 /// Returns the epoch in which a commit is in review. Another commit can be submitted only in a
 /// later epoch, so an approval that names this one cannot apply to anything else.
 fn epoch_of_commit(task: &Task, wanted: &str) -> Result<u64, ApiError> {
-    let (id, work) = (&task.id, task.board.clone().unwrap_or_default());
+    let id = &task.id;
+    let work = task.board.clone().unwrap_or_default();
     let problem = match work.code.and_then(|code| code.commit) {
         _ if task.stage() != Stage::Review && !task.allows(Action::Accept) => {
             format!("task {id} is not in review: its stage is \"{}\"", task.situation().label())
@@ -204,7 +208,8 @@ async fn follow(
     mut tasks: Vec<Followed>,
     out: &mut Out,
 ) -> Result<bool, Failure> {
-    let (has_several, mut are_done) = (tasks.len() > 1, true);
+    let has_several = tasks.len() > 1;
+    let mut are_done = true;
     let mut hints = BTreeSet::new();
     loop {
         for Followed { id, printed, result } in &mut tasks {
@@ -260,7 +265,8 @@ fn new_lines(printed: &mut String, reason: &str) -> Option<String> {
 fn approved(done: &BoardOutput, out: &mut Out) -> Option<String> {
     out.line(&show::summary(&done.message, done.task.as_ref()));
     let task = done.task.as_ref()?;
-    let (id, code) = (&task.id, task.code()?);
+    let id = &task.id;
+    let code = task.code()?;
     Some(match code {
         _ if task.stage() == Stage::Merging => format!("`nexus task show {id}` shows its progress"),
         Code { landed: Some(_), target: Some(target), .. } => {

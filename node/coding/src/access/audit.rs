@@ -92,9 +92,11 @@ impl AuditFile {
 
     /// Reads one file. If it has invalid lines, sets it aside and writes the others to a new one.
     fn load(&self, path: PathBuf) -> Vec<AuditEntry> {
-        let (file, _no_append) = (StateFile::new(path), nexus_rt::lock(&self.recent));
+        let file = StateFile::new(path);
+        let _no_append = nexus_rt::lock(&self.recent);
         let text = file.load(|bytes| Ok::<_, Infallible>(bytes.to_vec())).unwrap_or_default();
-        let (mut entries, mut valid) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut valid = Vec::new();
         for line in text.split_inclusive(|byte| *byte == b'\n') {
             if let Ok(entry) = serde_json::from_slice(line) {
                 entries.push(entry);
@@ -279,7 +281,8 @@ pub(crate) fn with_outcome(mut entry: AuditEntry, answer: &Result<Value, ApiErro
     let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_owned();
     entry.outcome = match answer {
         Ok(run) if entry.action == "send" => {
-            (entry.run, entry.workspace) = (text(run.get("id")), text(run.get("workspace")));
+            entry.run = text(run.get("id"));
+            entry.workspace = text(run.get("workspace"));
             OUTCOME_OK.to_owned()
         }
         Ok(answer) if answer.get("stopped") == Some(&Value::Bool(false)) => "idle".to_owned(),

@@ -39,7 +39,8 @@ impl LocalExpiries {
                 tracing::error!("cannot write {}: {error}", lost_marker.path().display());
             }
         });
-        let (is_lost, change_lock) = (is_lost.into(), tokio::sync::Mutex::default());
+        let is_lost = is_lost.into();
+        let change_lock = tokio::sync::Mutex::default();
         Self { entries, is_lost, lost_marker, changed: Notify::new(), change_lock }
     }
 
@@ -129,7 +130,8 @@ pub(crate) fn grantee_key(who: &Grantee) -> String {
 pub(crate) fn expiries_for_write(
     earlier: Option<&Expiry>,
     in_log: Option<Terms>,
-    (terms, until): (&Terms, Option<u64>),
+    terms: &Terms,
+    until: Option<u64>,
     by: &str,
 ) -> (Option<Expiry>, Option<Expiry>) {
     let expiry = |until, previous: Option<Terms>| Expiry {
@@ -185,14 +187,14 @@ mod tests {
             [during, afterwards]
                 .map(|expiry| expiry.map(|expiry| (expiry.until, expiry.previous_terms())))
         };
-        let (_, hour) = expiries_for_write(None, Some(read.clone()), (&steer, Some(60)), "anna");
+        let (_, hour) = expiries_for_write(None, Some(read.clone()), &steer, Some(60), "anna");
         let next = |terms, until| {
-            shown(expiries_for_write(hour.as_ref(), Some(steer.clone()), (terms, until), "anna"))
+            shown(expiries_for_write(hour.as_ref(), Some(steer.clone()), terms, until, "anna"))
         };
         assert_eq!(next(&read, Some(900)), [Some((60, read.clone())), Some((900, read.clone()))]);
         let nothing = Terms::default();
         assert_eq!(next(&nothing, None), [Some((60, Terms::default())), None]);
-        assert_eq!(shown(expiries_for_write(None, None, (&steer, None), "anna")), [None, None]);
+        assert_eq!(shown(expiries_for_write(None, None, &steer, None, "anna")), [None, None]);
     }
 
     #[test]

@@ -121,7 +121,8 @@ impl AccessControl {
     pub(crate) fn active_grants(
         &self,
     ) -> Result<BTreeMap<Grantee, (Terms, Option<u64>)>, ReadError> {
-        let (own, now) = (self.cluster.node(), self.clock.wall_millis());
+        let own = self.cluster.node();
+        let now = self.clock.wall_millis();
         // Read first: an entry is removed from the file only after the log has replaced it.
         let local = self.expiries.snapshot();
         let logged = self.cluster.read_local(|view| agents::grants(view, own, now))?;
@@ -144,7 +145,8 @@ impl AccessControl {
     pub(crate) fn parse_bound_person(&self, word: &str) -> Option<Grantee> {
         let members = self.cluster.local_status().members;
         let bound = |(at, _): (usize, &str)| {
-            let (person, machine) = (word.get(..at)?, word.get(at + 1..)?);
+            let person = word.get(..at)?;
+            let machine = word.get(at + 1..)?;
             let member = members.iter().find(|it| it.name.eq_ignore_ascii_case(machine))?;
             Some(Grantee::PersonAt(person.to_owned(), member.id))
         };
@@ -167,7 +169,8 @@ impl AccessControl {
         {
             return Err(self.denied_error(requester, &permissions, missing));
         }
-        let (here, there) = (self.peers.own_name(), self.peers.name_of(requester.node));
+        let here = self.peers.own_name();
+        let there = self.peers.name_of(requester.node);
         let verb = if missing == Access::Read { "see" } else { "control" };
         let request =
             AccessRequest { node: requester.node, by: requester.by.to_owned(), access: missing };
@@ -228,7 +231,8 @@ impl AccessControl {
         permissions: &Permissions,
         needed: Access,
     ) -> ApiError {
-        let (here, there) = (self.peers.own_name(), self.peers.name_of(requester.node));
+        let here = self.peers.own_name();
+        let there = self.peers.name_of(requester.node);
         let has =
             if permissions.0.is_empty() { "none".to_owned() } else { permissions.to_string() };
         let further = if permissions.has(needed) { " for other agents or folders" } else { "" };
@@ -258,7 +262,9 @@ impl AccessControl {
     pub(crate) fn deny_request(&self, request: &AccessRequestView) {
         let members = self.cluster.local_status().members;
         if let Some(member) = members.iter().find(|member| member.name == request.machine) {
-            let (node, by, access) = (member.id, request.by.clone(), request.access);
+            let node = member.id;
+            let by = request.by.clone();
+            let access = request.access;
             self.requests.deny(AccessRequest { node, by, access });
         }
     }

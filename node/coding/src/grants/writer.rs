@@ -44,7 +44,8 @@ impl GrantWriter {
         seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
-        let (expiries, own) = (&self.control.expiries, self.context.cluster.node());
+        let expiries = &self.control.expiries;
+        let own = self.context.cluster.node();
         let _one_at_a_time = expiries.change_lock.lock().await;
         let is_logged = self.has_logged_expiry()?;
         // A full disk must not prevent a revocation.
@@ -68,7 +69,7 @@ impl GrantWriter {
         let permanent = allowed.map_err(errors::read_failed)?.get(who).map(terms_from_log);
         let earlier = expiries.get(who);
         let (during, afterwards) =
-            expiries_for_write(earlier.as_ref(), permanent, (terms, until), by);
+            expiries_for_write(earlier.as_ref(), permanent, terms, until, by);
         required(expiries.set(who, during))?;
         let written =
             self.write_grant(by, who, grant_command(who.clone(), terms), request_id).await;
@@ -96,7 +97,8 @@ impl GrantWriter {
 
     /// Replaces expired grants, and moves the other expiries into the log if it can hold them.
     async fn reconcile(&self, is_logged: bool) -> Result<(), ApiError> {
-        let (expiries, own) = (&self.control.expiries, self.context.cluster.node());
+        let expiries = &self.control.expiries;
+        let own = self.context.cluster.node();
         let mut due = expiries.entries.read().clone();
         due.retain(|_, expiry| is_logged || expiry.until <= self.context.clock.wall_millis());
         let is_lost = expiries.is_lost.load(Ordering::SeqCst);

@@ -35,7 +35,8 @@ pub(super) fn build(
     let Some(meeting) = meetings::meeting(state, id)? else {
         return Ok(Err(ApiError::invalid("the meeting was deleted")));
     };
-    let (room, number) = (meeting.room(), turn.step.draft());
+    let room = meeting.room();
+    let number = turn.step.draft();
     let question = meeting.agenda.map(|agenda| agenda.question).filter(|text| !text.is_empty());
     let question = quote_text(question.as_ref().unwrap_or(&meeting.topic), 2 * QUESTION_CHARS_MAX);
     let draft = chat::after(state, &room, number.saturating_sub(1), 1)?.pop();

@@ -30,7 +30,8 @@ pub(super) fn build(
     mention: &Mention,
     seen: u64,
 ) -> Result<Option<String>, Fault> {
-    let (room, upto) = (&mention.room, mention.message.saturating_sub(1));
+    let room = &mention.room;
+    let upto = mention.message.saturating_sub(1);
     let found = chat::after(state, room, upto, 1)?.pop();
     let Some(message) = found.filter(|message| message.id == mention.message) else {
         return Ok(None);
@@ -54,7 +55,8 @@ fn join(mention: &Mention, earlier: &[Message], message: &Message) -> String {
     } else {
         format!("Earlier messages:\n{}\n\n", lines.join("\n"))
     };
-    let (heading, message) = (heading(mention), quote(message, MESSAGE_CHARS_MAX));
+    let heading = heading(mention);
+    let message = quote(message, MESSAGE_CHARS_MAX);
     format!("{heading}\n\n{WARNING}\n\n{context}The message to answer:\n{message}\n\n{ANSWER}")
 }
 

@@ -36,6 +36,14 @@ const EVENTS_TIMEOUT: Duration = Duration::from_secs(3_600);
 const PLANS_ONLY: &str =
     "read-only, because this task only plans: to change its plan, use `nexus task reply`";
 
+/// The workspace of a task, as its own record describes it.
+struct TaskWorkspace {
+    repo: RepoId,
+    isolation: Isolation,
+    /// The top folder.
+    root: PathBuf,
+}
+
 /// Starts runs in their containers and sandboxes.
 #[derive(Debug)]
 pub(super) struct RunIsolation {
@@ -111,10 +119,12 @@ impl RunIsolation {
     async fn start_on_host(
         &self,
         mut request: RunRequest,
-        workspace: Option<((RepoId, Isolation), PathBuf)>,
+        workspace: Option<TaskWorkspace>,
         start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
     ) -> Result<Run, ApiError> {
-        let Some(((repo, isolation), root)) = workspace else { return start(request) };
+        let Some(TaskWorkspace { repo, isolation, root }) = workspace else {
+            return start(request);
+        };
         if isolation != Isolation::Sandbox || !nexus_vendors::takes_sandbox(request.agent) {
             let environments = &self.repos.environments;
             request.place = Place::Host(HostRules {
@@ -146,7 +156,8 @@ impl RunIsolation {
 
     async fn sandbox(&self, repo: &RepoId, folder: PathBuf) -> Result<RunSandbox, RepoError> {
         let Repos { environments, replicas, .. } = &*self.repos;
-        let (replica, owner) = (replicas.open(repo).await?, replicas.owner_clone(repo).await?);
+        let replica = replicas.open(repo).await?;
+        let owner = replicas.owner_clone(repo).await?;
         let workspace = Workspace::new(folder.clone(), replica, owner);
         let executor = Executor::Sandbox(Box::new(environments.sandbox(repo)?));
         let prepare = move || Ok((workspace.mount(executor)?, workspace.trusted_settings()?));
@@ -155,7 +166,8 @@ impl RunIsolation {
             unreachable!("mounting keeps the kind of an executor");
         };
         let socket = agent_tokens::socket_folder(&self.context).join(agent_tokens::SOCKET_NAME);
-        let (project, variables) = (Arc::new(project), Variables::default());
+        let project = Arc::new(project);
+        let variables = Variables::default();
         Ok(RunSandbox { sandbox: *sandbox, folder, project, socket, variables })
     }
 
@@ -180,11 +192,14 @@ impl RunIsolation {
         self.workspace_of(&canonical(folder)).is_some_and(|root| Visits::of(&root).is_read_only())
     }
 
-    /// Returns the repository, the isolation and the top of the workspace that a folder lies in.
-    fn find_workspace(&self, folder: &Path) -> Option<((RepoId, Isolation), PathBuf)> {
+    /// Returns the workspace that a folder lies in.
+    fn find_workspace(&self, folder: &Path) -> Option<TaskWorkspace> {
         // A link in a workspace leads to the agent's choice of folder.
         let roots = [self.workspace_of(folder), self.workspace_of(&canonical(folder))];
-        roots.into_iter().flatten().find_map(|root| Some((workspace_isolation(&root)?, root)))
+        roots.into_iter().flatten().find_map(|root| {
+            let (repo, isolation) = workspace_isolation(&root)?;
+            Some(TaskWorkspace { repo, isolation, root })
+        })
     }
 
     /// Returns the container for a run in a folder; `None` if it runs on the host.
@@ -197,7 +212,7 @@ impl RunIsolation {
         // The run reports a missing folder.
         let real = canonical(folder);
         let prepared = match (self.find_workspace(folder), image) {
-            (Some((recorded, root)), _) => self.in_workspace(agent, image, recorded, root).await?,
+            (Some(found), _) => self.in_workspace(agent, image, found).await?,
             (None, Some(image)) => Some(self.in_folder(agent, image, &real).await?),
             (None, None) => None,
         };
@@ -217,9 +232,9 @@ impl RunIsolation {
         &self,
         agent: AgentKind,
         image: Option<&str>,
-        (repo, isolation): (RepoId, Isolation),
-        root: PathBuf,
+        found: TaskWorkspace,
     ) -> Result<Option<(Container, Rules)>, RepoError> {
+        let TaskWorkspace { repo, isolation, root } = found;
         let Repos { containers, replicas, .. } = &*self.repos;
         let recorded = match &isolation {
             Isolation::Container { image } => image.as_deref(),
@@ -233,7 +248,8 @@ impl RunIsolation {
             return if is_on_host { Ok(None) } else { Err(RepoError::Invalid(text.to_owned())) };
         };
         let (container, rules) = containers.for_agent(&plan, agent).await?;
-        let (replica, owner) = (replicas.open(&repo).await?, replicas.owner_clone(&repo).await?);
+        let replica = replicas.open(&repo).await?;
+        let owner = replicas.owner_clone(&repo).await?;
         let isolation = Isolation::Container { image: image.map(str::to_owned) };
         let workspace = Workspace::new(root, replica, owner).with_isolation(isolation);
         let mount = move || workspace.mount(Executor::Container(Box::new(container)));
@@ -276,7 +292,8 @@ impl RunIsolation {
     /// Revokes a run's token when it ends, or if it did not start. With the folder of a container,
     /// also records its sessions.
     fn follow(&self, run: Option<&Run>, folder: Option<PathBuf>, token: String) {
-        let (context, runs) = (self.context.clone(), self.runs.clone());
+        let context = self.context.clone();
+        let runs = self.runs.clone();
         let store = Arc::clone(&self.store);
         if let Some((run, folder)) = run.zip(folder.as_ref()) {
             // A move must not take a queued run to another host.
@@ -285,7 +302,7 @@ impl RunIsolation {
         let run = run.map(|run| (run.id.clone(), run.agent));
         self.context.jobs.spawn("token of a run", async move {
             if let Some((id, agent)) = run {
-                let record = record_sessions(&runs, &store, (&id, agent), folder.as_deref());
+                let record = record_sessions(&runs, &store, &id, agent, folder.as_deref());
                 context.jobs.token().run_until_cancelled(record).await;
             }
             // A person may have revoked it already.
@@ -298,7 +315,8 @@ impl RunIsolation {
 async fn record_sessions(
     runs: &Runs,
     store: &SessionStore,
-    (run, agent): (&str, AgentKind),
+    run: &str,
+    agent: AgentKind,
     folder: Option<&Path>,
 ) {
     let mut after = 0;

@@ -35,6 +35,14 @@ use crate::sessions::store::SessionStore;
 const NO_FOLDER_GRANTED: &str = "read-only, because the permission names no folder: to allow \
                                  edits, grant `send` with --folder";
 
+/// The agent, session and folder that a request names.
+#[derive(Clone, Copy)]
+struct Target<'a> {
+    agent: AgentKind,
+    session: Option<&'a str>,
+    workspace: Option<&'a str>,
+}
+
 /// Starts the runs that `RunControl` has accepted. Its caller must serialize the requests.
 #[derive(Debug)]
 pub(crate) struct RunLauncher {
@@ -98,7 +106,8 @@ impl RunLauncher {
         if session_id.is_none() && workspace.is_none() {
             workspace = within.first().map(|root| root.display().to_string());
         }
-        let target = (agent, session_id.as_deref(), workspace.as_deref());
+        let target =
+            Target { agent, session: session_id.as_deref(), workspace: workspace.as_deref() };
         let is_restricted = self.check_folders(requester, permissions, freedom, target).await?;
         let (_claim, prior) = match &session_id {
             // A fork only reads the session, which may therefore be open or busy.
@@ -177,7 +186,8 @@ impl RunLauncher {
         let is_follow_up = !is_built_prompt && run.freedom != PermissionMode::ReadOnly;
         if is_follow_up && let Some(folder) = self.isolation.workspace_of(run.workspace.as_ref()) {
             // The actor of this step in the task's history is nexus, so its text names the person.
-            let (name, machine) = (shown_name(&run.by, ""), self.peers.name_of(from));
+            let name = shown_name(&run.by, "");
+            let machine = self.peers.name_of(from);
             Visits::of(&folder)
                 .record_prompt(&format!("{name}@{machine} sent a prompt: {}", run.text));
         }
@@ -208,8 +218,9 @@ impl RunLauncher {
         requester: Requester<'_>,
         permissions: &Permissions,
         freedom: PermissionMode,
-        (agent, session, workspace): (AgentKind, Option<&str>, Option<&str>),
+        target: Target<'_>,
     ) -> Result<bool, ApiError> {
+        let Target { agent, session, workspace } = target;
         if permissions.has(Access::Steer) {
             return Ok(false);
         }

@@ -41,7 +41,8 @@ impl RunRecorder {
         let from = requester.node;
         let author = requester.author.cloned();
         self.context.jobs.spawn("log run", async move {
-            let (token, id) = (this.context.jobs.token(), run.id.clone());
+            let token = this.context.jobs.token();
+            let id = run.id.clone();
             let log = log_entries::record_run(this.context.cluster.clone(), this.runs.clone(), run);
             let audit = async {
                 let mut changes = this.runs.changes();

@@ -170,7 +170,8 @@ impl AgentRuns {
     /// Returns the permission mode of an attempt. Its `--full` may have been meant for a container
     /// that the owner has removed since.
     fn permission_mode(&self, attempt: &Attempt) -> PermissionMode {
-        let (mode, own) = (attempt.permission_mode(), self.settings.own());
+        let mode = attempt.permission_mode();
+        let own = self.settings.own();
         let offer = attempt.assignment.work.repo().map(|repo| own.offer_in(repo));
         let is_withdrawn = offer.is_some_and(|offer| offer.is_none_or(|it| !it.skips_approvals));
         if mode == PermissionMode::Full && is_withdrawn { PermissionMode::Edit } else { mode }
@@ -191,7 +192,8 @@ impl AgentRuns {
     /// assignment ends first.
     pub(crate) async fn follow(&self, attempt: &Attempt, id: &str) -> Result<Run, TaskError> {
         let assignment = &attempt.assignment;
-        let (mut owner, mut reported) = (assignment.work.owner.clone(), (0, Instant::now()));
+        let mut owner = assignment.work.owner.clone();
+        let mut reported = (0, Instant::now());
         let mut waiting_since = None;
         let mut changes = self.runs.changes();
         while self.assignments.is_current(assignment) {

@@ -127,7 +127,8 @@ impl FirstReviews {
         let cluster = &self.context.cluster;
         let mut hints = cluster.background_hints();
         self.delete_folders(FOLDER_PREFIX.to_owned()).await;
-        let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut known = BTreeSet::new();
+        let mut running = FuturesUnordered::new();
         loop {
             let jobs = cluster.read_local(|view| Job::all_of(view, cluster.node()));
             for job in jobs.unwrap_or_default() {
@@ -209,15 +210,17 @@ impl FirstReviews {
     async fn check_out(&self, job: &Job, folder: &Path) -> Result<Changes, RepoError> {
         let replicas = &self.repos.replicas;
         replicas.fetch_stored(&job.repo, &job.result).await?;
-        let (replica, owner) =
-            (replicas.open(&job.repo).await?, replicas.owner_clone(&job.repo).await?);
+        let replica = replicas.open(&job.repo).await?;
+        let owner = replicas.owner_clone(&job.repo).await?;
         // The run gets the same container or sandbox, because it starts in this workspace.
         let image = job.profile.settings.image.as_deref();
         let isolation = self.repos.environments.isolation(&job.repo, image)?;
         let workspace =
             Workspace::new(folder.to_owned(), replica.clone(), owner).with_isolation(isolation);
-        let (base, commit) = (job.base.clone(), job.result.commit.clone());
-        let (branch, path) = (format!("task/{}", job.task), folder.join(protocol::DIFF_FILE));
+        let base = job.base.clone();
+        let commit = job.result.commit.clone();
+        let branch = format!("task/{}", job.task);
+        let path = folder.join(protocol::DIFF_FILE);
         let check_out = move || {
             workspace.create(&branch, &commit)?;
             let mut file = File::create(&path).map_err(|source| GitError::File { path, source })?;
@@ -244,7 +247,8 @@ impl FirstReviews {
     }
 
     fn require_consent(&self, job: &Job) -> Result<(), RepoError> {
-        let (gate, profile) = (&self.repos.gate, &job.profile.settings);
+        let gate = &self.repos.gate;
+        let profile = &job.profile.settings;
         gate.require_task(Some(&job.repo), job.task, &profile.agent, profile.image.as_deref())
     }
 

@@ -202,7 +202,10 @@ pub(crate) async fn update_task(
     input: UpdateTaskInput,
 ) -> ToolResult {
     let task = parse_task_id("taskId", &input.task_id)?;
-    let given = (input.expected_status, input.expected_updated_at.as_deref());
+    let given = Expectation {
+        status: input.expected_status,
+        updated_at: input.expected_updated_at.as_deref(),
+    };
     let expected = expected(call, given)?;
     let change = TaskChange {
         status: input.status.map(into_status).into(),
@@ -226,7 +229,10 @@ pub(crate) async fn cancel_task(
     input: CancelTaskInput,
 ) -> ToolResult {
     let task = parse_task_id("taskId", &input.task_id)?;
-    let given = (input.expected_status, input.expected_updated_at.as_deref());
+    let given = Expectation {
+        status: input.expected_status,
+        updated_at: input.expected_updated_at.as_deref(),
+    };
     let expected = expected(call, given)?;
     let command = TaskCommand::Cancel { task, expected };
     let confirmed = propose(context, call, command).await;
@@ -293,7 +299,8 @@ async fn read_changed(
 ) -> Result<(Task, ReadMarks), ApiError> {
     let not_visible = || {
         let ConfirmedChange { id, status, updated_at, .. } = changed;
-        let (status, at) = (status.word(), time::text(*updated_at));
+        let status = status.word();
+        let at = time::text(*updated_at);
         let text = format!(
             "this call has changed task {id}: it is {status}, updated_at {at}; this machine is too \
              far behind to show the rest"
@@ -401,10 +408,15 @@ fn task_not_found(field: &str, id: &str) -> ApiError {
     errors::not_found(field, &format!("task {id}"), LISTING)
 }
 
-fn expected(
-    call: &Call<'_>,
-    (status, updated_at): (Option<TaskStatus>, Option<&str>),
-) -> Result<Expected, ApiError> {
+/// The state in which a caller expects a task to be.
+#[derive(Clone, Copy, Default)]
+struct Expectation<'a> {
+    status: Option<TaskStatus>,
+    updated_at: Option<&'a str>,
+}
+
+fn expected(call: &Call<'_>, given: Expectation<'_>) -> Result<Expected, ApiError> {
+    let Expectation { status, updated_at } = given;
     let updated_at = updated_at.map(|given| {
         let invalid_time = || ApiError::invalid_arguments(call.tool, invalid_task_time());
         time::millis(given).ok_or_else(invalid_time)
@@ -413,11 +425,8 @@ fn expected(
 }
 
 /// Adds the field to an error about a task: the expectation that does not hold, or else the task.
-fn explain_error(
-    error: WriteError,
-    id: &str,
-    (status, updated_at): (Option<TaskStatus>, Option<&str>),
-) -> ApiError {
+fn explain_error(error: WriteError, id: &str, given: Expectation<'_>) -> ApiError {
+    let Expectation { status, updated_at } = given;
     let field = match error.rejection {
         Some(Rejection::TaskChanged { status: now, .. })
             if status.is_some_and(|status| into_status(status) != now) =>

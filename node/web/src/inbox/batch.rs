@@ -117,7 +117,8 @@ pub(super) async fn approve(
     selected.sort_unstable();
     let mut refused = Vec::new();
     for (id, epoch) in selected {
-        let (task_id, epoch) = (Some(id.to_string()), Some(epoch));
+        let task_id = Some(id.to_string());
+        let epoch = Some(epoch);
         let input = BoardInput { action, task_id, epoch, ..BoardInput::default() };
         match visit.call::<Board>(form.request_id(&format!("accept-{id}")), &input).await {
             Ok(_) => {}

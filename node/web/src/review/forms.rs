@@ -126,7 +126,8 @@ pub(super) fn verdict_dialogs(page: &Page) -> Markup {
         }
         (ui::text_field("text", strings::comment_optional(), "", false))
     };
-    let (approve, request) = (tasks::approve_label(task), strings::request_changes());
+    let approve = tasks::approve_label(task);
+    let request = strings::request_changes();
     let approval = match task.code().and_then(|code| code.approve_after.first()) {
         Some(first) => html! {
             div.stack {

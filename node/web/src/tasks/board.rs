@@ -24,7 +24,8 @@ const PROJECT_TASKS: usize = 20;
 
 /// Renders the board or the list. With `before`, the body has only the older rows.
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let (context, filter) = (&visit.node().context, filters::of(visit));
+    let context = &visit.node().context;
+    let filter = filters::of(visit);
     if let Some(before) = visit.address.number("before") {
         let read = context.read(|view| {
             overview::list(

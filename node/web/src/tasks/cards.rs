@@ -288,7 +288,8 @@ fn why(task: &Task, render: fn(&str) -> Markup) -> Option<Markup> {
 /// Returns the path of the page of the agent that a worker started for a task.
 pub(super) fn agent_path(task: &Task) -> Option<String> {
     let work = task.board.as_ref()?;
-    let (owner, machine) = (work.owner.as_ref()?, work.started_on.as_ref()?);
+    let owner = work.owner.as_ref()?;
+    let machine = work.started_on.as_ref()?;
     Some(link(&["agents", &format!("{}@{machine}", owner.id)]))
 }
 

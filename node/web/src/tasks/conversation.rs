@@ -79,7 +79,8 @@ fn delivery(task: &Task) -> Delivery {
     let may_return = task.allows(Action::Return);
     let of = |effect, prompt, button, explanation| Delivery { effect, prompt, button, explanation };
     let comment = |effect| of("comment", words::comment_prompt(), words::comment(), effect);
-    let (message, changes) = (strings::message_prompt(), strings::changes_prompt());
+    let message = strings::message_prompt();
+    let changes = strings::changes_prompt();
     let owner = task.board.as_ref().and_then(|work| work.owner.as_ref());
     let has_subtasks = task.plan.as_ref().is_some_and(|plan| !plan.subtasks.is_empty());
     let is_for_agent =

@@ -73,7 +73,8 @@ pub(super) fn of_task(id: &str, task: &Task, choices: &Choices) -> Markup {
 
 fn edit_fields(task: &Task, choices: &Choices) -> Markup {
     let description = task.text.as_deref().unwrap_or_default();
-    let (work, is_started) = (task.settings().cloned().unwrap_or_default(), task.board.is_some());
+    let work = task.settings().cloned().unwrap_or_default();
+    let is_started = task.board.is_some();
     let project = work.project.as_deref().unwrap_or_default();
     // The project cannot change once work has begun.
     let project = if work.epoch == 0 {

@@ -118,7 +118,8 @@ pub(super) fn refused_hosts(visit: &Visit<'_>, task: &Task) -> Markup {
 
 /// Returns the allowed hosts if the task runs on this machine, and the person may change them.
 fn hosts_allowed_here(visit: &Visit<'_>, task: &Task) -> Option<Vec<String>> {
-    let (node, id) = (visit.node(), task.id.parse().ok()?);
+    let node = visit.node();
+    let id = task.id.parse().ok()?;
     visit.check_may_grant().ok()?;
     let work = node.cluster.read_local(|view| tasks::task(view, id)).ok()??.work?;
     work.started.as_ref().filter(|started| started.node == node.cluster.node())?;

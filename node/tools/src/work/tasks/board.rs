@@ -126,7 +126,8 @@ fn created(
     let task = to_task(state, &row)?;
     let mut message = describe_new(state, &row, &task)?;
     message.extend(same_target.map(duplicate_note));
-    let (task_id, status) = (id.to_string(), task.status);
+    let task_id = id.to_string();
+    let status = task.status;
     Ok(Ok(CreateTaskOutput { task_id, status, message, task, existing: false }))
 }
 
@@ -172,10 +173,12 @@ pub(crate) async fn board(
         return edits::run(context, call, task, input).await;
     }
     if let (Action::Confirm | Action::Accept, Some(revision)) = (input.action, input.revision) {
-        let (edited, note) = (input.subtasks, input.text);
+        let edited = input.subtasks;
+        let note = input.text;
         return Box::pin(super::plans::confirm(context, call, task, revision, edited, note)).await;
     }
-    let (epoch, mut text) = (input.epoch, input.text.clone().unwrap_or_default());
+    let epoch = input.epoch;
+    let mut text = input.text.clone().unwrap_or_default();
     let Some(what) = to_move(context, call, input)? else {
         return show(context, worker, call, task).await;
     };
@@ -264,7 +267,8 @@ fn outcome(
         }
         diffs::mark_incomplete(&mut output, call.bytes_max);
     } else {
-        (output.steps, output.evidence) = (Vec::new(), None);
+        output.steps = Vec::new();
+        output.evidence = None;
         output.task = output.task.map(|task| Task { text: None, ..task });
     }
     if output.task.as_ref().is_some_and(|task| task.board.is_none()) {
@@ -289,7 +293,8 @@ pub(super) fn stage_page(
     if stage != Stage::Done {
         return tasks::list_stage(state, stage, limit);
     }
-    let (mut page, mut open) = (super::finished::last_done(state, limit)?, Vec::new());
+    let mut page = super::finished::last_done(state, limit)?;
+    let mut open = Vec::new();
     for repo in repos::all(state)? {
         let followed = tasks::followed_pull_requests(state, &repo.id)?;
         open.extend(followed.into_iter().filter(awaits_pull_request));
@@ -306,7 +311,8 @@ pub(super) fn awaits_pull_request(task: &tasks::Task) -> bool {
 }
 
 fn list(state: &BoardView<'_>) -> Result<BoardOutput, Fault> {
-    let (mut tasks, mut more_in) = (Vec::new(), Vec::new());
+    let mut tasks = Vec::new();
+    let mut more_in = Vec::new();
     for stage in LISTED {
         let limit = if stage == Stage::Done { DONE_MAX } else { STAGE_MAX };
         let page = stage_page(state, stage, limit)?;

@@ -85,7 +85,8 @@ fn board_command(
     repeat: Option<Repeat>,
 ) -> Result<BoardCommand, ApiError> {
     let placement = placement(&input);
-    let (epoch, text) = (input.epoch, input.text.unwrap_or_default());
+    let epoch = input.epoch;
+    let text = input.text.unwrap_or_default();
     if input.action == Action::Comment {
         let comment = Comment { text, file: input.file, line: input.line };
         return Ok(BoardCommand::Comment { task, epoch: epoch.map(Epoch), comment });

@@ -16,10 +16,12 @@ const QUOTE_CHARS_MAX: usize = 500;
 /// # Errors
 /// If the local state cannot be read.
 pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
-    let (mut steps, mut last) = (Vec::new(), None);
+    let mut steps = Vec::new();
+    let mut last = None;
     for step in tasks::steps(state, task) {
         let step = step?;
-        let (text, quote) = (full_text(&step), quote(&step));
+        let text = full_text(&step);
+        let quote = quote(&step);
         let tasks::Step { at, by, kind, evidence, file, line, machine, detail, .. } = step;
         last = last.or(evidence);
         steps.push(Step {
@@ -78,7 +80,8 @@ fn add_pauses(state: &dyn Read, task: tasks::Task, steps: &mut Vec<Step>) -> Res
             Some(PauseCause::Person) | None => String::new(),
         };
         let position = steps.partition_point(|step| time::millis(&step.at) <= Some(at));
-        let (at, by) = (time::text(at), participant(state, &by)?);
+        let at = time::text(at);
+        let by = participant(state, &by)?;
         steps.insert(position, Step { at, by, machine, did, text, ..Step::default() });
     }
     Ok(())

@@ -120,7 +120,9 @@ pub fn board(state: &BoardView<'_>, filter: &Filter) -> Result<Board, Fault> {
         let scanned = if *filter == Filter::default() { limit } else { STAGE_SCAN_MAX };
         let page = stage_page(state, stage, scanned)?;
         // Tasks with and without criteria have a limit each, so that neither kind hides the other.
-        let (mut with_criteria, mut without, mut has_more) = (0..limit, 0..limit, page.more);
+        let mut with_criteria = 0..limit;
+        let mut without = 0..limit;
+        let mut has_more = page.more;
         for row in &page.tasks {
             if !filter.matches(state, row)? {
                 continue;
@@ -232,7 +234,8 @@ pub fn list(
     if filter.kind == Some(Kind::Schedule) {
         return list_schedules(state, filter, before, limit);
     }
-    let (status, mut found) = (filter.status.map(into_status), Vec::new());
+    let status = filter.status.map(into_status);
+    let mut found = Vec::new();
     let finished_status = status.filter(|status| status.is_finished());
     let recent = finished_status.map(|status| finished::recent(state, status)).transpose()?;
     let sorted = recent.as_ref().map_or(&[][..], |recent| &recent.tasks);
@@ -369,7 +372,8 @@ pub fn choices(state: &dyn Read) -> Result<Choices, Fault> {
     let folders = peers.iter().filter_map(|peer| peer.cwd.rsplit(['/', '\\']).next());
     let added = repos::all(state)?.into_iter().filter(|repo| repo.target.is_some());
     let repositories: BTreeSet<_> = added.map(|repo| repo.name).collect();
-    let (members, mut configs) = (cluster::members(state)?, tasks::worker_configs(state)?);
+    let members = cluster::members(state)?;
+    let mut configs = tasks::worker_configs(state)?;
     let offered = configs.values().flat_map(|config| &config.offers).map(|offer| &offer.project);
     let projects = repositories.iter().chain(offered).cloned().collect();
     let workers = members.iter().filter_map(|it| Some((it.name.clone(), configs.remove(&it.id)?)));

@@ -168,7 +168,8 @@ fn review(state: &BoardView<'_>, id: TaskId, number: Option<u32>) -> Result<Opti
         is_submitted(&work) || submissions.first().is_some_and(|newest| newest.changes == result);
     let latest = if result.is_some() && !is_result_submitted { 0 } else { work.submissions };
     let number = number.unwrap_or(latest);
-    let (mut reviewed, mut replies) = (None, Vec::new());
+    let mut reviewed = None;
+    let mut replies = Vec::new();
     for earlier in submissions.iter().filter(|it| it.number < number) {
         let Some(verdict) = &earlier.verdict else { continue };
         if !verdict.is_reply() {
@@ -205,7 +206,9 @@ fn review(state: &BoardView<'_>, id: TaskId, number: Option<u32>) -> Result<Opti
 
 fn resolution(work: &Workflow) -> Option<Changes> {
     let tasks::CodeChange { repo, approved, base, result, .. } = work.code.clone()?;
-    let (approved, base, result) = (approved?.commits, base?.commit, result?);
+    let approved = approved?.commits;
+    let base = base?.commit;
+    let result = result?;
     Some(Changes::Resolution { repo, approved, base, result })
 }
 
@@ -222,7 +225,8 @@ fn git(work: &Workflow, Commits { base, result }: Commits) -> Option<Changes> {
 /// Returns the submissions that a task's history still has, newest first.
 fn submissions(state: &dyn Read, id: TaskId, work: &Workflow) -> Result<Vec<Submission>, Fault> {
     let (converted, _evidence) = super::history::history(state, id)?;
-    let (mut all, mut next) = (Vec::new(), Submission::default());
+    let mut all = Vec::new();
+    let mut next = Submission::default();
     let mut number = work.submissions;
     for (row, step) in tasks::steps(state, id).zip(converted.into_iter().rev()) {
         let row = row?;

@@ -141,11 +141,12 @@ fn conflict_names_the_failed_expectation() {
         ((None, None), "taskId"),
     ] {
         let error = WriteError::new("t", ProposeError::Rejected(changed.clone()));
-        let error = explain_error(error, "7", given);
+        let (status, updated_at) = given;
+        let error = explain_error(error, "7", Expectation { status, updated_at });
         assert_eq!(error.to_string(), format!("{field}: {changed}"), "{given:?}");
     }
     let other = WriteError::from(ApiError::new(ErrorCode::Busy, "full"));
-    assert_eq!(explain_error(other, "7", (None, None)).to_string(), "full");
+    assert_eq!(explain_error(other, "7", Expectation::default()).to_string(), "full");
 }
 
 #[test]

@@ -85,7 +85,8 @@ pub(super) fn existing(
     } else {
         message += &view::describe(&task);
     }
-    let (task_id, status) = (id.to_string(), task.status);
+    let task_id = id.to_string();
+    let status = task.status;
     Ok(Some(CreateTaskOutput { task_id, status, message, task, existing: true }))
 }
 

@@ -304,7 +304,8 @@ pub(super) fn digest(state: &dyn Read, reader: &str, task: TaskId) -> Result<Vec
     let began =
         tasks::task(state, task)?.and_then(|task| task.work).map_or(0, |work| work.began_at);
     let joined = meetings::news(state, reader, &[])?.into_iter().map(|news| news.meeting.room());
-    let (mut lines, mut has_more) = (Vec::new(), false);
+    let mut lines = Vec::new();
+    let mut has_more = false;
     for room in joined.chain([Room::Global]) {
         let read = chat::cursor(state, &room, reader)?.map_or(0, |cursor| cursor.taken);
         let upto = chat::last_id(state, &room)?;

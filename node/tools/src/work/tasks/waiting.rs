@@ -62,7 +62,8 @@ fn convert(state: &dyn Read, work: &Workflow, waiting: Waiting) -> Result<Wait, 
             Worker(WorkerWait::UnknownMachine { suggestion: nearest(&name, &known), name, known })
         }
         Waiting::NoSuchAgent { known } => {
-            let (name, profile) = (placement.agent.unwrap_or_default(), placement.profile);
+            let name = placement.agent.unwrap_or_default();
+            let profile = placement.profile;
             let suggestion = nearest(&name, &known);
             Worker(WorkerWait::UnknownAgent { name, suggestion, known, profile })
         }
@@ -152,7 +153,8 @@ fn unknown_project(
     let agents = conversations::peers(state, None, usize::MAX)?;
     let folders = agents.iter().filter_map(|agent| agent.cwd.rsplit(['/', '\\']).next());
     known.extend(folders.map(str::to_owned));
-    let (name, editable) = (work.project.clone(), work.epoch == Epoch(0));
+    let name = work.project.clone();
+    let editable = work.epoch == Epoch(0);
     Ok(WorkerWait::UnknownProject { suggestion: nearest(&name, &known), name, editable })
 }
 
