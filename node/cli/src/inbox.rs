@@ -254,7 +254,7 @@ fn next_commands(task: &Task) -> String {
         }
         NextStep::Review => match task.code().and_then(|code| code.approve_after.first()) {
             Some(first) => format!("{show}; approve task {first} before this one"),
-            None => format!("{show}, then nexus task request-changes {id}"),
+            None => format!("{show}; you cannot approve it, but can request changes"),
         },
         NextStep::Reply => {
             let is_acceptable =

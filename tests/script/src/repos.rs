@@ -7,11 +7,11 @@
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::RepoCommand;
 use nexus_domain::command::repos::{
-    AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Landing, NetworkAccess,
-    Pause, RepoSettings, Report, Stored, Submission, WorkerProblem,
+    AddRepo, Approver, Check, Checkpoint, Container, ContainerChoice, LandMode, Landing,
+    NetworkAccess, Pause, RepoSettings, Report, Stored, Submission, WorkerProblem,
 };
 use nexus_domain::tasks::{self, CodeChange, Task, Workflow};
-use nexus_domain::{CommitId, Epoch, MemoryStore, RepoId, TaskId, repos};
+use nexus_domain::{CommitId, Epoch, MemoryStore, NodeId, RepoId, TaskId, repos};
 
 use super::team::{evidence, given, list, words};
 use super::{Result, Runner, changes, key, position, text};
@@ -120,7 +120,9 @@ fn add(args: &mut ArgumentConsumer<'_>) -> Result<AddRepo> {
         land: land.unwrap_or_default(),
         caches: args.take_key("cache").map(|pattern| vec![text(pattern)]),
         has_serial_checks: key(args, "serial")?,
-        approvers: None,
+        approvers: args
+            .take_key("approver")
+            .map(|name| vec![Approver { person: format!("person:{name}"), node: NodeId(1) }]),
     };
     Ok(AddRepo {
         repo: repo(args),

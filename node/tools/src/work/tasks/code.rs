@@ -1,13 +1,33 @@
 //! Converts the commits of a task from the state's types to the contract's.
 
 use nexus_contract::board::{Check, Code, Hold, HoldKind, Outcome, Overlap, PullRequestState};
-use nexus_domain::command::repos::Stored;
+use nexus_domain::command::repos::{Approver, Stored};
 use nexus_domain::tasks::{self, Task, Workflow};
 use nexus_domain::{Fault, Read, TaskId, repos};
 use nexus_node_format::tasks::{check_view, land_view};
 use nexus_node_format::{time, to_u64};
 
 use super::bases;
+
+/// The warning about a result that nobody can approve.
+const NO_APPROVER: &str = "Nobody can approve it, because the repository's only approver did the \
+                           work. List another one with `nexus repo add --approver`.";
+
+/// Returns whether a result in review is that of the only person who may approve it.
+fn is_by_only_approver(repo: &repos::Repository, work: &Workflow) -> bool {
+    let listed = repo.target.as_ref().and_then(|target| target.settings.approvers.as_deref());
+    let is_owner = |approver: &Approver| Some(&approver.person) == work.owner.as_ref();
+    work.stage == tasks::Stage::Review
+        && work.repo().is_some()
+        && listed.is_some_and(|listed| !listed.is_empty() && listed.iter().all(is_owner))
+}
+
+/// Returns whether the approvers of a task's repository leave nobody to approve it.
+pub(super) fn lacks_approver(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
+    let work = task.work.as_ref();
+    let Some((work, repo)) = work.zip(work.and_then(Workflow::repo)) else { return Ok(false) };
+    Ok(repos::repository(state, repo)?.is_some_and(|repo| is_by_only_approver(&repo, work)))
+}
 
 /// Returns a task's commits, without its check.
 pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Option<Code>, Fault> {
@@ -24,6 +44,9 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
     let land = own.map(|own| own.settings.land);
     let below = bases::review(state, work, land)?;
     remarks.warnings.extend(below.warnings);
+    if is_by_only_approver(&repo, work) {
+        remarks.warnings.push(NO_APPROVER.to_owned());
+    }
     let outcome = match remarks.outcome {
         _ if work.stage != tasks::Stage::Review => None,
         tasks::Outcome::Result => None,

@@ -118,7 +118,9 @@ pub(super) fn actions(state: &BoardView<'_>, task: &tasks::Task) -> Result<Vec<A
     }
     let mut actions: Vec<_> =
         tasks::offered_actions(state, task, state.person)?.into_iter().map(action).collect();
-    if actions.contains(&Action::Accept) && bases::first_unapproved(state, task)?.is_some() {
+    if actions.contains(&Action::Accept)
+        && (bases::first_unapproved(state, task)?.is_some() || code::lacks_approver(state, task)?)
+    {
         actions.retain(|it| *it != Action::Accept);
     }
     if super::todos::can_start(state, task)? {
