@@ -1,7 +1,6 @@
 //! The actions `edit`, `comment` and `start` of the `board` tool.
 
 use nexus_contract::board::{Action, BoardInput, BoardOutput};
-use nexus_contract::tasks::ASSIGNEE;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Comment, Edit, Placement};
@@ -13,7 +12,7 @@ use nexus_domain::{Command, Epoch, Fault, Read, Reply, TaskId, limits, people};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_raft::View;
 
-use super::{BoardView, board, from_metadata, to_task, todos};
+use super::{BoardView, board, standing, to_task, todos};
 use crate::deadlines::parse_duration;
 use crate::work::schedules;
 
@@ -29,7 +28,7 @@ pub(super) async fn run(
     let known = context.read(|view| tasks::task(view, task)).await?.value;
     let is_start = input.action == Action::Start;
     if is_start && input.owner.is_none() && placement(&input).is_none() {
-        input.owner = known.as_ref().and_then(assignee);
+        input.owner = known.as_ref().and_then(standing::assignee);
     }
     let repeat = schedules::edited(context, known.as_ref(), &input)?;
     let has_times = repeat.is_some();
@@ -117,12 +116,6 @@ fn placement(input: &BoardInput) -> Option<Placement> {
         profile: input.profile.clone(),
     };
     (!placement.is_empty()).then_some(placement)
-}
-
-/// Returns the name to which a to-do was assigned.
-fn assignee(task: &Task) -> Option<String> {
-    let metadata = from_metadata(task.metadata.as_deref()?).ok()?;
-    metadata.get(ASSIGNEE)?.as_str().map(str::to_owned)
 }
 
 /// Returns whether a to-do changes as by `update_task`, with which any agent may rewrite it.
