@@ -87,7 +87,8 @@ pub(super) fn of(task: &Task) -> (Option<Move>, Vec<Move>) {
         || needs(NextStep::RaiseBudget)
         || (needs(NextStep::Requeue) && can(Action::Assign));
     // The dialog asks for the higher limit, without which a retry is refused.
-    let retry = if is_out_of_tokens(task) { Dialog("assign") } else { Post("assign") };
+    let needs_limit = is_out_of_tokens(task) || needs(NextStep::RaiseBudget);
+    let retry = if needs_limit { Dialog("assign") } else { Post("assign") };
     let may_approve = !needs(NextStep::Requeue) && !task.has_proposal() && can(Action::Accept);
     let has_project = task.settings().is_some_and(|work| work.project.is_some());
     let start = if has_project { Post("start") } else { Dialog("start") };
@@ -127,7 +128,7 @@ pub(super) fn of(task: &Task) -> (Option<Move>, Vec<Move>) {
         (is_open && !needs(NextStep::FixSettings), edit),
         (can(Action::HandIn) && !has_criteria, plain(strings::add_result(), Dialog("submit"))),
         (can(Action::Release), to("pending", strings::release(), Post("release"))),
-        (can(Action::Assign) && !(may_retry && is_out_of_tokens(task)), assign),
+        (can(Action::Assign) && !(may_retry && needs_limit), assign),
         (can(Action::Depend), plain(strings::set_dependencies(), Dialog("depend"))),
         (can(Action::Cancel), plain(cancel_label(task), Dialog("cancel"))),
     ];
