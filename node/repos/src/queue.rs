@@ -12,6 +12,7 @@ mod checking;
 mod job;
 mod landing;
 mod memory;
+mod protocol;
 mod pull_request;
 mod remote_checks;
 mod round;

@@ -6,11 +6,12 @@
 use futures::FutureExt as _;
 use nexus_agents::repos::PushOutcome;
 use nexus_domain::command::landing::{Batch, Candidate, Verdict};
-use nexus_domain::command::repos::{Check, LandMode, Landing, Report, Stored};
+use nexus_domain::command::repos::{Check, LandMode, Stored};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::{Cause, CommitId, Problem};
 
 use super::chain::{Link, task_ids};
+use super::protocol::Protocol;
 use super::round::{Round, outdated};
 use crate::error::RepoError;
 use crate::text::clipped;
@@ -30,12 +31,13 @@ impl Round<'_> {
         // Other machines rely on a timeout that begins before the push is logged.
         let began = self.queue.context.clock.boot_millis();
         self.require_current(links).await?;
-        if self.lands_changes {
+        let is_logged_first = self.protocol == Protocol::Batches;
+        if is_logged_first {
             self.report_passed(links, &tip).await?;
         }
         let outcome = origins.push_since(began, repo, branch, &tip.commit, Some(head)).await?;
         match outcome {
-            PushOutcome::Pushed if self.lands_changes => {
+            PushOutcome::Pushed if is_logged_first => {
                 origins.settle(repo, &self.target, &tip, true).boxed().await.map(|()| None)
             }
             PushOutcome::Pushed => self.report_passed(links, &tip).await.map(|()| None),
@@ -45,7 +47,7 @@ impl Round<'_> {
                 Err(moved(branch))
             }
             PushOutcome::Rejected(why) => {
-                if self.lands_changes {
+                if is_logged_first {
                     origins.settle(repo, &self.target, &tip, false).boxed().await?;
                 }
                 let fix = format!("If {branch} is protected, use `nexus repo add --land pr`");
@@ -82,12 +84,8 @@ impl Round<'_> {
             tracing::info!(task = entry.task.0, %commit, %onto, "landing");
         }
         let check = self.memory.check(&tip.commit).filter(|_| tip.commit != onto);
-        let report = if self.lands_changes {
-            let candidates = links.iter().map(candidate).collect();
-            Report::Passed(Box::new(Batch { onto, candidates, tip, check }))
-        } else {
-            Report::Landed { landing: Landing::Head { from: onto, to: tip }, check }
-        };
+        let candidates = links.iter().map(candidate).collect();
+        let report = self.protocol.passed(Batch { onto, candidates, tip, check });
         self.report(&first.entry, report).boxed().await
     }
 }

@@ -7,7 +7,7 @@ use nexus_agents::GitError;
 use nexus_agents::repos::{Merged, Replica};
 use nexus_agents::runs::Fence;
 use nexus_domain::command::landing::Verdict;
-use nexus_domain::command::repos::{LandMode, Landing, RepoCommand, Report};
+use nexus_domain::command::repos::{LandMode, Report};
 use nexus_domain::repos::Target;
 use nexus_domain::{CommitId, Fault, Read};
 use nexus_node_core::replica_peers::Peer;
@@ -18,9 +18,10 @@ use super::chain::{Entry, Link, task_ids};
 use super::checking::Finding;
 use super::job::Job;
 use super::memory::Memory;
+use super::protocol::Protocol;
 use crate::consent::require_push;
 use crate::error::{RepoError, blocking};
-use crate::log::{lands_changes, on_this_machine, propose, read_confirmed};
+use crate::log::{on_this_machine, read_confirmed};
 
 /// The number of lost races in a row after which people are told.
 const LOST_RACES_MAX: u32 = 3;
@@ -36,8 +37,7 @@ pub(super) struct Round<'a> {
     pub(super) memory: &'a mut Memory,
     /// The target as the round has found it.
     pub(super) target: Target,
-    /// False below state version 15, where only the first task can land.
-    pub(super) lands_changes: bool,
+    pub(super) protocol: Protocol,
     /// The other workers that can run checks.
     pub(super) workers: Vec<Peer>,
     /// The timeout of each command.
@@ -62,8 +62,9 @@ impl<'a> Round<'a> {
         }
         queue.checks.gate.admit(repo, &target)?;
         let commands = queue.checks.commands_at(repo, &target).boxed().await?;
-        let (timeout, lands_changes) = (commands.timeout, lands_changes(cluster));
-        let can_split = lands_changes && commands.check.is_some();
+        let timeout = commands.timeout;
+        let protocol = Protocol::of(cluster);
+        let can_split = protocol == Protocol::Batches && commands.check.is_some();
         let workers = if can_split { queue.replicas.other_workers(repo)? } else { Vec::new() };
         memory.begin_round(&target.head.commit, (target.settings.clone(), commands));
         if memory.lost_races >= LOST_RACES_MAX {
@@ -80,7 +81,7 @@ impl<'a> Round<'a> {
             fence,
             memory,
             target,
-            lands_changes,
+            protocol,
             workers,
             timeout,
             replica,
@@ -140,7 +141,7 @@ impl<'a> Round<'a> {
     pub(super) fn batch(&self) -> Result<Vec<Entry>, RepoError> {
         let tasks = self.cluster.read_local(|view| self.job.tasks(view))?;
         let mut entries: Vec<Entry> = tasks.into_iter().filter_map(Entry::of).collect();
-        if !self.lands_changes {
+        if self.protocol == Protocol::FirstTask {
             entries.truncate(1);
         }
         let chosen = self.memory.choose(&entries.iter().map(|it| it.task).collect::<Vec<_>>());
@@ -156,18 +157,8 @@ impl<'a> Round<'a> {
         verdict: Verdict,
     ) -> Result<(), RepoError> {
         let is_blamed = matches!(verdict, Verdict::Failed(_) | Verdict::Refused(_));
-        let (task, result, onto) = (entry.task, entry.result.commit.clone(), onto.clone());
-        let report = match verdict {
-            verdict if self.lands_changes => {
-                Report::Decided { task, result, onto, verdict: Box::new(verdict) }
-            }
-            Verdict::Conflict(files) => Report::Conflict { head: onto, files },
-            Verdict::Failed(check) => Report::MergeCheckFailed { head: onto, check },
-            Verdict::Refused(why) => Report::NeedsPerson { why: why.text },
-            Verdict::Proposed { url, check, .. } => {
-                Report::Landed { landing: Landing::PullRequest { url }, check }
-            }
-        };
+        let task = entry.task;
+        let report = self.protocol.decided(entry, onto.clone(), verdict);
         self.memory.involved = vec![task];
         self.report(entry, report).boxed().await?;
         if is_blamed {
@@ -176,14 +167,9 @@ impl<'a> Round<'a> {
         Ok(())
     }
 
-    /// Reports an outcome. Below state version 15 it names no task, so it must not go to another
-    /// one that has become first.
+    /// Reports an outcome.
     pub(super) async fn report(&self, entry: &Entry, report: Report) -> Result<(), RepoError> {
-        if self.lands_changes {
-            return self.job.report(self.cluster, report).await;
-        }
-        let (task, epoch) = (entry.task, entry.epoch);
-        propose(self.cluster, RepoCommand::Report { task, epoch, tokens: None, report }).await
+        self.protocol.send(self.cluster, self.job, entry, report).await
     }
 
     /// Fails unless a quorum confirms that this machine may still publish these changes. The log
