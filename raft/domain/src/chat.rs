@@ -28,9 +28,7 @@ use crate::reply::IdRange;
 use crate::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::{NodeId, codec, conversations, limits, meetings, people, tables};
 
-/// The id of the cluster itself: it signs its messages in meetings and its changes of tasks. Nobody
-/// else can have this id or name.
-pub const CLUSTER: &str = "n2n-nexus";
+pub use nexus_ids::callers::CLUSTER;
 
 /// The largest page that is read by key. Opening a scan costs a seek in every level of the store,
 /// while the newest rows are usually cached.

@@ -9,6 +9,10 @@ pub const PROFILE: &str = "profile:";
 /// The prefix of the id of an agent on the 0xAgent bus.
 pub const BUS: &str = "bus:";
 
+/// The id of the cluster itself: it signs its messages in meetings and its changes of tasks. Nobody
+/// else can have this id or name.
+pub const CLUSTER: &str = "n2n-nexus";
+
 /// The kind of a caller, with the rest of its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallerKind<'a> {

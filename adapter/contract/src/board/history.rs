@@ -1,5 +1,6 @@
 //! The steps of a task's history, and their meaning.
 
+use nexus_ids::callers::CLUSTER;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -144,9 +145,6 @@ pub enum Happened<'a> {
     /// The name of an action from a newer version.
     Other(&'a str),
 }
-
-/// The id under which nexus itself acts.
-const CLUSTER: &str = "n2n-nexus";
 
 impl Step {
     /// Decodes the step. No other code reads a step's text to learn what happened.
