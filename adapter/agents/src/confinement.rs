@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use nexus_rt::Jobs;
 use nexus_vendors::VendorRef;
-use nexus_vendors::driver::{BuiltInSandbox, Confinement, Driver};
+use nexus_vendors::driver::{BuiltInSandbox, Confinement, Driver, ProjectInstructions};
 use tokio::process::Command;
 
 use crate::repos::{OwnerClone, borrowed_folder, is_state_folder};
+use crate::runs::RunRequest;
 
 /// Timeout for checking that a sandbox can start.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -29,6 +30,8 @@ pub struct Protected {
     pub is_sender_trusted: bool,
     /// The rules with which the agent's own sandbox replaces approvals, in a strict run.
     pub built_in: Option<BuiltInSandbox>,
+    /// The instructions of a task's target branch; `None` to read those in the run's folder.
+    pub instructions: Option<ProjectInstructions>,
 }
 
 impl Protected {
@@ -89,7 +92,18 @@ async fn describe(
         }
         Some(_) | None => Vec::new(),
     };
+    let instructions = match protected.and_then(|protected| protected.instructions.clone()) {
+        _ if !is_strict => ProjectInstructions::default(),
+        Some(instructions) => instructions,
+        None => {
+            let root = folder.clone();
+            let read =
+                jobs.blocking("read instructions", move || ProjectInstructions::of_folder(&root));
+            read.await.map_err(|error| io::Error::other(error.to_string()))?
+        }
+    };
     Ok(Confinement {
+        instructions,
         borrowed: protected.and_then(|protected| protected.borrowed_by(&folder)),
         read_only,
         folder,
@@ -124,14 +138,15 @@ pub(crate) async fn in_container(
 pub(crate) async fn prepare(
     (driver, agent_home): (&dyn Driver, &Path),
     folder: &Path,
-    protected: Option<&Protected>,
+    request: &RunRequest,
     is_strict: bool,
     path: &std::ffi::OsStr,
     jobs: &Jobs,
 ) -> io::Result<Confinement> {
+    let protected = request.protected.as_ref();
     let confinement = describe(agent_home, folder, protected, is_strict, jobs).await?;
     let Some(protected) = protected else { return Ok(confinement) };
-    let sandbox = driver.sandbox(&confinement, &protected.data)?;
+    let sandbox = driver.sandbox(&confinement, &protected.data, request.freedom)?;
     let mut has_sandbox = sandbox.is_built_in;
     for (program, arguments) in &sandbox.probes {
         has_sandbox = has_sandbox || succeeds(program, arguments, path).await;
@@ -178,6 +193,7 @@ mod tests {
             clones: Vec::new(),
             is_sender_trusted: false,
             built_in: None,
+            instructions: None,
         };
         let cases = [
             ("data/tasks/1/.shop.nexus/git", false),

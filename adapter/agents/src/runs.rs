@@ -29,6 +29,7 @@ mod file;
 mod gate;
 mod lines;
 mod listening;
+mod outcome;
 mod preparation;
 mod process;
 mod process_tree;
@@ -225,6 +226,10 @@ impl Runs {
             freedom: request.freedom,
             usage: None,
             outage: None,
+            final_message: None,
+            ending: None,
+            stopped_work: Vec::new(),
+            has_unknown_api_error: false,
             purpose: Some(request.purpose.clone()),
         };
         tracing::info!(run = id, agent = request.agent.id(), by = request.by, "run requested");

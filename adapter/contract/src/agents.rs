@@ -324,6 +324,27 @@ pub struct Run {
     /// The reason why it was started. Runs of older versions lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<Purpose>,
+    /// The last message of a finished turn, without the remarks before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_message: Option<String>,
+    /// The structured result, if the run asked for one and the agent gave it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ending: Option<serde_json::Value>,
+    /// The background commands that still ran at the end of the turn, and were stopped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stopped_work: Vec<String>,
+    /// True if the run failed with an error of its model provider that nexus does not know.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub has_unknown_api_error: bool,
+}
+
+impl Run {
+    /// Returns the text that people and other agents get. A run of an older version, or one that
+    /// has not finished, has only its whole output.
+    #[must_use]
+    pub fn answer(&self) -> &str {
+        self.final_message.as_deref().unwrap_or(&self.output)
+    }
 }
 
 /// A failure of an agent's model provider. The same prompt can succeed later.

@@ -176,6 +176,9 @@ pub struct RunLine {
     pub status: String,
     /// The end of the agent's output.
     pub output: String,
+    /// The agent's last message, if the output has remarks before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_message: Option<String>,
     /// The reason for a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,

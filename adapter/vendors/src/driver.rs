@@ -7,6 +7,7 @@ mod background_work;
 mod confinement;
 mod context;
 pub(crate) mod events;
+mod instructions;
 pub mod task_sandbox;
 
 #[cfg(test)]
@@ -22,16 +23,17 @@ use std::time::Duration;
 use nexus_contract::agents::PermissionMode;
 use serde_json::Value;
 
-pub(crate) use background_work::BackgroundWork;
+pub(crate) use background_work::{BackgroundWork, TurnEnd, WorkKind};
 pub(crate) use confinement::resolve;
 pub use confinement::{BuiltInSandbox, Confinement, PROJECT_SETTINGS, Sandbox};
 pub use context::{ENV_CONVERSATION_FILE, McpServer, Preparation, RunContext};
-pub use events::{ApprovalRequest, Decision, Event};
+pub use events::{ApprovalRequest, Decision, Event, summary_of};
+pub use instructions::ProjectInstructions;
 pub use task_sandbox::{SandboxNeeds, TaskSandbox};
 
 /// The answer to a question that an agent asks with a tool while nobody is watching.
 pub const UNATTENDED: &str = "Nobody is watching. Decide yourself, or end your turn with the \
-                              question and the line \"Outcome: question\".";
+                              question as your final answer, and the outcome \"question\".";
 /// The start of the answer to a request that does more than read. A list of programs follows it.
 pub const ONLY_READING: &str = "This run can only read and search, and nobody approves anything \
     else. Stay in the working directory, put patterns in single quotes, and use no variables, \
@@ -61,6 +63,8 @@ pub struct Turn<'a> {
     pub sandbox: Option<&'a Arc<TaskSandbox>>,
     /// True in a task's workspace, where the end of the turn ends all background work.
     pub is_task: bool,
+    /// The JSON schema of the turn's result, if [`Driver::takes_schema`].
+    pub schema: Option<&'a Value>,
     /// A shell command for which each tool call has to wait, if [`Driver::takes_gate`].
     pub gate: Option<&'a str>,
     /// The services of the node, if [`Driver::needs_context`].
@@ -126,6 +130,16 @@ pub trait Driver: Debug + Sync {
         false
     }
 
+    /// Returns true if the driver supports [`Turn::schema`].
+    fn takes_schema(&self) -> bool {
+        false
+    }
+
+    /// Returns true if an error message of the agent means that this version takes no schema.
+    fn is_schema_unsupported(&self, _error: &str) -> bool {
+        false
+    }
+
     /// Returns true if the driver supports [`Turn::is_fork`].
     fn can_fork(&self) -> bool {
         false
@@ -135,7 +149,12 @@ pub trait Driver: Debug + Sync {
     ///
     /// # Errors
     /// If a file of the sandbox cannot be written.
-    fn sandbox(&self, _confinement: &Confinement, _hidden: &Path) -> io::Result<Sandbox> {
+    fn sandbox(
+        &self,
+        _confinement: &Confinement,
+        _hidden: &Path,
+        _freedom: PermissionMode,
+    ) -> io::Result<Sandbox> {
         Ok(Sandbox::default())
     }
 

@@ -1,4 +1,4 @@
-//! One run: starts the agent, with fallbacks, and determines the outcome.
+//! One run: starts the agent, with fallbacks.
 
 use std::ffi::OsString;
 use std::mem;
@@ -13,22 +13,21 @@ use tokio::time::Instant;
 
 use super::Shared;
 use super::background::BackgroundSession;
-use super::container::{self, Place};
+use super::container::Place;
 use super::exchange::{Exchange, Input};
 use super::fallback::with_prior;
 use super::gate::Gate;
-use super::listening::{Controls, EndReason, Listener, TurnState};
-use super::process::{Ended, Launch};
+use super::listening::{Controls, Listener, TurnState};
+use super::outcome::{Attempt, Progress};
+use super::process::Launch;
+use super::read_only::ReadOnly;
 use super::record::Outcome;
 use super::sandboxed::Sandboxed;
 use super::table::Task;
-use super::{preparation, read_only, shared};
+use super::{preparation, shared};
 use crate::confinement;
 use crate::endpoints::Endpoint;
 use crate::endpoints::relay::{ENV_TOKEN, Relay};
-
-/// Number of characters of non-JSON output that are kept.
-const PRINTED_CHARACTERS_MAX: usize = 300;
 
 /// Shown when a run may fork a session.
 const IN_TURN: &str = "this session has an unfinished turn: if an agent is still working on it, \
@@ -39,6 +38,9 @@ const NO_SANDBOX: &str = "no sandbox is available for this agent here: its comma
                           node's keys (Claude Code needs a working bubblewrap, which `nexus \
                           doctor` checks, and Codex a current version)";
 
+/// Shown when a run starts again, to end with a text.
+const NO_SCHEMA: &str = "the first request failed, so it is repeated without structured output";
+
 /// Runs a task. Falls back to a new session if the agent does not have the requested one.
 pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     let (_, unused) = mpsc::channel(1);
@@ -47,6 +49,8 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         inputs: mem::replace(&mut task.inputs.1, unused),
         task: &task,
         until: Instant::now() + shared.limits.total,
+        // The relay of an added model has no structured output.
+        schema: task.request.schema.as_ref().filter(|_| task.request.endpoint.is_none()),
     };
     let request = &task.request;
     if let Some(remark) = request.remark {
@@ -91,6 +95,8 @@ struct Runner<'a> {
     task: &'a Task,
     inputs: mpsc::Receiver<Input>,
     until: Instant,
+    /// The schema of the result, until the agent or its provider refuses it.
+    schema: Option<&'a serde_json::Value>,
 }
 
 impl Runner<'_> {
@@ -122,7 +128,11 @@ impl Runner<'_> {
         if session.and(self.task.request.prior.as_ref()).is_some_and(|prior| prior.is_in_turn) {
             self.shared.change(&self.task.run, |record| record.note(IN_TURN.to_owned()));
         }
-        let first = self.start(driver, session, text).await;
+        let mut first = self.start(driver, session, text).await;
+        if first.may_have_refused_schema() && self.schema.take().is_some() {
+            self.shared.change(&self.task.run, |record| record.restart(NO_SCHEMA));
+            first = self.start(driver, session, text).await;
+        }
         // Such an old version may ignore the endpoint, and use its own model.
         match driver
             .fallback()
@@ -193,6 +203,7 @@ impl Runner<'_> {
             confinement: confinement.as_ref(),
             sandbox: sandboxed.as_ref().map(|sandboxed| &sandboxed.facts),
             is_task,
+            schema: self.schema.filter(|_| driver.takes_schema()),
             gate: is_gated.then_some(Gate::COMMAND),
             context: context.as_ref(),
             ..turn(task, &folder, session, text, false)
@@ -204,6 +215,7 @@ impl Runner<'_> {
             arguments.splice(..0, protocol.log_in(shared.programs.homes().of(agent), &environment));
         }
         let (mut listener, input) = RunListener::new(shared, task, protocol);
+        listener.exchange.read_only = ReadOnly::of(&task.request, confinement.as_deref());
         let run = task.run.as_str();
         let fence = &*task.fence;
         let mut launch = Launch {
@@ -281,7 +293,7 @@ impl Runner<'_> {
         let home = programs.homes().of(agent);
         let path = programs.path_for(program);
         let prepared =
-            confinement::prepare((driver, home), folder, protected, is_strict, &path, jobs);
+            confinement::prepare((driver, home), folder, request, is_strict, &path, jobs);
         let confinement =
             prepared.await.map_err(|error| format!("cannot start {agent}: {error}"))?;
         let is_sandboxed = confinement.has_sandbox && driver.can_confine();
@@ -313,6 +325,7 @@ fn turn<'a>(
         confinement: None,
         sandbox: None,
         is_task: false,
+        schema: None,
         gate: None,
         context: None,
     }
@@ -354,9 +367,8 @@ impl<'a> RunListener<'a> {
     ) -> (Self, Option<mpsc::UnboundedReceiver<String>>) {
         let agent = task.request.agent;
         let inputs = task.inputs.0.clone();
-        let (mut exchange, input) = Exchange::begin(agent, task.folder.clone(), protocol, inputs);
-        exchange.read_only_workspace = read_only::workspace_of(&task.request);
-        let progress = Progress { is_starting: exchange.is_starting(), ..Progress::default() };
+        let (exchange, input) = Exchange::begin(agent, task.folder.clone(), protocol, inputs);
+        let progress = Progress::new(exchange.is_starting());
         (Self { shared, task, exchange, progress, reported: watch::Sender::new(None) }, input)
     }
 }
@@ -410,153 +422,5 @@ impl Listener for RunListener<'_> {
 
     fn initial_state(&self) -> TurnState {
         if self.progress.is_starting { TurnState::Starting } else { TurnState::Running }
-    }
-}
-
-/// The result of starting an agent once.
-#[derive(Debug)]
-struct Attempt {
-    driver: &'static dyn Driver,
-    progress: Progress,
-    ended: Result<Ended, String>,
-}
-
-/// The events so far, as far as they decide the outcome.
-#[derive(Debug, Default)]
-struct Progress {
-    is_json: bool,
-    /// True until the agent has completed its handshake.
-    is_starting: bool,
-    has_started: bool,
-    has_output: bool,
-    lacks_session: bool,
-    /// The result of the turn. A success is final, even if an error follows.
-    result: Option<Result<(), String>>,
-    warning: String,
-    printed: String,
-}
-
-impl Progress {
-    fn note(&mut self, event: &Event) {
-        match event {
-            Event::Session { .. } | Event::Tool { .. } | Event::ApprovalRequested(_) => {
-                self.has_started = true;
-            }
-            Event::ApprovalWithdrawn(_) | Event::Send(_) | Event::Usage(_) | Event::Outage(_) => {}
-            Event::Delta(_) | Event::Message(_) | Event::Answer(_) => self.has_output = true,
-            Event::UnknownSession => self.lacks_session = true,
-            Event::Warning(text) => self.warning.clone_from(text),
-            Event::Finished(_) if self.result == Some(Ok(())) => {}
-            Event::Finished(result) => {
-                self.result = Some(result.as_ref().map(|_| ()).map_err(Clone::clone));
-            }
-        }
-    }
-
-    fn print(&mut self, line: &str) {
-        let room = PRINTED_CHARACTERS_MAX.saturating_sub(self.printed.len());
-        if room > 0 && !line.trim().is_empty() {
-            self.printed.extend(line.trim().chars().take(room).chain([' ']));
-        }
-    }
-}
-
-impl Attempt {
-    /// Returns an attempt in which no agent was started.
-    fn refused(driver: &'static dyn Driver, reason: String) -> Self {
-        Self { driver, progress: Progress::default(), ended: Err(reason) }
-    }
-
-    /// Adds what the container knows about a failure: its own, or a hint about the login.
-    fn in_container(mut self, login_hint: Option<String>) -> Self {
-        let was_stopped = self.ended.as_ref().is_ok_and(|ended| ended.why == EndReason::Stopped);
-        match (&mut self.progress.result, login_hint) {
-            (None, _) if !was_stopped => self.ended = self.ended.and_then(container::check_end),
-            (Some(Err(error)), Some(hint)) if !self.driver.is_unsupported(error) => {
-                *error = format!("{hint}: {error}");
-            }
-            _ => {}
-        }
-        self
-    }
-
-    /// Returns true if the agent did nothing because it lacks the session. Only then is a retry in
-    /// a new session safe.
-    fn is_unknown_session(&self) -> bool {
-        let Ok(ended) = &self.ended else { return false };
-        let event = match &self.progress.result {
-            Some(Err(error)) => error.as_str(),
-            Some(Ok(())) => return false,
-            None if ended.code == Some(0) => return false,
-            None => &ended.errors,
-        };
-        self.did_nothing() && (self.progress.lacks_session || self.driver.is_unknown_session(event))
-    }
-
-    /// Returns true if the agent supports the driver's protocol.
-    fn supports_protocol(&self) -> bool {
-        let is_foreign = match &self.progress.result {
-            Some(Err(error)) => self.driver.is_unsupported(error),
-            Some(Ok(())) => false,
-            None => self.ended.as_ref().is_ok_and(|ended| ended.why == EndReason::Exited),
-        };
-        !(is_foreign && self.did_nothing())
-    }
-
-    fn did_nothing(&self) -> bool {
-        let was_stopped = self.ended.as_ref().is_ok_and(|ended| ended.why == EndReason::Stopped);
-        !was_stopped && !self.progress.has_started && !self.progress.has_output
-    }
-
-    fn outcome(self) -> Outcome {
-        let (progress, ended) = match self.ended {
-            Ok(ended) => (self.progress, ended),
-            Err(error) => return Outcome::Failed(error),
-        };
-        let must_report = self.driver.always_reports_end();
-        match (ended.why, progress.result) {
-            (EndReason::Stopped, _) => Outcome::Stopped,
-            (_, Some(Ok(()))) => Outcome::Done,
-            (_, Some(Err(error))) => Outcome::Failed(error),
-            (EndReason::TooLong, None) => {
-                Outcome::Failed("the run reached its time limit".to_owned())
-            }
-            (EndReason::Oversized, None) => Outcome::Failed(format!(
-                "the agent sent a message over the limit of {} MiB: update the agent, or continue \
-                 the session in a terminal",
-                super::lines::LINE_BYTES_MAX >> 20
-            )),
-            (EndReason::Silent, None) if progress.is_starting => {
-                let words =
-                    [progress.printed.as_str(), ended.errors.trim().lines().last().unwrap_or("")];
-                let words = words.into_iter().map(str::trim).find(|words| !words.is_empty());
-                Outcome::Failed(format!(
-                    "the agent did not complete its handshake in time: run it in a terminal to see \
-                     what it waits for{}",
-                    words.map(|words| format!(". It printed: {words}")).unwrap_or_default()
-                ))
-            }
-            (EndReason::Silent, None) => Outcome::Failed("the agent stopped responding".to_owned()),
-            (EndReason::Exited, None)
-                if ended.code == Some(0) && progress.has_output && !must_report =>
-            {
-                Outcome::Done
-            }
-            (EndReason::Exited, None) => {
-                let last_error = ended.errors.trim().lines().last().unwrap_or_default().to_owned();
-                let code = ended.code.map_or("a signal".to_owned(), |code| format!("exit {code}"));
-                // An agent that needs setup first prints a notice, and exits with code 0.
-                let printed = if progress.is_json { String::new() } else { progress.printed };
-                let reasons = if ended.code == Some(0) {
-                    [progress.warning, printed, last_error, code]
-                } else {
-                    [progress.warning, last_error, printed, code]
-                };
-                let reason = reasons.into_iter().find(|reason| !reason.trim().is_empty());
-                let context =
-                    if must_report { "the agent exited before the end of its turn: " } else { "" };
-                Outcome::Failed(format!("{context}{}", reason.unwrap_or_default()))
-            }
-        }
     }
 }

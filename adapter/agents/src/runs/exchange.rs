@@ -11,7 +11,8 @@ use nexus_vendors::driver::{ApprovalRequest, Decision, Event, Protocol};
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Shared, read_only};
+use super::Shared;
+use super::read_only::ReadOnly;
 
 /// A tool call that needs approval, or a question for the user.
 #[derive(Debug, Clone, PartialEq)]
@@ -56,8 +57,8 @@ pub(super) struct Exchange {
     lines: Option<mpsc::UnboundedSender<String>>,
     inputs: mpsc::Sender<Input>,
     open: BTreeMap<String, CancellationToken>,
-    /// The run's folder, if [`read_only::decide`] answers its requests instead of a person.
-    pub(super) read_only_workspace: Option<PathBuf>,
+    /// The rules that answer the run's requests instead of a person.
+    pub(super) read_only: Option<ReadOnly>,
 }
 
 impl Drop for Exchange {
@@ -84,9 +85,16 @@ impl Exchange {
             }
             None => (None, None),
         };
-        let (session_id, open, read_only_workspace) = (String::new(), BTreeMap::new(), None);
-        let exchange =
-            Self { agent, folder, session_id, protocol, lines, inputs, open, read_only_workspace };
+        let exchange = Self {
+            agent,
+            folder,
+            session_id: String::new(),
+            protocol,
+            lines,
+            inputs,
+            open: BTreeMap::new(),
+            read_only: None,
+        };
         (exchange, reader)
     }
 
@@ -111,6 +119,10 @@ impl Exchange {
                 Event::Delta(_)
                 | Event::Message(_)
                 | Event::Answer(_)
+                | Event::FinalMessage(_)
+                | Event::Ending(_)
+                | Event::StoppedWork(_)
+                | Event::UnknownApiError
                 | Event::Tool { .. }
                 | Event::Usage(_)
                 | Event::Outage(_)
@@ -123,12 +135,10 @@ impl Exchange {
 
     /// Answers an approval request that needs no person. Returns false for any other event.
     fn answer_without_person(&mut self, event: &Event) -> bool {
-        let (Event::ApprovalRequested(request), Some(workspace)) =
-            (event, &self.read_only_workspace)
-        else {
+        let Event::ApprovalRequested(request) = event else { return false };
+        let Some(decision) = self.read_only.as_ref().and_then(|rules| rules.decide(request)) else {
             return false;
         };
-        let decision = read_only::decide(request, workspace);
         self.on_input(Input::Decided { id: request.id.clone(), decision });
         true
     }

@@ -1,19 +1,20 @@
-//! Answers the approval requests of a read-only run in a workspace's container, such as a planner.
+//! Answers the approval requests of a read-only run outside a task's sandbox, such as a planner in
+//! a container, or a meeting's member on the host.
 //!
 //! Read-only mounts protect the workspace, but not enough to allow every command: unlike those in a
 //! sandbox, a container's commands have the agent's network and login, and a home that later hooks
-//! and checks use. So only commands that are known to read are allowed. Everything else is denied
+//! and checks use. Those on the host can reach the user's files and sockets. So only commands that are known to read are allowed. Everything else is denied
 //! with a reason, because nobody is watching.
 
 use std::path::{Path, PathBuf};
 
 use nexus_contract::agents::PermissionMode;
 use nexus_contract::approvals::QUESTION_TOOL;
-use nexus_vendors::driver::{ApprovalRequest, Decision, ONLY_READING, UNATTENDED};
+use nexus_vendors::driver::{ApprovalRequest, Confinement, Decision, ONLY_READING, UNATTENDED};
 use serde_json::Value;
 
-use super::RunRequest;
 use super::command_rules::{is_shell_call, simple_commands, without_shell};
+use super::{RunContainer, RunRequest};
 
 /// The fields of a request that give its command no further rights.
 const KNOWN_FIELDS: [&str; 5] = ["command", "cwd", "description", "details", "timeout"];
@@ -47,15 +48,42 @@ const GIT: Options = (
      name-only,name-status,no-color,oneline,porcelain,pretty,short,show-toplevel,since,stat",
 );
 
-/// Returns the folder of a run whose requests [`decide`] answers.
-pub(super) fn workspace_of(request: &RunRequest) -> Option<PathBuf> {
-    let folder = &request.place.container()?.folder;
-    let is_read_only = request.freedom == PermissionMode::ReadOnly;
-    (is_read_only && crate::repos::borrowed_folder(folder).is_some()).then(|| folder.clone())
+/// A read-only run whose requests need no person.
+#[derive(Debug)]
+pub(super) enum ReadOnly {
+    /// The run is in the container of this workspace, and no request waits for a person.
+    Container(PathBuf),
+    /// The run is in this folder of the host, and its shell has no network. Only the requests of
+    /// that shell are answered: Codex asks when it wants to leave its sandbox.
+    Shell(PathBuf),
+}
+
+impl ReadOnly {
+    /// Returns the rules for a run; `None` if a person answers its requests.
+    pub(super) fn of(request: &RunRequest, confinement: Option<&Confinement>) -> Option<Self> {
+        if request.freedom != PermissionMode::ReadOnly {
+            return None;
+        }
+        if let Some(RunContainer { folder, .. }) = request.place.container() {
+            return crate::repos::borrowed_folder(folder).map(|_| Self::Container(folder.clone()));
+        }
+        let confined = confinement.filter(|it| it.shell.is_some())?;
+        request.purpose.has_built_prompt().then(|| Self::Shell(confined.folder.clone()))
+    }
+
+    /// Answers a request; `None` if a person has to.
+    pub(super) fn decide(&self, request: &ApprovalRequest) -> Option<Decision> {
+        match self {
+            Self::Container(folder) => Some(decide(request, folder)),
+            Self::Shell(folder) => {
+                ["Bash", QUESTION_TOOL].contains(&&*request.tool).then(|| decide(request, folder))
+            }
+        }
+    }
 }
 
 /// Allows a shell command that only reads, and denies every other request.
-pub(super) fn decide(request: &ApprovalRequest, workspace: &Path) -> Decision {
+fn decide(request: &ApprovalRequest, workspace: &Path) -> Decision {
     if request.tool == QUESTION_TOOL {
         Decision::DenyWithReason(UNATTENDED.to_owned())
     } else if is_reading(request, workspace) == Some(true) {

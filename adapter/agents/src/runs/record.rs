@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus};
 use nexus_rt::secrets::redact;
-use nexus_vendors::driver::Event;
+use nexus_vendors::driver::{Event, summary_of};
+use serde_json::Value;
 use tokio::sync::watch;
 
 /// Number of tool steps that are shown.
@@ -36,12 +37,25 @@ pub(super) struct Record {
     event_bytes: usize,
     /// The start of the current message in the output, while it arrives as deltas.
     message: Option<usize>,
+    /// The last complete message, or the agent's own report of its final one.
+    last_message: String,
+    /// True once the agent has reported the successful end of its turn.
+    is_finished: bool,
 }
 
 impl Record {
     pub(super) fn new(run: Run) -> Self {
         let (last, tool_ends) = (watch::Sender::new(0), watch::Sender::new(()));
-        Self { run, last, tool_ends, events: VecDeque::new(), event_bytes: 0, message: None }
+        Self {
+            run,
+            last,
+            tool_ends,
+            events: VecDeque::new(),
+            event_bytes: 0,
+            message: None,
+            last_message: String::new(),
+            is_finished: false,
+        }
     }
 
     /// Returns the events after number `seq`.
@@ -54,6 +68,7 @@ impl Record {
         if let Event::Delta(text)
         | Event::Message(text)
         | Event::Answer(text)
+        | Event::FinalMessage(text)
         | Event::Tool { text, .. }
         | Event::Warning(text)
         | Event::Finished(Ok(text)) = &mut event
@@ -76,6 +91,20 @@ impl Record {
                 self.push(RunEvent { partial: true, ..event });
             }
             Event::Message(text) => self.message(text),
+            // An agent may wake again before it exits, when a background command ends.
+            Event::FinalMessage(_) | Event::Ending(_) | Event::StoppedWork(_)
+                if self.is_finished => {}
+            Event::FinalMessage(text) => self.last_message = text,
+            Event::Ending(mut ending) => {
+                redact_strings(&mut ending);
+                self.message = None;
+                self.message(summary_of(&ending).to_owned());
+                self.run.ending = Some(ending);
+            }
+            Event::StoppedWork(all) => {
+                self.run.stopped_work = all.iter().map(|it| redact(it)).collect()
+            }
+            Event::UnknownApiError => self.run.has_unknown_api_error = true,
             Event::Answer(text) => {
                 let before = self.run.output.get(..self.message.unwrap_or(self.run.output.len()));
                 match rest_after(&text, before.unwrap_or_default()) {
@@ -85,7 +114,10 @@ impl Record {
                 }
             }
             Event::Tool { phase, text, counts } => {
-                self.message = self.message.filter(|_| phase != Phase::Started);
+                if phase == Phase::Started {
+                    self.end_unfinished_message();
+                    self.run.ending.take_if(|_| !self.is_finished);
+                }
                 self.run.tools = self.run.tools.saturating_add(u32::from(counts));
                 self.tool(phase, text);
                 if phase == Phase::Completed {
@@ -103,6 +135,8 @@ impl Record {
                 if !without_whitespace(&self.run.output).contains(&without_whitespace(&text)) {
                     self.message(text);
                 }
+                self.end_unfinished_message();
+                self.is_finished = true;
             }
             Event::Finished(Err(_)) => {}
         }
@@ -120,6 +154,8 @@ impl Record {
         self.run.output.clear();
         self.run.steps.clear();
         self.run.tools = 0;
+        self.run.has_unknown_api_error = false;
+        self.last_message.clear();
         self.note(remark.to_owned());
     }
 
@@ -142,6 +178,12 @@ impl Record {
         };
         self.run.status = status;
         self.run.outage = self.run.outage.filter(|_| status == RunStatus::Failed);
+        self.run.has_unknown_api_error &= status == RunStatus::Failed;
+        self.end_unfinished_message();
+        let mut last = std::mem::take(&mut self.last_message);
+        last.drain(..excess(&last));
+        self.run.final_message = (status == RunStatus::Done).then_some(last);
+        self.run.ending.take_if(|_| status != RunStatus::Done);
         // A secret can span the deltas of an unfinished message.
         (self.run.output, self.message) = (redact(&self.run.output), None);
         self.run.error = redact(&error).trim().chars().take(ERROR_CHARACTERS_MAX).collect();
@@ -167,8 +209,20 @@ impl Record {
         self.begin_message();
         self.run.output.truncate(self.message.take().unwrap_or_default());
         self.run.output.push_str(&text);
+        if !self.is_finished {
+            self.last_message.clone_from(&text);
+            self.run.ending = None;
+        }
         let event = self.event(RunEventKind::Text, text);
         self.push(event);
+    }
+
+    /// Takes the deltas so far as the last message, because no complete one will follow.
+    fn end_unfinished_message(&mut self) {
+        let text = self.message.take().and_then(|start| self.run.output.get(start..));
+        if let Some(text) = text.filter(|_| !self.is_finished) {
+            self.last_message = redact(text);
+        }
     }
 
     fn begin_message(&mut self) {
@@ -225,6 +279,15 @@ impl Record {
         let excess = excess(&self.run.output);
         self.run.output.drain(..excess);
         self.message = self.message.map(|begin| begin.saturating_sub(excess));
+    }
+}
+
+fn redact_strings(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = redact(text),
+        Value::Array(items) => items.iter_mut().for_each(redact_strings),
+        Value::Object(fields) => fields.values_mut().for_each(redact_strings),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 

@@ -50,6 +50,8 @@ pub struct RunRequest {
     pub place: Place,
     /// The reason for the run.
     pub purpose: Purpose,
+    /// The JSON schema of the run's result, for the agents that support one.
+    pub schema: Option<serde_json::Value>,
     /// A remark that is shown as the first step of the run.
     pub remark: Option<&'static str>,
     /// The sender.

@@ -58,6 +58,7 @@ impl Fixture {
             has_sandbox: false,
             is_in_container: false,
             built_in: None,
+            instructions: crate::driver::ProjectInstructions::default(),
             is_strict: true,
         };
         Self { folder: folder.to_owned(), confinement: Some(Arc::new(confinement)), ..self }
@@ -81,6 +82,7 @@ impl Fixture {
             gate: None,
             sandbox: None,
             is_task: false,
+            schema: None,
             context: Some(&self.context),
         }
     }

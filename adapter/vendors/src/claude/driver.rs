@@ -1,6 +1,8 @@
 //! Runs Claude Code: `claude -p` with streamed JSON, and permission requests on its pipes.
 
 mod built_in_sandbox;
+mod ending;
+mod instructions;
 mod logins;
 mod outage;
 mod policy;
@@ -16,11 +18,12 @@ use std::sync::Arc;
 use nexus_contract::agents::{PermissionMode, Phase};
 use serde_json::{Value, json};
 
-use crate::driver::events::{failure, message_text, result, text_at, tool_label};
+use crate::driver::events::{failure, message_text, result, step_text, text_at, tool_label};
 use crate::driver::{
     ApprovalRequest, BackgroundUi, BackgroundWork, Confinement, Decision, Driver, Event, Protocol,
-    Sandbox, SandboxNeeds, TaskSandbox, Turn,
+    Sandbox, SandboxNeeds, TaskSandbox, Turn, TurnEnd, WorkKind,
 };
+use ending::LastMessage;
 use outage::OutageDetector;
 use policy::{Policy, REGISTRATION};
 
@@ -36,13 +39,19 @@ static BACKGROUND: BackgroundUi = BackgroundUi {
     paste_characters_max: 400,
 };
 
+const SCHEMA_OPTION: &str = "--json-schema";
+/// Removes the tools that a read-only run must not use.
+const NO_EDITS: &str =
+    "--disallowedTools=Edit,Write,NotebookEdit,EnterPlanMode,ExitPlanMode,EnterWorktree";
+
 #[derive(Debug)]
 pub(crate) struct ClaudeDriver;
 
 impl Driver for ClaudeDriver {
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
         let mode = match turn.freedom {
-            PermissionMode::ReadOnly => "plan",
+            // Plan mode would tell the model to write a plan file, and to ask for its approval.
+            PermissionMode::ReadOnly => "default",
             PermissionMode::Edit => "acceptEdits",
             PermissionMode::Full => "bypassPermissions",
         };
@@ -55,6 +64,9 @@ impl Driver for ClaudeDriver {
         all.extend(model.as_deref());
         // Nothing would wake the agent after its turn.
         all.extend(turn.is_task.then_some("--disallowedTools=ScheduleWakeup,CronCreate"));
+        all.extend((turn.freedom == PermissionMode::ReadOnly).then_some(NO_EDITS));
+        let schema = turn.schema.map(Value::to_string);
+        all.extend(schema.iter().flat_map(|schema| [SCHEMA_OPTION, schema]));
         let confined = match turn.sandbox {
             Some(sandbox) => sandboxed::arguments(sandbox),
             None => policy(turn).map(|policy| policy.arguments()).unwrap_or_default(),
@@ -64,6 +76,14 @@ impl Driver for ClaudeDriver {
 
     fn can_confine(&self) -> bool {
         true
+    }
+
+    fn takes_schema(&self) -> bool {
+        true
+    }
+
+    fn is_schema_unsupported(&self, error: &str) -> bool {
+        error.contains(SCHEMA_OPTION)
     }
 
     fn can_fork(&self) -> bool {
@@ -81,15 +101,22 @@ impl Driver for ClaudeDriver {
             acknowledged: 0,
             is_interrupted: false,
             outages: OutageDetector::default(),
+            last_message: LastMessage::default(),
+            has_tool_result: false,
         })
     }
 
-    fn sandbox(&self, confinement: &Confinement, hidden: &Path) -> io::Result<Sandbox> {
+    fn sandbox(
+        &self,
+        confinement: &Confinement,
+        hidden: &Path,
+        freedom: PermissionMode,
+    ) -> io::Result<Sandbox> {
         if confinement.built_in.is_some() {
             built_in_sandbox::write_probe(confinement)?;
             return Ok(Sandbox { is_built_in: true, ..Sandbox::default() });
         }
-        let shell = policy::write_shell(confinement, hidden)?;
+        let shell = policy::write_shell(confinement, hidden, freedom)?;
         let probes = vec![(shell.clone(), ["-c", "true"].as_slice())];
         Ok(Sandbox { is_built_in: false, probes, shell: Some(shell) })
     }
@@ -135,6 +162,9 @@ struct StreamJson {
     acknowledged: u32,
     is_interrupted: bool,
     outages: OutageDetector,
+    last_message: LastMessage,
+    /// True if the main agent has got a tool result since the last notification.
+    has_tool_result: bool,
 }
 
 impl StreamJson {
@@ -153,18 +183,50 @@ impl StreamJson {
     }
 
     /// Replaces an event that nexus answers by itself with that answer.
-    fn intercept(&mut self, event: Event) -> Event {
-        let answer = match (&event, &self.sandbox) {
+    fn intercept(&mut self, event: Event) -> Vec<Event> {
+        match (&event, &self.sandbox) {
             (Event::ApprovalRequested(request), Some(sandbox)) => {
                 let decision = sandboxed::decide(sandbox, request);
-                self.answer(&request.id, &decision)
+                vec![self.answer(&request.id, &decision).map_or(event, Event::Send)]
             }
             (Event::Finished(Ok(_)), _) if !self.is_interrupted => {
-                self.background.reminder().map(|text| self.user_message(text))
+                match self.background.at_end_of_turn() {
+                    // Claude Code starts a turn when a subagent finishes.
+                    TurnEnd::Wait => Vec::new(),
+                    TurnEnd::Continue(text) => vec![Event::Send(self.user_message(text))],
+                    TurnEnd::Over(stopped) if stopped.is_empty() => vec![event],
+                    TurnEnd::Over(stopped) => vec![Event::StoppedWork(stopped), event],
+                }
             }
-            _ => None,
-        };
-        answer.map_or(event, Event::Send)
+            _ => vec![event],
+        }
+    }
+
+    fn track_background_work(&mut self, line: &Value) {
+        let id = text_at(line, "/task_id");
+        match (text_at(line, "/type"), text_at(line, "/subtype")) {
+            ("system", "task_started") => {
+                let is_subagent = text_at(line, "/task_type").ends_with("_agent");
+                let kind = if is_subagent { WorkKind::Subagent } else { WorkKind::Command };
+                self.background.start(id, kind, text_at(line, "/description"));
+            }
+            ("system", "task_notification") => self.background.finish(id),
+            ("system", "init") => self.background.note_request(),
+            // No request follows the result of the tool that ends the turn.
+            ("stream_event", _)
+                if text_at(line, "/event/type") == "message_start"
+                    && !is_from_subagent(line)
+                    && self.has_tool_result =>
+            {
+                self.background.note_request();
+            }
+            _ => {}
+        }
+        match text_at(line, "/subtype") {
+            // The request after an earlier result may have been sent before this.
+            "task_notification" => self.has_tool_result = false,
+            _ => self.has_tool_result |= !is_from_subagent(line) && self.ends_tool_call(line),
+        }
     }
 
     fn user_message(&mut self, text: &str) -> String {
@@ -199,16 +261,17 @@ impl Protocol for StreamJson {
         }
         self.acknowledged += u32::from(line.get("isReplay") == Some(&Value::Bool(true)));
         let mut events: Vec<_> = usage::of(line).map(Event::Usage).into_iter().collect();
-        events.extend(self.outages.on_line(line).map(Event::Outage));
+        events.extend(self.outages.on_line(line));
+        if !is_from_subagent(line) {
+            events.extend(self.last_message.on_line(line));
+        }
         events.extend(read(line));
         events.extend(self.sandbox.iter().flat_map(|it| sandboxed::missing_servers(it, line)));
         if self.acknowledged > 0 && self.acknowledged < self.sent && !self.is_interrupted {
             events.retain(|events| !matches!(events, Event::Finished(_)));
         }
-        if let kind @ ("task_started" | "task_notification") = text_at(line, "/subtype") {
-            self.background.set(text_at(line, "/task_id"), kind == "task_started");
-        }
-        events.into_iter().map(|event| self.intercept(event)).collect()
+        self.track_background_work(line);
+        events.into_iter().flat_map(|event| self.intercept(event)).collect()
     }
 
     fn ends_tool_call(&self, line: &Value) -> bool {
@@ -239,15 +302,23 @@ impl Protocol for StreamJson {
     }
 }
 
+fn is_from_subagent(line: &Value) -> bool {
+    line.get("parent_tool_use_id").is_some_and(|id| !id.is_null())
+}
+
 fn read(line: &Value) -> Vec<Event> {
     // Output of a subagent is addressed to its parent agent.
-    if line.get("parent_tool_use_id").is_some_and(|id| !id.is_null()) {
+    if is_from_subagent(line) {
         return Vec::new();
     }
     match text_at(line, "/type") {
         "system" if text_at(line, "/subtype") == "init" => {
             let model = line.get("model").and_then(Value::as_str).map(str::to_owned);
             vec![Event::Session { id: text_at(line, "/session_id").to_owned(), model }]
+        }
+        "system" if text_at(line, "/subtype") == "task_progress" => {
+            let text = format!("subagent: {}", step_text(text_at(line, "/description")));
+            vec![Event::Tool { phase: Phase::Note, text, counts: false }]
         }
         "stream_event" => {
             let text = text_at(line, "/event/delta/text");
@@ -260,6 +331,13 @@ fn read(line: &Value) -> Vec<Event> {
             vec![Event::ApprovalWithdrawn(text_at(line, "/request_id").to_owned())]
         }
         "result" if text_at(line, "/subtype").is_empty() => vec![failure(line)],
+        // The model has done its work, but has not described it in the schema's form.
+        "result" if text_at(line, "/subtype") == "error_max_structured_output_retries" => {
+            vec![Event::Finished(Ok(String::new()))]
+        }
+        "result" if line.get("structured_output").is_some_and(Value::is_object) => {
+            vec![Event::Finished(Ok(String::new()))]
+        }
         "result" => vec![result(line)],
         _ => Vec::new(),
     }
@@ -269,11 +347,12 @@ fn assistant_events(line: &Value) -> Vec<Event> {
     let text = message_text(line);
     let blocks = line.pointer("/message/content").and_then(Value::as_array);
     let tools = blocks.into_iter().flatten().filter(|block| text_at(block, "/type") == "tool_use");
-    let tools = tools.map(|block| Event::Tool {
-        phase: Phase::Started,
-        text: tool_label(text_at(block, "/name"), block.get("input").unwrap_or(&Value::Null)),
-        counts: true,
-    });
+    let tools =
+        tools.filter(|block| text_at(block, "/name") != ending::TOOL).map(|block| Event::Tool {
+            phase: Phase::Started,
+            text: tool_label(text_at(block, "/name"), block.get("input").unwrap_or(&Value::Null)),
+            counts: true,
+        });
     (!text.is_empty()).then_some(Event::Message(text)).into_iter().chain(tools).collect()
 }
 

@@ -6,8 +6,10 @@
 mod approvals;
 mod built_in_sandbox;
 mod container;
+mod ending;
 pub(crate) mod exec;
 mod gate;
+mod notifications;
 mod outage;
 mod profile;
 mod sandboxed;
@@ -19,23 +21,22 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use nexus_contract::agents::{PermissionMode, Phase, Usage};
+use nexus_contract::agents::{PermissionMode, Phase};
 use nexus_rt::platform;
 use serde_json::{Value, json};
 
 use super::login;
-use crate::driver::events::{count_at, step_text, text_at};
+use crate::driver::events::{step_text, text_at};
 use crate::driver::{
-    BackgroundWork, Confinement, Decision, Driver, Event, Protocol, Sandbox, SandboxNeeds,
-    SharedServer, TaskSandbox, Turn,
+    BackgroundWork, Confinement, Decision, Driver, Event, ProjectInstructions, Protocol, Sandbox,
+    SandboxNeeds, SharedServer, TaskSandbox, Turn,
 };
 use approvals::Approvals;
+use ending::Messages;
 use server::initialize;
 
 /// Prefix of the error with which an old server rejects an unknown method.
 const UNSUPPORTED: &str = "Invalid request";
-/// Instructions for a thread in an untrusted folder.
-const INSTRUCTIONS: &str = "If the working directory has an AGENTS.md, read it first.";
 
 #[derive(Debug)]
 pub(crate) struct CodexDriver;
@@ -58,6 +59,10 @@ impl Driver for CodexDriver {
         true
     }
 
+    fn takes_schema(&self) -> bool {
+        true
+    }
+
     fn can_fork(&self) -> bool {
         true
     }
@@ -74,7 +79,12 @@ impl Driver for CodexDriver {
         true
     }
 
-    fn sandbox(&self, _confinement: &Confinement, _hidden: &Path) -> io::Result<Sandbox> {
+    fn sandbox(
+        &self,
+        _confinement: &Confinement,
+        _hidden: &Path,
+        _: PermissionMode,
+    ) -> io::Result<Sandbox> {
         let probes = vec![
             ("unshare".into(), ["-Urm", "true"].as_slice()),
             ("bwrap".into(), ["--bind", "/", "/", "true"].as_slice()),
@@ -122,6 +132,9 @@ struct AppServerTurn {
     confinement: Option<Arc<Confinement>>,
     sandbox: Option<Arc<TaskSandbox>>,
     background: BackgroundWork,
+    /// True while the model has ended its turn, and subagents still work.
+    waits_for_subagents: bool,
+    messages: Messages,
     /// True in a container, where nobody else can trust the installed hooks.
     is_in_container: bool,
     /// The command of the hook that each tool call waits for.
@@ -208,6 +221,8 @@ impl AppServerTurn {
                 .cloned(),
             sandbox: turn.sandbox.cloned(),
             background: BackgroundWork::new(turn.is_task),
+            waits_for_subagents: false,
+            messages: Messages::new(turn.schema),
             is_in_container,
             gate: turn.gate.map(str::to_owned),
             hook_trust: None,
@@ -251,10 +266,9 @@ impl AppServerTurn {
             fields.insert("permissions".into(), json!(profile::PROFILE));
             fields.insert("approvalsReviewer".into(), json!("user"));
             fields.insert("config".into(), profile::overrides(confinement, self.freedom, config));
-            // Codex does not load this file in an untrusted folder.
-            let has_own = !text_at(config, "/config/developer_instructions").is_empty();
-            if confinement.is_strict && !has_own {
-                fields.insert("developerInstructions".into(), json!(INSTRUCTIONS));
+            let own = text_at(config, "/config/developer_instructions");
+            if let Some(text) = with_agents_file(own, &confinement.instructions) {
+                fields.insert("developerInstructions".into(), json!(text));
             }
         }
         if let Some(sandbox) = &self.sandbox {
@@ -270,10 +284,14 @@ impl AppServerTurn {
 
     fn begin_turn(&mut self, text: &str) -> Event {
         self.result = None;
+        self.waits_for_subagents = false;
         let input = json!([{"type": "text", "text": text}]);
         let mut params = json!({"threadId": self.thread, "input": input});
         if let Some(sandbox) = &self.sandbox {
             extend(&mut params, sandboxed::turn(sandbox));
+        }
+        if let Some(schema) = &self.messages.schema {
+            extend(&mut params, json!({"outputSchema": schema}));
         }
         Event::Send(self.request(Request::Turn, "turn/start", &params))
     }
@@ -376,32 +394,6 @@ impl AppServerTurn {
         }
     }
 
-    /// Parses the tokens of the model's last answer. The server sometimes repeats them, and reports
-    /// those of an earlier turn when a thread is opened.
-    fn usage_event(&mut self, params: &Value) -> Option<Event> {
-        let tokens = count_at(params, "/tokenUsage/total/totalTokens");
-        let is_new = std::mem::replace(&mut self.tokens, tokens) != tokens;
-        let is_own = !self.turn.is_empty() && text_at(params, "/turnId") == self.turn;
-        let last = params.pointer("/tokenUsage/last").filter(|_| is_new && is_own)?;
-        Some(Event::Usage(Usage {
-            input_tokens: count_at(last, "/inputTokens"),
-            cached_input_tokens: count_at(last, "/cachedInputTokens"),
-            output_tokens: count_at(last, "/outputTokens"),
-            session_cost_usd: None,
-        }))
-    }
-
-    fn track_background_work(&mut self, method: &str, params: &Value) {
-        let thread = text_at(params, "/threadId");
-        let is_command = text_at(params, "/item/type") == "commandExecution";
-        let id = match method {
-            "item/started" | "item/completed" if is_command => text_at(params, "/item/id"),
-            "turn/started" | "turn/completed" if thread != self.thread => thread,
-            _ => return,
-        };
-        self.background.set(id, method.ends_with("/started"));
-    }
-
     /// Handles a request of the server. In a task's sandbox, nexus answers it.
     fn on_request(&mut self, id: &Value, method: &str, params: &Value) -> Vec<Event> {
         let event = self.approvals.on_request(id, method, params);
@@ -409,67 +401,6 @@ impl AppServerTurn {
             return vec![event];
         };
         sandboxed::answer(&mut self.approvals, request).map(Event::Send).collect()
-    }
-
-    fn on_notification(&mut self, method: &str, params: &Value) -> Vec<Event> {
-        if method == "account/rateLimits/updated" {
-            self.resets_at = outage::reset_time(params);
-            return Vec::new();
-        }
-        if let (Some(sandbox), "mcpServer/startupStatus/updated") = (&self.sandbox, method) {
-            return sandboxed::failed_servers(sandbox, params);
-        }
-        self.track_background_work(method, params);
-        let is_other = text_at(params, "/threadId") != self.thread;
-        if is_other {
-            // Output of a subagent is addressed to its parent agent.
-            return Vec::new();
-        }
-        let item = params.get("item");
-        let events = match method {
-            "turn/started" => {
-                text_at(params, "/turn/id").clone_into(&mut self.turn);
-                None
-            }
-            "item/agentMessage/delta" => Some(Event::Delta(text_at(params, "/delta").to_owned())),
-            "item/started" => {
-                self.approvals.note(item);
-                tool(item, Phase::Started)
-            }
-            "item/completed" if text_at(params, "/item/type") == "agentMessage" => {
-                Some(Event::Message(text_at(params, "/item/text").to_owned()))
-            }
-            "item/completed" => tool(item, Phase::Completed),
-            "thread/tokenUsage/updated" => self.usage_event(params),
-            "serverRequest/resolved" => {
-                let id = params.get("requestId").map(ToString::to_string);
-                id.and_then(|id| self.approvals.forget(&id).then_some(Event::ApprovalWithdrawn(id)))
-            }
-            // Reconnects are reported this way too, and the turn continues.
-            "error" => Some(Event::Warning(text_at(params, "/error/message").to_owned())),
-            "turn/completed" => {
-                if text_at(params, "/turn/status") == "completed"
-                    && !self.is_interrupted
-                    && let Some(text) = self.background.reminder()
-                {
-                    return vec![self.begin_turn(text)];
-                }
-                self.result = Some(match text_at(params, "/turn/status") {
-                    "completed" => Ok(String::new()),
-                    "interrupted" => Err("the turn was interrupted".to_owned()),
-                    _ => {
-                        let reasons = [text_at(params, "/turn/error/message"), "the turn failed"];
-                        let reason = reasons.into_iter().find(|reason| !reason.is_empty());
-                        Err(reason.unwrap_or_default().to_owned())
-                    }
-                });
-                let error = params.pointer("/turn/error");
-                let outage = error.and_then(|error| outage::of(error, self.resets_at));
-                return outage.map(Event::Outage).into_iter().chain(self.unsubscribe()).collect();
-            }
-            _ => None,
-        };
-        events.into_iter().collect()
     }
 }
 
@@ -514,7 +445,7 @@ impl Protocol for AppServerTurn {
 
     fn interrupt(&mut self) -> Option<String> {
         self.is_interrupted = true;
-        if self.turn.is_empty() {
+        if self.turn.is_empty() || self.waits_for_subagents {
             return None;
         }
         let params = json!({"threadId": self.thread, "turnId": self.turn});
@@ -532,6 +463,13 @@ impl Protocol for AppServerTurn {
     fn tool_folder(&self, input: &Value) -> Option<PathBuf> {
         approvals::command_folder(input)
     }
+}
+
+/// Adds the project's `AGENTS.md` to the user's own instructions. Codex does not load that file in
+/// an untrusted folder.
+fn with_agents_file(own: &str, project: &ProjectInstructions) -> Option<String> {
+    let text = project.text("AGENTS.override.md").or_else(|| project.text("AGENTS.md"))?;
+    Some(format!("{own}\n\n# The project's AGENTS.md\n\n{text}").trim().to_owned())
 }
 
 fn extend(params: &mut Value, more: Value) {

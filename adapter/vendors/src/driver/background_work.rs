@@ -1,35 +1,103 @@
-//! Keeps a task's turn from ending silently while its background work still runs.
+//! Keeps a turn from ending while its subagents work, or silently while its commands run.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-/// The message for an agent that has ended its turn too early.
+/// The message for an agent that has ended its turn beside a running command.
 const REMINDER: &str = "Background work of yours is still running. It is stopped when you end this \
                         turn, and nothing will wake you. If the result needs that work, wait for \
                         it now with a tool. Then give your final answer.";
+/// The message for an agent that has ended its turn without the result of a subagent.
+const SUBAGENTS_FINISHED: &str =
+    "Your subagents have finished. Check their work, and then give your final answer.";
+/// The maximum length of a description.
+const DESCRIPTION_CHARS_MAX: usize = 120;
+
+/// The kind of work that can outlast a model's answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WorkKind {
+    /// A command, which may be a server that never ends.
+    Command,
+    /// A subagent, which ends by itself.
+    Subagent,
+}
+
+/// The next step after the model has ended its turn.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum TurnEnd {
+    /// Subagents still work.
+    Wait,
+    /// The turn continues with this message.
+    Continue(&'static str),
+    /// The turn is over, and these commands are stopped.
+    Over(Vec<String>),
+}
 
 /// The commands and subagents of a turn that have not finished.
 #[derive(Debug)]
 pub(crate) struct BackgroundWork {
-    running: BTreeSet<String>,
+    running: BTreeMap<String, (WorkKind, String)>,
     /// An agent may leave a server running on purpose, so it is reminded only once.
     may_remind: bool,
+    /// True from the end of a subagent until the model has been told of it.
+    has_unreported_result: bool,
 }
 
 impl BackgroundWork {
     pub(crate) fn new(is_task: bool) -> Self {
-        Self { running: BTreeSet::new(), may_remind: is_task }
+        Self { running: BTreeMap::new(), may_remind: is_task, has_unreported_result: false }
     }
 
-    pub(crate) fn set(&mut self, id: &str, is_running: bool) {
-        if is_running && self.may_remind {
-            self.running.insert(id.to_owned());
+    pub(crate) fn start(&mut self, id: &str, kind: WorkKind, description: &str) {
+        let words: Vec<_> = description.split_whitespace().collect();
+        let description = words.join(" ").chars().take(DESCRIPTION_CHARS_MAX).collect();
+        self.running.insert(id.to_owned(), (kind, description));
+    }
+
+    pub(crate) fn finish(&mut self, id: &str) {
+        let finished = self.running.remove(id);
+        self.has_unreported_result |= finished.is_some_and(|(kind, _)| kind == WorkKind::Subagent);
+    }
+
+    /// Records that the model gets a new request, which has the results so far.
+    pub(crate) fn note_request(&mut self) {
+        self.has_unreported_result = false;
+    }
+
+    pub(crate) fn at_end_of_turn(&mut self) -> TurnEnd {
+        if self.running.values().any(|(kind, _)| *kind == WorkKind::Subagent) {
+            TurnEnd::Wait
+        } else if std::mem::take(&mut self.has_unreported_result) {
+            TurnEnd::Continue(SUBAGENTS_FINISHED)
+        } else if !self.running.is_empty() && std::mem::take(&mut self.may_remind) {
+            TurnEnd::Continue(REMINDER)
         } else {
-            self.running.remove(id);
+            TurnEnd::Over(self.running.values().map(|(_, text)| text.clone()).collect())
         }
     }
+}
 
-    /// Returns the message with which the turn continues instead of ending.
-    pub(crate) fn reminder(&mut self) -> Option<&'static str> {
-        (!self.running.is_empty() && std::mem::take(&mut self.may_remind)).then_some(REMINDER)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn turn_outlasts_its_subagents_and_names_the_commands_that_it_stops() {
+        let mut work = BackgroundWork::new(true);
+        work.start("a", WorkKind::Subagent, "write");
+        work.start("b", WorkKind::Command, "npm  run\ndev");
+        assert_eq!([work.at_end_of_turn(), work.at_end_of_turn()], [TurnEnd::Wait, TurnEnd::Wait]);
+        work.finish("a");
+        assert_eq!(work.at_end_of_turn(), TurnEnd::Continue(SUBAGENTS_FINISHED));
+        assert_eq!(work.at_end_of_turn(), TurnEnd::Continue(REMINDER));
+        assert_eq!(work.at_end_of_turn(), TurnEnd::Over(vec!["npm run dev".to_owned()]));
+    }
+
+    #[test]
+    fn result_that_the_model_has_got_needs_no_further_turn() {
+        let mut work = BackgroundWork::new(true);
+        work.start("a", WorkKind::Subagent, "write");
+        work.finish("a");
+        work.note_request();
+        assert_eq!(work.at_end_of_turn(), TurnEnd::Over(Vec::new()));
     }
 }

@@ -7,6 +7,8 @@ use std::path::{Component, Path, PathBuf};
 
 use tempfile::TempDir;
 
+use super::ProjectInstructions;
+
 /// Files and folders of a project whose content git or an agent runs or obeys, in lower case.
 pub const PROJECT_SETTINGS: [&str; 14] = [
     ".agents",
@@ -52,6 +54,8 @@ pub struct Confinement {
     pub is_in_container: bool,
     /// Present if the agent's own sandbox takes the place of approvals for commands.
     pub built_in: Option<BuiltInSandbox>,
+    /// The project's instructions, which the agent of a strict run does not load by itself.
+    pub instructions: ProjectInstructions,
 }
 
 /// The rules for an agent's own sandbox, on a system that has no task sandbox.

@@ -21,6 +21,14 @@ pub enum Event {
     Message(String),
     /// A complete message that may repeat all earlier messages of the turn.
     Answer(String),
+    /// The turn's final message, if that is more than its last [`Self::Message`].
+    FinalMessage(String),
+    /// The structured result that [`super::Turn::schema`] has asked for.
+    Ending(Value),
+    /// The background commands that the end of the turn stops.
+    StoppedWork(Vec<String>),
+    /// The model provider has answered with an unknown error, so the turn is about to fail.
+    UnknownApiError,
     /// A tool call started or ended.
     Tool {
         /// The start or the end.
@@ -70,6 +78,11 @@ pub enum Decision {
     Deny(String),
     /// Denies the call, with words of a person that must reach the model.
     DenyWithReason(String),
+}
+
+/// Returns the text for people in a structured result.
+pub fn summary_of(ending: &Value) -> &str {
+    ending.get("summary").or_else(|| ending.get("text")).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// Returns the string at a JSON pointer; empty if there is none.

@@ -25,6 +25,7 @@ fn turn<'a>(freedom: PermissionMode, session: Option<&'a str>, text: &'a str) ->
         gate: None,
         sandbox: None,
         is_task: false,
+        schema: None,
         context: None,
     }
 }

@@ -22,6 +22,7 @@ use nexus_domain::tasks::{self, Stage, WORKTREES};
 use nexus_domain::{RepoId, conversations};
 use nexus_node_core::{Context, agent_tokens, errors};
 use nexus_node_repos::{ContainerPlan, RepoError, Repos, blocking};
+use nexus_vendors::driver::ProjectInstructions;
 use nexus_vendors::driver::task_sandbox::ENV_MCP_TOKEN;
 
 use crate::components::Components;
@@ -87,6 +88,15 @@ impl RunIsolation {
         if !request.purpose.has_built_prompt() && request.freedom != PermissionMode::ReadOnly {
             self.refuse_overlap(folder)?;
         }
+        let workspace = self.find_workspace(folder);
+        let is_sandboxed = |it: &TaskWorkspace| {
+            it.isolation == Isolation::Sandbox && nexus_vendors::takes_sandbox(request.agent)
+        };
+        let restricted = workspace.as_ref().filter(|it| !is_sandboxed(it));
+        if let Some((workspace, protected)) = restricted.zip(request.protected.as_mut()) {
+            let read = self.instructions(workspace).boxed();
+            protected.instructions = Some(read.await.map_err(ApiError::invalid)?);
+        }
         // Erasing the type keeps the callers' futures within the compiler's depth limit.
         let found = self.for_run(request.agent, image, folder).boxed();
         // A missing image must not look like a busy machine, for which callers wait.
@@ -94,7 +104,6 @@ impl RunIsolation {
             if last.is_some() {
                 return Err(not_on_host_error());
             }
-            let workspace = self.find_workspace(folder);
             return self.start_on_host(request, workspace, start).await;
         };
         if session.is_some() && !recorded.is_some_and(|it| container.container.shares(it)) {
@@ -152,6 +161,15 @@ impl RunIsolation {
         let run = start(request);
         self.follow(run.as_ref().ok(), None, token.name);
         run
+    }
+
+    /// Reads the instructions of a workspace's target branch, for an agent that will not load any.
+    async fn instructions(&self, found: &TaskWorkspace) -> Result<ProjectInstructions, RepoError> {
+        let replicas = &self.repos.replicas;
+        let replica = replicas.open(&found.repo).await?;
+        let owner = replicas.owner_clone(&found.repo).await?;
+        let workspace = Workspace::new(found.root.clone(), replica, owner);
+        blocking(&self.context.jobs, move || workspace.trusted_instructions()).await
     }
 
     async fn sandbox(&self, repo: &RepoId, folder: PathBuf) -> Result<RunSandbox, RepoError> {

@@ -132,6 +132,7 @@ impl RunLauncher {
             )?,
             place: Place::default(),
             purpose: requester.purpose.clone(),
+            schema: None,
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
             endpoint: added.endpoint,
@@ -255,7 +256,14 @@ impl RunLauncher {
             return Ok(None);
         }
         let clones = self.added_clones()?;
-        Ok(Some(Protected { data, worktrees, clones, is_sender_trusted, built_in: None }))
+        Ok(Some(Protected {
+            data,
+            worktrees,
+            clones,
+            is_sender_trusted,
+            built_in: None,
+            instructions: None,
+        }))
     }
 
     /// Returns this machine's clones of added repositories.

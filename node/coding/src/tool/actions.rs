@@ -204,6 +204,7 @@ fn run_line(run: &Run, device: Option<&str>) -> RunLine {
         device: device.map(str::to_owned),
         status: run.status.as_str().to_owned(),
         output: run.output.clone(),
+        final_message: run.final_message.clone().filter(|text| *text != run.output),
         error: Some(run.error.clone()).filter(|error| !error.is_empty()),
     }
 }

@@ -51,6 +51,7 @@ fn request(text: &str) -> RunRequest {
         place: Place::default(),
         purpose: Purpose::Prompt,
         remark: None,
+        schema: None,
         by: "a test".to_owned(),
         from_node: None,
         prior: None,

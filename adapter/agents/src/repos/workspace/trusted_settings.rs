@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use nexus_git::{GitError, at, files, scratch_folder};
+use nexus_ids::CommitId;
+use nexus_vendors::driver::ProjectInstructions;
 use tempfile::TempDir;
 
 use super::Workspace;
@@ -21,8 +23,7 @@ impl Workspace {
     /// If the workspace does not exist, or git fails.
     pub fn trusted_settings(&self) -> Result<TempDir, GitError> {
         let _lock = self.open()?;
-        let base = self.private.commit(Record::Base)?;
-        let commit = self.replica.target()?.map_or(base, |(_, tip)| tip);
+        let commit = self.trusted_commit()?;
         let copy = scratch_folder()?;
         for name in FOLDERS {
             let folder = copy.path().join(name);
@@ -32,15 +33,40 @@ impl Workspace {
             }
         }
         for name in FILES {
-            // `AGENTS.md` is often a link to `CLAUDE.md`.
-            let read = ["cat-file", "--batch=%(objecttype)", "--follow-symlinks"];
-            let input = format!("{commit}:{name}\n");
-            let output = self.replica.git().run_with_input(&read, input.as_bytes())?;
-            if let Some(content) = output.strip_prefix(b"blob\n") {
-                files::write(copy.path(), name, content)?;
+            if let Some(content) = self.read_through_links(&commit, name)? {
+                files::write(copy.path(), name, &content)?;
             }
         }
         self.ignore_mount_point().map(|()| copy)
+    }
+
+    /// Returns the instructions that the target branch has for agents, as text.
+    ///
+    /// # Errors
+    /// If the workspace does not exist, or git fails.
+    pub fn trusted_instructions(&self) -> Result<ProjectInstructions, GitError> {
+        let _lock = self.open()?;
+        let commit = self.trusted_commit()?;
+        let paths = self.replica.files_in(&commit, &[])?;
+        let read = |path: &str| self.read_through_links(&commit, path).ok().flatten();
+        Ok(ProjectInstructions::collect(paths, read))
+    }
+
+    fn trusted_commit(&self) -> Result<CommitId, GitError> {
+        let base = self.private.commit(Record::Base)?;
+        Ok(self.replica.target()?.map_or(base, |(_, tip)| tip))
+    }
+
+    /// Reads a file of a commit. `AGENTS.md` is often a link to `CLAUDE.md`.
+    fn read_through_links(
+        &self,
+        commit: &CommitId,
+        path: &str,
+    ) -> Result<Option<Vec<u8>>, GitError> {
+        let read = ["cat-file", "--batch=%(objecttype)", "--follow-symlinks"];
+        let input = format!("{commit}:{path}\n");
+        let output = self.replica.git().run_with_input(&read, input.as_bytes())?;
+        Ok(output.strip_prefix(b"blob\n").map(<[u8]>::to_vec))
     }
 
     /// Keeps `git clean` and `git stash -u` from failing on an empty `.claude`, which a sandbox

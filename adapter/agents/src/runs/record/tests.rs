@@ -27,6 +27,10 @@ fn record() -> Record {
         freedom: nexus_contract::agents::PermissionMode::Edit,
         usage: None,
         outage: None,
+        final_message: None,
+        ending: None,
+        stopped_work: Vec::new(),
+        has_unknown_api_error: false,
         purpose: None,
         endpoint: None,
     })

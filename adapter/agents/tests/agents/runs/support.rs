@@ -178,6 +178,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
         place: Place::default(),
         purpose: Purpose::Prompt,
         remark: None,
+        schema: None,
         from_node: None,
         freedom: PermissionMode::Edit,
         by: "a test".to_owned(),

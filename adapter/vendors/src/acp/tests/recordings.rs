@@ -82,6 +82,10 @@ impl Replayed {
             Event::Finished(result) => self.result = Some(result),
             Event::Tool { .. }
             | Event::Answer(_)
+            | Event::FinalMessage(_)
+            | Event::Ending(_)
+            | Event::StoppedWork(_)
+            | Event::UnknownApiError
             | Event::ApprovalWithdrawn(_)
             | Event::Warning(_)
             | Event::Outage(_)

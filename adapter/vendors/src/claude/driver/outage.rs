@@ -3,6 +3,7 @@
 use nexus_contract::agents::Outage;
 use serde_json::Value;
 
+use crate::driver::Event;
 use crate::driver::events::text_at;
 
 /// Remembers the reset time, which precedes the error in a line of its own.
@@ -13,10 +14,10 @@ pub(super) struct OutageDetector {
 
 impl OutageDetector {
     /// Returns the outage that a line reports. Claude Code has finished its own retries by then.
-    pub(super) fn on_line(&mut self, line: &Value) -> Option<Outage> {
+    pub(super) fn on_line(&mut self, line: &Value) -> Option<Event> {
         // The parent agent continues after an error of its subagent.
         let is_subagent = line.get("parent_tool_use_id").is_some_and(|id| !id.is_null());
-        match (text_at(line, "/type"), text_at(line, "/error")) {
+        let outage = match (text_at(line, "/type"), text_at(line, "/error")) {
             ("rate_limit_event", _) => {
                 let is_rejected = text_at(line, "/rate_limit_info/status") == "rejected";
                 let resets_at = line.pointer("/rate_limit_info/resetsAt").and_then(Value::as_u64);
@@ -29,8 +30,11 @@ impl OutageDetector {
             }
             ("assistant", "authentication_failed") => Some(Outage::LOGGED_OUT),
             ("assistant", "server_error") => Some(Outage::UNAVAILABLE),
+            // Other codes name a fault of this request, such as a full context.
+            ("assistant", "unknown") => return Some(Event::UnknownApiError),
             _ => None,
-        }
+        };
+        outage.map(Event::Outage)
     }
 }
 
@@ -45,7 +49,10 @@ mod tests {
         let info = json!({"status": status, "resetsAt": 1_798_291_527});
         let limit = json!({"type": "rate_limit_event", "rate_limit_info": info});
         assert_eq!(detector.on_line(&limit), None);
-        detector.on_line(&json!({"type": "assistant", "parent_tool_use_id": null, "error": error}))
+        let line = json!({"type": "assistant", "parent_tool_use_id": null, "error": error});
+        let event = detector.on_line(&line);
+        assert_eq!(event == Some(Event::UnknownApiError), error == "unknown");
+        if let Some(Event::Outage(outage)) = event { Some(outage) } else { None }
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use nexus_contract::agents::PermissionMode;
 use serde_json::{Value, json};
 
-use super::built_in_sandbox;
+use super::{built_in_sandbox, instructions};
 use crate::driver::events::text_at;
 use crate::driver::{Confinement, resolve};
 use crate::sessions::files::within;
@@ -19,7 +19,8 @@ use crate::sessions::files::within;
 /// The id of the request that registers the callback.
 pub(super) const REGISTRATION: &str = "policy";
 /// Tools that touch no file and run no command.
-pub(super) const HARMLESS: [&str; 8] = [
+pub(super) const HARMLESS: [&str; 9] = [
+    super::ending::TOOL,
     "AskUserQuestion",
     "ToolSearch",
     "TodoWrite",
@@ -31,10 +32,8 @@ pub(super) const HARMLESS: [&str; 8] = [
 ];
 /// Prefixes of the tools of nexus, which checks permissions itself.
 const NEXUS_TOOLS: [&str; 2] = ["mcp__plugin_nexus_n2n-nexus__", "mcp__n2n-nexus__"];
-/// Claude Code does not load this file without the folder's settings.
-const INSTRUCTIONS: &str = "If the working directory has a CLAUDE.md, read it first.";
 const AVOID_COMMANDS: &str =
-    " Prefer the Read, Grep and Glob tools: shell commands wait for approval.";
+    "Prefer the Read, Grep and Glob tools: shell commands wait for approval.\n\n";
 
 /// The rules of one run.
 #[derive(Debug)]
@@ -50,12 +49,14 @@ impl Policy {
         if let Some(shell) = &self.confinement.shell {
             env.insert("CLAUDE_CODE_SHELL".into(), shell.to_string_lossy().into());
         }
-        let (mut settings, mut instructions) = (serde_json::Map::new(), INSTRUCTIONS.to_owned());
+        let mut settings = serde_json::Map::new();
+        let mut prompt = instructions::system_prompt(&self.confinement.instructions);
+        let subagents = instructions::subagents(&self.confinement.instructions);
         if let Some(rules) = &self.confinement.built_in {
             env.insert("CLAUDE_ENV_FILE".into(), json!(built_in_sandbox::probe(&self.confinement)));
             settings.insert("sandbox".into(), built_in_sandbox::settings(&self.confinement, rules));
-        } else {
-            instructions.push_str(AVOID_COMMANDS);
+        } else if self.freedom != PermissionMode::ReadOnly || !self.confinement.has_sandbox {
+            prompt.insert_str(0, AVOID_COMMANDS);
         }
         let (mut deny, mut ask, mut all) = (self.data_rules(), Vec::new(), Vec::new());
         if self.confinement.is_strict {
@@ -64,11 +65,14 @@ impl Policy {
             deny.extend(self.folder_rules("deny"));
             ask.extend(self.folder_rules("ask"));
             all.extend(["--setting-sources", "user", "--disable-slash-commands"]);
-            all.extend(["--allowedTools", "Grep,Glob", "--append-system-prompt", &instructions]);
+            all.extend(["--allowedTools", "Grep,Glob"]);
+            if !prompt.is_empty() {
+                all.extend(["--append-system-prompt", prompt.trim()]);
+            }
+            all.extend(subagents.iter().flat_map(|agents| ["--agents", agents]));
         }
         settings.insert("permissions".into(), json!({"deny": deny, "ask": ask}));
         settings.insert("env".into(), env.into());
-        settings.insert("useAutoModeDuringPlan".into(), false.into());
         let settings = Value::from(settings).to_string();
         let all = all.into_iter().chain(["--settings", &settings]).map(OsString::from);
         deny_flags(&self.data_rules()).chain(all).collect()
@@ -124,7 +128,7 @@ impl Policy {
 
     /// Returns a decision and its reason, or nothing if Claude Code's own rules apply.
     pub(super) fn decide(&self, event: &Value) -> Option<(&'static str, &'static str)> {
-        let Confinement { folder, hidden, agent_home, read_only, .. } = &*self.confinement;
+        let Confinement { folder, hidden, read_only, .. } = &*self.confinement;
         let (tool, input) = (text_at(event, "/tool_name"), event.get("tool_input"));
         let field = |name: &str| input?.get(name)?.as_str();
         let named = ["file_path", "notebook_path", "path"].into_iter().find_map(field);
@@ -136,27 +140,19 @@ impl Policy {
         if (reads || writes) && hidden.as_deref().is_some_and(is_in) && !is_in_worktree {
             return Some(("deny", "this run has no access to the data folder of nexus"));
         }
-        // Read-only runs use plan mode, which tells the model to end by asking for an approval.
-        if tool == "ExitPlanMode" && self.freedom == PermissionMode::ReadOnly {
-            return Some((
-                "deny",
-                "this run stays read-only: give your answer as the final message",
-            ));
+        if writes && self.freedom == PermissionMode::ReadOnly {
+            return Some(("deny", "this run is read-only: give your answer as the final message"));
         }
         if tool == "Bash" && self.confinement.built_in.is_some() {
             return Some(("allow", "commands run in the sandbox"));
         }
-        let plans = resolve(agent_home, "plans");
         let is_writable = is_in(folder) && !read_only.iter().any(|path| is_in(path));
         let is_safe = !self.confinement.is_strict
             || HARMLESS.contains(&tool)
             || NEXUS_TOOLS.iter().any(|prefix| tool.starts_with(prefix))
             || (["Agent", "Task"].contains(&tool) && field("isolation").is_none())
             || (reads && path.is_some())
-            || (writes && self.freedom == PermissionMode::Edit && is_writable)
-            || (writes
-                && self.freedom == PermissionMode::ReadOnly
-                && plans.as_deref().is_some_and(is_in));
+            || (writes && self.freedom == PermissionMode::Edit && is_writable);
         (!is_safe).then_some(("ask", "this run needs approval for this tool"))
     }
 }
@@ -184,8 +180,13 @@ pub(super) fn deny_flags(rules: &[String]) -> impl Iterator<Item = OsString> {
 }
 
 /// Writes a script that starts bash with an empty data folder. The user namespace also blocks
-/// access to the files and the environment of other processes through `/proc`.
-pub(super) fn write_shell(confinement: &Confinement, data: &Path) -> io::Result<PathBuf> {
+/// access to the files and the environment of other processes through `/proc`. The commands of a
+/// read-only run cannot change its folder, and get neither the network nor the agent's variables.
+pub(super) fn write_shell(
+    confinement: &Confinement,
+    data: &Path,
+    freedom: PermissionMode,
+) -> io::Result<PathBuf> {
     let (temporary, folder) = (confinement.temporary.path(), &confinement.folder);
     let quoted = |path: &Path| format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"));
     let mut worktree = match folder.starts_with(data) {
@@ -195,10 +196,17 @@ pub(super) fn write_shell(confinement: &Confinement, data: &Path) -> io::Result<
     if let Some(borrowed) = &confinement.borrowed {
         worktree.push_str(&format!(" --ro-bind {0} {0}", quoted(borrowed)));
     }
+    let mut launcher = "bwrap".to_owned();
+    let mut read_only = String::new();
+    if freedom == PermissionMode::ReadOnly {
+        launcher.insert_str(0, r#"env -i PATH="$PATH" HOME="$HOME" LANG="${LANG-C.UTF-8}" "#);
+        read_only = format!("--unshare-net --ro-bind {0} {0}", quoted(folder));
+        worktree = worktree.replacen("--bind", "--ro-bind", 1);
+    }
     let (own, data) = (quoted(temporary), quoted(data));
     let text = format!(
-        "#!/bin/sh\nexec bwrap --unshare-user --cap-drop ALL --dev-bind / / --ro-bind {own} {own} \
-         --tmpfs {data} {worktree} --remount-ro {data} -- bash \"$@\"\n"
+        "#!/bin/sh\nexec {launcher} --unshare-user --cap-drop ALL --dev-bind / / {read_only} \
+         --ro-bind {own} {own} --tmpfs {data} {worktree} --remount-ro {data} -- bash \"$@\"\n"
     );
     // Claude Code only accepts a shell with this name.
     let script = temporary.join("bash");
@@ -225,6 +233,7 @@ mod tests {
             is_strict: true,
             is_in_container: false,
             built_in: None,
+            instructions: crate::driver::ProjectInstructions::default(),
         };
         Policy { confinement: Arc::new(confinement), freedom: PermissionMode::Edit }
     }
@@ -266,7 +275,7 @@ mod tests {
         let rules = policy.data_rules().join(" ");
         assert!(rules.contains("/a.git/refs/**") && rules.contains("/b.git/**"), "{rules}");
         assert!(!rules.contains("shared") && !rules.contains("/repos/**"), "{rules}");
-        let shell = write_shell(&policy.confinement, &root.join("data")).unwrap();
+        let shell = write_shell(&policy.confinement, &root.join("data"), policy.freedom).unwrap();
         let shared = root.join("data/repos/a.git/shared");
         let mount = format!("--ro-bind '{0}' '{0}'", shared.display());
         assert!(fs::read_to_string(shell).unwrap().contains(&mount));

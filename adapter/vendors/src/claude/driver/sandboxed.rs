@@ -106,7 +106,7 @@ pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
     deny.extend(path_rules("Edit", &sandbox.agent_home));
     deny.extend(["WebFetch", "LSP", "EnterPlanMode", "EnterWorktree"].map(str::to_owned));
     let mut settings = json!({
-        "sandbox": {"enabled": false}, "autoMemoryEnabled": false, "useAutoModeDuringPlan": false,
+        "sandbox": {"enabled": false}, "autoMemoryEnabled": false,
         "env": variables().into_iter().collect::<Value>(),
         "permissions": {"allow": ["Bash", "Skill", "Edit(//tmp/**)"], "deny": deny},
     });

@@ -6,7 +6,7 @@
 use nexus_contract::agents::PermissionMode;
 use serde_json::{Map, Value, json};
 
-use super::{INSTRUCTIONS, sandbox};
+use super::{sandbox, with_agents_file};
 use crate::driver::Confinement;
 
 /// Returns the parameters that open the thread.
@@ -22,7 +22,8 @@ pub(super) fn permissions(confinement: &Confinement, freedom: PermissionMode) ->
         .collect();
     json!({
         "sandbox": sandbox, "approvalPolicy": "untrusted", "approvalsReviewer": "user",
-        "cwd": folder, "config": {"projects": projects}, "developerInstructions": INSTRUCTIONS,
+        "cwd": folder, "config": {"projects": projects},
+        "developerInstructions": with_agents_file("", &confinement.instructions),
     })
 }
 
@@ -48,6 +49,7 @@ mod tests {
             is_strict: freedom != PermissionMode::Full,
             is_in_container: true,
             built_in: None,
+            instructions: crate::driver::ProjectInstructions::default(),
         });
         let mut turn = AppServerTurn::new(&Turn {
             session: None,
@@ -61,6 +63,7 @@ mod tests {
             gate: None,
             sandbox: None,
             is_task: false,
+            schema: None,
             context: None,
         });
         turn.start();

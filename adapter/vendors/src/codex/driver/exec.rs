@@ -50,7 +50,7 @@ impl Protocol for OutputParser {
         // Codex's field names match those of `Usage`.
         let usage = line.get("usage").and_then(|usage| Usage::deserialize(usage).ok());
         let error = line.get("error").filter(|_| text_at(line, "/type") == "turn.failed");
-        let outage = error.and_then(|error| outage::of(error, None)).map(Event::Outage);
+        let outage = error.and_then(|error| outage::event(error, None));
         usage.map(Event::Usage).into_iter().chain(outage).chain(read(line)).collect()
     }
 }

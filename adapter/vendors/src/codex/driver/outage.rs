@@ -3,7 +3,33 @@
 use nexus_contract::agents::Outage;
 use serde_json::Value;
 
+use crate::driver::Event;
 use crate::driver::events::text_at;
+
+/// The codes of `codex app-server generate-json-schema`, by their meaning.
+const LIMIT_CODES: [&str; 5] = [
+    "usageLimitExceeded",
+    "rateLimitExceeded",
+    "apiKeySpendLimitExceeded",
+    "projectSpendLimitExceeded",
+    "organizationSpendLimitExceeded",
+];
+const UNAVAILABLE_CODES: [&str; 4] =
+    ["internalServerError", "serverOverloaded", "flexUnavailable", "policyCapacityUnavailable"];
+/// The codes of errors that another task would not have.
+const TURN_CODES: [&str; 11] = [
+    "contextWindowExceeded",
+    "sessionBudgetExceeded",
+    "modelNotFound",
+    "cyberPolicy",
+    "bioPolicy",
+    "misalignmentPolicyViolation",
+    "tooManyDenials",
+    "threadRollbackFailed",
+    "sandboxError",
+    "inferenceHookDenied",
+    "activeTurnNotSteerable",
+];
 
 /// Phrases of errors that have no code: those of `codex exec`, and of a broken connection.
 const LIMIT_PHRASES: [&str; 2] = ["hit your usage limit", "last status: 429"];
@@ -26,20 +52,30 @@ pub(super) fn reset_time(params: &Value) -> Option<u64> {
     reset_of("primary").max(reset_of("secondary"))
 }
 
+/// Returns the event for the error of a failed turn, unless the error is the turn's own.
+pub(super) fn event(error: &Value, resets_at: Option<u64>) -> Option<Event> {
+    let info = error.get("codexErrorInfo");
+    let key = info.and_then(|info| info.as_object()?.keys().next()).map(String::as_str);
+    if TURN_CODES.contains(&key.unwrap_or(text_at(error, "/codexErrorInfo"))) || error.is_null() {
+        return None;
+    }
+    Some(of(error, resets_at).map_or(Event::UnknownApiError, Event::Outage))
+}
+
 /// Returns the outage that caused the error of a failed turn, if one did.
-pub(super) fn of(error: &Value, resets_at: Option<u64>) -> Option<Outage> {
+fn of(error: &Value, resets_at: Option<u64>) -> Option<Outage> {
     // The code is a string, or the only key of an object that holds an HTTP status.
     let details = error.get("codexErrorInfo").and_then(|info| info.as_object()?.values().next());
     let status = details.and_then(|details| details.get("httpStatusCode")).map(Value::as_u64);
     let mentions =
         |phrases: &[&str]| phrases.iter().any(|phrase| text_at(error, "/message").contains(phrase));
     match (text_at(error, "/codexErrorInfo"), status) {
-        ("usageLimitExceeded", _) | (_, Some(Some(429))) => Some(Outage::usage_limit(resets_at)),
+        (code, _) if LIMIT_CODES.contains(&code) => Some(Outage::usage_limit(resets_at)),
+        (_, Some(Some(429))) => Some(Outage::usage_limit(resets_at)),
         ("unauthorized", _) | (_, Some(Some(401))) => Some(Outage::LOGGED_OUT),
         // The status is null if no server answered.
-        ("internalServerError" | "serverOverloaded", _) | (_, Some(None | Some(500..))) => {
-            Some(Outage::UNAVAILABLE)
-        }
+        (_, Some(None | Some(500..))) => Some(Outage::UNAVAILABLE),
+        (code, _) if UNAVAILABLE_CODES.contains(&code) => Some(Outage::UNAVAILABLE),
         _ if mentions(&LOGIN_PHRASES) => Some(Outage::LOGGED_OUT),
         _ if mentions(&LIMIT_PHRASES) => Some(Outage::usage_limit(resets_at)),
         _ => mentions(&UNAVAILABLE_PHRASES).then_some(Outage::UNAVAILABLE),
@@ -72,6 +108,19 @@ mod tests {
             let error = json!({"codexErrorInfo": info, "message": message});
             assert_eq!(of(&error, Some(7)), expected, "{error}");
         }
+    }
+
+    #[test]
+    fn error_is_an_outage_or_unknown_unless_it_is_the_turns_own() {
+        let of_code = |info: Value| event(&json!({"codexErrorInfo": info, "message": ""}), None);
+        let limit = Some(Event::Outage(Outage::usage_limit(None)));
+        assert_eq!(of_code(json!("rateLimitExceeded")), limit);
+        assert_eq!(of_code(json!("projectSpendLimitExceeded")), limit);
+        for code in ["badRequest", "other", "nextYearsCode"] {
+            assert_eq!(of_code(json!(code)), Some(Event::UnknownApiError), "{code}");
+        }
+        assert_eq!(of_code(json!("contextWindowExceeded")), None);
+        assert_eq!(of_code(json!({"inferenceHookDenied": {}})), None);
     }
 
     #[test]

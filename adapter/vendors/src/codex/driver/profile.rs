@@ -168,6 +168,7 @@ mod tests {
             is_strict: true,
             is_in_container: false,
             built_in: None,
+            instructions: crate::driver::ProjectInstructions::default(),
         }
     }
 

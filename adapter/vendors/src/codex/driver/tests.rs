@@ -21,6 +21,7 @@ fn mid_turn(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
         gate: None,
         sandbox: None,
         is_task: false,
+        schema: None,
         context: None,
     });
     let mut sent = vec![parsed(&protocol.start().unwrap())];
@@ -87,6 +88,7 @@ fn a_gated_thread_trusts_only_its_own_hook_and_opens_without_hooks_too() {
         session: None,
         sandbox: None,
         is_task: false,
+        schema: None,
         folder: Path::new("/w"),
         freedom: PermissionMode::Full,
         text: "x",
@@ -145,6 +147,7 @@ fn a_shared_thread_keeps_its_own_permissions() {
         gate: None,
         sandbox: None,
         is_task: false,
+        schema: None,
         context: None,
     };
     let mut protocol = CodexDriver.protocol(&turn);
@@ -261,6 +264,7 @@ fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
         gate: None,
         sandbox: None,
         is_task: false,
+        schema: None,
         context: None,
     });
     early.start();
@@ -373,6 +377,7 @@ fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
                 gate: None,
                 sandbox: None,
                 is_task: false,
+                schema: None,
                 context: None,
             });
             protocol.start();
