@@ -12,11 +12,13 @@
 #   $mode             the value of --permission-mode
 #   $prompt           the prompt, as a line of JSON
 #   $answer           the final answer, which it may set
+#   $ending           the text after an answer that names no outcome, which it may set
 #   tool COMMAND...   runs a command as a tool call, after which the node makes a checkpoint
 #   signal NAME       tells the test something
 #   await NAME        blocks until the test sends this signal
 #   usage_limit S     fails with a usage limit that ends in S seconds
 #   model_outage      fails because the model's server is overloaded
+#   provider_error    fails with an error of the model's server that nexus does not know
 if [ "$1" = --version ]; then
   echo "2.1.0 (Claude Code)"
   exit
@@ -28,11 +30,13 @@ folder=$(pwd -P)
 
 resumed=""
 model=scripted
+ending=""
 while [ $# -gt 0 ]; do
   case "$1" in
   --resume) resumed=$2 ;;
   --model=*) model=${1#*=} ;;
   --permission-mode) mode=$2 ;;
+  --json-schema) case "$2" in *commit_message*) ending='\nOutcome: done' ;; esac ;;
   esac
   shift
 done
@@ -122,6 +126,12 @@ model_outage() {
   exit 1
 }
 
+provider_error() {
+  emit '"type":"assistant","error":"unknown","message":{"content":[]}'
+  emit '"type":"result","subtype":"success","is_error":true,"result":"API Error: 400 Unheard of"'
+  exit 1
+}
+
 mkdir -p "${file%/*}"
 fields=${prompt#?}
 remember "${fields%?}"
@@ -134,6 +144,7 @@ answer="Done. All tests pass."
 # shellcheck disable=SC1090 # The test writes the script.
 . "$shared/scripts/${title#"[untrusted issue title] "}"
 
+case "$answer" in *Outcome:* | *'?') ;; *) answer=$answer$ending ;; esac
 words="[{\"type\":\"text\",\"text\":\"$answer\"}]"
 said="\"type\":\"assistant\",\"message\":{\"id\":\"m$$\",\"role\":\"assistant\",\"content\":$words}"
 remember "$said"

@@ -30,6 +30,8 @@ fn needs(task: &Task, person: &str) -> bool {
         | Situation::Escalated => true,
         Situation::PlanProposed
         | Situation::InReview
+        | Situation::PartlyDone
+        | Situation::UnclearEnding
         | Situation::Answered
         | Situation::Question
         | Situation::GaveUp => {

@@ -210,6 +210,9 @@ pub struct Item {
     /// For a review: the outcome, if the task waits for a reply rather than an approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<Outcome>,
+    /// For a review: true if the work is partial, or its agent did not say that it has finished.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub may_be_unfinished: bool,
     /// For an escalation: true if it is about the worker `from`, and not about a task.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_worker: bool,
@@ -252,6 +255,7 @@ pub enum Headline {
     RequestsAccess,
     ChangeNeedsConsent,
     TaskIsInReview,
+    TaskMayBeUnfinished,
     HasAnswered,
     GaveUp,
     VoteIsOpen,
@@ -278,6 +282,7 @@ impl Item {
             ItemKind::Confirmation => Headline::TasksNeedApproval(self.tasks.len()),
             ItemKind::AccessRequest => Headline::RequestsAccess,
             ItemKind::Consent => Headline::ChangeNeedsConsent,
+            ItemKind::Review if self.may_be_unfinished => Headline::TaskMayBeUnfinished,
             ItemKind::Review => match self.outcome {
                 None => Headline::TaskIsInReview,
                 Some(Outcome::Answer) => Headline::HasAnswered,

@@ -9,12 +9,13 @@ mod prompt;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_agents::runs::Runs;
 use nexus_contract::CallerId as _;
-use nexus_contract::agents::{AgentKind, PermissionMode, Purpose};
+use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run};
 use nexus_contract::rights::Terms;
 use nexus_domain::command::meetings::TurnAnswer;
 use nexus_domain::command::{Room, Status};
@@ -22,19 +23,30 @@ use nexus_domain::limits::moderation::DRAFTS_MAX;
 use nexus_domain::limits::profiles::FAILURE_CHARS_MAX;
 use nexus_domain::meetings::{self, Member, Turn};
 use nexus_domain::{Command, Event, Fault, MeetingCommand, NodeId, Read, Rule};
-use nexus_domain::{conversations, people, rooms, tasks};
+use nexus_domain::{conversations, people, questions, rooms, tasks};
 use nexus_node_core::{Context, errors};
 use nexus_raft::Hint;
 use nexus_rt::boxed;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::components::Components;
 use crate::log_entries::propose_while;
+use crate::outages;
 use crate::replies::permission::{Action, Cause};
-use crate::replies::{POLL_INTERVAL, Replies, ReplyRequest, Speaker};
+use crate::replies::{POLL_INTERVAL, Replies, ReplyRequest, Speaker, result_of};
 use crate::sessions::ids::session_key;
+
+/// The time for which a turn is retried in a meeting that has no time limit.
+const RETRY_TIME_MAX: Duration = Duration::from_secs(30 * 60);
+
+/// The reason why a member has no answer.
+enum Failure {
+    /// Its run has failed, or was stopped.
+    Run(Box<Run>),
+    Other(String),
+}
 
 /// Starts and resumes this machine's agents for their turns in meetings.
 #[derive(Debug)]
@@ -131,14 +143,34 @@ impl MeetingTurns {
         // The meeting may move on while a person is asked.
         let invited = || due().filter(|now| now.member.invitation == first.member.invitation);
         let allowed = Box::pin(self.permit(meeting, &first, &|| invited().is_some())).await;
-        let Some(turn) = invited() else { return };
-        let answer = match allowed {
-            Ok(allowed) => Box::pin(self.answer(meeting, &turn, allowed.as_ref())).await,
-            Err(why) => Err(why),
+        let mut failures = 0;
+        let since = Instant::now();
+        let (turn, answer) = loop {
+            let Some(turn) = invited() else { return };
+            let answer = match &allowed {
+                Ok(allowed) => Box::pin(self.answer(meeting, &turn, allowed.as_ref())).await,
+                Err(why) => Err(Failure::Other(why.clone())),
+            };
+            let why = match answer {
+                Ok(answer) => break (turn, answer),
+                Err(Failure::Run(run)) => {
+                    // A moderated meeting has a time limit of its own.
+                    let may_retry = self.has_agenda(meeting) || since.elapsed() < RETRY_TIME_MAX;
+                    if let Some(delay) = outages::retry_delay(&run, failures).filter(|_| may_retry)
+                    {
+                        if failures == 0 {
+                            self.report_pause(meeting, &turn, &run.error).await;
+                        }
+                        failures += 1;
+                        sleep(delay).await;
+                        continue;
+                    }
+                    result_of(&run).err().unwrap_or_default()
+                }
+                Err(Failure::Other(why)) => why,
+            };
+            break (turn, TurnAnswer::Failed(why.chars().take(FAILURE_CHARS_MAX + 1).collect()));
         };
-        let answer = answer.unwrap_or_else(|why| {
-            TurnAnswer::Failed(why.chars().take(FAILURE_CHARS_MAX + 1).collect())
-        });
         self.report(meeting, &turn, answer).await;
         while due().is_some_and(|now| now.asked == turn.asked) {
             sleep(POLL_INTERVAL).await;
@@ -190,7 +222,10 @@ impl MeetingTurns {
             }),
             is_needed,
         };
-        self.replies.permit(speaker, &action).await.map_err(|error| error.to_string())
+        self.replies
+            .permit(speaker, &Room::Meeting(meeting.to_owned()), &action)
+            .await
+            .map_err(|error| error.to_string())
     }
 
     /// Asks a member's agent, and once more if its answer is unclear.
@@ -199,11 +234,14 @@ impl MeetingTurns {
         meeting: &str,
         turn: &Turn,
         allowed: Option<&Terms>,
-    ) -> Result<TurnAnswer, String> {
+    ) -> Result<TurnAnswer, Failure> {
         let mut text = String::new();
         for addition in ["", prompt::FORMAT_REMINDER] {
-            text = self.ask(meeting, turn, addition, allowed).await?;
-            if let Some(answer) = answers::parse(&turn.step, &text) {
+            let run = self.ask(meeting, turn, addition, allowed).await.map_err(Failure::Other)?;
+            let Ok(answer) = result_of(&run) else { return Err(Failure::Run(Box::new(run))) };
+            text = answer;
+            let was_asked = self.was_asked(meeting, &turn.member.id);
+            if let Some(answer) = answers::read(turn, was_asked, run.ending.as_ref(), &text) {
                 return Ok(answer);
             }
             // The agent may have taken its turn with the tools, or the meeting has moved on.
@@ -213,7 +251,28 @@ impl MeetingTurns {
                 return Ok(TurnAnswer::Message(text));
             }
         }
-        Err(format!("its agent gave no clear answer twice, and last said {:?}", text.trim()))
+        let why = format!("its agent gave no clear answer twice, and last said {:?}", text.trim());
+        Err(Failure::Other(why))
+    }
+
+    /// Returns whether a question in a meeting waits for a member's answer.
+    fn was_asked(&self, meeting: &str, member: &str) -> bool {
+        let open = self.context.cluster.read_local(|view| questions::asked_of(view, member));
+        let room = Room::Meeting(meeting.to_owned());
+        open.unwrap_or_default().iter().any(|question| question.is_in(&room))
+    }
+
+    fn has_agenda(&self, id: &str) -> bool {
+        let found = self.context.cluster.read_local(|view| meetings::meeting(view, id));
+        found.ok().flatten().is_some_and(|meeting| meeting.agenda.is_some())
+    }
+
+    /// Tells the meeting that a member waits for its model, if the cluster can.
+    async fn report_pause(&self, meeting: &str, turn: &Turn, error: &str) {
+        let cluster = &self.context.cluster;
+        if cluster.read_local(|view| Rule::MembersNeedNoProfile.holds_in(view)).unwrap_or(false) {
+            self.report(meeting, turn, TurnAnswer::Paused(error.to_owned())).await;
+        }
     }
 
     /// Runs a member's agent under the permissions of its inviter, or else of its last run.
@@ -223,7 +282,7 @@ impl MeetingTurns {
         turn: &Turn,
         addition: &str,
         allowed: Option<&Terms>,
-    ) -> Result<String, String> {
+    ) -> Result<Run, String> {
         let cluster = &self.context.cluster;
         let member = &turn.member;
         let last = self.replies.last_run_of(&member.id);
@@ -250,11 +309,11 @@ impl MeetingTurns {
             is_needed: &|| self.is_member(meeting, &member.id),
         };
         let started = Box::pin(self.replies.start(&reply)).await.map_err(|it| it.to_string())?;
-        let (text, ()) = tokio::join!(
+        let (run, ()) = tokio::join!(
             self.replies.finish(&reply, &started),
             self.report_session(meeting, turn, &started.run)
         );
-        text
+        run
     }
 
     /// Tells the meeting in which session a member runs, as soon as its agent reports that.
@@ -315,7 +374,7 @@ fn unanswered(state: &dyn Read, id: &str, node: NodeId) -> Result<Vec<Turn>, Fau
         if (meeting.agenda.is_some() || member.runs < Some(DRAFTS_MAX))
             && member.answered < Some(turn.asked)
             && !people::is_person(&member.id)
-            && meetings::host_of(state, &member.id)? == Some(node)
+            && meetings::host_of(state, id, &member.id)? == Some(node)
         {
             found.push(turn);
         }

@@ -28,7 +28,7 @@ use crate::log_entries::propose_while;
 use crate::peers::Peers;
 use crate::purposes;
 use crate::replies::permission::{Action, Cause};
-use crate::replies::{Replies, ReplyRequest, Speaker, answer_of};
+use crate::replies::{Replies, ReplyRequest, Speaker, answer_of, result_of};
 
 /// Admits the mentions by this machine's agents, and answers those of its profiles.
 #[derive(Debug)]
@@ -153,7 +153,7 @@ impl Mentions {
             is_needed: &|| self.is_current(mention),
         };
         let started = Box::pin(self.replies.start(&reply)).await.map_err(|it| it.to_string())?;
-        self.replies.finish(&reply, &started).await
+        result_of(&self.replies.finish(&reply, &started).await?)
     }
 
     /// Returns the permission for a mention that no grant covers, once a person has given it.
@@ -171,7 +171,7 @@ impl Mentions {
             notice: Command::Profile(ProfileCommand::AwaitPermission { mention: mention.id }),
             is_needed: &|| self.is_current(mention),
         };
-        self.replies.permit(Speaker::Profile(&mention.profile), &action).await
+        self.replies.permit(Speaker::Profile(&mention.profile), &mention.room, &action).await
     }
 }
 

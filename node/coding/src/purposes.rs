@@ -13,8 +13,8 @@ pub(crate) fn of(run: &Run) -> Purpose {
 }
 
 /// Returns the purpose of an assignment's run, whose prompt delivers these comments.
-pub(crate) fn assignment(task: TaskId, epoch: Epoch, comments: &str) -> Purpose {
-    Purpose::Task { task: task.0, epoch: epoch.0, comments: fingerprint(comments) }
+pub(crate) fn assignment(task: TaskId, epoch: Epoch, comments: &str, is_parent: bool) -> Purpose {
+    Purpose::Task { task: task.0, epoch: epoch.0, comments: fingerprint(comments), is_parent }
 }
 
 /// Returns the assignment of a task that a run works on.
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn prompt_decides_only_for_the_runs_of_older_versions() {
-        let task = Purpose::Task { task: 7, epoch: 12, comments: String::new() };
+        let task = Purpose::Task { task: 7, epoch: 12, comments: String::new(), is_parent: false };
         for (text, expected) in [
             ("Your turn in the meeting Cache, as critic", Purpose::MeetingTurn),
             ("Task 7: Add a cart\nAttempt 12\n\nAttempt 1", task.clone()),
@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn run_has_delivered_only_the_comments_of_its_own_time() {
-        let run = run("use u64; add a test", json!(assignment(TaskId(7), Epoch(2), "use u64")));
+        let run =
+            run("use u64; add a test", json!(assignment(TaskId(7), Epoch(2), "use u64", false)));
         assert_eq!([7, 70].map(|task| epoch_in(&run, TaskId(task))), [Some(Epoch(2)), None]);
         assert!(has_delivered(&run, "use u64") && has_delivered(&run, ""));
         assert!(!has_delivered(&run, "use u64; add a test"));

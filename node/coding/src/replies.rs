@@ -16,10 +16,10 @@ use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run, RunStatus}
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Reason};
-use nexus_domain::NodeId;
 use nexus_domain::command::Room;
 use nexus_domain::limits::profiles as limits;
-use nexus_domain::profiles::{self, Profile};
+use nexus_domain::profiles::Profile;
+use nexus_domain::{NodeId, meetings, rooms};
 use nexus_node_config::{AgentRules, LocalTrust};
 use nexus_node_core::{Context, errors};
 use permission::{Action, ActionRequests, Place};
@@ -153,6 +153,7 @@ impl Replies {
     pub(crate) async fn permit(
         &self,
         speaker: Speaker<'_>,
+        room: &Room,
         action: &Action<'_>,
     ) -> Result<Option<Terms>, ApiError> {
         let place = match speaker {
@@ -160,7 +161,7 @@ impl Replies {
             Speaker::Profile(name) => {
                 // A person is not asked about a run that would be refused anyway.
                 let requester = self.requester(action.machines, action.by);
-                let (profile, folder) = self.usable_profile(name, requester)?;
+                let (profile, folder) = self.usable_profile(name, room, requester)?;
                 let Ok((agent, _)) = self.models.resolve(&profile.settings.agent) else {
                     return Ok(None);
                 };
@@ -215,10 +216,11 @@ impl Replies {
     fn usable_profile(
         &self,
         name: &str,
+        room: &Room,
         requester: Requester<'_>,
     ) -> Result<(Profile, String), ApiError> {
         let cluster = &self.context.cluster;
-        let found = cluster.read_local(|view| profiles::profile(view, name));
+        let found = cluster.read_local(|view| meetings::profile_of(view, rooms::id_of(room), name));
         let profile = found.map_err(errors::read_failed)?;
         let profile = profile.ok_or_else(|| ApiError::invalid("it was removed"))?;
         let host = profile.settings.host.as_ref().filter(|host| host.node == cluster.node());
@@ -236,7 +238,7 @@ impl Replies {
         requester: Requester<'_>,
         may_resume: bool,
     ) -> Result<(Profile, SendRequest), ApiError> {
-        let (profile, folder) = self.usable_profile(name, requester)?;
+        let (profile, folder) = self.usable_profile(name, reply.room, requester)?;
         self.check_other_machines(reply.machines, requester, &profile, &folder)?;
         let session = self.sessions.find(&profile, reply.room).filter(|_| may_resume);
         let seen = session.as_ref().map_or(0, |session| session.message);
@@ -271,12 +273,12 @@ impl Replies {
         Ok(())
     }
 
-    /// Waits for a run's answer, or the cause of its failure. Stops it if nobody needs it any more.
+    /// Waits for the end of a run. Stops it if nobody needs it any more.
     pub(crate) async fn finish(
         &self,
         reply: &ReplyRequest<'_>,
         started: &Started,
-    ) -> Result<String, String> {
+    ) -> Result<Run, String> {
         let run = loop {
             let run = self.runs.get(&started.run).ok_or("its run was lost")?;
             if run.ended_at.is_some() {
@@ -290,12 +292,23 @@ impl Replies {
         if let Some(profile) = &started.profile {
             self.sessions.record(profile, reply.room, reply.message, &run);
         }
-        match run.status {
-            RunStatus::Done => Ok(answer_of(&run)),
-            RunStatus::Stopped => Err("its agent was stopped".to_owned()),
-            RunStatus::Failed | RunStatus::Queued | RunStatus::Running => {
-                Err(format!("its agent failed: {}", run.error))
-            }
+        Ok(run)
+    }
+
+    /// Returns whether a name is that of an agent which this machine can start read-only.
+    pub fn is_installed_agent(&self, name: &str) -> bool {
+        let can_confine = |kind| nexus_vendors::driver_of(kind).is_some_and(|it| it.can_confine());
+        name.parse().is_ok_and(|kind| can_confine(kind) && self.programs.cli(kind).is_some())
+    }
+}
+
+/// Returns the answer of an ended run, or the cause of its failure.
+pub(crate) fn result_of(run: &Run) -> Result<String, String> {
+    match run.status {
+        RunStatus::Done => Ok(answer_of(run)),
+        RunStatus::Stopped => Err("its agent was stopped".to_owned()),
+        RunStatus::Failed | RunStatus::Queued | RunStatus::Running => {
+            Err(format!("its agent failed: {}", run.error))
         }
     }
 }
@@ -325,11 +338,12 @@ fn requesting_machine(
     others.min_by_key(|node| may_steer(*node)).unwrap_or(own)
 }
 
-/// Returns a run's output for a room. A long one loses its start, because the answer is at the end.
+/// Returns a run's final message for a room. A long one loses its start, because its conclusion is
+/// at the end.
 pub(crate) fn answer_of(run: &Run) -> String {
-    let excess = run.output.chars().count().saturating_sub(limits::ANSWER_CHARS_MAX - 1);
+    let excess = run.answer().chars().count().saturating_sub(limits::ANSWER_CHARS_MAX - 1);
     let mark = if excess > 0 { "…" } else { "" };
-    mark.chars().chain(run.output.chars().skip(excess)).collect()
+    mark.chars().chain(run.answer().chars().skip(excess)).collect()
 }
 
 #[cfg(test)]

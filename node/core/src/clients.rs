@@ -36,6 +36,11 @@ pub fn has_hooks(id: &str) -> bool {
     agent_with_hooks(id).is_some()
 }
 
+/// Returns whether a conversation can be woken only while a spawned process waits for it.
+pub fn needs_waiter(id: &str) -> bool {
+    agent_with_hooks(id).and_then(nexus_vendors::hooks_of).is_some_and(|it| it.info().needs_waiter)
+}
+
 /// Returns whether the calls of a conversation are identified by its agent's process.
 pub(crate) fn is_known_by_process(id: &str) -> bool {
     let hooks = agent_with_hooks(id).and_then(nexus_vendors::hooks_of);

@@ -263,6 +263,11 @@ impl Presence {
         self.lock().liveness.note_wait(id, has_waiter, now);
     }
 
+    /// Returns whether a conversation has a waiter.
+    pub fn has_waiter(&self, id: &str) -> bool {
+        self.lock().liveness.has_waiter(id)
+    }
+
     /// Records how far messages have been announced to a conversation.
     pub fn record_announced(&self, id: &str, marks: Marks) {
         let Marks { mail, notices, meetings, .. } = marks;

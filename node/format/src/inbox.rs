@@ -142,6 +142,7 @@ pub fn headline(item: &Item) -> String {
         Headline::RequestsAccess => format!("{from} requests access"),
         Headline::ChangeNeedsConsent => format!("A change from {from} needs your consent"),
         Headline::TaskIsInReview => "A task is ready for review".to_owned(),
+        Headline::TaskMayBeUnfinished => "A task may be unfinished".to_owned(),
         Headline::HasAnswered => format!("{from} has answered"),
         Headline::GaveUp => format!("{from} gave up"),
         Headline::VoteIsOpen => "A vote is open".to_owned(),
@@ -169,6 +170,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         at,
         link,
         outcome: None,
+        may_be_unfinished: false,
         is_worker: false,
         is_cluster: false,
         is_repository: false,
@@ -259,9 +261,12 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
         | Situation::SubtasksRunning
         | Situation::OnHold => (ItemKind::Confirmation, "confirmation"),
         Situation::PlanProposed => (ItemKind::Confirmation, "plan"),
-        Situation::InReview | Situation::Answered | Situation::Question | Situation::GaveUp => {
-            (ItemKind::Review, "review")
-        }
+        Situation::InReview
+        | Situation::PartlyDone
+        | Situation::UnclearEnding
+        | Situation::Answered
+        | Situation::Question
+        | Situation::GaveUp => (ItemKind::Review, "review"),
         Situation::InProgress if task.updated_by == person => return None,
         Situation::ToDo | Situation::InProgress => (ItemKind::Assignment, "task"),
         Situation::Planning
@@ -290,6 +295,10 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
         at: task.updated_at.clone(),
         link: link(&["tasks", &task.id]),
         outcome: task.outcome(),
+        may_be_unfinished: matches!(
+            task.situation(),
+            Situation::PartlyDone | Situation::UnclearEnding
+        ),
         is_plan: task.has_proposal(),
         ..item(kind, key, &task.display_title())
     })

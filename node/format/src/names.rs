@@ -21,6 +21,14 @@ pub fn shown_name<'a>(id: &'a str, name: &'a str) -> &'a str {
     [name, id].into_iter().find(|it| !it.eq_ignore_ascii_case(PRODUCT)).unwrap_or(LOOKALIKE)
 }
 
+/// The prefix of the ids of direct messages, which distinguishes them from the numbers of posts.
+pub const MESSAGE_ID_PREFIX: &str = "dm-";
+
+/// Formats the id of a direct message. It has at least 12 digits, so that ids sort as strings.
+pub fn message_id(number: u64) -> String {
+    format!("{MESSAGE_ID_PREFIX}{number:012}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

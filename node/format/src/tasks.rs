@@ -169,6 +169,8 @@ pub fn step_text(step: &Step) -> String {
         Happened::Merged(target) => return format!("merged it into {target}"),
         Happened::PreparedWorkspace if text.is_empty() => "prepared a workspace",
         Happened::PreparedWorkspace => return format!("prepared {text}"),
+        Happened::WaitedForAnswer => "waited for an answer",
+        Happened::MessagedAgent => "wrote to the agent",
         Happened::RescuedWork if text.is_empty() => "rescued unsaved work",
         Happened::RescuedWork => return format!("rescued {text}"),
         Happened::Published if text.is_empty() => "published it",

@@ -18,6 +18,8 @@ pub fn describe_wait(id: &str, wait: &Wait) -> String {
             let what = if *stacked { "a checked result of task" } else { "task" };
             format!("It waits for {what} {}, and then starts by itself.", tasks.join(", "))
         }
+        Wait::Answer { from } if from.is_empty() => "Its agent is about to resume.".to_owned(),
+        Wait::Answer { from } => format!("Its agent waits for an answer from {}.", from.join(", ")),
         Wait::Subtasks { tasks } => format!("It waits for its subtasks: {}.", tasks.join(", ")),
         Wait::ParentBudget { task } => {
             format!("It resumes when the token limit of its parent task {task} is raised.")

@@ -35,6 +35,7 @@ pub(crate) fn strip_new_fields(report: &mut Report) {
         | Report::NotCommitted { .. }
         | Report::Blocked { .. }
         | Report::Interrupted { .. }
+        | Report::AwaitsAnswer { .. }
         | Report::NeedsPerson { .. }
         | Report::Conflict { .. }
         | Report::FollowedUp { .. }

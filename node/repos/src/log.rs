@@ -98,6 +98,7 @@ fn step_of(report: &Report) -> Option<&'static str> {
         Report::NotCommitted { .. } => "commit refused",
         Report::Blocked { .. } => "blocked",
         Report::Interrupted { .. } => "interrupted",
+        Report::AwaitsAnswer { .. } => "waits for an answer",
         Report::NeedsPerson { .. } => "needs a person",
         Report::Landed { .. } => "landed",
         Report::Conflict { .. } => "merge conflict",

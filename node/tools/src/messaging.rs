@@ -14,3 +14,4 @@ pub mod receipts;
 pub(crate) mod rooms;
 pub mod transcripts;
 mod unread;
+mod waiting;

@@ -145,6 +145,7 @@ pub(crate) fn headline(item: &Item) -> String {
         Headline::ChangeNeedsConsent => strings::consent(from),
         Headline::TaskIsInReview => strings::review().to_owned(),
         Headline::HasAnswered => strings::answered(from),
+        Headline::TaskMayBeUnfinished => strings::may_be_unfinished().to_owned(),
         Headline::GaveUp => strings::gave_up(from),
         Headline::VoteIsOpen => strings::vote().to_owned(),
         Headline::DraftNeedsOpinion => strings::draft().to_owned(),
@@ -194,7 +195,9 @@ fn style(headline: Headline) -> (icondata_core::Icon, Tone) {
         Headline::NeedsApproval | Headline::ChangeNeedsConsent => {
             (lucide::LuShieldAlert, Tone::Attention)
         }
-        Headline::HasQuestion | Headline::GaveUp => (lucide::LuCircleHelp, Tone::Attention),
+        Headline::HasQuestion | Headline::GaveUp | Headline::TaskMayBeUnfinished => {
+            (lucide::LuCircleHelp, Tone::Attention)
+        }
         Headline::MachinesDiffer
         | Headline::WorkerCannotStartTasks
         | Headline::RepositoryNeedsAttention

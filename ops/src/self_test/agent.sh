@@ -24,6 +24,6 @@ if [ "$1" = start ]; then
   while read -r _; do :; done
 else
   cp draft.txt result.txt
-  update '"agent_message_chunk","content":{"type":"text","text":"Wrote result.txt."}'
+  update '"agent_message_chunk","content":{"type":"text","text":"Wrote result.txt. Outcome: done"}'
   respond 3 '{"stopReason":"end_turn"}'
 fi

@@ -161,7 +161,9 @@ impl Command {
             Self::Board(command) => command.origin(),
             Self::Repo(command) => command.origin(),
             Self::Notification(command) => command.origin(),
-            Self::Token(_) | Self::Consent(_) | Self::Mail(MailCommand::MarkRead { .. }) => {
+            Self::Token(_)
+            | Self::Consent(_)
+            | Self::Mail(MailCommand::MarkRead { .. } | MailCommand::Unanswered { .. }) => {
                 Origin::Member
             }
             Self::Profile(command) => command.origin(),

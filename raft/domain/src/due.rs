@@ -116,6 +116,7 @@ pub(crate) fn number(kind: DueKind) -> u8 {
         DueKind::Retention => 50,
         DueKind::Mention => 45,
         DueKind::Agenda => 51,
+        DueKind::Question => 52,
     }
 }
 
@@ -147,6 +148,7 @@ pub(crate) fn kind_of(number: u8) -> Option<DueKind> {
         50 => Some(DueKind::Retention),
         45 => Some(DueKind::Mention),
         51 => Some(DueKind::Agenda),
+        52 => Some(DueKind::Question),
         _ => None,
     }
 }

@@ -13,6 +13,7 @@ mod notifications;
 mod plans;
 mod profiles;
 mod projects;
+mod questions;
 mod repos;
 mod schedules;
 mod tasks;
@@ -60,6 +61,7 @@ pub fn check(state: &dyn Read) -> Result<Vec<String>, Fault> {
     agents::check(state, &mut found)?;
     notifications::check(state, &mut found)?;
     profiles::check(state, &mut found)?;
+    questions::check(state, &mut found)?;
     tokens::check(state, &mut found)?;
     Ok(found)
 }

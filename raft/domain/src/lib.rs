@@ -31,6 +31,7 @@
 //!    [`notifications`] the webhooks of people, [`tokens`] the agent tokens, and [`profiles`]
 //!    the named settings of agents. [`retention`] deletes finished work early, on request.
 //!    [`consent`] decides which machines run and push the code that others chose.
+//!    [`questions`] records who waits for whose answer.
 //!    [`visits`] counts the work since each person last looked at their Inbox.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names` and `texts`: formats that families share;
@@ -112,6 +113,7 @@ pub mod principles;
 pub mod problem;
 pub mod profiles;
 pub mod projects;
+pub mod questions;
 pub mod rejection;
 pub mod reminders;
 pub mod reply;
@@ -146,8 +148,8 @@ pub use compat::versions::{
     FIRST_VERSION, SUPPORTED, VERSION_AGENTS, VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES,
     VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS, VERSION_HISTORY, VERSION_INVITATIONS,
     VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS,
-    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_REPOSITORIES, VERSION_REVISIONS, VERSION_SIGNERS,
-    VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
+    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVISIONS,
+    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
 };
 pub use entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 pub use event::Event;

@@ -11,6 +11,7 @@ pub mod moderation;
 pub mod notifications;
 pub mod plans;
 pub mod profiles;
+pub mod questions;
 pub mod repos;
 pub mod team;
 pub mod tokens;

@@ -1,7 +1,7 @@
 //! Direct messages: each conversation has an inbox of numbered messages, which it reads in order.
 //!
 //! A receipt gives a message's delivery state, and never claims more than is known. A message is
-//! accepted when it is in the inbox, announced when a hook showed its first line, taken when it was
+//! accepted when it is in the inbox, announced when a hook showed a notice of it, taken when it was
 //! returned to the reader, seen when the reader was active again afterwards, and answered when
 //! there was a reply. These states are marks in the inbox's row, so one write updates a thousand
 //! messages. If a message stays unread for a day in which the reader's node was up, the sender is
@@ -22,6 +22,7 @@
 mod broadcasts;
 mod commands;
 mod expiry;
+mod heard;
 mod inbox;
 mod local_reads;
 
@@ -32,8 +33,10 @@ use minicbor::{Decode, Encode};
 
 use crate::chat::{self, Cursor};
 use crate::command::Room;
-pub(crate) use crate::mail::commands::{inform, notify, run};
+pub(crate) use crate::mail::commands::{inform, notify, run, tell};
 pub(crate) use crate::mail::expiry::{report_unread, sweep_inbox};
+pub use crate::mail::heard::{has_reached, unshown};
+pub(crate) use crate::mail::heard::{mark_announced, newest_question, next_after, unheard};
 pub(crate) use crate::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,
 };
@@ -100,6 +103,12 @@ pub struct Envelope {
 }
 
 impl Envelope {
+    /// Returns whether a notice quotes the whole text.
+    #[must_use]
+    pub fn is_short(&self) -> bool {
+        self.bytes <= limits::questions::QUOTED_BYTES_MAX
+    }
+
     /// Returns whether the reader certainly has the message from an outbox.
     #[must_use]
     pub fn was_seen_locally(&self) -> bool {
@@ -194,7 +203,7 @@ pub struct Message {
     pub text: String,
 }
 
-/// A message with only its first line, which is all that a hook may show.
+/// A message as a notice shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heading {
     /// Its number in the reader's inbox.
@@ -203,6 +212,8 @@ pub struct Heading {
     pub envelope: Envelope,
     /// The first line of its text, at most 100 characters.
     pub first_line: String,
+    /// The whole text, if it is short.
+    pub text: Option<String>,
 }
 
 /// The messages that wait in an inbox for the current process.
@@ -413,7 +424,9 @@ pub fn waiting(state: &dyn Read, reader: &str, shown: u64, limit: usize) -> Resu
         waiting.wake = waiting.wake || envelope.wake || far;
         if waiting.headings.len() < most {
             let first_line = first_line(state, reader, number)?;
-            waiting.headings.push(Heading { number, envelope, first_line });
+            let text = envelope.is_short().then(|| tables::TEXTS.get(state, (reader, number)));
+            let text = text.transpose()?.flatten().map(|row| row.text);
+            waiting.headings.push(Heading { number, envelope, first_line, text });
         } else if waiting.wake {
             break;
         }

@@ -19,6 +19,7 @@ mod agenda;
 mod answers;
 mod approvals;
 mod drafts;
+mod hearing;
 mod ids;
 mod invitations;
 mod joined;
@@ -38,6 +39,7 @@ use alloc::string::String;
 use minicbor::{Decode, Encode};
 
 use crate::command::meetings::{Approver, MeetingCommand, Mode, Opinion};
+use crate::command::profiles::Host;
 use crate::command::{Category, Room};
 use crate::context::{CommandError, Context};
 pub use crate::meetings::agenda::{Agenda, Limit, Step};
@@ -45,6 +47,7 @@ pub use crate::meetings::agenda::{Agenda, Limit, Step};
 pub(crate) use crate::meetings::approvals::stances_on;
 pub use crate::meetings::approvals::{Approvals, SeatStance, StanceNote};
 pub(crate) use crate::meetings::drafts::remind;
+pub(crate) use crate::meetings::hearing::has_missed;
 pub use crate::meetings::ids::{by_short_id, short_id};
 pub use crate::meetings::invitations::Invitation;
 pub(crate) use crate::meetings::joined::begin_index;
@@ -56,7 +59,8 @@ pub(crate) use crate::meetings::members::release;
 pub(crate) use crate::meetings::moderator::{check_time, moderate_changed};
 pub use crate::meetings::news::{News, listeners, news};
 pub(crate) use crate::meetings::retention::{expire, remove, sweep};
-pub use crate::meetings::turns::{Turn, host_of, owed_by, turn_of, turns};
+pub use crate::meetings::turns::{Turn, host_of, owed_by, profile_of, turn_of, turns};
+pub(crate) use crate::meetings::turns::{ask_again, is_run_by_node, note_silence};
 pub use crate::meetings::view::{MemberView, View, approvals, list, members, newest, view};
 use crate::rejection::parts::MeetingConflict;
 use crate::rejection::{EntityKind, Rejection};
@@ -169,6 +173,9 @@ pub struct Meeting {
     /// The question, the limits and the progress of a moderated meeting.
     #[n(18)]
     pub agenda: Option<Agenda>,
+    /// The number of a person's newest message, other than a draft. State version 21.
+    #[n(19)]
+    pub person_message: Option<u64>,
 }
 
 impl Meeting {
@@ -286,6 +293,15 @@ pub struct Member {
     /// The number of requests that its node has answered for it.
     #[n(16)]
     pub runs: Option<usize>,
+    /// The last message that has asked this member alone for its turn. State version 21.
+    #[n(17)]
+    pub asked: Option<u64>,
+    /// The last message that a prompt or a tool's result has shown it. State version 21.
+    #[n(18)]
+    pub shown: Option<u64>,
+    /// The machine and folder of an installed agent that has no profile. State version 21.
+    #[n(19)]
+    pub host: Option<Host>,
 }
 
 /// A caller's opinion on a proposal. A withdrawn one is kept, so that the author can be told.
@@ -309,6 +325,9 @@ pub struct Stance {
     /// The time of the stance, in milliseconds since 1970.
     #[n(5)]
     pub at: u64,
+    /// The last message that an agent had been shown; `None` for a person. State version 21.
+    #[n(6)]
+    pub shown: Option<u64>,
 }
 
 /// Counters of meetings.
@@ -427,6 +446,11 @@ pub(crate) fn exists(state: &dyn Read, id: &str) -> Result<bool, Fault> {
     Ok(id.len() <= limits::MEETING_ID_BYTES_MAX && tables::MEETINGS.has(state, id)?)
 }
 
+/// Returns whether a meeting exists, and has not ended.
+pub(crate) fn is_active(state: &dyn Read, id: &str) -> Result<bool, Fault> {
+    Ok(meeting(state, id)?.is_some_and(|meeting| meeting.phase == Phase::Active))
+}
+
 /// Returns a meeting, or a `NotFound` refusal.
 pub(crate) fn existing(state: &dyn Read, id: &str) -> Result<Meeting, CommandError> {
     if id.is_empty() {
@@ -519,6 +543,7 @@ pub(crate) fn after_message(
         tables::MEETING_SPEAKERS.put(context.state, key, &())?;
     }
     drafts::record_activity(context, &meeting)?;
+    hearing::note_post(context, &mut meeting, caller, category)?;
     if category == Category::Decision {
         meeting.decisions = meeting.decisions.saturating_add(1);
         tables::MEETINGS.put(context.state, &meeting.id, &meeting)?;

@@ -92,7 +92,8 @@ pub fn address_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
 pub fn name_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
     let name = caller_row(state, id)?.map(|row| row.name).filter(|name| !name.is_empty());
     if let Some(profile) = id.caller_kind().profile()
-        && tables::PROFILES.has(state, profile)?
+        && (tables::PROFILES.has(state, profile)?
+            || (name.is_none() && crate::Rule::MembersNeedNoProfile.holds_in(state)?))
     {
         return Ok(profile.into());
     }

@@ -57,7 +57,7 @@ const FOR_TEMPORARY: &[&str] = &[
     "repo_set_problem", "repo_set_stuck", "repo_report_origin", "profile_reviewed",
     "principle_learn",
     // Meetings and messages.
-    "mail_mark_read",
+    "mail_mark_read", "mail_unanswered",
     "meeting_start", "meeting_start_in_seat", "meeting_join_in_seat", "meeting_convene",
     "meeting_change_members", "meeting_take_turn", "meeting_told", "meeting_end",
     "meeting_archive", "meeting_reopen", "decision_open", "decision_reopen",

@@ -228,5 +228,6 @@ fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
         DueKind::Retention => retention::step(context),
         DueKind::Mention => profiles::expire(context, due),
         DueKind::Agenda => meetings::check_time(context, due),
+        DueKind::Question => crate::questions::fire(context, due),
     }
 }

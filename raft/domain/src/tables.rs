@@ -38,6 +38,7 @@ use crate::notifications::{Deliveries, Marks, Target};
 use crate::principles::Lesson;
 use crate::profiles::{Mention, Profile};
 use crate::projects::{Asset, Details, Head, Label, ProjectTotals, References};
+use crate::questions::Question;
 use crate::reminders::Reminder;
 use crate::repos::Repository;
 use crate::requests::{Record, Watermark};
@@ -313,6 +314,10 @@ pub(crate) const TRUST: Table<(), BTreeMap<NodeId, Choices>> = Table::new(0xa0);
 pub(crate) const TASK_SOURCES: Table<(String, TaskId), ()> = Table::new(0xa1);
 /// The names of the most recently removed machines, oldest first; one row.
 pub(crate) const FORMER_NAMES: Table<(), Vec<(NodeId, String)>> = Table::new(0xa2);
+/// The open questions of each asker.
+pub(crate) const QUESTIONS: Table<String, Vec<Question>> = Table::new(0xa3);
+/// The askers who wait for each recipient.
+pub(crate) const ASKERS: Table<String, Vec<String>> = Table::new(0xa4);
 
 /// The task that was created under each key.
 pub(crate) const TASK_KEYS: Table<String, TaskId> = Table::new(0xb8);

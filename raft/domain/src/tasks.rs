@@ -55,9 +55,9 @@ pub(crate) use landing::holds::release_of;
 pub(crate) use landing::pull_requests::observe_pull_request;
 pub use model::{
     Action, Approved, Breakdown, CodeChange, Commits, Hold, LandingNotes, Outcome, PauseCause,
-    PauseChange, Phase, Promise, PromiseStatus, PullRequest, PullRequestState, Remarks, Schedule,
-    Stage, Started, Step, StepDetail, StepKind, TRANSITIONS, Task, Transition, WorkerConfig,
-    Workflow,
+    PauseChange, PeerWaits, Phase, Promise, PromiseStatus, PullRequest, PullRequestState, Remarks,
+    Schedule, Shortfall, Stage, Started, Step, StepDetail, StepKind, TRANSITIONS, Task, Transition,
+    WorkerConfig, Workflow,
 };
 pub(crate) use model::{History, TaskTotals};
 pub use queries::briefs::{brief, comments_for_owner, comments_for_prompt, plan_notes};
@@ -93,6 +93,7 @@ pub(crate) use review::first_review::report_first_review;
 pub(crate) use scheduling::consent_answers::save_answer;
 #[cfg(feature = "testing")]
 pub(crate) use scheduling::failover::stranded;
+pub use scheduling::peer_waits::{awaits_answer, can_await_answer, heard_messages};
 pub(crate) use scheduling::profile_choice::follow_profile;
 pub(crate) use scheduling::scheduler::assign_ready;
 pub(crate) use scheduling::session_moves::follow_session;

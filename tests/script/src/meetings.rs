@@ -95,26 +95,54 @@ fn moderation(
             topic: position(args, "topic")?,
             question: text(args.next_pos().unwrap_or_default()),
             ticks: key(args, "ticks")?.unwrap_or(600_000),
-            invitees: Invitees { ids: ids(args.take_key("with")), may_start: true },
+            invitees: Invitees {
+                ids: ids(args.take_key("with")),
+                may_start: true,
+                folder: args.take_key("folder").map(Into::into),
+            },
             in_seat: key(args, "seat")?.unwrap_or(false),
         },
         "change-members" => MeetingCommand::ChangeMembers {
             meeting: first(state, args)?,
-            invitees: Invitees { ids: ids(args.take_key("with")), may_start: true },
+            invitees: Invitees {
+                ids: ids(args.take_key("with")),
+                may_start: true,
+                folder: args.take_key("folder").map(Into::into),
+            },
             removed: ids(args.take_key("remove")),
         },
-        "take-turn" => MeetingCommand::TakeTurn {
-            meeting: first(state, args)?,
-            member: position(args, "member")?,
-            asked: position(args, "asked")?,
-            answer: match position::<String>(args, "kind")?.as_str() {
-                "draft" => TurnAnswer::Draft(position(args, "text")?),
-                "failed" => TurnAnswer::Failed(position(args, "text")?),
-                _ => TurnAnswer::Message(position(args, "text")?),
-            },
-        },
+        "take-turn" => take_turn(state, args)?,
         _ => return Ok(None),
     }))
+}
+
+/// Parses a member's turn. The number `now` stands for its open request.
+fn take_turn(state: &MemoryStore, args: &mut ArgumentConsumer<'_>) -> Result<MeetingCommand> {
+    let meeting = first(state, args)?;
+    let member: String = position(args, "member")?;
+    let asked = match position::<String>(args, "asked")?.as_str() {
+        "now" => {
+            let found = meetings::meeting(state, &meeting)?.ok_or("no meeting")?;
+            meetings::turn_of(state, &found, &member)?.ok_or("no turn")?.asked
+        }
+        number => number.parse()?,
+    };
+    Ok(MeetingCommand::TakeTurn {
+        meeting,
+        member,
+        asked,
+        answer: match position::<String>(args, "kind")?.as_str() {
+            "draft" => TurnAnswer::Draft(position(args, "text")?),
+            "paused" => TurnAnswer::Paused(position(args, "text")?),
+            kind @ ("endorse" | "object") => TurnAnswer::Stance {
+                proposal: position(args, "draft")?,
+                opinion: if kind == "endorse" { Opinion::Endorse } else { Opinion::Object },
+                note: text(args.next_pos().unwrap_or_default()),
+            },
+            "failed" => TurnAnswer::Failed(position(args, "text")?),
+            _ => TurnAnswer::Message(position(args, "text")?),
+        },
+    })
 }
 
 pub(super) fn category(word: Option<&str>) -> Category {

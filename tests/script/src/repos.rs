@@ -183,6 +183,7 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
                 remarks: remarks(args),
             }))
         }
+        "awaits-answer" => Report::AwaitsAnswer { text: words(args) },
         "followed-up" => Report::FollowedUp { text: words(args) },
         "not-committed" => Report::NotCommitted { why: words(args).into() },
         "checked" => {
@@ -210,12 +211,20 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
     })
 }
 
-/// Parses a submission's `asks=`, `answers=` or `gives_up=`.
+/// Parses a submission's `asks=`, `answers=`, `gives_up=`, `partial=` or `unclear=`.
 fn remarks(args: &mut ArgumentConsumer<'_>) -> Option<tasks::Remarks> {
     use tasks::Outcome::{Answer, GaveUp, Question};
     let mut outcomes = [("asks", Question), ("answers", Answer), ("gives_up", GaveUp)].into_iter();
-    let (_, outcome) = outcomes.find(|(name, _)| args.take_key(name) == Some("true"))?;
-    Some(tasks::Remarks { outcome, ..tasks::Remarks::default() })
+    let outcome = outcomes.find(|(name, _)| args.take_key(name) == Some("true")).map(|it| it.1);
+    let mut shortfalls =
+        [("partial", tasks::Shortfall::Partial), ("unclear", tasks::Shortfall::Unclear)]
+            .into_iter();
+    let shortfall = shortfalls.find(|(name, _)| args.take_key(name) == Some("true")).map(|it| it.1);
+    (outcome.is_some() || shortfall.is_some()).then(|| tasks::Remarks {
+        outcome: outcome.unwrap_or_default(),
+        shortfall,
+        ..tasks::Remarks::default()
+    })
 }
 
 /// Parses `exit=` (a number, `timeout` or `killed`), `log=`, `flake=` and `red=`.

@@ -57,6 +57,12 @@ pub(super) fn run(
             }
         }
         "commits" => lines = submitted_commits(state, position(args, "task")?)?,
+        "questions" => {
+            let asker: String = position(args, "asker")?;
+            let open = nexus_domain::questions::asked_by(state, &asker)?;
+            let whom: Vec<_> = open.iter().map(|question| &question.recipient).collect();
+            lines.push(format!("{asker} waits for {whom:?}"));
+        }
         "focus" => {
             let id = id_of(state, args.next_pos().unwrap_or_default())?;
             lines.push(tasks::has_task_in_progress(state, &id)?.to_string());

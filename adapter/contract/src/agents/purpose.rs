@@ -16,6 +16,9 @@ pub enum Purpose {
         epoch: u64,
         /// The SHA-256 of the task's comments that the prompt delivers.
         comments: String,
+        /// True if the task is a parent, whose agent plans and summarizes.
+        #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+        is_parent: bool,
     },
     /// A profile reviews a task's result.
     FirstReview {

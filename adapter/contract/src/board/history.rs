@@ -91,6 +91,8 @@ pub enum StepKind {
     Landed,
     Rescued,
     Reviewed,
+    Waited,
+    Heard,
     Paused,
     Resumed,
     /// An action from a newer version.
@@ -130,6 +132,8 @@ pub enum Happened<'a> {
     Merged(&'a str),
     Published,
     RescuedWork,
+    WaitedForAnswer,
+    MessagedAgent,
     Escalated,
     Cancelled,
     Reopened,
@@ -195,6 +199,8 @@ impl Step {
                 self.text.strip_prefix("on ").map_or(Happened::Published, Happened::Merged)
             }
             StepKind::Rescued => Happened::RescuedWork,
+            StepKind::Waited => Happened::WaitedForAnswer,
+            StepKind::Heard => Happened::MessagedAgent,
             StepKind::Reviewed => Happened::ReviewedFirst,
             StepKind::Paused => Happened::PausedSchedule,
             StepKind::Resumed => Happened::ResumedSchedule,

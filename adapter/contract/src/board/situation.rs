@@ -43,6 +43,10 @@ pub enum Situation {
     Summarizing,
     /// A result waits for its check or its review.
     InReview,
+    /// The agent says that it has done only a part of the task.
+    PartlyDone,
+    /// The agent did not say whether it has finished.
+    UnclearEnding,
     /// The agent has answered without changing a file.
     Answered,
     /// The agent has asked a question.
@@ -69,7 +73,7 @@ pub enum Situation {
 
 impl Situation {
     /// All situations.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 29] = [
         Self::ToDo,
         Self::Scheduled,
         Self::Stalled,
@@ -86,6 +90,8 @@ impl Situation {
         Self::OverBudget,
         Self::Summarizing,
         Self::InReview,
+        Self::PartlyDone,
+        Self::UnclearEnding,
         Self::Answered,
         Self::Question,
         Self::GaveUp,
@@ -117,6 +123,8 @@ impl Situation {
             Self::OverBudget | Self::Escalated => "needs a person",
             Self::Summarizing => "summarizing",
             Self::InReview => "in review",
+            Self::PartlyDone => "partly done",
+            Self::UnclearEnding => "maybe unfinished",
             Self::Answered => "answered",
             Self::Question => "needs a reply",
             Self::GaveUp => "gave up",
@@ -172,40 +180,54 @@ impl Task {
     #[must_use]
     pub fn next_step(&self) -> Option<NextStep> {
         let with = |action, step| self.allows(action).then_some(step);
-        let step =
-            match self.situation() {
-                Situation::ToDo => with(Action::Claim, NextStep::Claim),
-                Situation::CannotStart => Some(NextStep::FixSettings),
-                Situation::OnHold if self.stage() == Stage::Merging => None,
-                Situation::NeedsApproval
-                | Situation::Waiting
-                | Situation::Ready
-                | Situation::SubtasksRunning
-                | Situation::OnHold => with(Action::Confirm, NextStep::ApproveStart),
-                Situation::PlanProposed => Some(NextStep::ConfirmPlan),
-                Situation::OverBudget => with(Action::Assign, NextStep::RaiseBudget),
-                Situation::InReview => with(Action::Accept, NextStep::Review)
-                    .or(with(Action::Return, NextStep::Review)),
-                Situation::Answered | Situation::Question | Situation::GaveUp => {
-                    with(Action::Return, NextStep::Reply)
-                }
-                Situation::Escalated => with(Action::Accept, NextStep::Requeue)
-                    .or(with(Action::Assign, NextStep::Retry)),
-                Situation::Scheduled
-                | Situation::Stalled
-                | Situation::Paused
-                | Situation::PausedByFailure
-                | Situation::InProgress
-                | Situation::Planning
-                | Situation::Summarizing
-                | Situation::Merging
-                | Situation::Publishing
-                | Situation::PullRequestOpen
-                | Situation::Done
-                | Situation::Cancelled
-                | Situation::Failed => return None,
-            };
+        let step = match self.situation() {
+            Situation::ToDo => with(Action::Claim, NextStep::Claim),
+            Situation::CannotStart => Some(NextStep::FixSettings),
+            Situation::OnHold if self.stage() == Stage::Merging => None,
+            Situation::NeedsApproval
+            | Situation::Waiting
+            | Situation::Ready
+            | Situation::SubtasksRunning
+            | Situation::OnHold => with(Action::Confirm, NextStep::ApproveStart),
+            Situation::PlanProposed => Some(NextStep::ConfirmPlan),
+            Situation::OverBudget => with(Action::Assign, NextStep::RaiseBudget),
+            Situation::InReview | Situation::PartlyDone | Situation::UnclearEnding
+                if self.has_result_in_review() =>
+            {
+                with(Action::Accept, NextStep::Review).or(with(Action::Return, NextStep::Review))
+            }
+            Situation::InReview
+            | Situation::PartlyDone
+            | Situation::UnclearEnding
+            | Situation::Answered
+            | Situation::Question
+            | Situation::GaveUp => with(Action::Return, NextStep::Reply),
+            Situation::Escalated => {
+                with(Action::Accept, NextStep::Requeue).or(with(Action::Assign, NextStep::Retry))
+            }
+            Situation::Scheduled
+            | Situation::Stalled
+            | Situation::Paused
+            | Situation::PausedByFailure
+            | Situation::InProgress
+            | Situation::Planning
+            | Situation::Summarizing
+            | Situation::Merging
+            | Situation::Publishing
+            | Situation::PullRequestOpen
+            | Situation::Done
+            | Situation::Cancelled
+            | Situation::Failed => return None,
+        };
         step.or(self.is_superseded().then_some(NextStep::Cancel))
+    }
+
+    /// Returns whether a result waits for its review, whether or not it is finished work.
+    #[must_use]
+    pub fn has_result_in_review(&self) -> bool {
+        let situation = self.situation();
+        let is_unfinished = matches!(situation, Situation::PartlyDone | Situation::UnclearEnding);
+        situation == Situation::InReview || (is_unfinished && self.outcome().is_none())
     }
 
     /// Returns whether a newer task of the same schedule keeps this one from a retry or a reply.

@@ -15,6 +15,8 @@ pub enum Wait {
     Approval,
     /// These tasks are not done, or for a `stacked` task, have no checked result.
     Dependencies { tasks: Vec<String>, stacked: bool },
+    /// The task's agent has asked these agents or people.
+    Answer { from: Vec<String> },
     /// These subtasks are not finished.
     Subtasks { tasks: Vec<String> },
     /// This parent has used up its token budget.

@@ -25,7 +25,12 @@ fn task(heading: &str, next_line: Option<&str>) -> Option<Purpose> {
         None => (numbers, next_line?.strip_prefix("Attempt ")?),
     };
     let comments = String::new();
-    Some(Purpose::Task { task: task.parse().ok()?, epoch: epoch.parse().ok()?, comments })
+    Some(Purpose::Task {
+        task: task.parse().ok()?,
+        epoch: epoch.parse().ok()?,
+        comments,
+        is_parent: false,
+    })
 }
 
 /// Parses `Mention of @NAME in ROOM (7)`.

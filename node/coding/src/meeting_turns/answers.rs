@@ -1,8 +1,12 @@
-//! Reads a draft or a stance from an agent's answer. Models add remarks and Markdown around it.
+//! Reads a draft or a stance from a structured result, or else from a final message, in which
+//! models add remarks and Markdown around it.
 
 use nexus_domain::command::meetings::{Opinion, TurnAnswer};
 use nexus_domain::limits::moderation::DRAFT_CHARS_MAX;
-use nexus_domain::meetings::Step;
+use nexus_domain::meetings::{Step, Turn};
+use serde_json::Value;
+
+use crate::schemas::text_in;
 
 /// The characters of Markdown that may surround a keyword.
 const MARKUP: [char; 6] = ['*', '_', '#', '`', '"', ' '];
@@ -11,24 +15,63 @@ const LEAD_INS: [&str; 5] = ["my ", "stance:", "i ", "revised ", "final "];
 /// Words that may follow a keyword.
 const OBJECTS: [&str; 5] = ["to ", "the ", "this ", "revised ", "draft"];
 
-/// Interprets the answer to a step; `None` if it is unclear, which never counts as an endorsement.
-pub(super) fn parse(step: &Step, answer: &str) -> Option<TurnAnswer> {
+/// Interprets a member's turn; `None` if it is unclear, which never counts as an endorsement.
+/// `was_asked` is true if a question in the meeting waits for the member.
+pub(super) fn read(
+    turn: &Turn,
+    was_asked: bool,
+    typed: Option<&Value>,
+    text: &str,
+) -> Option<TurnAnswer> {
+    let text = text.trim();
+    let step = if turn.is_only_answer { &Step::Positions } else { &turn.step };
+    let action = typed.map(|typed| text_in(typed, "action"));
+    let answer = match (step, action) {
+        (Step::Positions, _) | (_, None) => parse(step, text),
+        (Step::Drafting { .. }, Some("draft")) => draft(text),
+        (&Step::Stances { draft }, Some("endorse")) if split("OBJECT", text).is_none() => {
+            Some(stance(draft, Opinion::Endorse, text))
+        }
+        (&Step::Stances { draft }, Some("object")) if !text.is_empty() => {
+            Some(stance(draft, Opinion::Object, text))
+        }
+        _ => None,
+    };
+    // A member may ask or answer before it takes its turn.
+    let asks = text.contains('@') && text.contains(['?', '？']);
+    let may_speak = (asks || was_asked) && matches!(action, None | Some("say")) && !text.is_empty();
+    answer.or_else(|| may_speak.then(|| TurnAnswer::Message(text.to_owned())))
+}
+
+/// Reads the text form of the answer to a step.
+fn parse(step: &Step, answer: &str) -> Option<TurnAnswer> {
     let answer = Some(answer.trim()).filter(|answer| !answer.is_empty())?;
     match *step {
         Step::Positions => Some(TurnAnswer::Message(answer.to_owned())),
-        Step::Drafting { .. } => after("DRAFT", answer)
-            .filter(|text| (1..=DRAFT_CHARS_MAX).contains(&text.chars().count()))
-            .map(|text| TurnAnswer::Draft(text.to_owned())),
-        Step::Stances { draft: proposal } => {
-            let (opinion, note) = match (after("ENDORSE", answer), after("OBJECT", answer)) {
-                (Some(note), None) if !is_denial(note) => (Opinion::Endorse, note),
-                (None, Some("")) => (Opinion::Object, answer),
-                (None, Some(note)) if !is_denial(note) => (Opinion::Object, note),
-                _ => return None,
-            };
-            Some(TurnAnswer::Stance { proposal, opinion, note: note.to_owned() })
+        Step::Drafting { .. } => draft(split("DRAFT", answer)?.1),
+        Step::Stances { draft } => {
+            let (opinion, (before, after)) =
+                match (split("ENDORSE", answer), split("OBJECT", answer)) {
+                    (Some(parts), None) => (Opinion::Endorse, parts),
+                    (None, Some(parts)) => (Opinion::Object, parts),
+                    _ => return None,
+                };
+            // The reasons often come before the keyword.
+            let note = format!("{before}\n\n{after}");
+            let is_bare = opinion == Opinion::Object && note.trim().is_empty();
+            (!is_denial(after))
+                .then(|| stance(draft, opinion, if is_bare { answer } else { &note }))
         }
     }
+}
+
+fn draft(text: &str) -> Option<TurnAnswer> {
+    let fits = (1..=DRAFT_CHARS_MAX).contains(&text.chars().count());
+    fits.then(|| TurnAnswer::Draft(text.to_owned()))
+}
+
+fn stance(proposal: u64, opinion: Opinion, note: &str) -> TurnAnswer {
+    TurnAnswer::Stance { proposal, opinion, note: note.trim().to_owned() }
 }
 
 /// Returns whether the text after a keyword negates it, as in "Endorse: no".
@@ -37,18 +80,18 @@ fn is_denial(note: &str) -> bool {
     ["no", "none", "not yet"].iter().any(|word| clause.eq_ignore_ascii_case(word))
 }
 
-/// Returns the rest of a text after the first keyword that begins a line, and is followed by
+/// Returns the text before and after the first keyword that begins a line, and is followed by
 /// punctuation or by the line's end.
-fn after<'a>(keyword: &str, text: &'a str) -> Option<&'a str> {
+fn split<'a>(keyword: &str, text: &'a str) -> Option<(&'a str, &'a str)> {
     let starts = [0].into_iter().chain(text.match_indices('\n').map(|(at, _)| at + 1));
-    starts.filter_map(|start| text.get(start..)).find_map(|line| {
+    starts.filter_map(|start| text.split_at_checked(start)).find_map(|(before, line)| {
         let rest = skip(&OBJECTS, strip(keyword, skip(&LEAD_INS, line))?);
         let rest = match rest.strip_prefix([':', '：', '.', ',', '!', '—', '–']) {
             Some(rest) => rest.trim_start_matches(['*', '_']),
             None if rest.is_empty() || rest.starts_with(['\r', '\n']) => rest,
             None => rest.strip_prefix("- ")?,
         };
-        Some(rest.trim())
+        Some((before.trim(), rest.trim()))
     })
 }
 
@@ -87,7 +130,7 @@ mod tests {
             ] {
                 for (word, opinion) in words {
                     let text = format!("{before}{}add `/v1`\nfirst\n", form.replace('W', word));
-                    let note = "add `/v1`\nfirst".to_owned();
+                    let note = format!("{}\n\nadd `/v1`\nfirst", before.trim()).trim().to_owned();
                     let stance = TurnAnswer::Stance { proposal: 7, opinion, note };
                     assert_eq!(parse(&STANCES, &text), Some(stance), "{text:?}");
                 }

@@ -132,7 +132,7 @@ impl RunLauncher {
             )?,
             place: Place::default(),
             purpose: requester.purpose.clone(),
-            schema: None,
+            schema: crate::schemas::of(requester.purpose),
             remark: lacks_folder.then_some(NO_FOLDER_GRANTED),
             agent,
             endpoint: added.endpoint,

@@ -17,12 +17,15 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::assignments::{Assignment, Assignments, POLL_INTERVAL, RETRY_DELAY, has_outcomes};
 use super::attempt::{Attempt, TaskError};
+use super::ending::{Claim, Ending};
+use super::peer_questions::{self, PeerQuestions};
 use super::settings::WorkerSettings;
 use super::{dependencies, plan_prompts, prompt};
 use crate::approvals::pending::Approvals;
 use crate::authors::Author;
 use crate::components::Components;
 use crate::models::Models;
+use crate::outages::UnknownErrors;
 use crate::protocol::AgentRequest;
 use crate::purposes;
 use crate::router::Router;
@@ -44,6 +47,7 @@ pub(crate) struct AgentRuns {
     router: Arc<Router>,
     assignments: Arc<Assignments>,
     settings: Arc<WorkerSettings>,
+    pub(super) unknown_errors: UnknownErrors,
 }
 
 impl AgentRuns {
@@ -62,6 +66,7 @@ impl AgentRuns {
             router: Arc::clone(router),
             assignments: Arc::clone(assignments),
             settings: Arc::clone(settings),
+            unknown_errors: UnknownErrors::default(),
         })
     }
 
@@ -97,6 +102,23 @@ impl AgentRuns {
         Ok(self.cluster.read_local(|view| tasks::comments_for_prompt(view, task))?)
     }
 
+    /// Returns an attempt with the session that the log has learnt since it began.
+    pub(super) fn reload(&self, attempt: &Attempt) -> Result<Attempt, TaskError> {
+        let assignment =
+            self.assignments.reload(&attempt.assignment).ok_or(TaskError::Abandoned)?;
+        Ok(Attempt { assignment, ..attempt.clone() })
+    }
+
+    pub(super) fn peer_questions(&self, attempt: &Attempt) -> Result<PeerQuestions, TaskError> {
+        Ok(self.cluster.read_local(|view| PeerQuestions::load(view, &attempt.assignment.work))?)
+    }
+
+    /// Returns whether a turn has ended with a wait that an answer can end.
+    pub(super) fn may_wait(&self, attempt: &Attempt, ending: &Ending) -> Result<bool, TaskError> {
+        Ok(ending.claim == Some(Claim::Waiting)
+            && self.peer_questions(&self.reload(attempt)?)?.confirm(ending.claim).is_some())
+    }
+
     /// Returns the kind of an attempt's agent, unless this machine has none of that name.
     pub(crate) fn kind(&self, attempt: &Attempt) -> Option<AgentKind> {
         self.models.resolve(attempt.agent()).ok().map(|(kind, _)| kind)
@@ -122,6 +144,7 @@ impl AgentRuns {
             let mut brief = tasks::brief(view, task, work)?;
             brief += &plan_prompts::background(view, task.id, work)?;
             brief += &dependencies::answers(view, work)?;
+            brief += &peer_questions::heard(view, work)?;
             Ok((brief, tasks::comments_for_prompt(view, task.id)?.unwrap_or_default()))
         })?;
         let mut request = SendRequest {
@@ -134,7 +157,7 @@ impl AgentRuns {
             freedom: self.permission_mode(attempt),
             ..SendRequest::default()
         };
-        let purpose = purposes::assignment(task.id, work.epoch, &comments);
+        let purpose = purposes::assignment(task.id, work.epoch, &comments, work.phase().is_some());
         let author = Author::of_task(&self.cluster, task.id, &task.created_by);
         while self.assignments.is_current(&attempt.assignment) {
             // This follows the reading of the brief, so that it covers all comments in it.
@@ -211,7 +234,11 @@ impl AgentRuns {
                 && self.should_free_slot(assignment, since.elapsed())
             {
                 Box::pin(self.stop(&attempt.by, id)).await;
-                return Ok(Run { output: prompt::unanswered(request), ..run });
+                return Ok(Run {
+                    final_message: Some(prompt::unanswered(request)),
+                    ending: None,
+                    ..run
+                });
             }
             let agent = agent_id(&run);
             if !run.session_id.is_empty() && owner.as_ref() != Some(&agent) {
@@ -225,6 +252,9 @@ impl AgentRuns {
             } else if run.ended_at.is_some() {
                 self.settings.check_daily_limit().await;
                 let is_done = run.status == RunStatus::Done;
+                if is_done {
+                    self.unknown_errors.record_success(attempt.agent(), assignment.task.id);
+                }
                 return if is_done { Ok(run) } else { Err(TaskError::Run(Box::new(run))) };
             } else if (run.seq != reported.0 || request.is_some())
                 && reported.1.elapsed() >= assignment.report_interval()
@@ -262,11 +292,17 @@ impl AgentRuns {
             .max_by(|one, other| one.started_at.total_cmp(&other.started_at))
     }
 
-    /// Returns the answer of a follow-up that had no run, which keeps the agent's summary.
-    pub(crate) fn answer_by_hand(&self, folder: &Path) -> String {
-        let last = self.latest_in(folder).map(|run| run.output).unwrap_or_default();
-        let summary = prompt::stated_outcome(&last).map_or(last, |(_, words)| words);
-        format!("{summary}\n\nA person continued the work in the task's workspace.").trim().into()
+    /// Returns the ending of a follow-up that had no run, which keeps the agent's summary.
+    pub(crate) fn ending_by_hand(&self, folder: &Path) -> Ending {
+        let last = self.latest_in(folder).map(|run| Ending::of(&run)).unwrap_or_default();
+        let words =
+            format!("{}\n\nA person continued the work in the task's workspace.", last.words);
+        Ending {
+            claim: Some(Claim::Done),
+            words: words.trim().into(),
+            warnings: Vec::new(),
+            ..last
+        }
     }
 
     /// Returns the tokens that a run's session has used in this attempt.

@@ -8,6 +8,7 @@ use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::conversations::caller_row;
+use nexus_domain::tasks::Shortfall;
 use nexus_domain::tasks::{self, Stage, StepKind, Task, Workflow};
 use nexus_domain::{Actor, Command, Event, Fault, Read, Rejection, Rule, people};
 use nexus_node_core::Context;
@@ -223,6 +224,12 @@ pub(crate) fn has_repositories(cluster: &Cluster) -> bool {
 /// Returns whether the cluster's state version has questions, warnings and follow-ups.
 pub(crate) fn has_outcomes(cluster: &Cluster) -> bool {
     cluster.read_local(|view| Rule::TurnsHaveOutcomes.holds_in(view)).unwrap_or(false)
+}
+
+/// Returns the shortfall, if the cluster can store one. A warning says the same in any case.
+pub(crate) fn storable(cluster: &Cluster, shortfall: Option<Shortfall>) -> Option<Shortfall> {
+    let holds = cluster.read_local(|view| Rule::UnfinishedWorkIsMarked.holds_in(view));
+    shortfall.filter(|_| holds.unwrap_or(false))
 }
 
 /// Returns a delay that doubles with each failure, up to a maximum.

@@ -3,6 +3,7 @@
 //! The profile works read-only in a checkout of its own, which is deleted afterwards. This machine
 //! keeps nothing else, so a review that was cut off starts again, here or elsewhere.
 
+mod history;
 mod protocol;
 
 use std::collections::BTreeSet;
@@ -35,11 +36,14 @@ use super::settings::WorkerSettings;
 use crate::authors::Author;
 use crate::components::Components;
 use crate::log_entries::propose_while;
+use crate::outages;
 use crate::profiles::apply;
 use crate::router::Router;
 
 /// The number of reviews that this machine makes at once.
 const REVIEWS_MAX: usize = 2;
+/// The retries of a review whose model is unavailable, which take about four minutes.
+const RETRIES_MAX: u32 = 6;
 /// The start of the name of a review's folder, which lies among the folders of tasks.
 pub(super) const FOLDER_PREFIX: &str = "review-";
 
@@ -185,20 +189,53 @@ impl FirstReviews {
                 Err(error) => return Err(error.to_string()),
             }
         };
+        let history = self.context.cluster.read_local(|view| history::paragraph(view, job.task));
+        let text = protocol::prompt(job, &changes, &history.map_err(|error| error.to_string())?);
+        let first = Box::pin(self.ask(job, folder, text, None)).await?;
+        if let Some(review) = protocol::read(&first) {
+            return Ok(review);
+        }
+        let session = Some(first.session_id);
+        let second = Box::pin(self.ask(job, folder, protocol::reminder(job), session)).await?;
+        protocol::read(&second)
+            .ok_or_else(|| format!("its answer has no verdict: {}", second.answer().trim()))
+    }
+
+    /// Runs the profile to the end of a turn. An outage of its model is waited out.
+    async fn ask(
+        &self,
+        job: &Job,
+        folder: &Path,
+        text: String,
+        session_id: Option<String>,
+    ) -> Result<Run, String> {
         let request = SendRequest {
-            text: protocol::prompt(job, &changes),
+            text,
+            session_id,
             workspace: Some(folder.display().to_string()),
             freedom: PermissionMode::ReadOnly,
             ..SendRequest::default()
         };
         let request = apply(&job.profile, request);
-        let started = Box::pin(self.start(job, request)).await?;
+        let mut failures = 0;
         loop {
-            let run = self.runs.get(&started.id).ok_or("its run was lost")?;
-            if run.ended_at.is_some() && run.status == RunStatus::Done {
-                return Ok(protocol::parse(&run.output));
-            } else if run.ended_at.is_some() {
-                return Err(format!("its agent did not finish: {}", run.error));
+            let started = Box::pin(self.start(job, request.clone())).await?;
+            let run = self.follow(job, &started.id).await?;
+            if run.status == RunStatus::Done {
+                return Ok(run);
+            }
+            // The approver waits meanwhile, so the error is reported before the review's deadline.
+            let delay = outages::retry_delay(&run, failures).filter(|_| failures < RETRIES_MAX);
+            sleep(delay.ok_or_else(|| format!("its agent did not finish: {}", run.error))?).await;
+            failures += 1;
+        }
+    }
+
+    async fn follow(&self, job: &Job, id: &str) -> Result<Run, String> {
+        loop {
+            let run = self.runs.get(id).ok_or("its run was lost")?;
+            if run.ended_at.is_some() {
+                return Ok(run);
             } else if !self.is_current(job) {
                 self.runs.stop_with_reason(&run.id, Some("the review is not needed any more"));
             }

@@ -4,14 +4,23 @@
 
 use std::path::PathBuf;
 
+use nexus_agents::repos::Visits;
 use nexus_contract::agents::Run;
 
 use super::agent_runs::AgentRuns;
 use super::attempt::{Attempt, TaskError};
+use super::ending::{Claim, Ending};
+use super::prompt;
 
 /// The paragraph for a resumed session whose brief has comments.
 const COMMENTS: &str = "Some of the comments above may be new to you. Act on those that you have \
     not handled yet. Then give your whole final answer again, because it replaces the earlier one.";
+
+/// The paragraphs for an agent whose ending has to be repeated.
+const UNCLEAR: &str = "nexus cannot tell how your last turn has ended. If work is left, continue \
+    it. Then state exactly one outcome.";
+const WAITS_FOR_NOBODY: &str = "You have ended your turn to wait, but no question of yours is \
+    open, so nothing would resume you. Continue, or choose another outcome.";
 
 /// The steps in which an added repository and an offer differ.
 pub(super) trait Policy {
@@ -47,12 +56,13 @@ pub(super) trait Policy {
         run: &Run,
     ) -> Result<Run, TaskError>;
 
-    /// Commits the agent's work, and reports it.
+    /// Commits the agent's work, and reports it. `run` is the last one of the turn.
     async fn submit_run(
         &self,
         attempt: &Attempt,
         prepared: Self::Prepared,
         run: Run,
+        ending: Ending,
     ) -> Result<(), TaskError>;
 }
 
@@ -90,5 +100,49 @@ pub(super) async fn run(
         let run = agents.start(attempt, &folder, session, &paragraphs).await?;
         Box::pin(policy.follow(attempt, &prepared, &run)).await?
     };
-    Box::pin(policy.submit_run(attempt, prepared, run)).await
+    let (run, ending) = Box::pin(conclude(policy, agents, attempt, &prepared, run)).await?;
+    Box::pin(policy.submit_run(attempt, prepared, run, ending)).await
+}
+
+/// Returns the last run of a turn, and its ending. An agent whose ending is unclear, or who owes an
+/// answer, is asked once more. A parent's plan has its own corrections.
+async fn conclude<P: Policy>(
+    policy: &P,
+    agents: &AgentRuns,
+    attempt: &Attempt,
+    prepared: &P::Prepared,
+    mut run: Run,
+) -> Result<(Run, Ending), TaskError> {
+    let mut ending = Ending::of(&run);
+    let folder = PathBuf::from(&run.workspace);
+    // A person's prompt has the last word.
+    if attempt.assignment.work.phase().is_some() || Visits::of(&folder).prompt().is_some() {
+        return Ok((run, ending.directed()));
+    }
+    let mut current = agents.reload(attempt)?;
+    let mut questions = agents.peer_questions(&current)?;
+    let unclear = match (ending.claim, questions.confirm(ending.claim)) {
+        (_, Some(_)) => None,
+        (Some(Claim::Waiting), None) => Some(WAITS_FOR_NOBODY),
+        (_, None) => Some(UNCLEAR),
+    };
+    let mut paragraphs = Vec::from_iter(questions.reminder());
+    paragraphs.extend(unclear.map(str::to_owned));
+    if !paragraphs.is_empty() {
+        paragraphs.push(prompt::OUTCOMES.to_owned());
+        let again = agents.start(&current, &folder, current.session(), &paragraphs).await?;
+        run = Box::pin(policy.follow(&current, prepared, &again)).await?;
+        ending = ending.clarified_by(Ending::of(&run));
+        current = agents.reload(attempt)?;
+        questions = agents.peer_questions(&current)?;
+    }
+    ending.claim = match (ending.claim, questions.confirm(ending.claim)) {
+        // Only a person can end this wait.
+        (Some(Claim::Waiting), None) => Some(Claim::Question),
+        (_, confirmed) => confirmed,
+    };
+    for name in &questions.unanswered_by {
+        ending.warnings.push(format!("The agent has had no answer from {name}."));
+    }
+    Ok((run, ending))
 }

@@ -19,15 +19,17 @@ use nexus_contract::agents::Run;
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{Report, Stored, Submission};
 use nexus_domain::limits::team;
+use nexus_domain::tasks::{Outcome, Remarks};
 use nexus_domain::{CommitId, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
 use tokio::time::sleep;
 
 use super::agent_runs::AgentRuns;
-use super::assignments::{Assignments, RETRY_DELAY};
+use super::assignments::{Assignments, RETRY_DELAY, has_outcomes, storable};
 use super::attempt::{Attempt, TaskError, evidence};
 use super::dependencies::{self, Dependency};
+use super::ending::{Ending, unfinished_sentence};
 use super::flow::{Policy, Turn};
 use super::folders::{Folders, offer_branch};
 use super::follow_ups::FollowUps;
@@ -79,12 +81,12 @@ impl Policy for OfferTasks {
         if !has_prompt && visits.has_shell() {
             self.follow_ups.wait_for_shells(&self.steps, attempt).await?;
         }
-        let answer = self.steps.run(attempt, || self.follow_up(attempt, folder)).await?;
-        let answer = answer.unwrap_or_else(|| self.agents.answer_by_hand(folder));
+        let ending = self.steps.run(attempt, || self.follow_up(attempt, folder)).await?;
+        let ending = ending.unwrap_or_else(|| self.agents.ending_by_hand(folder));
         let prepared = self.prepare(attempt).await?;
         let owner = work.owner.as_deref().unwrap_or_default();
         let tokens = self.assignments.tokens_used(assignment, owner).await;
-        Box::pin(self.finish(attempt, prepared, &answer, tokens)).await.map(|()| true)
+        Box::pin(self.finish(attempt, prepared, &ending, tokens)).await.map(|()| true)
     }
 
     async fn prepare(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
@@ -112,6 +114,7 @@ impl Policy for OfferTasks {
             "This folder is a git worktree for this task only. {}",
             prompt::INSTRUCTIONS
         )];
+        paragraphs.push(prompt::OUTCOMES.to_owned());
         paragraphs.extend(prepared.notes.iter().cloned());
         paragraphs.extend(session.map(|_| prompt::RESUME.to_owned()));
         paragraphs.extend(gaps);
@@ -134,10 +137,11 @@ impl Policy for OfferTasks {
         attempt: &Attempt,
         prepared: Prepared,
         run: Run,
+        ending: Ending,
     ) -> Result<(), TaskError> {
         let later = self.steps.run(attempt, || self.follow_up(attempt, &prepared.folder)).await?;
         let tokens = self.agents.tokens_used(attempt, &run).await;
-        Box::pin(self.finish(attempt, prepared, &later.unwrap_or(run.output), tokens)).await
+        Box::pin(self.finish(attempt, prepared, &later.unwrap_or(ending), tokens)).await
     }
 }
 
@@ -162,12 +166,12 @@ impl OfferTasks {
         }
     }
 
-    /// Waits for the turns that people have started in a worktree, and returns the last answer.
+    /// Waits for the turns that people have started in a worktree, and returns the last ending.
     async fn follow_up(
         &self,
         attempt: &Attempt,
         folder: &Path,
-    ) -> Result<Option<String>, TaskError> {
+    ) -> Result<Option<Ending>, TaskError> {
         let visits = Visits::of(folder);
         if !visits.forget_prompt() {
             return Ok(None);
@@ -178,7 +182,7 @@ impl OfferTasks {
             self.agents.follow(attempt, &run.id).await?;
         }
         self.steps.while_assigned(attempt, self.follow_ups.wait_until_idle(folder)).await?;
-        Ok(self.agents.latest_in(folder).map(|run| run.output))
+        Ok(self.agents.latest_in(folder).map(|run| Ending::of(&run).directed()))
     }
 
     /// Commits the work, and submits it as a commit, or else as a diff.
@@ -186,19 +190,32 @@ impl OfferTasks {
         &self,
         attempt: &Attempt,
         mut prepared: Prepared,
-        answer: &str,
+        ending: &Ending,
         tokens: Option<u64>,
     ) -> Result<(), TaskError> {
         let steps = &self.steps;
+        let answer = ending.words.as_str();
+        if self.agents.may_wait(attempt, ending)? {
+            let wait = || async {
+                let report = Report::AwaitsAnswer { text: answer.to_owned() };
+                Ok(self.assignments.report_code(&attempt.assignment, tokens, report).await?)
+            };
+            return steps.run(attempt, wait).await;
+        }
         let changes =
             steps.run(attempt, || self.commit(attempt, &prepared, answer, tokens)).await?;
         if let Some(repo) = &prepared.repo {
-            let submit = || self.submit(attempt, repo, &prepared, (answer, tokens), &changes);
+            let submit = || self.submit(attempt, repo, &prepared, ending, tokens, &changes);
             let result = steps.run(attempt, submit).await;
             let Err(TaskError::Permanent(why)) = result else { return result };
             (prepared.repo, prepared.unpublished) = (None, Some(why));
         }
-        let text = self.describe(attempt, &prepared, &changes);
+        // Without a commit, the submission has no remarks.
+        let (outcome, shortfall) = ending.judge(true);
+        let mut sentences = Vec::from_iter(unfinished_sentence(outcome).map(str::to_owned));
+        sentences.extend(ending.all_warnings(shortfall));
+        sentences.push(self.describe(attempt, &prepared, &changes));
+        let text = sentences.join(" ");
         let evidence = evidence(answer, &changes.files, changes.diff);
         let ended = Observation::Ended { text, evidence };
         Box::pin(self.assignments.finish(&attempt.assignment, tokens, ended)).await;
@@ -416,17 +433,29 @@ impl OfferTasks {
         attempt: &Attempt,
         repo: &RepoId,
         prepared: &Prepared,
-        (answer, tokens): (&str, Option<u64>),
+        ending: &Ending,
+        tokens: Option<u64>,
         changes: &WorktreeChanges,
     ) -> Result<(), TaskError> {
+        let cluster = &self.context.cluster;
+        // An offer's answer has always been submitted as a result.
+        let (outcome, shortfall) = ending.judge(true);
+        let warnings = ending.all_warnings(shortfall);
+        let is_plain = outcome == Outcome::Result && warnings.is_empty();
+        let remarks = (has_outcomes(cluster) && !is_plain).then(|| Remarks {
+            outcome,
+            warnings,
+            shortfall: storable(cluster, shortfall),
+            ..Remarks::default()
+        });
         let submission = Submission {
             base: changes.base.clone(),
             result: self.publish(attempt, repo, prepared, &changes.commit).await?,
             check: None,
-            remarks: None,
+            remarks,
             change: None,
             text: self.describe(attempt, prepared, changes),
-            evidence: evidence(answer, &changes.files, changes.diff.clone()),
+            evidence: evidence(&ending.words, &changes.files, changes.diff.clone()),
         };
         let report = Report::Submitted(Box::new(submission));
         Ok(self.assignments.report_code(&attempt.assignment, tokens, report).await?)

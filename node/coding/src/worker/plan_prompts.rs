@@ -39,12 +39,12 @@ pub(super) fn planning() -> String {
          reviewed and merged separately, so it must include its tests and leave the project \
          working. Subtasks run in parallel. If one needs the result of others, or changes the same \
          lines, list their positions in \"after\", counted from 1.\n\n\
-         Write no plan file, and call no tool to leave plan mode. Your final message must have a \
-         few sentences on your approach, in the language of the task, and then the whole plan:\n\
-         {EXAMPLE}\n\n\
-         Nobody is watching, so decide what you can by yourself. If you cannot plan without a \
-         person, ask your question and end with the line \"Outcome: question\". If the task cannot \
-         be done, say why and end with the line \"Outcome: gave up\"."
+         End with a few sentences on your approach, in the language of the task, and the whole \
+         plan. Nobody is watching, so decide what you can by yourself. If you cannot plan without \
+         a person, ask them, with the outcome \"question\". If the task cannot be done, say why, \
+         with the outcome \"gave up\".\n\n\
+         Give all this in your structured result. If you are asked for none, end your last message \
+         with a line such as \"Outcome: question\", or with the plan:\n{EXAMPLE}"
     )
 }
 

@@ -1,8 +1,8 @@
-//! The prompt of a task's agent, and the outcome and the commit message in its answer.
+//! The prompt of a task's agent.
 
 use nexus_agents::runs::TASK_CHARACTERS_MAX;
 use nexus_contract::approvals::AskCall;
-use nexus_domain::tasks::{Outcome, Task};
+use nexus_domain::tasks::Task;
 use nexus_domain::{Epoch, TaskId};
 use serde_json::Value;
 
@@ -20,16 +20,18 @@ pub(crate) const RESUME: &str = "If your last turn was cut off, the cause was a 
                                  repeat finished steps.";
 /// The paragraph on how a turn can end.
 pub(crate) const OUTCOMES: &str = "Nobody is watching, so decide what you can by yourself. \
-    Background work is stopped when your turn ends. If you cannot continue without a person, ask \
-    your question and end with the line \"Outcome: question\". If the task cannot be done, say why \
-    and end with the line \"Outcome: gave up\". In both cases your files stay as they are.";
+    Background commands are stopped when your turn ends. End it with one of these outcomes:\n\
+    - done: the whole task is finished.\n\
+    - partial: some of it is left, and you say what.\n\
+    - question: you cannot continue without a person, and ask them.\n\
+    - waiting: you have asked another agent with the tool send. Its answer resumes you.\n\
+    - gave up: the task cannot be done, and you say why.\n\
+    Give it in your structured result. If you are asked for none, end your last message with a \
+    line such as \"Outcome: done\".";
 /// The paragraph for an agent whose commands run in the sandbox.
 pub(crate) const SANDBOX: &str = "Your commands run in a sandbox, and need no approval. They can \
     write this folder and /tmp, open local ports, and reach package registries. Only this folder \
     outlasts your turn. If you need a host that is refused, ask for it.";
-/// The start of the line with which an agent chooses its commit message.
-pub(crate) const COMMIT_MESSAGE: &str = "Commit message:";
-
 /// Maximum characters of one of the worker's paragraphs, and of all of them.
 const PARAGRAPH_CHARS_MAX: usize = 4_000;
 const PARAGRAPHS_CHARS_MAX: usize = 16_000;
@@ -54,44 +56,6 @@ pub(crate) fn title(task: &Task) -> String {
         Some(_) => format!("[untrusted issue title] {title}"),
         None => title.to_owned(),
     }
-}
-
-/// Returns the last commit message that an agent has given, without Markdown around it.
-pub(crate) fn commit_message(answer: &str) -> Option<&str> {
-    let is_markup = |letter: char| letter.is_whitespace() || letter == '*';
-    // A message with a body follows in a code block.
-    let block = answer.rsplit_once(COMMIT_MESSAGE)?.1.trim_start_matches(is_markup);
-    if let Some((_language, text)) = block.strip_prefix("```").and_then(|it| it.split_once('\n')) {
-        return text.split("```").next().map(str::trim).filter(|message| !message.is_empty());
-    }
-    let mut lines = answer.lines().rev().map(|line| unquoted(line.trim_matches(is_markup)));
-    let rest = lines.find_map(|line| line.strip_prefix(COMMIT_MESSAGE))?;
-    Some(unquoted(rest.trim_matches(is_markup))).filter(|message| !message.is_empty())
-}
-
-/// Returns the outcome that an answer names in its last such line, and the answer without that
-/// line. A line that continues with a reason stays.
-pub(crate) fn stated_outcome(answer: &str) -> Option<(Outcome, String)> {
-    let (outcome, _) = answer.lines().rev().find_map(outcome_line)?;
-    let is_kept = |line: &&str| outcome_line(line).is_none_or(|(_, has_reason)| has_reason);
-    Some((outcome, Vec::from_iter(answer.lines().filter(is_kept)).join("\n").trim().to_owned()))
-}
-
-/// Returns the outcome that a line names, and whether further words follow.
-fn outcome_line(line: &str) -> Option<(Outcome, bool)> {
-    let letters = |text: &str| text.to_lowercase().replace(|it: char| !it.is_alphanumeric(), "");
-    let (_, rest) = line.split_once(':').filter(|(label, _)| letters(label) == "outcome")?;
-    let (all, first) =
-        (letters(rest), rest.split([',', '.', ':', ';', '(', '-', '–', '—']).next()?);
-    if let Some(reason) = all.strip_prefix("gaveup").or_else(|| all.strip_prefix("giveup")) {
-        return Some((Outcome::GaveUp, !reason.is_empty()));
-    }
-    let outcome = match letters(first).as_str() {
-        "question" => Outcome::Question,
-        "result" | "done" => Outcome::Result,
-        _ => return None,
-    };
-    Some((outcome, letters(first) != all))
 }
 
 /// Returns the answer that stands for a request which nobody has answered.
@@ -144,40 +108,9 @@ pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
     text.chars().take(half).chain(OMISSION.chars()).chain(text.chars().skip(count - half)).collect()
 }
 
-/// Removes the backticks or quotation marks that enclose a whole text.
-fn unquoted(text: &str) -> &str {
-    let inside = |quote: char| {
-        text.strip_prefix(quote)?.strip_suffix(quote).filter(|inside| !inside.contains(quote))
-    };
-    inside('`').or_else(|| inside('"')).unwrap_or(text)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn outcome_is_read_in_any_markup_but_not_from_a_sentence() {
-        for line in ["Outcome: question", "**OUTCOME:** Question.", " `outcome:question`\r\n"] {
-            let expected = Some((Outcome::Question, "Net?".to_owned()));
-            assert_eq!(stated_outcome(&format!("Net?\r\n\r\n{line}")), expected);
-        }
-        assert_eq!(stated_outcome("Outcome: gave up").unwrap().0, Outcome::GaveUp);
-        assert_eq!(stated_outcome("I need no \"Outcome: question\" here."), None);
-        assert_eq!(stated_outcome("Outcome: question marks are escaped"), None);
-        for (line, outcome) in [
-            ("Outcome: gave-up because no key exists", Outcome::GaveUp),
-            ("**Outcome:** question (see above)", Outcome::Question),
-        ] {
-            assert_eq!(stated_outcome(line), Some((outcome, line.to_owned())));
-        }
-    }
-
-    #[test]
-    fn commit_message_in_a_code_block_keeps_its_body() {
-        let answer = "**Commit message:**\n```text\nAdd a cart\n\nIt sums.\n```\nDone.";
-        assert_eq!(commit_message(answer), Some("Add a cart\n\nIt sums."));
-    }
 
     #[test]
     fn refusal_keeps_the_question_at_the_end_of_a_long_answer() {
@@ -195,21 +128,5 @@ mod tests {
         assert!(prompt.chars().count() <= TASK_CHARACTERS_MAX);
         assert!(prompt.starts_with("heading\n\nfeedback "));
         assert!(prompt.contains(&format!(" criteria\n\n{INSTRUCTIONS}")));
-    }
-
-    #[test]
-    fn last_commit_message_of_an_answer_counts() {
-        for line in [
-            "Commit message: feat: add a cart",
-            "**Commit message:** `feat: add a cart`",
-            "`Commit message: feat: add a cart`",
-            "  Commit message: \"feat: add a cart\" ",
-        ] {
-            let answer = format!("Commit message: earlier\n{line}\nThe tests pass.");
-            assert_eq!(commit_message(&answer), Some("feat: add a cart"), "{line}");
-        }
-        assert_eq!(commit_message("Commit message: `a` calls `b`"), Some("`a` calls `b`"));
-        assert_eq!(commit_message("I chose no Commit message: sorry"), None);
-        assert_eq!(commit_message("Commit message:"), None);
     }
 }

@@ -23,7 +23,7 @@ use nexus_agents::runs::Fence;
 use nexus_agents::worktrees::FinalTip;
 use nexus_contract::agents::Run;
 use nexus_domain::command::repos::Report;
-use nexus_domain::tasks::{self, CodeChange, Phase};
+use nexus_domain::tasks::{self, CodeChange, Phase, Shortfall};
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking};
@@ -33,6 +33,7 @@ use super::agent_runs::AgentRuns;
 use super::assignments::Assignments;
 use super::attempt::{Attempt, TaskError};
 use super::checkpoints::Checkpoints;
+use super::ending::{COMMIT_MESSAGE, Claim, Ending};
 use super::flow::{Policy, Turn};
 use super::folders::Folders;
 use super::follow_ups::FollowUps;
@@ -90,9 +91,9 @@ impl Policy for RepositoryTasks {
             if is_by_hand && visits.has_shell() {
                 self.follow_ups.wait_for_shells(steps, attempt).await?;
             }
-            let answer = steps.run(attempt, || self.follow_up(attempt, repo)).await?;
-            let answer = answer.unwrap_or_else(|| self.agents.answer_by_hand(&attempt.folder));
-            Box::pin(self.finish(attempt, repo, &answer)).await?;
+            let ending = steps.run(attempt, || self.follow_up(attempt, repo)).await?;
+            let ending = ending.unwrap_or_else(|| self.agents.ending_by_hand(&attempt.folder));
+            Box::pin(self.finish(attempt, repo, &ending)).await?;
         }
         Ok(is_follow_up)
     }
@@ -149,10 +150,16 @@ impl Policy for RepositoryTasks {
         let id = attempt.assignment.task.id;
         let submitted = self.context.cluster.read_local(|view| tasks::last_submission(view, id))?;
         // The log has no answer of a turn whose check has failed.
-        let answer = self.agents.latest_in(&attempt.folder).map(|run| run.output);
-        let answer = answer.filter(|answer| !answer.is_empty());
-        let answer = answer.or_else(|| Some(submitted?.evidence?.output)).unwrap_or_default();
-        Box::pin(self.submit_files(attempt, attempt.repo()?, &answer)).await.map(|()| true)
+        let last = self.agents.latest_in(&attempt.folder).map(|run| Ending::of(&run).words);
+        let words = last.filter(|words| !words.is_empty());
+        let words = words.or_else(|| Some(submitted?.evidence?.output)).unwrap_or_default();
+        let claim = match attempt.assignment.work.shortfall() {
+            None => Some(Claim::Done),
+            Some(Shortfall::Partial) => Some(Claim::Partial),
+            Some(Shortfall::Unclear) => None,
+        };
+        let ending = Ending { claim, words, ..Ending::default() };
+        Box::pin(self.submit_files(attempt, attempt.repo()?, &ending)).await.map(|()| true)
     }
 
     async fn follow(
@@ -169,15 +176,16 @@ impl Policy for RepositoryTasks {
         attempt: &Attempt,
         prepared: Prepared,
         run: Run,
+        ending: Ending,
     ) -> Result<(), TaskError> {
         match attempt.assignment.work.phase() {
-            Some(Phase::Combining) => return self.submit_combined(attempt, &run.output).await,
-            Some(_) => return self.submit_plan(attempt, &prepared.workspace, run.output).await,
+            Some(Phase::Combining) => return self.submit_combined(attempt, &ending).await,
+            Some(_) => return self.submit_plan(attempt, &prepared.workspace, run).await,
             None => {}
         }
         let repo = attempt.repo()?;
         let later = self.steps.run(attempt, || self.follow_up(attempt, repo)).await?;
-        Box::pin(self.finish(attempt, repo, &later.unwrap_or(run.output))).await
+        Box::pin(self.finish(attempt, repo, &later.unwrap_or(ending))).await
     }
 }
 
@@ -202,28 +210,28 @@ impl RepositoryTasks {
         }
     }
 
-    /// Waits for the work that people have started in the workspace. Returns the answer of its last
+    /// Waits for the work that people have started in the workspace. Returns the ending of its last
     /// run, if it had one.
     async fn follow_up(
         &self,
         attempt: &Attempt,
         repo: &RepoId,
-    ) -> Result<Option<String>, TaskError> {
+    ) -> Result<Option<Ending>, TaskError> {
         let folder = &attempt.folder;
         let unmarked =
             || self.agents.latest_in(folder).filter(|it| !run_marker(attempt, it).exists());
-        let mut answer = None;
+        let mut last = None;
         while Visits::of(folder).forget_prompt()
             && let Some(run) = unmarked()
         {
             // Without the marker, a restart may submit the files of an unfinished turn.
             File::create(prompt_marker(attempt)).ok();
             let workspace = self.workspace(attempt, repo).await?;
-            answer = Some(self.follow_run(attempt, repo, &workspace, &run).await?.output);
+            last = Some(self.follow_run(attempt, repo, &workspace, &run).await?);
         }
         let idle = self.follow_ups.wait_until_idle(folder);
         let had_prompt = self.steps.while_assigned(attempt, idle).await?;
-        Ok(had_prompt.then(unmarked).flatten().map(|run| run.output).or(answer))
+        Ok(had_prompt.then(unmarked).flatten().or(last).map(|run| Ending::of(&run).directed()))
     }
 
     /// Resumes the task's workspace, or creates it.
@@ -382,10 +390,10 @@ fn prompt_marker(attempt: &Attempt) -> PathBuf {
 fn instructions(check: Option<&str>) -> Vec<String> {
     let folder = format!(
         "This folder is a git repository for this task only. {} The commit keeps the messages of \
-         your own commits, or else has the task's title. To choose its message, add a line to your \
-         answer that starts with \"{}\". That message stays until you give another.",
+         your own commits, or else has the task's title. To choose its message, put it into your \
+         structured result, or else into a line that starts with \"{COMMIT_MESSAGE}\". That \
+         message stays until you give another.",
         prompt::INSTRUCTIONS,
-        prompt::COMMIT_MESSAGE,
     );
     let check = check.map(|check| {
         format!("nexus then runs this check, and returns the task to you if it fails: {check}")
@@ -404,7 +412,8 @@ fn continuation(attempt: &Attempt, prepared: &Prepared) -> Vec<String> {
              folder may already exist. Check, then continue."
         )
     });
-    let restart = || prepared.has_session.then(|| prompt::RESUME.to_owned());
+    let has_waited = attempt.assignment.work.waits.is_some();
+    let restart = || (prepared.has_session && !has_waited).then(|| prompt::RESUME.to_owned());
     let summary = prepared.summary.as_ref().map(|summary| {
         format!("Another agent has begun this task, and its files are in this folder.\n{summary}")
     });

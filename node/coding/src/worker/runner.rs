@@ -200,10 +200,14 @@ impl TaskRunner {
         let has_repositories = self.assignments.has_repositories();
         // Only the worker of an added repository can report its login to the Inbox.
         let has_health = attempt.assignment.work.repo().is_some();
+        let task = attempt.assignment.task.id;
+        let is_unknown_outage = run.has_unknown_api_error
+            && self.agents.unknown_errors.is_outage(attempt.agent(), task, run.tools > 0);
+        let outage = run.outage.or(is_unknown_outage.then_some(Outage::UNAVAILABLE));
         let outcome = if run.status == RunStatus::Stopped {
             Observation::Failed { why: "the agent was stopped".into(), was_stopped: true }
         } else if let Some(outage) =
-            run.outage.filter(|it| has_repositories && (has_health || !it.needs_login))
+            outage.filter(|it| has_repositories && (has_health || !it.needs_login))
         {
             return self.report_outage(attempt, run, outage, tokens).await;
         } else if has_repositories && attempt.assignment.work.repo().is_none() {

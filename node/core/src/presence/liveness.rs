@@ -88,6 +88,11 @@ impl Liveness {
         }
     }
 
+    /// Returns whether a conversation has a waiter.
+    pub(super) fn has_waiter(&self, id: &str) -> bool {
+        self.0.get(id).is_some_and(|entry| entry.has_waiter)
+    }
+
     /// Returns whether a conversation is watched.
     pub(super) fn is_watched(&self, id: &str) -> bool {
         self.0.contains_key(id)

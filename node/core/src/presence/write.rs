@@ -26,6 +26,8 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 const REGISTERED_MAX: usize = 16;
 /// The timeout of one attempt at the first linearizable read.
 const READY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for which a post or a stance waits for the meeting marks.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of conversations to read from the state at once.
 const PAGE_SIZE: usize = 1_000;
 
@@ -142,6 +144,21 @@ impl Presence {
     async fn write(&self) -> Result<bool, ProposeError> {
         let reported = self.write_reports().await?;
         Ok(self.write_meeting_marks().await? || reported)
+    }
+
+    /// Writes the meeting marks now, so that the log knows what the author of the next post or
+    /// stance was shown. After an error, that command only counts as less informed.
+    #[boxed]
+    pub async fn flush_meeting_marks(&self) {
+        let told = self.lock().meeting_marks.take();
+        if told.is_empty() {
+            return;
+        }
+        // They stay queued, because this call may be cancelled. Repeating them is harmless.
+        self.lock().meeting_marks.requeue(told.clone());
+        let command = Command::Meeting(MeetingCommand::MarkDelivered { told });
+        let proposal = self.cluster.propose(Request { actor: Actor::Node, id: None, command });
+        tokio::time::timeout(FLUSH_TIMEOUT, proposal).await.ok();
     }
 
     /// Writes as many meeting marks as fit into one entry.

@@ -30,7 +30,7 @@ use nexus_raft::{Committed, View};
 
 use super::meetings::{LISTING, guidance, reasons};
 use super::unread::{self, Attempt};
-use super::{gates, rooms};
+use super::{gates, rooms, waiting};
 use crate::pagination;
 
 /// The time that a lagging node waits to apply the messages that were just taken.
@@ -52,6 +52,7 @@ pub(crate) async fn send_message(
         return Err(ApiError::invalid_arguments(call.tool, Violation::new("meetingId", what)));
     }
     let with_mentions = text.contains('@').then(|| text.clone());
+    context.presence.flush_meeting_marks().await;
     let posted = if is_draft {
         let draft = MeetingCommand::Draft {
             meeting: meeting_id.clone().unwrap_or_default(),
@@ -78,12 +79,16 @@ pub(crate) async fn send_message(
         return Err(errors::unexpected_reply(call.tool));
     };
     let caller = &call.require_caller()?.id;
-    let mut message = match next_step(context, &meeting, caller)? {
+    let wait = waiting::advice(context, caller, id).map(str::to_owned);
+    let next = next_step(context, &meeting, caller)?;
+    let mut message = match next.map(|next| wait.unwrap_or(next)) {
         Some(next) => format!("Message {id} is posted to meeting {meeting}. {next}"),
         None => describe_posted(context, id, &meeting, meeting_id.is_none(), is_draft)?,
     };
+    let room = room_of(if meeting.is_empty() { GLOBAL } else { &meeting });
     message.extend(
-        with_mentions.and_then(|text| rooms::unknown_mention_note(context, &committed, &text)),
+        with_mentions
+            .and_then(|text| rooms::unknown_mention_note(context, &committed, &room, &text)),
     );
     let undecided = if is_draft {
         let found = context.cluster.read_local(|view| meetings::approvals(view, &meeting, id));

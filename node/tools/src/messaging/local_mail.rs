@@ -120,7 +120,7 @@ impl Entry {
             away: 0,
             expects_reply: post.expects_reply,
             wake: post.wake,
-            bytes: 0,
+            bytes: nexus_node_format::to_u64(post.text.len()),
             node: NodeId(0),
             incarnation: 0,
             answered_by: None,
@@ -128,7 +128,7 @@ impl Entry {
             broadcast: None,
             local_read: None,
         };
-        Ok(Heading { number: 0, envelope, first_line: mail::heading_of(&post.text) })
+        Ok(Heading { number: 0, envelope, first_line: mail::heading_of(&post.text), text: None })
     }
 }
 
@@ -173,7 +173,7 @@ impl<'a> LocalInbox<'a> {
     }
 
     /// Returns whether there is nothing to merge.
-    fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.read_in_log.is_none()
     }
 
@@ -250,7 +250,8 @@ impl<'a> LocalInbox<'a> {
             let range = IdRange { after: number.saturating_sub(1), upto: number };
             for mail::Message { envelope, text, .. } in mail::load(state, self.reader, range, 1)? {
                 let first_line = mail::heading_of(&text);
-                waiting.headings.push(Heading { number, envelope, first_line });
+                let text = envelope.is_short().then_some(text);
+                waiting.headings.push(Heading { number, envelope, first_line, text });
             }
         }
         let wakes = waiting.headings.iter().any(|heading| heading.envelope.wake);

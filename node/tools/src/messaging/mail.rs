@@ -21,22 +21,22 @@ use nexus_node_core::caller::Caller;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::posting::{self, Posted, named_or_id, when_sent};
-use nexus_node_core::{Call, Context, ToolOutput, ToolResult, clients, errors, write_marks};
+use nexus_node_core::{
+    Call, Context, ToolOutput, ToolResult, clients, errors, with_note, write_marks,
+};
+use nexus_node_format::names::MESSAGE_ID_PREFIX;
+pub(crate) use nexus_node_format::names::message_id;
 use nexus_node_format::time;
 use nexus_raft::{Committed, View};
 
-use super::addresses;
 use super::conversations::require_conversation;
 use super::local_mail::{self, LocalInbox};
 use super::receipts::{self, from_state};
 use super::unread::{self, Attempt};
+use super::{addresses, waiting};
 use crate::pagination;
 use crate::suggestions::offline_with_name;
 
-/// The prefix of message ids, which distinguishes them from the numbers of chat messages.
-const ID_PREFIX: &str = "dm-";
-/// The minimum number of digits in an id, so that ids sort as strings.
-const ID_DIGITS: usize = 12;
 /// The time that a lagging node waits to apply the messages that were just taken.
 const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
 /// The maximum number of pages that one `read` skips because they were read from the outbox.
@@ -422,7 +422,9 @@ async fn sent_output(
     };
     let is_stopped = matches!(to.status, Status::Idle | Status::Offline);
     let delivery = delay.filter(|_| is_stopped).unwrap_or_else(|| delivery.to_owned());
-    after.marks.stamp(&SentOutput { message_id: message_id(*message), to, state, delivery })
+    let output = SentOutput { message_id: message_id(*message), to, state, delivery };
+    let advice = waiting::advice(context, &sender.id, *message);
+    Ok(with_note(after.marks.stamp(&output)?, advice.map(str::to_owned)))
 }
 
 /// Describes when a recipient with this status will see a message. Prompt delivery is promised only
@@ -499,14 +501,9 @@ async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, Ap
     Ok(ApiError::new(ErrorCode::NotFound, text).with_field("to").with_hint(hint))
 }
 
-/// Formats the id of a message.
-pub(crate) fn message_id(number: u64) -> String {
-    format!("{ID_PREFIX}{number:0ID_DIGITS$}")
-}
-
 /// Parses the id of a message. Only the exact form that was shown is valid.
 pub(crate) fn parse_message_id(given: &str) -> Option<u64> {
-    let number = given.strip_prefix(ID_PREFIX)?.parse().ok()?;
+    let number = given.strip_prefix(MESSAGE_ID_PREFIX)?.parse().ok()?;
     (message_id(number) == given).then_some(number)
 }
 

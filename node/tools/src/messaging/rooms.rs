@@ -65,9 +65,11 @@ pub(crate) fn normalize_name(given: &str) -> String {
 pub(crate) fn unknown_mention_note(
     context: &Context,
     posted: &Committed,
+    room: &Room,
     text: &str,
 ) -> Option<String> {
-    let unknown = context.cluster.read_local(|view| mentions::first_unknown(view, text)).ok()?;
+    let unknown =
+        context.cluster.read_local(|view| mentions::first_unknown(view, room, text)).ok()?;
     let name = unknown.filter(|_| posted.applied_here)?;
     let known = context.cluster.read_local(|view| suggestions::participants(view, None));
     let known = known.unwrap_or_default();

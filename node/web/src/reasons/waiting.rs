@@ -15,6 +15,8 @@ pub(super) fn chinese(id: &str, wait: &Wait) -> String {
             let what = if *stacked { " 的成果通过检查" } else { "" };
             format!("等待任务 {}{what}，之后自动开始。", tasks.join("、"))
         }
+        Wait::Answer { from } if from.is_empty() => "它的智能体即将继续。".to_owned(),
+        Wait::Answer { from } => format!("它的智能体正在等待 {} 的回答。", from.join("、")),
         Wait::Subtasks { tasks } => format!("正在等待子任务：{}。", tasks.join("、")),
         Wait::ParentBudget { task } => format!("提高父任务 {task} 的 token 上限后，它会继续。"),
         Wait::ScheduleBusy { task } => {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_contract::ApiError;
-use nexus_contract::board::{Action, Situation, Stage, Step};
+use nexus_contract::board::{Action, Stage, Step};
 use nexus_node_tools::work::tasks::reviews::{self, Changes, Review};
 
 use super::diff::{Diff, File};
@@ -60,7 +60,7 @@ impl Page {
         let fresh = reviews::load(&visit.node().context, id, number(&address)).await?;
         let mut review = tasks::fresh_value(visit, fresh);
         let is_open = review.shown.number == review.latest
-            && (review.task.situation() == Situation::InReview
+            && (review.task.has_result_in_review()
                 || (review.task.stage() == Stage::Review && review.task.allows(Action::Accept)));
         visit.keep_own_actions(&mut review.task)?;
         let may_approve = review.task.allows(Action::Accept);

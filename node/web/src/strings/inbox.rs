@@ -14,6 +14,7 @@ catalogue! {
     approval(name) = "{name} needs approval", "{name} 请求审批";
     question(name) = "{name} has a question", "{name} 有一个问题";
     answered(name) = "{name} has answered", "{name} 已回答";
+    may_be_unfinished = "A task may be unfinished", "有任务可能未完成";
     gave_up(name) = "{name} gave up", "{name} 已放弃";
     worker_paused(name) = "{name} cannot start tasks", "{name} 无法开始任务";
     cluster_problem = "The machines have different data", "各机器的数据不一致";

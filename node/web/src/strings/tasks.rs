@@ -21,6 +21,8 @@ pub(crate) fn situation_name(situation: Situation) -> &'static str {
         Situation::PlanProposed => plans::plan_ready(),
         Situation::Summarizing => plans::combining(),
         Situation::InReview => in_review(),
+        Situation::PartlyDone => partly_done(),
+        Situation::UnclearEnding => maybe_unfinished(),
         Situation::Answered => has_answer(),
         Situation::Question => page::needs_reply(),
         Situation::GaveUp => gave_up(),
@@ -153,6 +155,8 @@ catalogue! {
     has_answer = "Answered", "已回答";
     has_question = "Question", "有提问";
     gave_up = "Gave up", "已放弃";
+    partly_done = "Partly done", "部分完成";
+    maybe_unfinished = "Maybe unfinished", "可能未完成";
     reply = "Reply", "回复";
     reply_field = "Your reply to the agent", "你给智能体的回复";
     accept_answer = "Mark as done", "标记为完成";
@@ -280,6 +284,8 @@ catalogue! {
     step_conflicted = "could not merge it", "未能合并";
     step_landed = "merged it", "完成了合并";
     step_published = "published it", "发布了改动";
+    step_waited = "waited for an answer", "等待回答";
+    step_messaged_agent = "wrote to the agent", "给智能体发了消息";
     step_rescued = "rescued unsaved work", "找回了未保存的改动";
 }
 

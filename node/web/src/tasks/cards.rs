@@ -38,7 +38,10 @@ fn style(situation: Situation) -> (Tone, Icon) {
         Situation::PlanProposed => (Tone::Attention, lucide::LuListTree),
         Situation::InReview => (Tone::Attention, lucide::LuGitPullRequest),
         Situation::Answered => (Tone::Attention, lucide::LuMessageSquare),
-        Situation::Question | Situation::GaveUp => (Tone::Attention, lucide::LuCircleHelp),
+        Situation::PartlyDone
+        | Situation::UnclearEnding
+        | Situation::Question
+        | Situation::GaveUp => (Tone::Attention, lucide::LuCircleHelp),
         Situation::OnHold => (Tone::Neutral, lucide::LuCirclePause),
         Situation::Merging => (Tone::Active, lucide::LuGitMerge),
         Situation::Publishing | Situation::PullRequestOpen => {

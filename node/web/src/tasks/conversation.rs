@@ -92,9 +92,19 @@ fn delivery(task: &Task) -> Delivery {
         Situation::PlanProposed if may_return => {
             of("return", changes, strings::plan_again(), strings::plan_effect())
         }
-        Situation::Answered | Situation::Question | Situation::GaveUp if may_return => reply(),
-        Situation::InReview if may_return => {
+        Situation::InReview | Situation::PartlyDone | Situation::UnclearEnding
+            if may_return && task.has_result_in_review() =>
+        {
             of("return", changes, words::review::request_changes(), strings::changes_effect())
+        }
+        Situation::PartlyDone
+        | Situation::UnclearEnding
+        | Situation::Answered
+        | Situation::Question
+        | Situation::GaveUp
+            if may_return =>
+        {
+            reply()
         }
         Situation::SubtasksRunning | Situation::OverBudget | Situation::Escalated
             if has_subtasks =>
@@ -125,6 +135,8 @@ fn delivery(task: &Task) -> Delivery {
         | Situation::OverBudget
         | Situation::Summarizing
         | Situation::InReview
+        | Situation::PartlyDone
+        | Situation::UnclearEnding
         | Situation::Answered
         | Situation::Question
         | Situation::GaveUp

@@ -118,7 +118,7 @@ async fn embedded_review(
         || evidence.is_some_and(|evidence| !evidence.diff.is_empty()),
         |code| code.has_changes() && code.purged_at.is_none(),
     );
-    let is_submitted = task.situation() == Situation::InReview;
+    let is_submitted = task.has_result_in_review();
     let is_approved = matches!(task.stage(), Stage::Merging | Stage::Done) && has_diff;
     if task.plan.is_some() || !(is_submitted || is_approved) {
         return Ok(None);

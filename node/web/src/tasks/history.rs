@@ -157,6 +157,8 @@ fn describe(step: &Step) -> (String, Text) {
         Happened::CouldNotMerge => (strings::step_conflicted(), Generated),
         Happened::Merged(_) => (strings::step_landed(), Generated),
         Happened::Published => (strings::step_published(), Generated),
+        Happened::WaitedForAnswer => (strings::step_waited(), Written),
+        Happened::MessagedAgent => (strings::step_messaged_agent(), Written),
         Happened::RescuedWork => (strings::step_rescued(), Generated),
     };
     (description.to_owned(), text)

@@ -1,4 +1,4 @@
-//! Commands of direct messages. The actor is the sender or reader, or for `MarkRead` a node.
+//! Commands of direct messages. The actor is the sender or reader, or else a node.
 
 use alloc::string::String;
 
@@ -72,6 +72,20 @@ pub enum MailCommand {
         #[n(1)]
         is_confirmed: bool,
     },
+    /// Reports that an agent of the proposing node has ended its turn without an answer, although
+    /// it was reminded. State version 21.
+    #[n(52)]
+    Unanswered {
+        /// The agent.
+        #[n(0)]
+        recipient: String,
+        /// The asker.
+        #[n(1)]
+        asker: String,
+        /// The question's message. A newer question stays open.
+        #[n(2)]
+        message: u64,
+    },
 }
 
 impl MailCommand {
@@ -83,6 +97,7 @@ impl MailCommand {
             Self::Take { .. } => "mail_take",
             Self::Broadcast { .. } => "mail_broadcast",
             Self::MarkRead { .. } => "mail_mark_read",
+            Self::Unanswered { .. } => "mail_unanswered",
         }
     }
 }

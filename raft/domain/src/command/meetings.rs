@@ -250,6 +250,10 @@ pub struct Invitees {
     /// of its agents.
     #[n(1)]
     pub may_start: bool,
+    /// The folder on the caller's machine for the invitees `profile:AGENT` that have no profile.
+    /// Each is that installed agent, read-only. State version 21.
+    #[n(2)]
+    pub folder: Option<String>,
 }
 
 /// A report of the run that takes a member's turn.
@@ -283,6 +287,9 @@ pub enum TurnAnswer {
     /// The run waits for a person on the member's machine to allow it. State version 20.
     #[n(5)]
     AwaitsPermission,
+    /// The agent's model provider has this error, and the node retries. State version 21.
+    #[n(6)]
+    Paused(#[n(0)] String),
 }
 
 /// The meeting news delivered to a conversation. The marks only rise, so repeating it is harmless.

@@ -211,6 +211,13 @@ pub enum Report {
         #[n(0)]
         why: String,
     },
+    /// The agent has ended its turn to wait for an answer. State version 21.
+    #[n(15)]
+    AwaitsAnswer {
+        /// The agent's final message.
+        #[n(0)]
+        text: String,
+    },
     /// Only a person can resolve a problem. No failure is counted.
     #[n(6)]
     NeedsPerson {

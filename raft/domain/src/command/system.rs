@@ -136,6 +136,9 @@ pub enum DueKind {
     /// A moderated meeting is due for a reminder, or out of time. State version 14.
     #[n(51)]
     Agenda,
+    /// A question has had no answer in time, or its recipient has ended. State version 21.
+    #[n(52)]
+    Question,
 }
 
 impl SystemCommand {

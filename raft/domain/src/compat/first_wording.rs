@@ -143,7 +143,7 @@ impl Legacy for RoomText<'_> {
             Self::Mention { by, room, quote, is_for_person: false } => format!(
                 "{by} in {room}: {quote}\n\nsend_message with meetingId {room} answers there."
             ),
-            Self::Seat(_) => return None,
+            Self::Seat(_) | Self::Answer { .. } => return None,
             Self::Objection { by, proposal, note } => {
                 format!("{} objects to #{proposal}: {note}", name_and_id(by))
             }

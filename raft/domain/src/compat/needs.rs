@@ -3,8 +3,8 @@
 use super::versions::{
     FIRST_VERSION, VERSION_AGENTS, VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS,
     VERSION_HISTORY, VERSION_INVITATIONS, VERSION_NOTIFICATIONS, VERSION_OUTCOMES, VERSION_OWNERS,
-    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_REPOSITORIES, VERSION_REVISIONS, VERSION_SIGNERS,
-    VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
+    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVISIONS,
+    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
 };
 use crate::command::agents::Grantee;
 use crate::command::board::{Observation, Placement};
@@ -21,6 +21,7 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            _ if self.needs_questions_version() => VERSION_QUESTIONS,
             _ if self.needs_owners_version() => VERSION_OWNERS,
             _ if self.needs_history_version() => VERSION_HISTORY,
             Self::Board(command) if command.needs_plans_version() => VERSION_PLANS,
@@ -81,6 +82,31 @@ impl Command {
             | Self::Task(_)
             | Self::Mail(_) => FIRST_VERSION,
         }
+    }
+
+    /// Returns whether the command needs state version 21.
+    fn needs_questions_version(&self) -> bool {
+        if let Self::Repo(RepoCommand::Report { report: Report::Submitted(submission), .. }) = self
+        {
+            return submission.remarks.as_ref().is_some_and(|remarks| remarks.shortfall.is_some());
+        }
+        if let Self::Meeting(
+            MeetingCommand::Convene { invitees, .. }
+            | MeetingCommand::ChangeMembers { invitees, .. },
+        ) = self
+        {
+            return invitees.folder.is_some();
+        }
+        matches!(
+            self,
+            Self::Mail(MailCommand::Unanswered { .. })
+                | Self::System(SystemCommand::Fire { kind: DueKind::Question, .. })
+                | Self::Repo(RepoCommand::Report { report: Report::AwaitsAnswer { .. }, .. })
+                | Self::Meeting(MeetingCommand::TakeTurn {
+                    answer: meetings::TurnAnswer::Paused(_),
+                    ..
+                })
+        )
     }
 
     /// Returns whether a command of an older family needs state version 20.
@@ -314,6 +340,7 @@ fn report_needs_changes_version(report: &Report) -> bool {
         | Report::NotCommitted { .. }
         | Report::Blocked { .. }
         | Report::Interrupted { .. }
+        | Report::AwaitsAnswer { .. }
         | Report::NeedsPerson { .. }
         | Report::Conflict { .. }
         | Report::FollowedUp { .. } => false,

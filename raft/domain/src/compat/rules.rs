@@ -3,7 +3,7 @@
 use super::versions::{
     VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT,
     VERSION_CONTAINERS, VERSION_HISTORY, VERSION_INVITATIONS, VERSION_NOTIFICATIONS,
-    VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PLANS,
+    VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PLANS, VERSION_QUESTIONS,
     VERSION_REPOSITORIES, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS,
     VERSION_TEMPORARY_GRANTS,
 };
@@ -133,6 +133,16 @@ pub enum Rule {
     StrangersAreDetected,
     /// A repository has one recorded origin.
     OriginIsRecorded,
+    /// The state knows who waits for whose answer, and a task can wait for one.
+    QuestionsAreTracked,
+    /// A short message that was announced counts as read, because the notice had its text.
+    NoticesHaveTexts,
+    /// A submission says if its work is partial, or its ending was unclear.
+    UnfinishedWorkIsMarked,
+    /// An agent's endorsement counts only if the agent was shown a person's newest message.
+    EndorsersHearPeople,
+    /// A meeting can start an installed agent that has no profile, and waits out its outages.
+    MembersNeedNoProfile,
 }
 
 impl Rule {
@@ -197,6 +207,11 @@ impl Rule {
             | Self::ConsentStopsOneMachine
             | Self::StrangersAreDetected
             | Self::OriginIsRecorded => VERSION_OWNERS,
+            Self::QuestionsAreTracked
+            | Self::NoticesHaveTexts
+            | Self::UnfinishedWorkIsMarked
+            | Self::EndorsersHearPeople
+            | Self::MembersNeedNoProfile => VERSION_QUESTIONS,
         }
     }
 

@@ -78,5 +78,9 @@ pub const VERSION_OFFER_FOLLOW_UPS: u32 = 19;
 /// repository records its origin.
 pub const VERSION_OWNERS: u32 = 20;
 
+/// The state version that knows who waits for whose answer, and decides no draft past a person's
+/// message.
+pub const VERSION_QUESTIONS: u32 = 21;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_OWNERS;
+pub const SUPPORTED: u32 = VERSION_QUESTIONS;

@@ -118,6 +118,7 @@ pub(crate) fn set_offline(
         let offline = CallerRow { status: Status::Offline, ..before.clone() };
         save(context.state, Some(before), &offline)?;
         turns::collect_end(context.state, before, &offline, &mut ended)?;
+        crate::questions::watch_ending(context, &offline.id)?;
         context.events.push(Event::Conversation { id: offline.id });
     }
     turns::announce_ends(context, ended)

@@ -10,7 +10,7 @@ use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::{limits, mail, notices, tasks, tokens};
+use crate::{limits, mail, notices, questions, tasks, tokens};
 
 pub(super) fn report(context: &mut Context<'_>, reports: &[Report]) -> Result<Reply, CommandError> {
     if reports.len() > limits::REPORTS_MAX {
@@ -35,6 +35,9 @@ pub(super) fn report(context: &mut Context<'_>, reports: &[Report]) -> Result<Re
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
         tasks::on_status_change(context, &before, &after)?;
+        if after.status == Status::Offline {
+            questions::watch_ending(context, &after.id)?;
+        }
         mail::report(context, &after, report.announced, report.arrived)?;
         notices::mark_shown(context.state, &after.id, report.noticed)?;
         let shown = |row: &CallerRow| (row.status, row.name.clone(), row.title.clone());

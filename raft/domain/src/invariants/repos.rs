@@ -111,8 +111,9 @@ fn broken_rules(work: &Workflow, repo: Option<&Repository>) -> Vec<&'static str>
     let target = repo.and_then(|repo| repo.target.as_ref());
     let needs_target = !code.is_offered && !work.stage.status().is_finished();
     let has_queue = repo.is_some_and(|repo| repo.target_for(work.branch()).is_some());
-    let may_be_held =
-        is_merging || (work.stage == Stage::Waiting && matches!(code.hold, Some(Hold::RedBase(_))));
+    let may_be_held = is_merging
+        || (work.stage == Stage::Waiting
+            && matches!(code.hold, Some(Hold::RedBase(_) | Hold::Answer)));
     let is_erased = work.stage == Stage::Cancelled
         && work.branch_tip().is_none()
         && code.base.is_none()

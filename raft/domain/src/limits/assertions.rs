@@ -94,7 +94,11 @@ const _: () = {
     );
     assert!(team::DEPENDENCIES_MAX * 2 + card + 3 * notification + 60 <= COMMAND_ROWS_MAX);
     assert!(team::VOTERS_MAX * notification + 60 <= COMMAND_ROWS_MAX);
-    assert!(team::MENTIONS_MAX * notification + 60 <= COMMAND_ROWS_MAX);
+    // A post opens a question for each mention, and answers those to its sender.
+    let question = 4;
+    let each = notification + question;
+    assert!((team::MENTIONS_MAX + questions::OPEN_MAX) * each + 60 <= COMMAND_ROWS_MAX);
+    assert!(questions::OPEN_MAX * each + 12 <= FIRE_ROWS_MAX);
 };
 // A task is deleted with all its steps.
 const _: () = assert!(team::STEPS_MAX + team::DEPENDENCIES_MAX as u64 + 12 <= FIRE_ROWS_MAX as u64);

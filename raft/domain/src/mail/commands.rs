@@ -18,7 +18,7 @@ use crate::reply::{IdRange, Reply};
 use crate::store::{Direction, Fault, Read};
 use crate::wording::Refusal;
 use crate::{CallerId as _, Rule, chat};
-use crate::{limits, tables, texts};
+use crate::{limits, people, questions, tables, tasks, texts};
 
 pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
     if context.caller.is_some_and(|caller| caller.client == Client::Instance) {
@@ -36,6 +36,9 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
         MailCommand::Take { limit } => take(context, *limit),
         MailCommand::MarkRead { message, is_confirmed } => {
             super::local_reads::mark_read(context, *message, *is_confirmed)
+        }
+        MailCommand::Unanswered { recipient, asker, message } => {
+            questions::report_unanswered(context, recipient, asker, *message)
         }
         MailCommand::Broadcast { text, folder, expects_reply } => {
             broadcast(context, folder, &Outgoing::new(text, *expects_reply, false))
@@ -90,10 +93,34 @@ fn send(
     let caller = conversations::mark_active(context)?;
     let name = context.signature(&caller)?;
     let id = deliver(context, (&caller.id, &name), &recipient, outgoing, capacity)?;
+    track_questions(context, &caller.id, &recipient.id, id, outgoing)?;
     if notify_when_idle {
         turns::watch(context, &recipient.id, &caller.id)?;
     }
     Ok(Reply::Sent { id, to: recipient.id })
+}
+
+/// Closes the question that a message answers, and opens the one that it asks.
+///
+/// `expects_reply` is true unless the sender says otherwise. So an answer, or a person's
+/// instruction, asks only if it has a question mark.
+fn track_questions(
+    context: &mut Context<'_>,
+    from: &str,
+    to: &str,
+    id: u64,
+    outgoing: &Outgoing<'_>,
+) -> Result<(), Fault> {
+    let answered = questions::between(context.state, to, from)?;
+    if let Some(question) = &answered {
+        questions::close(context, question)?;
+    }
+    let begins = answered.is_none() && outgoing.reply_to.is_none() && !people::is_person(from);
+    let asks = begins || questions::has_question_mark(outgoing.text);
+    if asks && outgoing.expects_reply && outgoing.wake {
+        questions::open(context, from, to, None, id)?;
+    }
+    Ok(())
 }
 
 /// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has a
@@ -111,6 +138,16 @@ pub(crate) fn notify(
 /// Like [`notify`], for a message that has no subject and wakes no agent.
 pub(crate) fn inform(context: &mut Context<'_>, to: &str, text: &str) -> Result<(), Fault> {
     send_from_cluster(context, to, None, text, false)
+}
+
+/// Like [`notify`], for a message that has no subject.
+pub(crate) fn tell(
+    context: &mut Context<'_>,
+    to: &str,
+    text: &str,
+    wake: bool,
+) -> Result<(), Fault> {
+    send_from_cluster(context, to, None, text, wake)
 }
 
 fn send_from_cluster(
@@ -212,6 +249,7 @@ fn reply(
     let outgoing = Outgoing { reply_to: Some(message), ..*outgoing };
     let name = context.signature(&caller)?;
     let id = deliver(context, (&caller.id, &name), &recipient, &outgoing, capacity)?;
+    track_questions(context, &caller.id, &recipient.id, id, &outgoing)?;
     if answered.answered_by.is_none() {
         answered.answered_by = Some(id);
         tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;
@@ -317,6 +355,10 @@ fn deliver(
     inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
     save(context, recipient.into(), before.as_ref(), inbox)?;
     context.events.push(Event::Inbox { conversation: recipient.id.clone() });
+    // The recipient may be the agent of a task that waits.
+    if outgoing.wake && tables::QUESTIONS.has(context.state, &recipient.id)? {
+        tasks::schedule_release(context)?;
+    }
     Ok(id)
 }
 

@@ -3,6 +3,7 @@
 
 use super::inbox::{BySender, Owner, count, save};
 use super::{Inbox, MailTotals, arm_unread_timer};
+use crate::Rule;
 use crate::command::presence::NodeState;
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, nodes};
@@ -51,7 +52,10 @@ fn notify_senders(context: &mut Context<'_>, owner: &str, awake: u64) -> Result<
         if before.unread_at(&envelope) > awake {
             break;
         }
-        count(&mut senders, &envelope);
+        let was_shown = number <= before.announced && envelope.is_short();
+        if !(context.has(Rule::NoticesHaveTexts) && (was_shown || envelope.answered_by.is_some())) {
+            count(&mut senders, &envelope);
+        }
         after.notified = number;
         changed = changed.saturating_add(1);
     }

@@ -16,9 +16,10 @@ use crate::conversations::{self, CallerRow};
 use crate::event::Event;
 use crate::limits::STANCE_NOTE_CHARS_MAX;
 use crate::limits::profiles::FAILURE_CHARS_MAX;
+use crate::questions::{self, Silence};
 use crate::rejection::Rejection;
 use crate::tables::MEETING_MEMBERS;
-use crate::{CallerId as _, people, profiles, texts};
+use crate::{CallerId as _, Rule, people, profiles, texts};
 
 pub(super) fn take_turn(
     context: &mut Context<'_>,
@@ -31,7 +32,7 @@ pub(super) fn take_turn(
     let conflict = |why: &str| Rejection::conflict(format!("member {who}: {why}"));
     let member = MEETING_MEMBERS.get(context.state, (id, who))?;
     let mut member = member.filter(|it| !it.instance).ok_or_else(|| conflict("has left"))?;
-    if people::is_person(who) || turns::host_of(context.state, who)? != Some(context.node) {
+    if people::is_person(who) || turns::host_of(context.state, id, who)? != Some(context.node) {
         return Err(conflict("is not an agent of this machine").into());
     }
     if member.answered >= Some(asked) || asked > chat::last_id(context.state, &meeting.room())? {
@@ -42,6 +43,9 @@ pub(super) fn take_turn(
         let text = profiles::awaiting_permission(context, &people::name_of(context.state, who)?)?;
         return announce(context, &meeting, &text, Category::Update, CLUSTER).map(drop);
     }
+    if let TurnAnswer::Paused(why) = answer {
+        return pause(context, &meeting, who, why);
+    }
     let last_failure = member.failure.take();
     if let TurnAnswer::Started(session) = answer {
         conversations::check_id_in("session", session)?;
@@ -49,6 +53,9 @@ pub(super) fn take_turn(
     } else {
         member.answered = Some(asked);
         member.runs = Some(member.runs.unwrap_or_default().saturating_add(1));
+        if context.has(Rule::EndorsersHearPeople) && !matches!(answer, TurnAnswer::Failed(_)) {
+            member.shown = member.shown.max(Some(asked));
+        }
     }
     // A profile's agent must not keep the name of a terminal in the same folder.
     if let Some((profile, session)) = who.caller_kind().profile().zip(member.session.as_ref()) {
@@ -66,17 +73,50 @@ pub(super) fn take_turn(
         member.failure = Some(why);
     }
     MEETING_MEMBERS.put(context.state, (id, who), &member)?;
-    speak(&mut context.on_behalf_of(&speaker), &meeting, answer)
+    let room = meeting.room();
+    let mut owed = questions::asked_of(context.state, who)?;
+    owed.retain(|question| question.is_in(&room) && question.message <= asked);
+    speak(&mut context.on_behalf_of(&speaker), &meeting, answer, !owed.is_empty())?;
+    if matches!(answer, TurnAnswer::Message(_)) && !owed.is_empty() {
+        // It has answered a question, and may still owe a draft or a stance.
+        turns::ask_again(context, id, who)?;
+    }
+    if !matches!(answer, TurnAnswer::Started(_)) {
+        let still_open = questions::asked_of(context.state, who)?;
+        for question in owed.iter().filter(|question| still_open.contains(question)) {
+            questions::give_up(context, question, Silence::Ignored)?;
+        }
+    }
+    Ok(())
+}
+
+/// Tells a meeting and its people that a member waits for its model. The turn stays open.
+fn pause(
+    context: &mut Context<'_>,
+    meeting: &Meeting,
+    member: &str,
+    why: &str,
+) -> Result<(), CommandError> {
+    let why = texts::truncate(&report::one_line(why), FAILURE_CHARS_MAX);
+    let name = people::name_of(context.state, member)?;
+    let text = format!("{name} waits for its model: {}.", why.trim_end_matches('.'));
+    announce(context, meeting, &text, Category::Update, CLUSTER)?;
+    let problem = format!("is delayed. {text} nexus retries until the meeting's time is up.");
+    Ok(report::notify(context, meeting, &problem, "")?)
 }
 
 fn speak(
     context: &mut Context<'_>,
     meeting: &Meeting,
     answer: &TurnAnswer,
+    was_asked: bool,
 ) -> Result<(), CommandError> {
     let (id, room) = (&meeting.id, &meeting.room());
     match answer {
-        TurnAnswer::Started(_) | TurnAnswer::Failed(_) | TurnAnswer::AwaitsPermission => Ok(()),
+        TurnAnswer::Started(_)
+        | TurnAnswer::Failed(_)
+        | TurnAnswer::AwaitsPermission
+        | TurnAnswer::Paused(_) => Ok(()),
         TurnAnswer::Message(text) => chat::send(context, room, text, Category::Chat).map(drop),
         TurnAnswer::Draft(text) if drafts::must_wait(context, meeting)? => {
             chat::send(context, room, text, Category::Proposal).map(drop)
@@ -84,7 +124,8 @@ fn speak(
         TurnAnswer::Draft(text) => drafts::publish(context, id, text, 0).map(drop),
         TurnAnswer::Stance { proposal, opinion, note } => {
             let short = texts::truncate(note, STANCE_NOTE_CHARS_MAX.saturating_sub(1));
-            if short != *note {
+            // Only a post answers a question.
+            if short != *note || (was_asked && !note.trim().is_empty()) {
                 chat::send(context, room, note, Category::Chat).map(drop)?;
             }
             let stance = NewStance { proposal: *proposal, opinion: *opinion, note: &short };

@@ -32,6 +32,8 @@ pub struct Approvals {
     pub seat: Option<SeatStance>,
     /// True if a required approver was invited. Someone else has then asked for its decision.
     pub has_invitee: bool,
+    /// The agents that endorsed without a person's newest message, and so count as waiting.
+    pub stale: Vec<String>,
 }
 
 impl Approvals {
@@ -133,6 +135,9 @@ fn tally(
 ) -> Result<Approvals, Fault> {
     let mut found = Approvals { message_id: proposal, ..Approvals::default() };
     let mut stances = stances_on(state, &meeting.id, proposal)?;
+    found.stale =
+        stances.iter().filter(|it| meeting.is_stale(it)).map(|it| it.id.clone()).collect();
+    stances.retain(|stance| !meeting.is_stale(stance));
     found.seat = meeting.seat.clone().map(|id| {
         let own = stances.iter().find(|it| it.id == id && it.opinion != Opinion::Withdraw);
         SeatStance {

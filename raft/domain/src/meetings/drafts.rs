@@ -29,13 +29,14 @@ use super::approvals;
 use super::{
     Draft, Ending, Meeting, Stance, active, announce, given_or_default, lifecycle, members,
 };
-use super::{active_with_capacity, existing, seat};
+use super::{active_with_capacity, existing, hearing, seat};
 use crate::chat::{self, Message};
 use crate::command::meetings::{Approver, Opinion};
 use crate::command::{Category, Client, DueKind, Room};
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::due::{self, Due};
+use crate::entry::Actor;
 use crate::event::Event;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
@@ -114,7 +115,7 @@ pub(super) fn publish(
     context.events.push(Event::Meeting { id: id.clone() });
     if meeting.agenda.is_some() && !meeting.is_in_seat(&caller.id) {
         let own = NewStance { proposal: number, opinion: Opinion::Endorse, note: "" };
-        let own = own.taken_by(context, caller);
+        let own = own.taken_by(context, &meeting, caller)?;
         tables::STANCES.put(context.state, (&id, number, &caller.id), &own)?;
         close_if_agreed(context, &mut meeting, &caller.id)?;
         tables::MEETINGS.put(context.state, &id, &meeting)?;
@@ -174,15 +175,21 @@ pub(super) struct NewStance<'a> {
 }
 
 impl NewStance<'_> {
-    fn taken_by(&self, context: &Context<'_>, caller: &CallerRow) -> Stance {
-        Stance {
+    fn taken_by(
+        &self,
+        context: &Context<'_>,
+        meeting: &Meeting,
+        caller: &CallerRow,
+    ) -> Result<Stance, Fault> {
+        Ok(Stance {
             id: caller.id.clone(),
             opinion: self.opinion,
             note: (!self.note.is_empty()).then(|| self.note.into()),
             instance: caller.client == Client::Instance,
             taken: context.index,
             at: context.now.at,
-        }
+            shown: hearing::shown_to(context, meeting, &caller.id)?,
+        })
     }
 
     fn check(&self) -> Result<(), Rejection> {
@@ -218,8 +225,13 @@ pub(super) fn stance(
         check_capacity(context.state, id, proposal.id, &caller.id)?;
     }
     let caller = conversations::mark_active(context)?;
-    let after = wanted.taken_by(context, &caller);
-    let decision = if is_same(before.as_ref(), &after) {
+    let after = wanted.taken_by(context, &meeting, &caller)?;
+    // The result reaches only an agent that has called the tool itself.
+    if matches!(context.actor, Actor::Caller(_)) {
+        hearing::note_result(context, &meeting, &after)?;
+    }
+    let was_stale = before.as_ref().is_some_and(|before| meeting.is_stale(before));
+    let decision = if is_same(before.as_ref(), &after) && !was_stale {
         0
     } else {
         tables::STANCES.put(context.state, key, &after)?;

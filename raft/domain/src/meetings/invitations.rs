@@ -10,8 +10,10 @@ use minicbor::{Decode, Encode};
 use super::{Agenda, Meeting, active_with_capacity, announce, drafts, existing};
 use super::{approvals, lifecycle, members, moderator, report, seat, short_id};
 use crate::command::meetings::{Approver, Invitees, Mode};
+use crate::command::profiles::Host;
 use crate::command::{Category, Client};
 use crate::context::{CommandError, Context};
+use crate::limits::CWD_BYTES_MAX;
 use crate::limits::moderation as limits;
 use crate::mail::{self, Subject};
 use crate::people::{self, is_person};
@@ -78,8 +80,13 @@ pub(super) fn invite(
     if ids.is_empty() {
         return Ok(());
     }
+    let mut hosts = Vec::new();
     for invitee in &ids {
-        check_invitee(context, invitee, invitees.may_start)?;
+        let host = installed_agent(context, id, invitee, invitees)?;
+        if host.is_none() {
+            check_invitee(context, invitee, invitees.may_start)?;
+        }
+        hosts.push(host);
     }
     let by = people::address_of(context.state, &caller.id)?;
     let names = report::names(context.state, &ids)?;
@@ -95,9 +102,9 @@ pub(super) fn invite(
     let mut agenda = meeting.agenda.take().unwrap_or_else(by_default);
     let (short, question) = (short_id(id), &agenda.question);
     let mail = format!("{by} invited you to meeting {short} ({}).\n\n{question}", meeting.topic);
-    for (place, invitee) in ids.iter().enumerate() {
+    for (place, (invitee, host)) in ids.iter().zip(hosts).enumerate() {
         let invitation = Invitation { by: caller.id.clone(), node, may_start, place, message };
-        add(context, &meeting, invitee, invitation)?;
+        add(context, &meeting, invitee, invitation, host)?;
         if is_person(invitee) {
             mail::notify(context, invitee, &Subject::Meeting(id.into()), mail.trim_end(), true)?;
         }
@@ -144,6 +151,35 @@ fn checked_meeting(
     Ok(meeting)
 }
 
+/// Returns the machine and folder of an invitee that is an installed agent without a profile.
+fn installed_agent(
+    context: &Context<'_>,
+    meeting: &str,
+    id: &str,
+    invitees: &Invitees,
+) -> Result<Option<Host>, CommandError> {
+    let state = &*context.state;
+    let Some(name) = id.caller_kind().profile() else { return Ok(None) };
+    let known = MEETING_MEMBERS.get(state, (meeting, id))?.and_then(|member| member.host);
+    let host = match (known, &invitees.folder) {
+        (Some(host), _) => host,
+        (None, Some(folder)) if profiles::profile(state, name)?.is_none() => {
+            if !(1..=CWD_BYTES_MAX).contains(&folder.len())
+                || !name.bytes().all(|letter| letter.is_ascii_lowercase())
+            {
+                return Err(Rejection::invalid("with", "must name an agent and a folder").into());
+            }
+            Host { node: context.node, folder: folder.clone() }
+        }
+        (None, _) => return Ok(None),
+    };
+    if !invitees.may_start || profiles::is_guest(state, &context.caller()?.id)? {
+        let what = format!("with: cannot invite {name}: this agent may not start agents");
+        return Err(Rejection::forbidden(what).into());
+    }
+    Ok(Some(host))
+}
+
 fn check_invitee(context: &Context<'_>, id: &str, may_start: bool) -> Result<(), CommandError> {
     let state = &*context.state;
     let Some(name) = id.caller_kind().profile() else {
@@ -172,6 +208,7 @@ fn add(
     meeting: &Meeting,
     id: &str,
     invitation: Invitation,
+    host: Option<Host>,
 ) -> Result<(), CommandError> {
     let known = MEETING_MEMBERS.get(context.state, (&meeting.id, id))?;
     if known.is_none() {
@@ -184,6 +221,7 @@ fn add(
     let mut member = known.unwrap_or_else(|| members::new(context, id, false, 0));
     (member.mode, member.approver) = (Mode::Active, Approver::Required);
     member.failure = None;
+    member.host = host;
     if replaces {
         member.invitation = Some(invitation);
     }

@@ -80,6 +80,7 @@ fn begin(
         seat: None,
         ended_tick: None,
         agenda: None,
+        person_message: None,
     };
     write(context.state, None, &meeting)?;
     record(context, "meeting.start", &meeting, Some(topic.to_owned()))?;

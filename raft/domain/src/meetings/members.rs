@@ -249,6 +249,9 @@ pub(super) fn new(context: &Context<'_>, id: &str, instance: bool, last: u64) ->
         failure: None,
         session: None,
         runs: None,
+        asked: None,
+        shown: None,
+        host: None,
     }
 }
 

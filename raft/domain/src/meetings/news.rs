@@ -108,7 +108,10 @@ fn of_meeting(
         Phase::Active => approvals::of_draft(state, &meeting)?,
         Phase::Closed | Phase::Archived => None,
     };
-    let reminded = is_reminded(&meeting, member.as_ref(), approval_status.as_ref());
+    let is_stale = approval_status.iter().flat_map(|it| &it.stale).any(|id| id == conversation);
+    // A moderated meeting asks with a turn instead.
+    let must_confirm = is_stale && messages.has_person && meeting.agenda.is_none();
+    let reminded = must_confirm || is_reminded(&meeting, member.as_ref(), approval_status.as_ref());
     let (stances, missing) = of_author(state, conversation, &meeting, approval_status.as_ref())?;
     let speaks = messages.count > 0 || messages.more;
     let delivered = member.as_ref().map_or(0, |member| member.delivered_messages);
@@ -133,7 +136,10 @@ fn of_meeting(
     let active = mode == Some(Mode::Active);
     let wakes = if meeting.agenda.is_some() {
         // Agents that wake each other keep talking, so they wait for their turn or for a person.
-        asked.is_some() || (active && (ended || messages.has_person))
+        // One that owes a turn may be waiting for any post.
+        asked.is_some()
+            || (turn.is_some() && messages.count > 0)
+            || (active && (ended || messages.has_person))
     } else {
         (active && (messages.count > 0 || ended))
             || reminded

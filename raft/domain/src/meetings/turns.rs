@@ -5,10 +5,15 @@ use alloc::vec::Vec;
 
 use super::approvals::{self, members_of};
 use super::{Meeting, Member, Phase, Step};
+use crate::command::Category;
 use crate::command::meetings::Approver;
+use crate::command::profiles::ProfileSettings;
+use crate::context::{CommandError, Context};
+use crate::event::Event;
 use crate::people::is_person;
+use crate::profiles::Profile;
 use crate::store::{Direction, Fault, Read};
-use crate::{CallerId as _, NodeId, conversations, profiles, tables};
+use crate::{CallerId as _, NodeId, chat, conversations, profiles, questions, tables};
 
 /// A member's turn to act.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +24,8 @@ pub struct Turn {
     pub step: Step,
     /// The last message that asked for it. A member is woken or started once for each.
     pub asked: u64,
+    /// True if the step needs nothing from the member, which only has a question to answer.
+    pub is_only_answer: bool,
 }
 
 /// Returns the turns that a meeting waits for.
@@ -41,8 +48,10 @@ pub fn turns(state: &dyn Read, meeting: &Meeting) -> Result<Vec<Turn>, Fault> {
             Step::Drafting { by, .. } => *by == member.id,
             Step::Stances { .. } => stances.waits_for(&member.id),
         };
-        if is_due {
-            found.push(Turn { member, step: step.clone(), asked });
+        let is_only_answer = !is_due && owes_answer(state, meeting, &member)?;
+        if is_due || is_only_answer {
+            let asked = member.asked.max(meeting.person_message).unwrap_or_default().max(asked);
+            found.push(Turn { member, step: step.clone(), asked, is_only_answer });
         }
     }
     Ok(found)
@@ -74,11 +83,95 @@ pub fn owed_by(state: &dyn Read, conversation: &str) -> Result<Vec<(String, Turn
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn host_of(state: &dyn Read, member: &str) -> Result<Option<NodeId>, Fault> {
+pub fn host_of(state: &dyn Read, meeting: &str, member: &str) -> Result<Option<NodeId>, Fault> {
     Ok(match member.caller_kind().profile() {
-        Some(name) => profiles::profile(state, name)?.and_then(|it| Some(it.settings.host?.node)),
+        Some(name) => profile_of(state, meeting, name)?.and_then(|it| Some(it.settings.host?.node)),
         None => conversations::caller_row(state, member)?.map(|row| row.home),
     })
+}
+
+/// Returns the profile that a name means in a meeting. An installed agent that was invited without
+/// a profile gets a read-only one, which is not stored.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn profile_of(state: &dyn Read, meeting: &str, name: &str) -> Result<Option<Profile>, Fault> {
+    let member = tables::MEETING_MEMBERS.get(state, (meeting, &profiles::id_of(name)))?;
+    let Some(Member { host: host @ Some(_), joined, .. }) = member else {
+        return profiles::profile(state, name);
+    };
+    let agent = name.into();
+    let settings = ProfileSettings { agent, host, is_read_only: true, ..Default::default() };
+    Ok(Some(Profile { name: name.into(), settings, added: joined, ..Profile::default() }))
+}
+
+impl Member {
+    /// Returns whether its node starts the member's agent for each turn.
+    fn is_run_by_node(&self) -> bool {
+        self.id.caller_kind().is_profile() || self.session.is_some()
+    }
+}
+
+/// Returns whether a meeting has a member whose node starts its agent for each turn.
+pub(crate) fn is_run_by_node(state: &dyn Read, meeting: &str, member: &str) -> Result<bool, Fault> {
+    Ok(tables::MEETING_MEMBERS.get(state, (meeting, member))?.is_some_and(|it| it.is_run_by_node()))
+}
+
+/// Makes the newest message a request for one member's turn, if it has one.
+pub(crate) fn ask_again(context: &mut Context<'_>, id: &str, member: &str) -> Result<(), Fault> {
+    let meeting = super::meeting(context.state, id)?.filter(|meeting| meeting.agenda.is_some());
+    let row = tables::MEETING_MEMBERS.get(context.state, (id, member))?;
+    context.events.push(Event::Meeting { id: id.into() });
+    let Some((meeting, mut row)) = meeting.zip(row) else { return Ok(()) };
+    row.asked = Some(chat::last_id(context.state, &meeting.room())?);
+    tables::MEETING_MEMBERS.put(context.state, (id, member), &row)
+}
+
+/// Posts that a question has no answer, if its asker has no inbox to be told in.
+pub(crate) fn note_silence(
+    context: &mut Context<'_>,
+    id: &str,
+    asker: &str,
+    text: &str,
+) -> Result<(), Fault> {
+    if !is_run_by_node(context.state, id, asker)? {
+        return Ok(());
+    }
+    let text = alloc::format!("{}: {text}", crate::people::name_of(context.state, asker)?);
+    let posted = super::active_with_capacity(context.state, id)
+        .and_then(|meeting| super::announce(context, &meeting, &text, Category::Update, asker));
+    match posted {
+        Err(CommandError::Fault(fault)) => Err(fault),
+        Ok(_) | Err(CommandError::Refused(_)) => Ok(()),
+    }
+}
+
+/// Returns whether a member that nothing else wakes was asked a question in a moderated meeting.
+fn owes_answer(state: &dyn Read, meeting: &Meeting, member: &Member) -> Result<bool, Fault> {
+    if meeting.agenda.is_none() || !member.is_run_by_node() {
+        return Ok(false);
+    }
+    let room = meeting.room();
+    Ok(questions::asked_of(state, &member.id)?.iter().any(|question| question.is_in(&room)))
+}
+
+/// Returns whether an agent still has to answer a question, which the first draft should use. A
+/// member that drafts already keeps its turn while it asks.
+fn has_open_question(
+    state: &dyn Read,
+    meeting: &Meeting,
+    members: &[Member],
+) -> Result<bool, Fault> {
+    if meeting.agenda.as_ref().is_none_or(|agenda| agenda.step != Step::Positions) {
+        return Ok(false);
+    }
+    let room = meeting.room();
+    for member in members.iter().filter(|member| !is_person(&member.id)) {
+        if questions::asked_of(state, &member.id)?.iter().any(|question| question.is_in(&room)) {
+            return Ok(meeting.draft.is_none());
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the step that follows from a meeting's members, draft and stances.
@@ -99,6 +192,7 @@ pub(super) fn current_step(
         }
         (Step::Positions, is_complete)
     };
+    let is_complete = is_complete && !has_open_question(state, meeting, members)?;
     Ok(match editor(meeting, members).filter(|_| is_complete) {
         Some(editor) => Step::Drafting { by: editor.id.clone(), replaces: draft },
         None => step,

@@ -169,7 +169,7 @@ fn member_views(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
         let seen = row.as_ref().filter(|row| row.client != Client::Instance);
         let profile = member.id.caller_kind().profile();
         let home = match profile {
-            Some(_) => turns::host_of(state, &member.id)?,
+            Some(_) => turns::host_of(state, id, &member.id)?,
             None => row.as_ref().map(|row| row.home),
         };
         let status = if member.instance {

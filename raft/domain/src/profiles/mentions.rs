@@ -29,7 +29,7 @@ use crate::reply::Reply;
 use crate::rooms::gates::{self, Gate};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{BUS_AGENTS, MEMBERS, MENTIONS};
-use crate::{CallerId as _, NodeId, cluster, meetings, people, rooms, tally, texts, tokens};
+use crate::{CallerId as _, NodeId, Rule, cluster, meetings, people, rooms, tally, texts, tokens};
 
 const LOOP_PROTECTION: &str = "loop protection pauses agents here until a person posts";
 
@@ -162,7 +162,12 @@ pub(crate) fn refusal(
         return Ok(None);
     }
     if !profile.settings.answers_agents {
-        return Ok(Some("only people can start it".into()));
+        let mut why = String::from("only people can start it");
+        if Rule::MembersNeedNoProfile.holds_in(state)? {
+            let name = &profile.name;
+            why = format!("{why}, until a person runs `nexus profile set {name} --answer-agents`");
+        }
+        return Ok(Some(why));
     }
     let why = "scripts, bus agents and agent tokens cannot start agents";
     Ok(is_guest(state, sender)?.then(|| why.into()))

@@ -83,6 +83,7 @@ fn cut_report(report: &mut Report) {
         Report::Blocked { why: Some(why) }
         | Report::Interrupted { why }
         | Report::FollowedUp { text: why }
+        | Report::AwaitsAnswer { text: why }
         | Report::NeedsPerson { why } => cut(why, NOTE_CHARS_MAX),
         Report::Landed { check: Some(check), .. }
         | Report::Checked { check: Some(check) }

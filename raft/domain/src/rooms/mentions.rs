@@ -2,21 +2,90 @@
 //! membership and focus. If the name is that of a profile, the mention starts it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
 
 use super::gates;
-use crate::chat::room_key;
-use crate::command::Room;
+use crate::chat::{self, room_key};
+use crate::command::{Category, Room};
 use crate::context::{CommandError, Context};
 use crate::conversations::CallerRow;
+use crate::limits::NAME_CHARS_MAX;
 use crate::limits::profiles::MENTIONED_MAX;
 use crate::limits::team;
 use crate::mail::{self, Subject};
-use crate::profiles::{self, Sender};
+use crate::profiles::{self, Profile, Sender};
+use crate::questions::{self, has_question_mark};
 use crate::store::{Fault, Read};
 use crate::wording::RoomText;
-use crate::{CallerId as _, Rule, names, people, tables, texts};
+use crate::{CallerId as _, Rule, meetings, names, people, tables, texts};
 
-/// Notifies the callers that a message mentions, and starts the profiles.
+/// The addressees of a post.
+#[derive(Default)]
+struct Mentioned {
+    /// The ids of agents and people.
+    callers: BTreeSet<String>,
+    /// The ids of the profiles that answer as members, in a turn of the meeting.
+    members: BTreeSet<String>,
+    /// The profiles that are started for the post, by name.
+    profiles: BTreeMap<String, Profile>,
+}
+
+impl Mentioned {
+    fn find(
+        context: &Context<'_>,
+        from: &str,
+        room: &Room,
+        id: u64,
+        text: &str,
+    ) -> Result<Self, Fault> {
+        let state = &*context.state;
+        let mut found = Self::default();
+        for name in names_in(text).take(team::MENTIONS_MAX) {
+            let (member, profile) =
+                (profiles::id_of(&name.to_lowercase()), profiles::profile(state, name)?);
+            let is_member = context.has(Rule::QuestionsAreTracked) && is_member(state, room, name)?;
+            if is_member && profile.is_none() {
+                // In its meeting, the name of an installed agent means that member.
+                found.members.insert(member);
+                continue;
+            }
+            found.callers.extend(find(state, name)?.map(|row| row.id));
+            let Some(profile) = profile.filter(|it| profiles::id_of(&it.name) != from) else {
+                continue;
+            };
+            let is_turn = || {
+                let is_request = profile.settings.answers_agents && !has_question_mark(text);
+                Ok::<_, Fault>(
+                    is_proposal(state, room, id)? || !(people::is_person(from) || is_request),
+                )
+            };
+            if is_member && is_turn()? {
+                found.members.insert(member);
+            } else if found.profiles.len() < MENTIONED_MAX {
+                found.profiles.insert(profile.name.clone(), profile);
+            }
+        }
+        found.callers.remove(from);
+        found.members.remove(from);
+        Ok(found)
+    }
+}
+
+/// Returns whether a name is that of a profile, or of an installed agent, in a meeting.
+fn is_member(state: &dyn Read, room: &Room, name: &str) -> Result<bool, Fault> {
+    match room {
+        Room::Meeting(id) if name.len() <= NAME_CHARS_MAX => {
+            meetings::is_run_by_node(state, id, &profiles::id_of(&name.to_lowercase()))
+        }
+        Room::Meeting(_) | Room::Global => Ok(false),
+    }
+}
+
+fn is_proposal(state: &dyn Read, room: &Room, id: u64) -> Result<bool, Fault> {
+    Ok(chat::message(state, room, id)?.is_some_and(|post| post.category == Category::Proposal))
+}
+
+/// Notifies the callers that a post mentions or answers, and starts the profiles.
 pub(crate) fn notify(
     context: &mut Context<'_>,
     sender: &Sender<'_>,
@@ -28,29 +97,48 @@ pub(crate) fn notify(
         return Ok(());
     }
     let from = sender.id;
-    let (mut named, mut to_start) = (BTreeSet::new(), BTreeMap::new());
-    for name in names_in(text).take(team::MENTIONS_MAX) {
-        named.extend(find(context.state, name)?.map(|row| row.id));
-        if let Some(profile) = profiles::profile(context.state, name)?
-            && profiles::id_of(&profile.name) != from
-            && to_start.len() < MENTIONED_MAX
-        {
-            to_start.insert(profile.name.clone(), profile);
+    let Mentioned { mut callers, members, profiles: to_start } =
+        Mentioned::find(context, from, room, id, text)?;
+    let mut askers = BTreeSet::new();
+    for question in questions::asked_of(context.state, from)? {
+        let answers = if question.is_in(room) {
+            !meetings::has_missed(context, room, from, question.message)?
+        } else {
+            callers.contains(&question.asker)
+        };
+        if answers {
+            questions::close(context, &question)?;
+            askers.insert(question.asker);
         }
     }
-    named.remove(from);
-    if named.is_empty() && to_start.is_empty() {
+    // A draft is answered by stances.
+    let asks = has_question_mark(text) && !is_proposal(context.state, room, id)?;
+    let members = if asks { members } else { BTreeSet::new() };
+    if callers.is_empty() && to_start.is_empty() && askers.is_empty() && members.is_empty() {
         return Ok(());
     }
     let count = if people::is_person(from) { 0 } else { count_mention(context, room)? };
     let wakes = count <= team::ROUND_MAX;
     let (who, room_id) = (people::name_of(context.state, from)?, super::id_of(room));
     let quote = texts::truncate(text, team::NOTE_CHARS_MAX);
-    for to in named {
-        let is_for_person = people::is_person(&to);
+    for to in askers.difference(&callers) {
+        let text = context.render(&RoomText::Answer { by: &who, room: room_id, quote: &quote });
+        mail::notify(context, to, &Subject::Mention(room.clone(), id), &text, wakes)?;
+    }
+    for to in &callers {
+        let is_for_person = people::is_person(to);
         let mention = RoomText::Mention { by: &who, room: room_id, quote: &quote, is_for_person };
         let text = context.render(&mention);
-        mail::notify(context, &to, &Subject::Mention(room.clone(), id), &text, wakes)?;
+        mail::notify(context, to, &Subject::Mention(room.clone(), id), &text, wakes)?;
+    }
+    callers.extend(members);
+    for to in callers.iter().filter(|_| asks && wakes) {
+        questions::open(context, from, to, Some(room), id)?;
+        if let Room::Meeting(meeting) = room
+            && meetings::is_run_by_node(context.state, meeting, to)?
+        {
+            meetings::ask_again(context, meeting, to)?;
+        }
     }
     // The report of a refusal may wake an agent too, so it is made only once.
     if count.saturating_sub(1) <= team::ROUND_MAX {
@@ -74,9 +162,16 @@ fn find(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fault> {
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn first_unknown<'a>(state: &dyn Read, text: &'a str) -> Result<Option<&'a str>, Fault> {
+pub fn first_unknown<'a>(
+    state: &dyn Read,
+    room: &Room,
+    text: &'a str,
+) -> Result<Option<&'a str>, Fault> {
     for name in names_in(text).take(team::MENTIONS_MAX) {
-        if find(state, name)?.is_none() && profiles::profile(state, name)?.is_none() {
+        if find(state, name)?.is_none()
+            && profiles::profile(state, name)?.is_none()
+            && !is_member(state, room, name)?
+        {
             return Ok(Some(name));
         }
     }

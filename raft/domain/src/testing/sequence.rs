@@ -9,6 +9,7 @@ mod notifications;
 mod plans;
 mod profiles;
 mod projects;
+mod questions;
 mod repos;
 mod schedules;
 mod team;
@@ -211,7 +212,7 @@ impl Sequence {
         if let Some(proposal) = self.token_proposal().or_else(|| self.moderation_proposal()) {
             return proposal;
         }
-        if let Some(proposal) = self.local_read_proposal() {
+        if let Some(proposal) = self.local_read_proposal().or_else(|| self.question_proposal()) {
             return proposal;
         }
         if let Some(proposal) = self.notification_proposal().or_else(|| self.profile_proposal()) {

@@ -37,6 +37,11 @@ pub(crate) enum RoomText<'a> {
         quote: &'a str,
         is_for_person: bool,
     },
+    Answer {
+        by: &'a str,
+        room: &'a str,
+        quote: &'a str,
+    },
     Objection {
         by: &'a Named,
         proposal: u64,
@@ -103,6 +108,7 @@ impl Text for RoomText<'_> {
                 }
                 text
             }
+            Self::Answer { by, room, quote } => format!("{by} answered you in {room}: {quote}"),
             Self::Seat(news) => news.text(),
             Self::Objection { by, proposal, note } => {
                 format!("{} objects to #{proposal}: {note}", by.label())

@@ -65,6 +65,7 @@ fn number(command: &Command) -> usize {
         Command::Meeting(command) => logs::meetings::number(command),
         Command::Mail(MailCommand::Broadcast { .. }) => 2_102,
         Command::Mail(MailCommand::MarkRead { .. }) => 4_800,
+        Command::Mail(MailCommand::Unanswered { .. }) => 5_100,
         Command::Retention(RetentionCommand::Set(_)) => 2_103,
         Command::Retention(RetentionCommand::CleanUp) => 2_104,
         Command::Revise(_) => COMMANDS - 1,
@@ -173,7 +174,8 @@ fn every_command_keeps_its_bytes() {
             + logs::v14::COMMANDS
             + logs::v16::COMMANDS
             + logs::v17::COMMANDS
-            + logs::v20::COMMANDS,
+            + logs::v20::COMMANDS
+            + logs::v21::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -215,7 +217,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x70..0x80)
         .chain(0x80..0x85)
         .chain(0x90..0x93)
-        .chain([0x09, 0x5e, 0x98, 0x99, 0x9e, 0x9f, 0xa0, 0xa1, 0xa2, 0xb8, 0xb9])
+        .chain([0x09, 0x5e, 0x98, 0x99, 0x9e, 0x9f, 0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xb8, 0xb9])
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }

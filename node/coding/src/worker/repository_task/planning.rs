@@ -3,6 +3,7 @@
 //! They have a workspace and checkpoints like any turn, but no setup, commit or check.
 
 use nexus_agents::repos::{Visits, Workspace};
+use nexus_contract::agents::Run;
 use nexus_domain::RepoId;
 use nexus_domain::command::board::Observation;
 use nexus_domain::limits::team;
@@ -14,6 +15,7 @@ use nexus_rt::boxed;
 
 use super::{Prepared, RepositoryTasks};
 use crate::worker::attempt::{Attempt, TaskError};
+use crate::worker::ending::{Claim, Ending};
 use crate::worker::{plan_prompts, prompt};
 
 /// The number of times that an invalid plan goes back to its agent in one attempt.
@@ -23,10 +25,10 @@ const README_BYTES_MAX: u64 = 64 * 1024;
 const FILE_LIST_CHARS_MAX: usize = 1_000_000;
 
 /// The end of a planning turn.
-enum Ending {
+enum PlanEnding {
     Plan(Proposal),
     /// A question, or a reason for giving up.
-    Unfinished(Outcome, String),
+    Unfinished(Outcome),
     /// An answer without a valid plan, with the cause.
     Invalid(String),
 }
@@ -109,24 +111,26 @@ impl RepositoryTasks {
         &self,
         attempt: &Attempt,
         workspace: &Workspace,
-        first_answer: String,
+        mut run: Run,
     ) -> Result<(), TaskError> {
-        let (repo, mut answer, mut corrections) = (attempt.repo()?, first_answer, 0);
+        let repo = attempt.repo()?;
+        let mut corrections = 0;
         loop {
             // The next turn may resume the session on another machine.
             self.steps.run(attempt, || self.save(attempt, repo)).await?;
-            match self.read_ending(attempt, &answer)? {
-                Ending::Plan(Proposal { comment, subtasks }) => {
+            match self.read_ending(attempt, &run)? {
+                PlanEnding::Plan(Proposal { comment, subtasks }) => {
                     let text = prompt::shortened(&comment, team::OUTPUT_CHARS_MAX);
                     let tokens = self.tokens_used(attempt).await;
                     let proposed = Observation::Proposed { text, subtasks };
                     Box::pin(self.assignments.finish(&attempt.assignment, tokens, proposed)).await;
                     return Ok(());
                 }
-                Ending::Unfinished(outcome, words) => {
-                    return Box::pin(self.submit_words(attempt, repo, outcome, &words)).await;
+                PlanEnding::Unfinished(outcome) => {
+                    let ending = Ending::of(&run);
+                    return Box::pin(self.submit_words(attempt, repo, outcome, &ending)).await;
                 }
-                Ending::Invalid(why) => {
+                PlanEnding::Invalid(why) => {
                     // This ends the assignment at its budget. The next report repeats a lost one.
                     let (tokens, what) = (self.tokens_used(attempt).await, Observation::Progress);
                     self.assignments.report(&attempt.assignment, tokens, what).await.ok();
@@ -135,48 +139,54 @@ impl RepositoryTasks {
                         return Err(TaskError::Permanent(why));
                     }
                     corrections += 1;
-                    answer = Box::pin(self.correct(attempt, workspace, &why)).await?;
+                    run = Box::pin(self.correct(attempt, workspace, &why)).await?;
                 }
             }
         }
     }
 
-    fn read_ending(&self, attempt: &Attempt, answer: &str) -> Result<Ending, TaskError> {
-        if let Some((outcome, words)) = unfinished(answer) {
-            return Ok(Ending::Unfinished(outcome, words));
+    fn read_ending(&self, attempt: &Attempt, run: &Run) -> Result<PlanEnding, TaskError> {
+        let ending = Ending::of(run);
+        if let (outcome @ (Outcome::Question | Outcome::GaveUp), _) = ending.judge(true) {
+            return Ok(PlanEnding::Unfinished(outcome));
         }
-        let plan = match proposal::parse(answer) {
+        let typed = run.ending.as_ref().and_then(|typed| typed.get("subtasks"));
+        let parsed = match typed.filter(|list| list.as_array().is_some_and(|it| !it.is_empty())) {
+            Some(list) => proposal::parse(&serde_json::json!({"subtasks": list}).to_string())
+                .map(|plan| plan.map(|plan| Proposal { comment: ending.words.clone(), ..plan })),
+            None => proposal::parse(&ending.words),
+        };
+        let plan = match parsed {
             Ok(Some(plan)) => plan,
-            Ok(None) if answer.trim_end().ends_with(['?', '？']) => {
-                return Ok(Ending::Unfinished(Outcome::Question, answer.to_owned()));
+            Ok(None) if ending.ends_with_question() => {
+                return Ok(PlanEnding::Unfinished(Outcome::Question));
             }
-            Ok(None) => return Ok(Ending::Invalid("the final message has no plan in JSON".into())),
-            Err(why) => return Ok(Ending::Invalid(why)),
+            Ok(None) => {
+                return Ok(PlanEnding::Invalid("the final message has no plan in JSON".into()));
+            }
+            Err(why) => return Ok(PlanEnding::Invalid(why)),
         };
         let (cluster, project) = (&self.context.cluster, &attempt.assignment.work.project);
         Ok(match cluster.read_local(|view| tasks::check_plan(view, project, &plan.subtasks))? {
-            Ok(_) => Ending::Plan(plan),
-            Err(rejection) => Ending::Invalid(rejection.to_string()),
+            Ok(_) => PlanEnding::Plan(plan),
+            Err(rejection) => PlanEnding::Invalid(rejection.to_string()),
         })
     }
 
-    /// Gives the agent another turn in its session, and returns its answer.
+    /// Gives the agent another turn in its session, and returns its run.
     async fn correct(
         &self,
         attempt: &Attempt,
         workspace: &Workspace,
         why: &str,
-    ) -> Result<String, TaskError> {
-        // The log has learnt the session since the attempt began.
-        let assignment =
-            self.assignments.reload(&attempt.assignment).ok_or(TaskError::Abandoned)?;
-        let attempt = &Attempt { assignment, ..attempt.clone() };
+    ) -> Result<Run, TaskError> {
+        let attempt = &self.agents.reload(attempt)?;
         let request =
             format!("nexus rejected your plan: {why}\nFix that, and send all of it again.");
         let paragraphs = [plan_prompts::planning(), request];
         let start = self.agents.start(attempt, &attempt.folder, attempt.session(), &paragraphs);
         let run = Box::pin(start).await?;
-        Ok(Box::pin(self.follow_run(attempt, attempt.repo()?, workspace, &run)).await?.output)
+        Box::pin(self.follow_run(attempt, attempt.repo()?, workspace, &run)).await
     }
 
     /// Submits the combined answer. After an error, the log lists the subtasks' answers instead.
@@ -184,17 +194,13 @@ impl RepositoryTasks {
     pub(super) async fn submit_combined(
         &self,
         attempt: &Attempt,
-        answer: &str,
+        ending: &Ending,
     ) -> Result<(), TaskError> {
-        if answer.trim().is_empty() || unfinished(answer).is_some() {
+        if ending.words.is_empty() || ending.claim.is_some_and(|claim| claim != Claim::Done) {
             return Err(TaskError::Permanent("the agent gave no combined answer".to_owned()));
         }
-        let answer = prompt::shortened(answer, team::OUTPUT_CHARS_MAX);
-        Box::pin(self.submit_words(attempt, attempt.repo()?, Outcome::Answer, &answer)).await
+        let words = prompt::shortened(&ending.words, team::OUTPUT_CHARS_MAX);
+        let ending = Ending { words, ..ending.clone() };
+        Box::pin(self.submit_words(attempt, attempt.repo()?, Outcome::Answer, &ending)).await
     }
-}
-
-/// Returns the outcome and the words of an agent that asks a question or gives up.
-fn unfinished(answer: &str) -> Option<(Outcome, String)> {
-    prompt::stated_outcome(answer).filter(|(outcome, _)| *outcome != Outcome::Result)
 }

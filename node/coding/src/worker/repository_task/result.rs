@@ -1,41 +1,46 @@
 //! Turns the end of a turn into a checked result, an answer, a question, or a reason for giving up.
 
 use futures::{FutureExt as _, TryFutureExt as _};
-use nexus_agents::repos::{Committed, Isolation, Message, Pulled, Workspace};
+use nexus_agents::repos::{Committed, Isolation, Message, Pulled, Workspace, state_folder};
 use nexus_agents::runs::Fence;
 use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
-use nexus_domain::tasks::{Outcome, Remarks};
+use nexus_domain::tasks::{Outcome, Remarks, Shortfall};
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_repos::{blocking, refused_hosts_note, without_references};
 
 use super::{Commit, RepositoryTasks, warnings};
-use crate::worker::assignments::has_outcomes;
+use crate::worker::assignments::{has_outcomes, storable};
 use crate::worker::attempt::{Attempt, TaskError, evidence};
+use crate::worker::ending::{Claim, Ending, unfinished_sentence};
 use crate::worker::prompt;
 
+/// The file which shows that an agent was told of its work outside the commit.
+const TOLD_FILE: &str = "told-of-other-work";
+
 /// The end of a turn, as it is submitted.
-struct Ending<'a> {
+struct Judged<'a> {
     outcome: Outcome,
-    answer: &'a str,
+    shortfall: Option<Shortfall>,
+    ending: &'a Ending,
     commit: Commit,
     check: Option<Check>,
 }
 
 impl RepositoryTasks {
-    /// Submits the workspace with the agent's answer. Only a result is committed and checked.
+    /// Submits the workspace with the agent's answer. The files of an agent that asks, waits or
+    /// gives up stay in the checkpoint.
     pub(super) async fn finish(
         &self,
         attempt: &Attempt,
         repo: &RepoId,
-        answer: &str,
+        ending: &Ending,
     ) -> Result<(), TaskError> {
         let steps = &self.steps;
-        let mut stated = prompt::stated_outcome(answer).filter(|(outcome, _)| {
-            *outcome != Outcome::Result && has_outcomes(&self.context.cluster)
-        });
-        if let Some(message) = prompt::commit_message(answer) {
+        let mut stated = Some(ending.judge(true).0)
+            .filter(|outcome| *outcome != Outcome::Result && has_outcomes(&self.context.cluster));
+        if let Some(message) = &ending.commit_message {
             steps.run(attempt, || self.choose_message(attempt, repo, message)).await?;
         }
         match steps.run(attempt, || self.save(attempt, repo)).await {
@@ -50,13 +55,17 @@ impl RepositoryTasks {
             }
             saved => saved?,
         }
-        if let Some((outcome, answer)) = &stated {
+        if stated.is_some() && self.agents.may_wait(attempt, ending)? {
+            let report = Report::AwaitsAnswer { text: ending.words.clone() };
+            let tokens = self.tokens_used(attempt).await;
+            return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
+        }
+        if let Some(outcome) = stated {
             let pause = || self.repos.checks.pause_if_setup_is_broken(repo).err_into().boxed();
             steps.run(attempt, pause).await?;
-            // The unfinished work stays in the checkpoint.
-            return Box::pin(self.submit_words(attempt, repo, *outcome, answer)).await;
+            return Box::pin(self.submit_words(attempt, repo, outcome, ending)).await;
         }
-        Box::pin(self.submit_files(attempt, repo, answer)).await
+        Box::pin(self.submit_files(attempt, repo, ending)).await
     }
 
     /// Submits an answer without any files.
@@ -65,12 +74,12 @@ impl RepositoryTasks {
         attempt: &Attempt,
         repo: &RepoId,
         outcome: Outcome,
-        answer: &str,
+        ending: &Ending,
     ) -> Result<(), TaskError> {
         let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
         let commit = Commit { id: base.clone(), base, notes: Vec::new() };
-        let ending = Ending { outcome, answer, commit, check: None };
-        self.steps.run(attempt, || self.submit(attempt, repo, &ending)).await
+        let judged = Judged { outcome, shortfall: None, ending, commit, check: None };
+        self.steps.run(attempt, || self.submit(attempt, repo, &judged)).await
     }
 
     /// Commits the workspace, checks the commit, and submits it.
@@ -78,7 +87,7 @@ impl RepositoryTasks {
         &self,
         attempt: &Attempt,
         repo: &RepoId,
-        answer: &str,
+        ending: &Ending,
     ) -> Result<(), TaskError> {
         let steps = &self.steps;
         let committed = steps.run(attempt, || self.commit(attempt, repo)).await?;
@@ -86,7 +95,8 @@ impl RepositoryTasks {
         let commit = match committed {
             Committed::Done { base, commit, notes } => Commit { base, id: commit, notes },
             Committed::Refused(why) | Committed::RefusedByHook(why) => {
-                let why = prompt::refusal_with_answer(&nexus_rt::secrets::redact(&why), answer);
+                let why =
+                    prompt::refusal_with_answer(&nexus_rt::secrets::redact(&why), &ending.words);
                 let task = attempt.assignment.task.id;
                 let why = if is_by_hook {
                     nexus_node_repos::hook_refusal(task, &why)
@@ -100,16 +110,49 @@ impl RepositoryTasks {
         };
         steps.run(attempt, || self.save(attempt, repo)).await?;
         steps.run(attempt, || self.require_whole_result(attempt, repo, &commit)).await?;
-        let (outcome, check) = if commit.id != commit.base {
-            let commits = [&commit.base, &commit.id];
-            (Outcome::Result, steps.run(attempt, || self.check(attempt, repo, commits)).await?)
-        } else if answer.trim_end().ends_with(['?', '？']) {
-            (Outcome::Question, None)
-        } else {
-            (Outcome::Answer, None)
+        let has_changes = commit.id != commit.base;
+        let (outcome, shortfall) = match ending.judge(has_changes) {
+            // The cluster is too old for a question, or its checkpoint has failed.
+            (Outcome::Question | Outcome::GaveUp, _) if has_changes => {
+                (Outcome::Result, Some(Shortfall::Partial))
+            }
+            judged => judged,
         };
-        let ending = Ending { outcome, answer, commit, check };
-        steps.run(attempt, || self.submit(attempt, repo, &ending)).await
+        if outcome == Outcome::Answer
+            && let Some(why) = steps.run(attempt, || self.misplaced_work(attempt, repo)).await?
+        {
+            let why = prompt::refusal_with_answer(&why, &ending.words).into();
+            let report = Report::NotCommitted { why };
+            let tokens = self.tokens_used(attempt).await;
+            return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
+        }
+        // A passed check would make partial work look finished. The merge queue checks it.
+        let check = if has_changes && ending.claim != Some(Claim::Partial) {
+            steps.run(attempt, || self.check(attempt, repo, [&commit.base, &commit.id])).await?
+        } else {
+            None
+        };
+        let judged = Judged { outcome, shortfall, ending, commit, check };
+        steps.run(attempt, || self.submit(attempt, repo, &judged)).await
+    }
+
+    /// Returns the reason to give a task back, once, if all its work is outside the commit.
+    async fn misplaced_work(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+    ) -> Result<Option<String>, TaskError> {
+        let workspace = self.workspace(attempt, repo).await?;
+        let outside = blocking(&self.context.jobs, move || workspace.work_outside()).await?;
+        let marker = state_folder(&attempt.folder).join(TOLD_FILE);
+        let is_new = !outside.is_empty() && std::fs::File::create_new(marker).is_ok();
+        Ok(is_new.then(|| {
+            format!(
+                "the task's folder has no changes, but there is work in {}: bring it into the \
+                 folder if it belongs to the task",
+                outside.join(", ")
+            )
+        }))
     }
 
     async fn choose_message(
@@ -214,9 +257,9 @@ impl RepositoryTasks {
         &self,
         attempt: &Attempt,
         repo: &RepoId,
-        ending: &Ending<'_>,
+        judged: &Judged<'_>,
     ) -> Result<(), TaskError> {
-        let Ending { outcome, answer, commit, check } = ending;
+        let Judged { outcome, ending, commit, check, .. } = judged;
         let replica = self.repos.replicas.open(repo).await?;
         let (base, id) = (commit.base.clone(), commit.id.clone());
         let compare = move || {
@@ -233,12 +276,13 @@ impl RepositoryTasks {
                 format!("The changes are on the branch task/{}.", attempt.assignment.task.id)
             }
             Outcome::Answer => "No files were changed.".to_owned(),
-            Outcome::Question => "The agent has a question.".to_owned(),
-            Outcome::GaveUp => "The agent gave up.".to_owned(),
+            Outcome::Question | Outcome::GaveUp => {
+                unfinished_sentence(*outcome).unwrap_or_default().to_owned()
+            }
         }];
         sentences.extend(commit.notes.iter().cloned());
         let mut remarks =
-            Some(Box::pin(self.remarks(attempt, repo, ending, &changes.files)).await?);
+            Some(Box::pin(self.remarks(attempt, repo, judged, &changes.files)).await?);
         if let Some(remarks) = remarks.take_if(|_| !has_outcomes(&self.context.cluster)) {
             sentences.extend(remarks.warnings);
         }
@@ -248,7 +292,7 @@ impl RepositoryTasks {
             result: self.repos.replicas.publish_for(task, repo, &commit.id, None).await?,
             check: check.clone(),
             text: sentences.join(" "),
-            evidence: evidence(answer, &changes.files, changes.diff),
+            evidence: evidence(&ending.words, &changes.files, changes.diff),
             remarks,
             change,
         };
@@ -260,7 +304,7 @@ impl RepositoryTasks {
         &self,
         attempt: &Attempt,
         repo: &RepoId,
-        ending: &Ending<'_>,
+        judged: &Judged<'_>,
         files: &[String],
     ) -> Result<Remarks, TaskError> {
         let (checks, environments) = (&self.repos.checks, &self.repos.environments);
@@ -270,7 +314,7 @@ impl RepositoryTasks {
         let allowed = environments.rules(repo).unwrap_or_default().hosts;
         refused_hosts.retain(|host| !allowed.contains(host));
         let (replica, files) = (self.repos.replicas.open(repo).await?, files.to_vec());
-        let (base, id) = (ending.commit.base.clone(), ending.commit.id.clone());
+        let (base, id) = (judged.commit.base.clone(), judged.commit.id.clone());
         let inspect = move || {
             let outside = workspace.work_outside()?;
             let mut found = warnings::of_changes(&replica, [&base, &id], &files, &commands)?;
@@ -278,21 +322,23 @@ impl RepositoryTasks {
             found.extend(warnings::listing(warnings::ONE_SIDED, &workspace.one_sided_files()?));
             Ok(found)
         };
-        let mut warnings = blocking(&self.context.jobs, inspect).await?;
-        if matches!(ending.outcome, Outcome::Question | Outcome::GaveUp) {
+        let mut warnings = judged.ending.all_warnings(judged.shortfall);
+        warnings.extend(blocking(&self.context.jobs, inspect).await?);
+        if matches!(judged.outcome, Outcome::Question | Outcome::GaveUp) {
             let changed = self.code(attempt)?.checkpoint.map(|it| it.changed).unwrap_or_default();
             warnings.extend(warnings::listing("Unfinished changes", &changed));
         }
-        if ending.check.as_ref().is_some_and(|check| check.flake.is_some()) {
+        if judged.check.as_ref().is_some_and(|check| check.flake.is_some()) {
             warnings.push(warnings::FLAKY_CHECK.to_owned());
         }
-        if ending.check.is_some()
+        if judged.check.is_some()
             && environments.isolation(repo, None)? == Isolation::Sandbox
             && checks.baseline(repo, true).await?.failed_in_sandbox.is_some()
         {
             warnings.push(warnings::UNCONFINED_CHECK.to_owned());
         }
-        Ok(Remarks { outcome: ending.outcome, warnings, refused_hosts })
+        let shortfall = storable(&self.context.cluster, judged.shortfall);
+        Ok(Remarks { outcome: judged.outcome, warnings, refused_hosts, shortfall })
     }
 
     pub(super) async fn tokens_used(&self, attempt: &Attempt) -> Option<u64> {

@@ -1,13 +1,15 @@
 //! Resolves the names of invitees, and the tool `invite_to_meeting`.
 
+use nexus_contract::agents::AgentKind;
 use nexus_contract::meetings::{InviteInput, InviteOutput};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing, Reason};
 use nexus_domain::command::meetings::Invitees;
 use nexus_domain::limits::NAME_CHARS_MAX;
 use nexus_domain::limits::moderation::INVITEES_MAX;
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Fault, MeetingCommand, Read, conversations, meetings, people, profiles};
+use nexus_domain::{Fault, MeetingCommand, Read, Rule, conversations, meetings, people, profiles};
 use nexus_node_coding::Replies;
+use nexus_node_core::caller::Caller;
 use nexus_node_core::{Call, Context, ToolResult};
 use nexus_node_format::join_names;
 
@@ -21,7 +23,7 @@ pub(crate) async fn invite(
     InviteInput { meeting_id: id, with, remove }: InviteInput,
 ) -> ToolResult {
     let invitees = invitees(context, replies, call, &id, &with).await?;
-    let removed = resolve(context, &id, "remove", &remove).await?;
+    let removed = resolve(context, &id, "remove", &remove, |_| false).await?;
     let change = MeetingCommand::ChangeMembers { meeting: id.clone(), invitees, removed };
     super::propose(context, call, &id, change).await?;
     let (meeting, marks) = super::meeting(context, &id).await?;
@@ -36,26 +38,38 @@ pub(super) async fn invitees(
     meeting: &str,
     names: &[String],
 ) -> Result<Invitees, ApiError> {
-    let caller = &call.require_caller()?.id;
-    let ids = resolve(context, meeting, "with", names).await?;
+    let Caller { id: caller, cwd, .. } = call.require_caller()?;
+    let cluster = &context.cluster;
+    let may_use_installed = !cwd.is_empty()
+        && cluster.read_local(|view| Rule::MembersNeedNoProfile.holds_in(view)).unwrap_or(false);
+    let is_installed = |name: &str| may_use_installed && replies.is_installed_agent(name);
+    let ids = resolve(context, meeting, "with", names, is_installed).await?;
+    let lacks_profile = |name: &str| {
+        cluster.read_local(|view| profiles::profile(view, name)).is_ok_and(|found| found.is_none())
+    };
+    let mut profile_names = ids.iter().filter_map(|id| id.caller_kind().profile());
+    let folder =
+        profile_names.any(|name| lacks_profile(name) && is_installed(name)).then(|| cwd.clone());
     let allowed = if people::is_person(caller) { Ok(()) } else { replies.check_agent(caller) };
     match allowed {
         Err(why) if ids.iter().any(|id| id.caller_kind().is_profile()) => {
             Err(ApiError::because(Reason::NotAllowed, why).with_field("with"))
         }
-        allowed => Ok(Invitees { ids, may_start: allowed.is_ok() }),
+        allowed => Ok(Invitees { ids, may_start: allowed.is_ok(), folder }),
     }
 }
 
 /// The ids that a name may mean, each with an address that means only that one.
 type Matches = Result<Vec<(String, String)>, Fault>;
 
-/// Returns the one id for each name, without duplicates.
+/// Returns the one id for each name, without duplicates. A name that means nobody else may be that
+/// of an installed agent.
 async fn resolve(
     context: &Context,
     meeting: &str,
     field: &'static str,
     given: &[String],
+    is_installed: impl Fn(&str) -> bool + Sync,
 ) -> Result<Vec<String>, ApiError> {
     let words = given.iter().flat_map(|list| list.split([',', '，', ' ']));
     let names = words.map(|name| name.trim().trim_start_matches('@'));
@@ -78,7 +92,11 @@ async fn resolve(
                 let text = format!("task {} has finished, and its workspace is gone", task.id);
                 return Ok(Err(ApiError::of_field(ErrorCode::Conflict, field, text)));
             }
-            match find(view, meeting, name)?.as_slice() {
+            let mut found = find(view, meeting, name)?;
+            if found.is_empty() && is_installed(&name.to_lowercase()) {
+                found.push((profiles::id_of(&name.to_lowercase()), String::new()));
+            }
+            match found.as_slice() {
                 [(id, _)] if ids.contains(id) => {}
                 [(id, _)] => ids.push(id.clone()),
                 [] => return unknown(view, field, name).map(Err),
@@ -133,6 +151,12 @@ fn unknown(state: &dyn Read, field: &'static str, name: &str) -> Result<ApiError
     if !ended.is_empty() {
         let hint = format!("start it again, or name it by its id: {}", ended.join(" or "));
         return Ok(error(format!("{name} has ended")).with_hint(Hint::text(hint)));
+    }
+    if name.to_lowercase().parse::<AgentKind>().is_ok() && field == "with" {
+        let hint = "to start an installed Claude Code or Codex, run `nexus meeting` in a folder on \
+                    its machine, once all machines are upgraded";
+        let text = format!("no agent, person or profile is named {name:?}");
+        return Ok(error(text).with_hint(Hint::text(hint)));
     }
     let peers = participants(state, None)?;
     let profiles = profiles::all(state)?;

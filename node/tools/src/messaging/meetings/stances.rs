@@ -7,9 +7,9 @@
 use nexus_contract::meetings::{Opinion, StanceInput, StanceOutput};
 use nexus_contract::{ApiError, Listing};
 use nexus_domain::command::meetings as command;
-use nexus_domain::meetings::{self, Approvals, StanceNote};
+use nexus_domain::meetings::{self, Approvals, StanceNote, Step};
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, MeetingCommand, Reply};
+use nexus_domain::{Command, Fault, MeetingCommand, Read, Reply, chat};
 use nexus_node_core::caller::display_name;
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::{AfterWrite, Call, Context, ToolResult};
@@ -32,6 +32,7 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
         opinion,
         note: note.clone(),
     };
+    context.presence.flush_meeting_marks().await;
     let committed = context.propose(call, Command::Meeting(stance_command)).await;
     let committed =
         committed.map_err(|error| explain_stance_error(error, &meeting_id, message_id))?;
@@ -60,21 +61,44 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
     let is_dropped = is_in_seat && opinion == command::Opinion::Object && draft != message_id;
     let is_open = decision == 0 && !is_dropped;
     let name_of = |id: &str| display_name(context, id);
-    let undecided =
-        is_open.then(|| reasons::undecided(&found, draft == message_id, name_of)).flatten();
+    let standing = |view: &nexus_raft::View<'_>| standing(view, &meeting_id, &caller.id, &found);
+    let (may_draft, missed) = context.cluster.read_local(standing).map_err(errors::read_failed)?;
+    let undecided = is_open
+        .then(|| reasons::undecided(&found, draft == message_id, may_draft, name_of))
+        .flatten();
     marks.stamp(&StanceOutput {
         ok: true,
         meeting_id,
         message_id,
         stance,
         current_proposal_id: (draft != 0).then_some(draft),
-        counted,
-        uncounted: reasons::uncounted(caller.client),
+        counted: counted && missed.is_none(),
+        uncounted: missed.or_else(|| reasons::uncounted(caller.client)),
         approvals: view::approvals(&found, undecided),
         // After a decision by the user's seat, the meeting continues without a draft.
         decided: decision != 0 && draft != 0,
         decision_id: (decision != 0).then_some(decision),
     })
+}
+
+/// Returns whether a member is the one to post another draft, and the message of a person that
+/// its endorsement has missed.
+fn standing(
+    state: &dyn Read,
+    id: &str,
+    member: &str,
+    found: &Approvals,
+) -> Result<(bool, Option<String>), Fault> {
+    let Some(meeting) = meetings::meeting(state, id)? else { return Ok((true, None)) };
+    let step = meeting.agenda.as_ref().map(|agenda| &agenda.step);
+    let may_draft =
+        step.is_none_or(|step| matches!(step, Step::Drafting { by, .. } if by == member));
+    let missed = match meeting.person_message.filter(|_| found.stale.iter().any(|it| it == member))
+    {
+        Some(number) => chat::after(state, &meeting.room(), number.saturating_sub(1), 1)?.pop(),
+        None => None,
+    };
+    Ok((may_draft, missed.as_ref().map(reasons::missed_message)))
 }
 
 /// Adds the field to an error, which is either about the meeting or about the proposal in it.
@@ -152,6 +176,7 @@ mod tests {
             objections: vec![remark("c", "no")],
             reservations: vec![remark("a", "if"), remark("d", "but")],
             seat: None,
+            stale: Vec::new(),
         }
     }
 

@@ -160,7 +160,9 @@ fn undecided(
         let member = members.iter().find(|member| member.id == id);
         member.and_then(|member| member.name.clone()).unwrap_or_else(|| id.to_owned())
     };
-    (meeting.phase == Phase::Active).then(|| reasons::undecided(draft, true, name_of)).flatten()
+    (meeting.phase == Phase::Active)
+        .then(|| reasons::undecided(draft, true, meeting.agenda.is_none(), name_of))
+        .flatten()
 }
 
 /// Converts remarks. Each note is shown in full or not at all.
@@ -260,11 +262,13 @@ mod tests {
             kept_until: 0,
             ended_tick: None,
             agenda: None,
+            person_message: None,
             seat: None,
         };
         let notes = |note: &str| vec![StanceNote { id: "mcp-1".into(), note: note.into() }];
         let proposal = meetings::Approvals {
             has_invitee: false,
+            stale: Vec::new(),
             message_id: 2,
             author: "codex:a".into(),
             approvers_version: 3,

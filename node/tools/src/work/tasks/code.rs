@@ -84,7 +84,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
             .and_then(|pull| Some(pull.problem.as_ref()?.text.clone())),
         message: row.change.as_ref().map(|change| change.message.clone()),
         approved_commit: row.approved.as_ref().map(|approved| approved.commits.result.0.clone()),
-        hold: row.hold.as_ref().map(hold),
+        hold: row.hold.as_ref().and_then(hold),
         stacked_on: row.stacked_on.map(|id| id.to_string()),
         purged_at: row.purged_at.map(time::text),
         rescued: row.rescued.iter().map(|(branch, _)| branch.clone()).collect(),
@@ -105,21 +105,27 @@ fn tasks_ahead(state: &dyn Read, queue: &[TaskId], task: TaskId) -> Result<Optio
     Ok(Some(ahead))
 }
 
-fn hold(row: &tasks::Hold) -> Hold {
+/// Converts a hold on the change. A wait for an answer is shown as the reason for waiting.
+fn hold(row: &tasks::Hold) -> Option<Hold> {
     let (kind, commit, task) = match row {
         tasks::Hold::RedBase(commit) => (HoldKind::RedBase, Some(commit.0.clone()), None),
         tasks::Hold::Conflict(task) => (HoldKind::Conflict, None, Some(task.to_string())),
+        tasks::Hold::Answer => return None,
         tasks::Hold::Consent => (HoldKind::Consent, None, None),
         tasks::Hold::Dependency(task) => (HoldKind::Dependency, None, Some(task.to_string())),
     };
-    Hold { kind, commit, task }
+    Some(Hold { kind, commit, task })
 }
 
 /// Returns a task's latest check. Finding it reads the task's history, so lists leave it out.
 pub(super) fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault> {
-    // The check of an earlier result says nothing about a question.
+    // The check of an earlier result says nothing about a question or partial work.
     let work = tasks::task(state, task)?.and_then(|task| task.work);
-    if work.is_some_and(|work| work.outcome() != tasks::Outcome::Result) {
+    if work.is_some_and(|work| {
+        let is_unchecked = work.stage == tasks::Stage::Review
+            && work.shortfall() == Some(tasks::Shortfall::Partial);
+        work.outcome() != tasks::Outcome::Result || is_unchecked
+    }) {
         return Ok(None);
     }
     Ok(tasks::last_check(state, task)?.map(check_view))

@@ -123,5 +123,7 @@ fn step_kind(kind: tasks::StepKind) -> StepKind {
         tasks::StepKind::Landed => StepKind::Landed,
         tasks::StepKind::Rescued => StepKind::Rescued,
         tasks::StepKind::Reviewed => StepKind::Reviewed,
+        tasks::StepKind::Waited => StepKind::Waited,
+        tasks::StepKind::Heard => StepKind::Heard,
     }
 }

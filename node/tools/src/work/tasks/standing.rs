@@ -5,7 +5,9 @@ use nexus_contract::CallerId as _;
 use nexus_contract::board::Situation;
 use nexus_contract::tasks::ASSIGNEE;
 use nexus_domain::command::repos::LandMode;
-use nexus_domain::tasks::{self, Outcome, PauseCause, Phase, Stage, Task, Workflow};
+use nexus_domain::tasks::{
+    self, Hold, Outcome, PauseCause, Phase, Shortfall, Stage, Task, Workflow,
+};
 use nexus_domain::{Fault, people, repos};
 
 use super::{BoardView, from_metadata};
@@ -93,9 +95,13 @@ pub(super) fn situation(
     }
     let work = task.work.as_ref();
     let phase = work.and_then(Workflow::phase);
+    let shortfall = work.and_then(Workflow::shortfall);
     let has_subtasks =
         work.and_then(|it| it.breakdown.as_ref()).is_some_and(|it| !it.subtasks.is_empty());
     Ok(match task.stage() {
+        Stage::Waiting if work.and_then(Workflow::hold) == Some(&Hold::Answer) => {
+            Situation::Waiting
+        }
         Stage::Waiting | Stage::Merging if work.and_then(Workflow::hold).is_some() => {
             Situation::OnHold
         }
@@ -109,6 +115,8 @@ pub(super) fn situation(
         Stage::InProgress if phase == Some(Phase::Combining) => Situation::Summarizing,
         Stage::InProgress => Situation::InProgress,
         Stage::Review if phase == Some(Phase::Proposed) => Situation::PlanProposed,
+        Stage::Review if shortfall == Some(Shortfall::Partial) => Situation::PartlyDone,
+        Stage::Review if shortfall == Some(Shortfall::Unclear) => Situation::UnclearEnding,
         Stage::Review => match work.map(Workflow::outcome).unwrap_or_default() {
             Outcome::Result => Situation::InReview,
             Outcome::Answer => Situation::Answered,
@@ -152,6 +160,8 @@ fn party(state: &BoardView<'_>, task: &Task, situation: Situation) -> Result<Par
         }
         Situation::PlanProposed
         | Situation::InReview
+        | Situation::PartlyDone
+        | Situation::UnclearEnding
         | Situation::Answered
         | Situation::Question
         | Situation::GaveUp => work.map(|work| reviewer(state, work)).transpose()?,

@@ -1,5 +1,6 @@
 //! Converts the parts of tasks from the state's types to the contract's.
 
+use nexus_contract::board::Wait;
 use nexus_contract::board::{
     Action, Code, NextStep, Placement, Promise, PullRequestState, Risk, Situation, Stage, Work,
 };
@@ -146,6 +147,9 @@ pub fn describe(task: &Task) -> String {
             return nexus_node_format::schedules::describe(task).unwrap_or_default();
         }
         Situation::PullRequestOpen => return describe_pull_request(task),
+        Situation::Waiting if matches!(work.waiting_for.as_deref(), Some(Wait::Answer { .. })) => {
+            "is paused".to_owned()
+        }
         Situation::NeedsApproval | Situation::Waiting => "has not started".to_owned(),
         Situation::SubtasksRunning if stage == Stage::Waiting => "has a confirmed plan".to_owned(),
         Situation::ToDo
@@ -164,6 +168,8 @@ pub fn describe(task: &Task) -> String {
         }
         Situation::PlanProposed => format!("waits for {approver} to confirm its plan"),
         Situation::InReview => format!("waits for {approver} to approve it"),
+        Situation::PartlyDone => format!("waits for {approver}, and is only partly done"),
+        Situation::UnclearEnding => format!("waits for {approver}, and may be unfinished"),
         Situation::Answered => format!("has an answer for {approver}, and no changes"),
         Situation::Question => format!("has a question for {approver}"),
         Situation::GaveUp => format!("waits for {approver}, because its agent gave up"),

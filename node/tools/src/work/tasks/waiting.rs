@@ -45,6 +45,10 @@ fn convert(state: &dyn Read, work: &Workflow, waiting: Waiting) -> Result<Wait, 
             let stacked = work.change.as_ref().is_some_and(|change| change.is_stacked);
             Wait::Dependencies { tasks: ids(open), stacked }
         }
+        Waiting::Answer(ids) => {
+            let names = ids.iter().map(|id| nexus_domain::people::address_of(state, id));
+            Wait::Answer { from: names.collect::<Result<_, _>>()? }
+        }
         Waiting::Subtasks(open) => Wait::Subtasks { tasks: ids(open) },
         Waiting::ParentBudget(parent) => Wait::ParentBudget { task: parent.to_string() },
         Waiting::Occurrence(other) => Wait::ScheduleBusy { task: other.to_string() },
@@ -116,7 +120,7 @@ fn held(state: &dyn Read, work: &Workflow) -> Result<Option<LandingWait>, Fault>
             let stage = super::view::stage(stage);
             Some(LandingWait::Dependency { task: other.to_string(), stage })
         }
-        Some(Hold::Consent) | None => {
+        Some(Hold::Consent | Hold::Answer) | None => {
             let dropped = work.code.as_ref().filter(|code| code.is_dropped());
             let commit = dropped.and_then(|code| code.landed.clone());
             commit.map(|commit| LandingWait::Dropped { commit: commit.0 })

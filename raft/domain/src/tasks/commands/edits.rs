@@ -10,6 +10,7 @@ use crate::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Read;
+use crate::tasks::model::Hold;
 use crate::tasks::model::{Stage, Step, StepKind};
 use crate::tasks::queries::{briefs, lookup, priorities};
 use crate::tasks::schedules;
@@ -236,6 +237,9 @@ pub(super) fn comment(
         )
     {
         update.work.has_new_comment = Some(true);
+        if update.work.hold() == Some(&Hold::Answer) {
+            timers::schedule_release(context)?;
+        }
     }
     notifications::notify_commented(context, &update, &step)?;
     let mut open = lookup::subtasks(context.state, &update.work)?;

@@ -9,7 +9,7 @@ use crate::tasks::landing::{batches, commits, holds, queue, result_checks};
 use crate::tasks::model::{Action, CodeChange, Hold, Outcome, Stage, StepDetail, StepKind};
 use crate::tasks::queries::whereabouts;
 use crate::tasks::review::submissions;
-use crate::tasks::scheduling::failover;
+use crate::tasks::scheduling::{failover, peer_waits};
 use crate::tasks::updates::task_update::{self, TaskUpdate, code_of};
 use crate::tasks::updates::{lifecycle, timers};
 use crate::tasks::validation::settings;
@@ -100,6 +100,7 @@ fn from_worker(
                 code.is_handed_over = true;
             }
         }
+        Report::AwaitsAnswer { text } => peer_waits::begin(context, update, text)?,
         Report::NeedsPerson { why } => update.escalate(context, why)?,
         Report::Landed { .. }
         | Report::Conflict { .. }

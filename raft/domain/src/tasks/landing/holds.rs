@@ -1,5 +1,5 @@
-//! Holds: a task waits for a failing branch, a conflict, a dependency or consent, and resumes by
-//! itself.
+//! Holds: a task waits for a failing branch, a conflict, a dependency, consent or an answer, and
+//! resumes by itself.
 //!
 //! A hold needs no command to end. Any change of a repository or a task's stage sets a timer, whose
 //! entry compares the holds with the state, a few at a time. A second timer does the same for the
@@ -18,7 +18,7 @@ use crate::tasks::landing::queue;
 use crate::tasks::model::{Hold, Stage, StepKind, Workflow};
 use crate::tasks::queries::indexes::Group;
 use crate::tasks::queries::{lookup, routing, stacks};
-use crate::tasks::scheduling::scheduler;
+use crate::tasks::scheduling::{peer_waits, scheduler};
 use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::updates::{notifications, queue_order, saving};
 use crate::wording::ChangeText;
@@ -96,6 +96,7 @@ pub(crate) fn release_of(state: &dyn Read, work: &Workflow) -> Result<Option<Rel
     let lasts = match hold {
         Hold::Conflict(first) => return release_after(state, *first),
         Hold::Dependency(needed) => blocker.is_some_and(|(id, _)| id == *needed),
+        Hold::Answer => peer_waits::lasts(state, work)?,
         Hold::Consent => routing::needs_hold(state, work)?,
         Hold::RedBase(commit) => repos::repository(state, &code.repo)?.is_some_and(|repo| {
             repo.settings_revision == code.tracking.as_ref().and_then(|it| it.settings_revision)
@@ -128,6 +129,9 @@ pub(crate) fn resume(
 ) -> Result<(), CommandError> {
     if update.work.stage == Stage::Merging {
         return hold_for_dependency(context, update);
+    }
+    if update.work.hold() == Some(&Hold::Answer) {
+        return Ok(peer_waits::end(context, update)?);
     }
     let code = code_of(update)?;
     code.must_merge_head = true;

@@ -150,6 +150,7 @@ pub(crate) fn report(
         | Report::Publishing { .. }
         | Report::Decided { .. }
         | Report::FollowedUp { .. }
+        | Report::AwaitsAnswer { .. }
         | Report::NotCommitted { .. } => Err(update.conflict("no agent works on it").into()),
     }
 }

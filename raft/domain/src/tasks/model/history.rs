@@ -165,6 +165,12 @@ pub enum StepKind {
     /// A first review ended without sending the task back. State version 11.
     #[n(45)]
     Reviewed,
+    /// The agent has ended its turn to wait for an answer. State version 21, as is the next.
+    #[n(46)]
+    Waited,
+    /// That wait has ended with a message.
+    #[n(47)]
+    Heard,
 }
 
 impl StepKind {

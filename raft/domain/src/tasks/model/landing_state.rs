@@ -48,6 +48,9 @@ pub enum Hold {
     /// No machine that could merge the task consents to it. State version 16.
     #[n(3)]
     Consent,
+    /// The task's agent has asked another agent or a person. State version 21.
+    #[n(4)]
+    Answer,
 }
 
 /// The state of a pull request.
@@ -186,6 +189,9 @@ impl Workflow {
     pub fn words(&self) -> &'static str {
         if self.stage == Stage::Waiting && matches!(self.hold(), Some(Hold::RedBase(_))) {
             return "is waiting for the check to pass on its target branch";
+        }
+        if self.hold() == Some(&Hold::Answer) {
+            return "is waiting for the answer to its agent's question";
         }
         self.stage.words()
     }

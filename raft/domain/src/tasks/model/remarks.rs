@@ -38,6 +38,18 @@ impl Outcome {
     }
 }
 
+/// The reason why a result or an answer does not count as finished work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Shortfall {
+    /// The agent says that it has done only a part.
+    #[n(0)]
+    Partial,
+    /// The agent did not say how its turn has ended, although it was asked again.
+    #[n(1)]
+    Unclear,
+}
+
 /// The outcome of a turn, and warnings about its result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Remarks {
@@ -50,9 +62,18 @@ pub struct Remarks {
     /// The hosts that the sandbox did not let the task reach.
     #[n(2)]
     pub refused_hosts: Vec<String>,
+    /// Present if the work may be unfinished. State version 21.
+    #[n(3)]
+    pub shortfall: Option<Shortfall>,
 }
 
 impl Workflow {
+    /// Returns why the latest submission does not count as finished work.
+    #[must_use]
+    pub fn shortfall(&self) -> Option<Shortfall> {
+        self.code.as_ref()?.remarks.as_ref()?.shortfall
+    }
+
     /// Returns the outcome of the latest submission.
     #[must_use]
     pub fn outcome(&self) -> Outcome {

@@ -25,7 +25,7 @@ pub const TRANSITIONS: &[Transition] = &[
     Transition {
         from: &[Unconfirmed, Ready, InProgress, Review, Merging, Escalated, Done],
         to: Waiting,
-        cause: "needs another task",
+        cause: "needs another task or an answer",
     },
     Transition { from: &[Waiting], to: Ready, cause: "dependencies done" },
     Transition {

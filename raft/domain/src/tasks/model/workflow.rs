@@ -138,6 +138,26 @@ pub struct Workflow {
     /// True if a person has commented since the agent's latest turn was assigned. State version 17.
     #[n(39)]
     pub has_new_comment: Option<bool>,
+    /// The waits of its started agent for answers, since the last submission. State version 21.
+    #[n(40)]
+    pub waits: Option<Box<PeerWaits>>,
+}
+
+/// The waits of a task's agent for other agents or people.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PeerWaits {
+    /// The agent that has asked. After a failover, the task may have another owner.
+    #[n(0)]
+    pub agent: String,
+    /// The number of waits.
+    #[n(1)]
+    pub count: u32,
+    /// The agent's next prompt has the messages of its inbox after this number.
+    #[n(2)]
+    pub after: u64,
+    /// The number of the last of these messages.
+    #[n(3)]
+    pub upto: u64,
 }
 
 impl Workflow {
@@ -212,6 +232,7 @@ impl Workflow {
         self.stage.is_submitted()
             && !self.awaits_check()
             && self.outcome() == Outcome::Result
+            && (self.shortfall().is_none() || self.stage == Stage::Merging)
             && self.code.as_ref().is_some_and(|code| code.result.is_some())
     }
 

@@ -14,7 +14,7 @@ use crate::tasks::queries::routing::{self, Gate};
 use crate::tasks::queries::{
     lookup, mergers, occurrences, open_agents, plan_steps, reviewers, stacks, whereabouts,
 };
-use crate::{NodeId, TaskId, cluster, conversations, repos};
+use crate::{NodeId, TaskId, cluster, conversations, questions, repos};
 
 /// The reason why a task makes no progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub enum Waiting {
     Confirmation,
     /// These dependencies are not done.
     Dependencies(Vec<TaskId>),
+    /// The task's agent waits for an answer from one of these agents or people.
+    Answer(Vec<String>),
     /// The task is a parent, and these subtasks are not finished.
     Subtasks(Vec<TaskId>),
     /// This parent has used up its token budget.
@@ -99,6 +101,11 @@ pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fau
     if let Some(hold) = work.hold() {
         return Ok(Some(match hold {
             Hold::Conflict(id) | Hold::Dependency(id) => Waiting::Dependencies(Vec::from([*id])),
+            Hold::Answer => {
+                let agent = work.waits.as_ref().map_or("", |waits| &waits.agent);
+                let open = questions::asked_by(state, agent)?;
+                Waiting::Answer(open.into_iter().map(|question| question.recipient).collect())
+            }
             // The hold is about to end.
             Hold::Consent => return Ok(None),
             Hold::RedBase(head) => {

@@ -7,14 +7,14 @@ use crate::limits::repos::QUEUE_MAX;
 use crate::limits::team;
 use crate::store::Fault;
 use crate::tasks::landing::{queue, result_checks};
-use crate::tasks::model::{self, Approved, CodeChange, Outcome, Stage, Step, StepKind};
+use crate::tasks::model::{self, Approved, CodeChange, Outcome, Shortfall, Stage, Step, StepKind};
 use crate::tasks::plans::parents;
 use crate::tasks::review::first_review;
 use crate::tasks::updates::notifications;
 use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::validation::evidence;
 use crate::wording::{ChangeText, Reason};
-use crate::{CallerId as _, Rule, people, tally, tokens};
+use crate::{CallerId as _, Rule, people, questions, tally, tokens};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -33,7 +33,8 @@ pub(crate) fn submit(
     }
     let is_shown = evidence::shows_something(evidence, context.version)
         || update.work.code.as_ref().is_some_and(CodeChange::has_changes)
-        || matches!(update.work.outcome(), Outcome::Question | Outcome::GaveUp);
+        || matches!(update.work.outcome(), Outcome::Question | Outcome::GaveUp)
+        || update.work.shortfall().is_some();
     if !is_shown && update.work.refusals < team::STRIKES_MAX {
         update.work.refusals = update.work.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
@@ -49,6 +50,9 @@ pub(crate) fn submit(
         return Ok(());
     }
     update.enter(Stage::Review, context.now.tick);
+    if let Some(agent) = update.work.owner.as_ref().filter(|_| update.work.started.is_some()) {
+        questions::end_agent(context, agent)?;
+    }
     result_checks::request(&mut update.work, context.version);
     update.work.refusals = 0;
     update.work.submissions = update.work.submissions.saturating_add(1);
@@ -64,6 +68,7 @@ pub(crate) fn submit(
         return Ok(open_review_to_people(context, update, &why)?);
     }
     if update.work.outcome() == Outcome::Result
+        && update.work.shortfall() != Some(Shortfall::Partial)
         && update.work.breakdown.is_none()
         && (requeue_unchanged(context, update)? || first_review::request(context, update)?)
     {

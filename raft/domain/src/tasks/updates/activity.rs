@@ -78,6 +78,8 @@ fn action_of_step(kind: StepKind) -> Option<&'static str> {
         | StepKind::Prepared
         | StepKind::Queued
         | StepKind::Reviewed
+        | StepKind::Waited
+        | StepKind::Heard
         | StepKind::Rescued => return None,
     })
 }

@@ -29,6 +29,7 @@ impl TaskUpdate {
         work.attention_reason = None;
         work.reason = None;
         work.first_reviewer = None;
+        work.waits.take_if(|_| !matches!(stage, Stage::Waiting | Stage::Ready | Stage::InProgress));
         if let Some(code) = &mut work.code {
             code.merger = None;
             code.approval = None;
@@ -87,6 +88,7 @@ impl TaskUpdate {
         if let Some(remarks) = self.work.code.as_mut().and_then(|code| code.remarks.as_mut()) {
             // The next submission is not the question of the previous owner.
             remarks.outcome = Outcome::Result;
+            remarks.shortfall = None;
         }
         let name = people::name_of(context.state, to)?;
         self.add_step(context, StepKind::Assigned, &format!("to {name}"), None)?;

@@ -26,7 +26,9 @@ impl Sequence {
         }
         let mut ids = Vec::from([self.some_caller().1, self.some_caller().1]);
         ids.extend(self.random.chance(20).then(|| "profile:bot0".into()));
-        let invitees = Invitees { ids, may_start: true };
+        let folder = self.uses_questions(40).then(|| "/shop".into());
+        ids.extend(folder.iter().flat_map(|_| ["profile:claude".into(), "profile:codex".into()]));
+        let invitees = Invitees { ids, may_start: true, folder };
         let command = if self.random.chance(40) {
             let (topic, question) = ("API".into(), "Which?".into());
             let (ticks, in_seat) = (self.random.below(900_000), self.random.chance(10));
@@ -42,6 +44,8 @@ impl Sequence {
 
     fn turn_proposal(&mut self, meeting: &str, turn: Turn) -> Option<(NodeId, Proposal)> {
         let answer = match turn.step {
+            _ if self.uses_questions(5) => TurnAnswer::Paused("overloaded".into()),
+            _ if self.uses_questions(30) => TurnAnswer::Message("@codex @claude why?".into()),
             _ if self.random.chance(10) => TurnAnswer::Failed("its agent failed".into()),
             Step::Positions => TurnAnswer::Message("position".into()),
             Step::Drafting { .. } => TurnAnswer::Draft("draft".into()),
@@ -50,9 +54,10 @@ impl Sequence {
                 TurnAnswer::Stance { proposal: draft, opinion, note: "because".into() }
             }
         };
-        let (meeting, member, asked) = (meeting.into(), turn.member.id, turn.asked);
-        let host = self.position_of(meetings::host_of(&self.state, &member).ok()??)?;
-        let command = MeetingCommand::TakeTurn { meeting, member, asked, answer };
+        let member = turn.member.id;
+        let host = self.position_of(meetings::host_of(&self.state, meeting, &member).ok()??)?;
+        let command =
+            MeetingCommand::TakeTurn { meeting: meeting.into(), member, asked: turn.asked, answer };
         Some(self.wrap(host, Actor::Node, Command::Meeting(command)))
     }
 }

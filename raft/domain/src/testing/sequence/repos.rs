@@ -15,6 +15,7 @@ use crate::command::repos::{
 use crate::command::{BoardCommand, Command, ConversationCommand, RepoCommand};
 use crate::entry::{Actor, Proposal};
 use crate::repos::{self, Repository};
+use crate::tasks::{Remarks, Shortfall};
 use crate::tasks::{Stage, Workflow};
 use crate::{CommitId, Epoch, NodeId, RepoId, TaskId, VERSION_REPOSITORIES, system, tasks};
 
@@ -200,6 +201,9 @@ impl Sequence {
 
     fn work_report(&mut self, repo: &Repository) -> Report {
         let why = String::from("it broke");
+        if self.uses_questions(15) {
+            return Report::AwaitsAnswer { text: "I wait.".into() };
+        }
         match self.random.below(14) {
             0 => Report::Prepared {
                 repo: repo.id.clone(),
@@ -221,6 +225,10 @@ impl Sequence {
                 check: Some(self.check(75)),
                 text: "Here.".into(),
                 change: self.uses_changes(90).then(|| self.some_change()),
+                remarks: self.uses_questions(15).then(|| Remarks {
+                    shortfall: self.random.one(&[Shortfall::Partial, Shortfall::Unclear]).copied(),
+                    ..Remarks::default()
+                }),
                 ..Submission::default()
             })),
         }

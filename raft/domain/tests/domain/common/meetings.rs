@@ -51,13 +51,15 @@ pub(crate) fn meeting() -> BoxedStrategy<MeetingCommand> {
 
 fn moderated() -> impl Strategy<Value = MeetingCommand> {
     let invitees = || {
-        (vec(text(), 0..3), any::<bool>()).prop_map(|(ids, may_start)| Invitees { ids, may_start })
+        (vec(text(), 0..3), any::<bool>(), proptest::option::of(text()))
+            .prop_map(|(ids, may_start, folder)| Invitees { ids, may_start, folder })
     };
     let answer = prop_oneof![
         text().prop_map(TurnAnswer::Started),
         text().prop_map(TurnAnswer::Draft),
         text().prop_map(TurnAnswer::Failed),
         Just(TurnAnswer::AwaitsPermission),
+        text().prop_map(TurnAnswer::Paused),
     ];
     prop_oneof![
         (text(), text(), number(), invitees()).prop_map(|(topic, question, ticks, invitees)| {

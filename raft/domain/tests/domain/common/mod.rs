@@ -70,6 +70,7 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::Failover),
         Just(DueKind::Mention),
         Just(DueKind::Agenda),
+        Just(DueKind::Question),
     ];
     prop_oneof![
         (number(), number(), any::<u32>(), text()).prop_map(|(boot, nonce, supports, software)| {

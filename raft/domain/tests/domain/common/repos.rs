@@ -225,6 +225,7 @@ fn report() -> BoxedStrategy<Report> {
         }),
         submission.prop_map(Report::Submitted),
         text().prop_map(|text| Report::FollowedUp { text }),
+        text().prop_map(|text| Report::AwaitsAnswer { text }),
         problem().prop_map(|why| Report::NotCommitted { why }),
         option::of(text()).prop_map(|why| Report::Blocked { why }),
         text().prop_map(|why| Report::Interrupted { why }),

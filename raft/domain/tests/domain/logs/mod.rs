@@ -27,6 +27,7 @@ mod v18;
 mod v19;
 mod v2;
 pub(crate) mod v20;
+pub(crate) mod v21;
 mod v3;
 pub(crate) mod v4;
 pub(crate) mod v5;
@@ -53,7 +54,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 32] {
+pub(crate) fn all() -> [Log; 33] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -88,5 +89,6 @@ pub(crate) fn all() -> [Log; 32] {
         Log { prefix: "v18/", entries: v18::log(), shared: 0 },
         Log { prefix: "v19/", entries: v19::log(), shared: 0 },
         Log { prefix: "v20/", entries: v20::log(), shared: 0 },
+        Log { prefix: "v21/", entries: v21::log(), shared: 0 },
     ]
 }

@@ -61,6 +61,7 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
             Report::Passed(_) => 31,
             Report::Decided { .. } => 32,
             Report::Publishing { .. } => 33,
+            Report::AwaitsAnswer { .. } => 30_002,
         },
     }
 }

@@ -36,7 +36,8 @@ pub(crate) fn log() -> Vec<Entry> {
 }
 
 fn meeting() -> Vec<Call> {
-    let invitees = Invitees { ids: vec![CRITIC.into(), AGENT.into()], may_start: true };
+    let invitees =
+        Invitees { ids: vec![CRITIC.into(), AGENT.into()], may_start: true, folder: None };
     let (topic, question) = ("plan".into(), "REST or RPC?".into());
     let start = MeetingCommand::Convene { topic, question, ticks: 1_000, invitees, in_seat: false };
     let turn = |member: &str, asked, answer| {

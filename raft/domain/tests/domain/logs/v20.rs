@@ -44,7 +44,7 @@ fn await_permissions(owners: &mut Owners) {
     owners.run(ALPHA, Command::Profile(ProfileCommand::AwaitPermission { mention: 1 }));
 
     let member = format!("{}critic", nexus_domain::profiles::PREFIX);
-    let invitees = Invitees { ids: vec![member.clone()], may_start: true };
+    let invitees = Invitees { ids: vec![member.clone()], may_start: true, folder: None };
     let (topic, question) = ("Cache".into(), "Redis?".into());
     let start =
         MeetingCommand::Convene { topic, question, ticks: 60_000, invitees, in_seat: false };

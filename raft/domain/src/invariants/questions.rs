@@ -1,0 +1,33 @@
+//! Invariants of open questions.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::limits::questions::OPEN_MAX;
+use crate::store::{Direction, Fault, Read};
+use crate::tables::{ASKERS, QUESTIONS};
+use crate::{due, questions};
+
+/// Checks that each question has its timer, and that both tables list the same ones.
+pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    for row in QUESTIONS.rows(state, QUESTIONS.all(), Direction::Forward) {
+        let (asker, all) = row?;
+        if !(1..=OPEN_MAX).contains(&all.len()) {
+            found.push(format!("asker {asker}: has {} questions", all.len()));
+        }
+        for question in all {
+            let is_listed = questions::asked_of(state, &question.recipient)?.contains(&question);
+            if !is_listed || !due::is_armed(state, &question.timer())? {
+                found.push(format!("{question:?}: lacks its index row or its timer"));
+            }
+        }
+    }
+    for row in ASKERS.rows(state, ASKERS.all(), Direction::Forward) {
+        let (recipient, askers) = row?;
+        if askers.is_empty() || questions::asked_of(state, &recipient)?.len() != askers.len() {
+            found.push(format!("recipient {recipient}: {askers:?} have no such questions"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,17 @@
+//! The bounds of open questions. They decide what `apply` does, so a change needs a new state
+//! version.
+
+use super::team::MINUTE_TICKS;
+
+/// Open questions of one asker, and to one recipient. A further one is delivered, but not tracked.
+pub const OPEN_MAX: usize = 16;
+/// The time after which the asker of a direct message is told that no answer has come.
+pub const DIRECT_TICKS: u64 = 15 * MINUTE_TICKS;
+/// The same time in a room, where other members may be waiting too.
+pub const ROOM_TICKS: u64 = 5 * MINUTE_TICKS;
+/// Recipients that one search for ended ones reads. The time limit covers the others.
+pub const SCANNED_MAX: usize = 256;
+/// Waits of one task before its next submission, after which a person is asked.
+pub const WAITS_MAX: u32 = 10;
+/// Bytes of a message that a notice quotes whole.
+pub const QUOTED_BYTES_MAX: u64 = 1_500;
