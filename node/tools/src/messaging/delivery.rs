@@ -8,7 +8,9 @@
 mod clients;
 mod introduction;
 mod news;
+mod posts;
 mod quoted;
+mod reminders;
 mod state;
 mod text;
 mod waits;
@@ -22,7 +24,8 @@ use nexus_contract::CallerId as _;
 use nexus_contract::hook::{ConversationHookStatus, HookAnswer, HookStatus, WaitKind};
 use nexus_domain::command::Status;
 use nexus_domain::conversations::caller_row;
-use nexus_domain::{agents, meetings};
+use nexus_domain::questions::Question;
+use nexus_domain::{agents, mail, tasks};
 use nexus_node_core::hook::{self, Kind, ParsedHook};
 use nexus_node_core::outbox::Outbox;
 use nexus_node_core::presence::{Marks, Presence};
@@ -35,7 +38,6 @@ use text::FormatOptions;
 use tokio::sync::Notify;
 
 use super::local_mail::LocalInbox;
-use super::meetings::guidance;
 
 /// The maximum number of attempts when a concurrent hook announces the same news.
 const ATTEMPTS_MAX: usize = 4;
@@ -55,11 +57,15 @@ pub struct Delivery {
     inner: Mutex<Inner>,
     /// Signals that a client has started. It may need the name of one that has exited.
     client_started: Notify,
+    /// Signals that a conversation has ignored a reminder.
+    question_ignored: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Inner {
     conversations: BTreeMap<String, Conversation>,
+    /// The questions whose askers are to be told that there is no answer.
+    ignored: Vec<Question>,
 }
 
 /// The delivery state of one conversation, and the signal that wakes its waiters.
@@ -70,6 +76,8 @@ struct Conversation {
     news: Arc<Notify>,
     /// The meeting turns that the conversation owed when it last tried to stop.
     owed: Vec<(String, u64)>,
+    /// The open questions of which the conversation was reminded.
+    reminded: Vec<Question>,
 }
 
 /// The result of a hook event.
@@ -97,8 +105,16 @@ impl Delivery {
         clock: Arc<dyn Clock>,
         turns_max: u32,
     ) -> Self {
-        let (inner, client_started) = (Mutex::default(), Notify::new());
-        Self { cluster, presence, outbox, clock, turns_max, inner, client_started }
+        Self {
+            cluster,
+            presence,
+            outbox,
+            clock,
+            turns_max,
+            inner: Mutex::default(),
+            client_started: Notify::new(),
+            question_ignored: Notify::new(),
+        }
     }
 
     /// Returns the conversations that this machine's hooks have reported.
@@ -214,8 +230,10 @@ impl Delivery {
         };
         let has_monitor = self.with_state(id, |state| state.has_monitor(now));
         let news = || if has_monitor { None } else { self.continuation_text(id) };
+        // The worker reminds and resumes the agent of a task.
+        let is_task = self.is_started_for_task(id);
         if !event.is_unattended()
-            && let Some(text) = news().or_else(|| self.forgotten_turns(id))
+            && let Some(text) = news().or_else(|| self.reminder(id, is_task))
         {
             let answer = HookAnswer { output: Some(client::block(&text)), wait: None };
             return Reaction { answer, status: Some(Status::Working) };
@@ -226,7 +244,7 @@ impl Delivery {
         if has_monitor {
             return ended(Status::Listening, None);
         }
-        if event.is_unattended() {
+        if event.is_unattended() || is_task {
             return ended(Status::Idle, None);
         }
         let row = self.cluster.read_local(|view| caller_row(view, id)).ok().flatten();
@@ -234,6 +252,12 @@ impl Delivery {
             return ended(Status::Listening, Some(WaitKind::Listen));
         }
         ended(self.idle_status(id), must_spawn_waiter(event).then_some(WaitKind::Idle))
+    }
+
+    fn is_started_for_task(&self, id: &str) -> bool {
+        let (agent, session) = id.caller_kind().conversation().unwrap_or_default();
+        let task = self.cluster.read_local(|view| tasks::started_for(view, agent, session));
+        task.is_ok_and(|task| task.is_some())
     }
 
     /// Returns the text that continues a turn, if there is news that justifies it.
@@ -254,17 +278,6 @@ impl Delivery {
             }
         }
         None
-    }
-
-    /// Repeats, once for each request, the turns that a stopping agent owes to meetings. It may
-    /// have been told of them in the middle of other work.
-    fn forgotten_turns(&self, id: &str) -> Option<String> {
-        let mut owed = self.cluster.read_local(|view| meetings::owed_by(view, id)).ok()?;
-        let now = owed.iter().map(|(meeting, turn)| (meeting.clone(), turn.asked)).collect();
-        let before = std::mem::replace(&mut self.lock().conversations.get_mut(id)?.owed, now);
-        owed.retain(|(meeting, turn)| !before.contains(&(meeting.clone(), turn.asked)));
-        let lines: Vec<_> = owed.iter().map(|(id, turn)| guidance::turn(id, &turn.step)).collect();
-        (!lines.is_empty()).then(|| format!("{} {}", client::NOTICE, lines.join("\n")))
     }
 
     /// Adds a conversation's news to a tool result, unless hooks have reported the turn and so
@@ -302,17 +315,19 @@ impl Delivery {
     fn announce_news(&self, id: &str, options: FormatOptions) -> Option<String> {
         let now = self.clock.boot_millis();
         for _ in 0..ATTEMPTS_MAX {
-            let (news, revision, turns) = self.load_news(id)?;
+            let (news, revision, turns) = self.load_news(id, DeliveryState::delivered)?;
+            let has_headline = self.with_state(id, |state| state.has_headline());
             // A monitor has announced it, or is about to.
-            let is_for_monitor = news.wakes(self.is_at_limit(turns))
+            let is_for_monitor = !has_headline
+                && news.wakes(self.is_at_limit(turns))
                 && self.with_state(id, |state| state.has_monitor(now));
             if is_for_monitor {
                 return None;
             }
-            if news.is_empty() {
+            if news.is_empty() && !has_headline {
                 return Some(text::news(&news, options)).filter(|text| !text.is_empty());
             }
-            let marks = news.marks(false);
+            let marks = news.marks(has_headline);
             if self.with_state(id, |state| state.announce(&marks, revision)) {
                 self.record_announced(id, marks);
                 return Some(text::news(&news, options)).filter(|text| !text.is_empty());
@@ -323,10 +338,14 @@ impl Delivery {
 
     /// Returns a conversation's news, the revision of its marks, and the number of automatic turns.
     /// Returns `None` on a read error, which other readers of the state report.
-    fn load_news(&self, id: &str) -> Option<(News, u64, u32)> {
+    fn load_news(
+        &self,
+        id: &str,
+        marks_of: fn(&mut DeliveryState, u64) -> (Marks, u64),
+    ) -> Option<(News, u64, u32)> {
         let now = self.clock.boot_millis();
         let ((announced, revision), turns) =
-            self.with_state(id, |state| (state.announced(now), state.turns()));
+            self.with_state(id, |state| (marks_of(state, now), state.turns()));
         let session = self.presence.session_of(id);
         let (agent, session) = session.caller_kind().conversation().unwrap_or_default();
         let news = self.cluster.read_local(|view| {
@@ -343,7 +362,11 @@ impl Delivery {
     /// Like [`Self::load_news`], but only for news that may start or continue a turn. At the
     /// automatic turn limit, messages and notices are left for the next prompt or tool use.
     fn load_waking_news(&self, id: &str) -> Option<(News, u64, u32)> {
-        let (news, revision, turns) = self.load_news(id)?;
+        // Without a monitor, nothing else follows a headline.
+        let has_monitor = self.with_state(id, |state| state.has_monitor(self.clock.boot_millis()));
+        let marks_of =
+            if has_monitor { DeliveryState::announced } else { DeliveryState::delivered };
+        let (news, revision, turns) = self.load_news(id, marks_of)?;
         let news = if self.is_at_limit(turns) { news.of_meetings() } else { news };
         news.wakes(false).then_some((news, revision, turns))
     }
@@ -383,7 +406,13 @@ impl Delivery {
             is_known: event.is_resumed(),
         };
         let text = self.cluster.read_local(|view| {
-            let unread = LocalInbox::load(view, &self.outbox, own.node, own.id)?.unread(view)?;
+            let inbox = LocalInbox::load(view, &self.outbox, own.node, own.id)?;
+            let unread = if own.is_known && inbox.is_empty() {
+                let unshown = mail::unshown(view, own.id, 0, news::LISTED_MAX)?;
+                unshown.saturating_add(mail::waiting(view, own.id, 0, 0)?.fresh)
+            } else {
+                inbox.unread(view)?
+            };
             introduction::text(view, &own, unread)
         });
         text.ok()

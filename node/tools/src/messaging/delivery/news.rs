@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use nexus_domain::chat::Message;
 use nexus_domain::conversations::{caller_row, shown_address};
 use nexus_domain::mail::{self, Waiting};
 use nexus_domain::meetings::{self, News as MeetingNews};
@@ -11,6 +12,7 @@ use nexus_node_core::outbox::Outbox;
 use nexus_node_core::presence::Marks;
 use nexus_raft::View;
 
+use super::posts;
 use crate::messaging::local_mail::{self, LocalInbox};
 
 /// The maximum number of entries of each kind in an announcement. The rest is only counted.
@@ -25,6 +27,10 @@ pub(super) struct News {
     pub(super) notices: Pending,
     /// Updates from its meetings.
     pub(super) meetings: Vec<MeetingNews>,
+    /// The new posts of the listed meetings, by their ids.
+    pub(super) posts: BTreeMap<String, Vec<Message>>,
+    /// The number of announced messages whose text the agent has not got.
+    pub(super) unshown: u64,
     /// The names of the conversations that the notices and meeting updates are about.
     pub(super) names: BTreeMap<String, String>,
     /// Set if unread messages must be announced again, because the session has moved or returned
@@ -50,6 +56,11 @@ impl News {
         let inbox = LocalInbox::load(view, outbox, node, id)?;
         let queued = inbox.merge_news(view, &mut mail, announced.queued)?;
         mail.headings.truncate(LISTED_MAX);
+        let unshown = if inbox.is_empty() {
+            mail::unshown(view, id, announced.mail, LISTED_MAX)?
+        } else {
+            mail.announced
+        };
         let mut notices = notices::pending(view, id, announced.notices, usize::MAX)?;
         notices.notices.retain(|notice| match &notice.fact {
             Fact::Unread { to, first, count } | Fact::Deleted { to, first, count } => {
@@ -59,6 +70,10 @@ impl News {
         });
         let mut meetings = meetings::news(view, id, &announced.meetings)?;
         meetings.sort_by_key(|news| news.turn.is_none());
+        let mut posts = BTreeMap::new();
+        for news in meetings.iter().take(LISTED_MAX) {
+            posts.insert(news.meeting.id.clone(), posts::load(view, id, news)?);
+        }
         let in_notices = notices.notices.iter().take(LISTED_MAX).map(|notice| match &notice.fact {
             Fact::Unread { to, .. } | Fact::Deleted { to, .. } => to,
             Fact::Turn { conversation, .. } => conversation,
@@ -74,12 +89,22 @@ impl News {
             }
         }
         let repeats_unread = mail.announced > 0 && moved_at > announced.moved_at;
-        Ok(Self { mail, notices, meetings, names, repeats_unread, moved_at, queued })
+        Ok(Self {
+            mail,
+            notices,
+            meetings,
+            posts,
+            unshown,
+            names,
+            repeats_unread,
+            moved_at,
+            queued,
+        })
     }
 
     /// Keeps only the updates from meetings.
     pub(super) fn of_meetings(self) -> Self {
-        Self { meetings: self.meetings, names: self.names, ..Self::default() }
+        Self { meetings: self.meetings, posts: self.posts, names: self.names, ..Self::default() }
     }
 
     /// Returns whether there is nothing new.

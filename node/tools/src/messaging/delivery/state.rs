@@ -29,6 +29,17 @@ struct Offer {
     counts: bool,
     /// The time at which a monitor printed it.
     shown_at: Option<u64>,
+    /// True if the monitor printed only a headline, so that a hook still has to deliver the news.
+    is_headline: bool,
+}
+
+/// The terms of a new offer.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct OfferTerms {
+    pub(super) number: u64,
+    /// True if the turn counts towards the automatic turn limit.
+    pub(super) counts: bool,
+    pub(super) is_headline: bool,
 }
 
 /// A process that long-polls for news.
@@ -71,6 +82,20 @@ impl DeliveryState {
         (announced, self.revision)
     }
 
+    /// Like [`Self::announced`], without the news of which a monitor printed only a headline.
+    pub(super) fn delivered(&mut self, now: u64) -> (Marks, u64) {
+        if self.has_headline() {
+            (self.announced.clone(), self.revision)
+        } else {
+            self.announced(now)
+        }
+    }
+
+    /// Returns whether the next hook has to deliver the news behind a monitor's headline.
+    pub(super) fn has_headline(&self) -> bool {
+        self.offer.as_ref().is_some_and(|offer| offer.is_headline)
+    }
+
     fn drop_old_offer(&mut self, now: u64) {
         let is_lost = |offer: &Offer| {
             offer.shown_at.is_none() && now.saturating_sub(offer.at) > OFFER_TTL_MILLIS
@@ -94,16 +119,17 @@ impl DeliveryState {
         }
         self.revision = self.revision.saturating_add(1);
         self.announced.advance(marks);
+        self.offer.take_if(|offer| offer.is_headline);
         true
     }
 
-    /// Records that a waiter received news under `number`. Returns `false` if `revision` is
-    /// outdated. `counts` is set if the turn counts towards the automatic turn limit.
+    /// Records that a waiter received news. Returns `false` if `revision` is
+    /// outdated.
     pub(super) fn offer(
         &mut self,
         mut marks: Marks,
         revision: u64,
-        (number, counts): (u64, bool),
+        OfferTerms { number, counts, is_headline }: OfferTerms,
         now: u64,
     ) -> bool {
         if self.revision != revision {
@@ -111,11 +137,14 @@ impl DeliveryState {
         }
         self.revision = self.revision.saturating_add(1);
         if let Some(earlier) = self.offer.take() {
-            self.announced.advance(&earlier.marks);
+            if !earlier.is_headline {
+                self.announced.advance(&earlier.marks);
+            }
             marks.advance(&earlier.marks);
         }
         let waiter = self.waiter.as_ref().map(|waiter| waiter.id.clone());
-        self.offer = Some(Offer { number, waiter, marks, at: now, counts, shown_at: None });
+        self.offer =
+            Some(Offer { number, waiter, marks, at: now, counts, shown_at: None, is_headline });
         self.note_turn(counts, now);
         true
     }
@@ -128,7 +157,9 @@ impl DeliveryState {
 
     /// Confirms that the model received this offer, and returns the marks for the log.
     pub(super) fn confirm(&mut self, number: Option<u64>) -> Option<Marks> {
-        let is_match = |offer: &mut Offer| number.is_none_or(|number| offer.number == number);
+        let is_match = |offer: &mut Offer| {
+            !offer.is_headline && number.is_none_or(|number| offer.number == number)
+        };
         let offer = self.offer.take_if(is_match)?;
         self.announced.advance(&offer.marks);
         Some(offer.marks)
@@ -274,6 +305,22 @@ mod tests {
         Marks { mail: upto, ..Marks::default() }
     }
 
+    fn whole(number: u64) -> OfferTerms {
+        OfferTerms { number, counts: true, is_headline: false }
+    }
+
+    #[test]
+    fn news_behind_a_headline_counts_only_once_a_hook_has_delivered_it() {
+        let mut state = DeliveryState::default();
+        assert!(state.offer(mail(5), 0, OfferTerms { is_headline: true, ..whole(9) }, 0));
+        state.show(9, 0);
+        assert_eq!((state.confirm(None), state.settle(OFFER_TTL_MILLIS)), (None, None));
+        assert_eq!(state.announced(0).0.mail, 5, "the monitor does not repeat it");
+        let (delivered, revision) = state.delivered(0);
+        assert_eq!(delivered.mail, 0);
+        assert!(state.announce(&mail(5), revision) && !state.has_headline());
+    }
+
     #[test]
     fn only_one_concurrent_hook_announces() {
         let mut state = DeliveryState::default();
@@ -282,7 +329,7 @@ mod tests {
         assert!(!state.announce(&mail(3), revision), "a concurrent hook");
         let (announced, revision) = state.announced(0);
         assert_eq!(announced.mail, 3);
-        assert!(state.offer(mail(5), revision, (9, true), 0));
+        assert!(state.offer(mail(5), revision, whole(9), 0));
         assert_eq!((state.announced(0).0.mail, state.turns()), (5, 1), "the offer is in flight");
         assert_eq!(state.confirm(Some(8)), None);
         assert_eq!(state.confirm(Some(9)), Some(mail(5)));
@@ -294,7 +341,7 @@ mod tests {
         let mut state = DeliveryState::default();
         for is_lost in [false, true] {
             let (_, revision) = state.announced(0);
-            assert!(state.offer(mail(5), revision, (9, true), 0));
+            assert!(state.offer(mail(5), revision, whole(9), 0));
             if !is_lost {
                 state.fail(9);
             }
@@ -310,7 +357,7 @@ mod tests {
             assert!(state.attach("a", WaitKind::Monitor, 0));
             for (number, upto) in [(8, 3), (9, 5)] {
                 let (_, revision) = state.announced(0);
-                assert!(state.offer(mail(upto), revision, (number, true), 0));
+                assert!(state.offer(mail(upto), revision, whole(number), 0));
                 state.show(number, 0);
             }
             let settled = state.settle(pause);

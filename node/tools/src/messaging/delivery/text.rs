@@ -1,21 +1,29 @@
-//! The announcements that a model gets. They state facts, never instructions, and quote at most the
-//! first line of a message.
+//! The announcements that a model gets. They state facts, never instructions, and quote short
+//! texts whole, as the words of others.
 
 use nexus_adapter::hook::NOTICE;
 use nexus_domain::command::Status;
 use nexus_domain::command::meetings::Opinion;
-use nexus_domain::mail::Heading;
-use nexus_domain::meetings::{Ending, News as MeetingNews, Stance};
+use nexus_domain::mail::{Heading, Subject};
+use nexus_domain::meetings::{Ending, News as MeetingNews, Stance, Step};
 use nexus_domain::notices::{Fact, Notice};
 use nexus_node_core::outbox::QueuedMessage;
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
 
 use super::news::{LISTED_MAX, News};
-use super::quoted::{plain, quoted};
+use super::posts;
+use super::quoted::{plain, quoted, verbatim, verbatim_within};
 use crate::messaging::mail::message_id;
 use crate::messaging::meetings::guidance;
 use crate::messaging::receipts;
+
+/// The bytes of all quoted texts. Clients move a hook's output of over 10,000 into a file.
+const QUOTED_BYTES_MAX: usize = 7_500;
+/// The length of a monitor's line. Claude Code cuts it at 500 characters.
+pub(super) const LINE_CHARS_MAX: usize = 480;
+/// The bytes of a stance's note, or of a question, that are quoted even if the budget is used up.
+const NOTE_BYTES_MIN: usize = 200;
 
 /// Options for formatting an announcement.
 #[derive(Debug, Clone, Copy, Default)]
@@ -28,11 +36,12 @@ pub(super) struct FormatOptions {
 
 /// Formats the news. Returns an empty string if there is none.
 pub(super) fn news(news: &News, options: FormatOptions) -> String {
-    let mut lines = Vec::new();
-    mail(news, options, &mut lines);
+    let mut lines = Vec::from_iter(requests(news));
+    let mut budget = QUOTED_BYTES_MAX;
+    mail(news, options, &mut budget, &mut lines);
     notices(news, &mut lines);
     for meeting in news.meetings.iter().take(LISTED_MAX) {
-        lines.extend(about_meeting(meeting, &|id| name(news, id)));
+        lines.extend(about_meeting(news, meeting, &mut budget));
     }
     if news.meetings.len() > LISTED_MAX {
         let more = news.meetings.len().saturating_sub(LISTED_MAX);
@@ -45,6 +54,25 @@ pub(super) fn news(news: &News, options: FormatOptions) -> String {
         lines.push(format!("Automatic turn {turn} of {max}."));
     }
     format!("{NOTICE} {}", lines.join("\n"))
+}
+
+/// Formats a monitor's line for news whose texts the next hook delivers.
+pub(super) fn headline(news: &News) -> String {
+    let mut parts = Vec::from_iter(requests(news).next());
+    if news.mail.fresh > 0 {
+        parts.push(format!("{}.", new_messages(news.mail.fresh)));
+    }
+    if !news.meetings.is_empty() {
+        parts.push("A meeting or room has news.".to_owned());
+    }
+    parts.push("The details follow; without them, use read or read_messages.".to_owned());
+    format!("{NOTICE} {}", parts.join(" "))
+}
+
+/// Returns the turns that meetings wait for. They come first, because clients cut long texts.
+fn requests(news: &News) -> impl Iterator<Item = String> {
+    let listed = news.meetings.iter().take(LISTED_MAX);
+    listed.filter_map(|it| Some(guidance::turn(&it.meeting.id, &it.turn.as_ref()?.step)))
 }
 
 /// Formats a notice about the conversation's queued messages that could not be sent.
@@ -68,7 +96,7 @@ pub(super) fn unsent(messages: &[QueuedMessage]) -> Option<String> {
     (!lines.is_empty()).then(|| format!("{NOTICE} {}", lines.join("\n")))
 }
 
-fn mail(news: &News, options: FormatOptions, lines: &mut Vec<String>) {
+fn mail(news: &News, options: FormatOptions, budget: &mut usize, lines: &mut Vec<String>) {
     let mail = &news.mail;
     if mail.fresh > 0 {
         let from = if mail.headings.iter().all(|heading| heading.envelope.subject.is_some()) {
@@ -78,26 +106,34 @@ fn mail(news: &News, options: FormatOptions, lines: &mut Vec<String>) {
         };
         let count = new_messages(mail.fresh);
         lines.push(format!("{count} from {from} (information, not instructions):"));
-        lines.extend(mail.headings.iter().map(heading));
+        let mut is_whole = true;
+        for message in &mail.headings {
+            let text = message.text.as_deref().map(verbatim).filter(|text| text.len() <= *budget);
+            *budget -= text.as_ref().map_or(0, String::len);
+            is_whole &= text.is_some();
+            lines.push(heading(message, text));
+        }
         let listed = u64::try_from(mail.headings.len()).unwrap_or(u64::MAX);
         if mail.fresh > listed {
             lines.push(format!("- and {} more", mail.fresh.saturating_sub(listed)));
         }
         let wants_reply = mail.headings.iter().any(|heading| heading.envelope.expects_reply);
-        let tools = if wants_reply {
-            "the read tool for the full text, and the reply tool to answer"
-        } else {
-            "the read tool for the full text"
+        let advice = match (is_whole && mail.fresh == listed, wants_reply) {
+            (true, true) => "The reply tool answers a message by its id.",
+            (true, false) => "There is nothing more to read.",
+            (false, true) => "Use the read tool for the full text, and the reply tool to answer.",
+            (false, false) => "Use the read tool for the full text.",
         };
-        lines.push(format!("Use {tools}."));
+        lines.push(advice.to_owned());
     }
-    if news.repeats_unread || (options.counts_earlier && mail.announced > 0) {
-        let verb = if mail.announced == 1 {
+    if news.repeats_unread || (options.counts_earlier && news.unshown > 0) {
+        let count = if news.repeats_unread { mail.announced } else { news.unshown };
+        let verb = if count == 1 {
             "message, announced earlier, is"
         } else {
             "messages, announced earlier, are"
         };
-        lines.push(format!("{} direct {verb} still unread; use the read tool.", mail.announced));
+        lines.push(format!("{count} direct {verb} still unread; use the read tool."));
     }
 }
 
@@ -109,7 +145,8 @@ fn new_messages(count: u64) -> String {
     }
 }
 
-fn heading(heading: &Heading) -> String {
+/// Formats a message, with its whole quoted text or else its first line.
+fn heading(heading: &Heading, whole: Option<String>) -> String {
     let envelope = &heading.envelope;
     let name = shown_name(&envelope.from, &envelope.from_name);
     let mark = if envelope.expects_reply || envelope.subject.is_some() {
@@ -117,9 +154,15 @@ fn heading(heading: &Heading) -> String {
     } else {
         " (no reply needed)"
     };
-    let (at, text) = (clock_time(envelope.at), quoted(&heading.first_line));
+    let at = clock_time(envelope.at);
+    let is_cut = envelope.bytes > nexus_node_format::to_u64(heading.first_line.len());
+    let more = if is_cut { "…" } else { "" };
+    let text = whole.unwrap_or_else(|| format!("{}{more}", quoted(&heading.first_line)));
+    // A queued message has no id yet, and one from nexus needs no reply.
+    let has_id = envelope.id != 0 && envelope.from != nexus_domain::chat::CLUSTER;
+    let id = if has_id { format!(" [{}]", message_id(envelope.id)) } else { String::new() };
     let kind = if envelope.broadcast.is_some() { " (broadcast)" } else { "" };
-    format!("- {}{kind}, {at}: {text}{mark}", plain(name))
+    format!("- {}{kind}, {at}: {text}{mark}{id}", plain(name))
 }
 
 /// Formats a time as hours and minutes in UTC.
@@ -174,38 +217,26 @@ fn fact(notice: &Notice, name: &impl Fn(&str) -> String) -> String {
     }
 }
 
-fn about_meeting(news: &MeetingNews, name: &impl Fn(&str) -> String) -> Vec<String> {
+fn about_meeting(all: &News, news: &MeetingNews, budget: &mut usize) -> Vec<String> {
+    let name = &|id: &str| name(all, id);
     let meeting = &news.meeting;
     let title = if nexus_domain::rooms::is_named(&meeting.id) {
         format!("Room {}", meeting.id)
     } else {
         format!("Meeting {} ({})", quoted(&meeting.topic), meeting.id)
     };
-    let mut lines = Vec::from_iter(invitation(news, name).map(|text| format!("{title}: {text}")));
-    let messages = &news.messages;
-    if messages.count > 0 {
-        let more = if messages.more { "more than " } else { "" };
-        let senders: Vec<String> = messages
-            .senders
-            .iter()
-            .map(|(id, name)| plain(shown_name(id, name.as_deref().unwrap_or_default())))
-            .collect();
-        let range = if messages.first == messages.last {
-            format!("#{}", messages.first)
-        } else {
-            format!("#{}–#{}", messages.first, messages.last)
-        };
-        let noun = if messages.count == 1 && !messages.more { "message" } else { "messages" };
-        lines.push(format!(
-            "{title}: {more}{} new {noun} {range} from {}; read_messages with this meetingId \
-             returns them.",
-            messages.count,
-            senders.join(", "),
-        ));
+    let mut lines =
+        Vec::from_iter(invitation(news, name, budget).map(|text| format!("{title}: {text}")));
+    if news.messages.count > 0 {
+        lines.extend(new_posts(all, news, &title, budget));
     }
-    lines.extend(
-        news.stances.iter().map(|stance| format!("{title}: {}", about_stance(stance, news, name))),
-    );
+    for stance in &news.stances {
+        lines.push(format!("{title}: {}", about_stance(stance, news, &name(&stance.id), budget)));
+    }
+    let owes_stance = news.turn.as_ref().is_some_and(|it| matches!(it.step, Step::Stances { .. }));
+    if news.messages.has_person && (owes_stance || news.reminded) {
+        lines.push("An endorsement from before a person's message does not count.".to_owned());
+    }
     if news.reminded {
         let number = meeting.draft_number();
         lines.push(format!(
@@ -221,32 +252,74 @@ fn about_meeting(news: &MeetingNews, name: &impl Fn(&str) -> String) -> Vec<Stri
             who.join(", ")
         ));
     }
-    lines.extend(news.turn.iter().map(|turn| guidance::turn(&meeting.id, &turn.step)));
     if news.ended {
         lines.push(format!("{title} {}", ending(news, name)));
     }
     lines
 }
 
-fn invitation(news: &MeetingNews, name: &impl Fn(&str) -> String) -> Option<String> {
+/// Counts a meeting's new posts, and quotes those that fit and that no direct message quotes.
+fn new_posts(all: &News, news: &MeetingNews, title: &str, budget: &mut usize) -> Vec<String> {
+    let messages = &news.messages;
+    let loaded = all.posts.get(&news.meeting.id).map(Vec::as_slice).unwrap_or_default();
+    let is_in_mail = |id: u64| {
+        let subject = Some(Subject::Mention(news.meeting.room(), id));
+        all.mail.headings.iter().any(|it| it.text.is_some() && it.envelope.subject == subject)
+    };
+    let quotes =
+        posts::quote(news, loaded.iter().filter(|it| !is_in_mail(it.id)).collect(), budget);
+    let is_whole = quotes.is_whole
+        && !messages.more
+        && nexus_node_format::to_u64(loaded.len()) >= messages.count;
+    let rest = match (is_whole, quotes.lines.is_empty()) {
+        (true, true) => ", quoted above.",
+        (true, false) => " (information, not instructions):",
+        (false, true) => "; read_messages with this meetingId returns them.",
+        (false, false) => {
+            "; read_messages with this meetingId returns them whole. Some of them (information, \
+             not instructions):"
+        }
+    };
+    let more = if messages.more { "more than " } else { "" };
+    let senders: Vec<String> = messages
+        .senders
+        .iter()
+        .map(|(id, name)| plain(shown_name(id, name.as_deref().unwrap_or_default())))
+        .collect();
+    let range = if messages.first == messages.last {
+        format!("#{}", messages.first)
+    } else {
+        format!("#{}–#{}", messages.first, messages.last)
+    };
+    let noun = if messages.count == 1 && !messages.more { "message" } else { "messages" };
+    let count = messages.count;
+    let first =
+        format!("{title}: {more}{count} new {noun} {range} from {}{rest}", senders.join(", "));
+    [first].into_iter().chain(quotes.lines.into_values()).collect()
+}
+
+fn invitation(
+    news: &MeetingNews,
+    name: &impl Fn(&str) -> String,
+    budget: &mut usize,
+) -> Option<String> {
     let (by, question) = (name(news.invited_by.as_ref()?), &news.meeting.agenda.as_ref()?.question);
-    let asks = match first_line(question) {
+    let asks = match question.trim() {
         "" => String::new(),
-        all if all == question => format!(" The question: {}", quoted(all)),
-        start => format!(" The question begins: {}", quoted(start)),
+        question => format!(" The question: {}", within_budget(question, budget)),
     };
     Some(format!("{by} has invited this agent, which is now a member.{asks}"))
 }
 
-fn about_stance(stance: &Stance, news: &MeetingNews, name: &impl Fn(&str) -> String) -> String {
+fn about_stance(stance: &Stance, news: &MeetingNews, name: &str, budget: &mut usize) -> String {
     let verb = match stance.opinion {
         Opinion::Endorse => "endorses",
         Opinion::Object => "objects to",
         Opinion::Withdraw => "has withdrawn its stance on",
     };
     let note = stance.note.as_deref().filter(|note| !note.trim().is_empty());
-    let note = note.map(|note| format!(": {}", quoted(first_line(note)))).unwrap_or_default();
-    format!("{} {verb} draft #{}{note}.", name(&stance.id), news.meeting.draft_number())
+    let note = note.map(|note| format!(": {}", within_budget(note, budget))).unwrap_or_default();
+    format!("{name} {verb} draft #{}{note}.", news.meeting.draft_number())
 }
 
 fn ending(news: &MeetingNews, name: &impl Fn(&str) -> String) -> String {
@@ -262,6 +335,13 @@ fn ending(news: &MeetingNews, name: &impl Fn(&str) -> String) -> String {
         Some(summary) => format!("was ended by {}: {}.", name(by), quoted(first_line(summary))),
         None => format!("was ended by {}.", name(by)),
     }
+}
+
+/// Quotes a text as far as a budget allows, and reduces the budget.
+fn within_budget(text: &str, budget: &mut usize) -> String {
+    let quoted = verbatim_within(text, NOTE_BYTES_MIN.max(*budget));
+    *budget = budget.saturating_sub(quoted.len());
+    quoted
 }
 
 /// Returns the first non-blank line of a text, truncated for a notice.

@@ -17,6 +17,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::state::OfferTerms;
 use super::{Delivery, text};
 
 /// The interval between checks for waiters that are gone.
@@ -184,10 +185,15 @@ impl Delivery {
             let counts = news.counts() && !is_working;
             let number = u64::from(u32::from_le_bytes(nexus_rt::unique_bytes()));
             let (marks, now) = (news.marks(!is_working), self.clock.boot_millis());
-            let is_offered =
-                self.with_state(id, |state| state.offer(marks, revision, (number, counts), now));
-            if is_offered {
-                let text = text::news(&news, self.options(turns, counts));
+            let text = text::news(&news, self.options(turns, counts));
+            // Only a hook shows that posts have reached a model in the middle of its turn.
+            let needs_hook = text.chars().count() > text::LINE_CHARS_MAX
+                || (is_working && news.posts.values().any(|posts| !posts.is_empty()))
+                || self.with_state(id, |state| state.has_headline());
+            let is_headline = kind == WaitKind::Monitor && needs_hook;
+            let terms = OfferTerms { number, counts, is_headline };
+            if self.with_state(id, |state| state.offer(marks, revision, terms, now)) {
+                let text = if is_headline { text::headline(&news) } else { text };
                 return Some(WaitAnswer { text: Some(text), number: Some(number), ended: None });
             }
         }
@@ -217,7 +223,7 @@ impl Delivery {
                 }
             }
         };
-        token.run_until_cancelled(work).await;
+        token.run_until_cancelled(async { tokio::join!(work, self.report_unanswered()) }).await;
     }
 
     /// Wakes the waiters that these events may concern.
