@@ -78,7 +78,6 @@ pub async fn run(args: CallArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let arguments = parse(&args.args)?;
-    let cwd = std::env::current_dir().ok().map(|cwd| cwd.display().to_string());
     let call = ToolCall {
         tool,
         args: arguments,
@@ -86,7 +85,7 @@ pub async fn run(args: CallArgs, out: &mut Out) -> Result<Exit, Failure> {
         instance_id: Some(args.instance.unwrap_or_else(own_instance)),
         instance_given: true,
         request_id: args.request_id,
-        cwd,
+        cwd: current_folder(),
         ..ToolCall::default()
     };
     let result = send(&args.local.node()?, call).await?;
@@ -157,6 +156,11 @@ fn parse(text: &str) -> Result<Value, Failure> {
         Ok(_) => Err(Failure::Usage(format!("the argument is not a JSON object; {example}"))),
         Err(error) => Err(Failure::Usage(format!("the argument {error}; {example}"))),
     }
+}
+
+/// Returns the working directory, as a call names it.
+pub(crate) fn current_folder() -> Option<String> {
+    std::env::current_dir().ok().map(|cwd| cwd.display().to_string())
 }
 
 #[cfg(test)]

@@ -30,7 +30,11 @@ or object. The outcome goes to your Inbox.
 
 Name a meeting by its id or its topic.
 
+The names claude and codex start that installed agent read-only in this folder,
+unless an agent, a person or a profile has the name.
+
 Examples:
+  nexus meeting start \"REST or RPC?\" --with claude,codex --wait
   nexus meeting start \"Cart API\" --with claude@shop,codex@api,critic \\
       --question \"REST or RPC?\" --wait
   nexus meeting                        list the active meetings

@@ -7,6 +7,7 @@ use nexus_adapter::environment::has_agent_token;
 use nexus_contract::Tool;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
+use nexus_contract::meetings::{Invite, StartMeeting};
 use nexus_node_config::{owner, value};
 use serde_json::{Map, Value};
 
@@ -61,6 +62,11 @@ impl PersonArgs {
             tool: T::NAME.to_owned(),
             args: serde_json::to_value(input).map_err(unreadable)?,
             conversation: Some(self.caller(local)?),
+            // An installed agent that is invited works in this folder.
+            cwd: [StartMeeting::NAME, Invite::NAME]
+                .contains(&T::NAME)
+                .then(call::current_folder)
+                .flatten(),
             ..ToolCall::default()
         };
         let (node, mut retries) = (local.node()?, 0..RATE_LIMIT_RETRIES);

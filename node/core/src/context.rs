@@ -283,6 +283,8 @@ impl Context {
             client: caller.client,
             cwd: if caller.cwd.is_empty() {
                 self.presence.pending_cwd(&caller.id)
+            } else if nexus_domain::people::is_person(&caller.id) {
+                String::new()
             } else {
                 caller.cwd.clone()
             },
