@@ -7,22 +7,23 @@ const ADVICE: [(&str, &str); 12] = [
     ("peers", "Use peers to list the other agents, and set_profile to say what you work on."),
     (
         "send",
-        "Use send for a direct message to one agent or person, read to get your direct messages, \
-         and reply to answer one.",
+        "Use send for a direct message to one agent or person, and reply to answer one. To wait \
+         for a reply, end your turn: it wakes you. A notice has the whole text of a short \
+         message, and read returns the others.",
     ),
     (
         "send_message",
-        "Use send_message to tell everyone about decisions, results, and changes that you are \
-         about to make. Send one short message per fact, and name the files and projects.",
+        "Use send_message for what a whole room or meeting needs to know. To ask a member there, \
+         write its @name and a question mark.",
     ),
     (
         "read_messages",
-        "Call read_messages before you start and after each step. A message marked `again` may be \
+        "Do not poll: nexus announces news. In read_messages, a message marked `again` may be \
          a repeat, and a result marked `stale` may be out of date.",
     ),
     (
         "list_tasks",
-        "Use list_tasks to find work. Before you start a task, claim it with update_task (status \
+        "Use list_tasks if your user asks you to take a task. Before you start one, claim it with update_task (status \
          running, expected_status pending). If it is already claimed, pick another.",
     ),
     (

@@ -49,7 +49,21 @@ pub(crate) async fn peers(context: &Context, call: &Call<'_>, input: PeersInput)
         Err(error) if error.code == ErrorCode::NoQuorum => {}
         Err(error) => return Err(error),
     }
-    list_peers(context, call, Some(&caller.id), &input).await
+    let list = list_peers(context, call, Some(&caller.id), &input).await?;
+    Ok(with_note(list, profiles_note(context)))
+}
+
+/// Names the profiles, which are no peers, because they run only when they are asked.
+fn profiles_note(context: &Context) -> Option<String> {
+    let all = context.cluster.read_local(|view| nexus_domain::profiles::all(view)).ok()?;
+    let names: Vec<_> =
+        all.iter().filter(|it| it.settings.host.is_some()).map(|it| it.name.as_str()).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "A mention in a room, or start_meeting, starts these profiles: {}.",
+            names.join(", ")
+        )
+    })
 }
 
 /// The same list for `nexus peers`, which is not called by a conversation.
