@@ -11,7 +11,10 @@ it "says" comes from a file with a JSON list of steps, one for each request that
   {"error": 400}                                                      refuses, with this HTTP status
 
 Any step may also have
-  "text": "WORDS"          beside tool calls: said before them
+  "text": "WORDS"          beside tool calls: said before them, in place of the usual remark
+  "ending": {..}           fields of the structured result, which is otherwise derived from the text
+  "prose": true            say the text as it is: with no structured result, and no added outcome
+  "message": "WORDS"       the message of an error
   "usage": [IN, OUT]       the tokens that the answer reports, instead of one each
   "finish": "length"       the finish reason of a chat completion
   "expect": "REGEX"        the newest tool result must match, or the step is not taken and the
@@ -27,6 +30,9 @@ Any step may also have
                            woke it. After an error it goes on to refuse instead
   "until": "REGEX"         take the step again and again, until the newest tool result matches
 
+Like real models, it remarks on every tool call. It refuses the schemas that providers refuse. For
+Codex's default model, it makes its calls through the JavaScript tool.
+
 For several conversations, the file has an object of such lists. A request takes its step from the
 list whose key comes first in the conversation.
 
@@ -35,7 +41,7 @@ POST /v2/chat/completions (whole and streamed; below another path, so that each 
 Google's POST /v1beta/models/MODEL:generateContent, :streamGenerateContent and :countTokens. A side
 request, such as one for a title or a summary, takes no step. Each request is one line of --log:
 {"at", "path", "key", "step", "answer", "result", "mismatch"?, "tools", "namespaced_tools",
-"instructions", "input"},
+"instructions", "input", "bytes", "tools_hash"},
 where "result" is the newest tool result as the client passed it on.
 
   scripted_model.py --steps STEPS.json [--log LOG.jsonl] [--port 0] [--seconds 3600]
@@ -45,6 +51,7 @@ end; serves until it is ended or its seconds are over.
 """
 
 import argparse
+import hashlib
 import itertools
 import json
 import os
@@ -57,6 +64,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 WAIT_SECONDS = 120
 # Qwen Code offers only this tool when it wants JSON.
 SCHEMA_TOOL = "respond_in_schema"
+# The tool with which Claude Code takes a structured result, and that tool's result.
+ENDING_TOOL = "StructuredOutput"
+ENDING_RESULT = "Structured output provided successfully"
+REMARK = "Let me take the next step."
 
 
 def text_of(content):
@@ -80,7 +91,7 @@ def newest_result(request):
         if message.get("role") == "tool":
             newest = text_of(content)
         for block in content if isinstance(content, list) else []:
-            if block.get("type") == "tool_result":
+            if block.get("type") == "tool_result" and ENDING_RESULT not in text_of(block):
                 newest = text_of(block.get("content"))
     items = request.get("input")
     for item in items if isinstance(items, list) else []:
@@ -91,7 +102,8 @@ def newest_result(request):
 
 def newest_words(request):
     """What came since the model last spoke, in a request of any API, as text."""
-    items = request.get("messages") or request.get("input") or []
+    said = [item for item in request.get("input") or [] if text_of(item) != REMARK]
+    items = request.get("messages") or said
     newest = itertools.takewhile(
         lambda item: not isinstance(item, dict) or item.get("role") != "assistant", reversed(items)
     )
@@ -128,6 +140,98 @@ def lacks_items(schema: object) -> bool:
     return is_bare or lacks_items(list(schema.values()))
 
 
+def is_strict(schema: dict) -> bool:
+    """Returns True if a schema is valid in the strict mode of OpenAI's API."""
+    if schema.get("type") == "array":
+        return "items" in schema and is_strict(schema["items"])
+    if schema.get("type") != "object":
+        return "type" in schema
+    fields = schema.get("properties", {})
+    is_closed = schema.get("additionalProperties") is False
+    has_all = set(schema.get("required", [])) == set(fields)
+    return is_closed and has_all and all(map(is_strict, fields.values()))
+
+
+def tools_of(request: dict) -> list[dict]:
+    """Returns a request's tools. Codex's default model gets them as an input item."""
+    items = [item for item in request.get("input") or [] if isinstance(item, dict)]
+    given = [item for item in items if item.get("type") == "additional_tools"]
+    return request.get("tools") or [tool for item in given for tool in item["tools"]]
+
+
+def ending_schema(request: dict) -> dict | None:
+    """Returns the schema of the turn's structured result, if it has one."""
+    for tool in tools_of(request):
+        if tool.get("name") == ENDING_TOOL:
+            return tool["input_schema"]
+    return (request.get("text") or {}).get("format", {}).get("schema")
+
+
+def schema_error(request: dict) -> str | None:
+    """Returns the reason why a provider would refuse a request's schemas."""
+    tools = [it.get("function", it) for it in tools_of(request)]
+    own = [it for it in tools if "nexus" in it.get("name", "")]
+    if lacks_items(own):
+        return "an array lacks items"
+    schema = ending_schema(request)
+    if schema is not None and not (schema.get("type") == "object" and is_strict(schema)):
+        return "the schema of the result is not strict"
+    return None
+
+
+def ending_of(fields: dict, text: str) -> dict:
+    """Returns the structured result with which a model would say what a text says."""
+    if "action" in fields:
+        found = re.search(r"(?im)^\W*(draft|endorse|object)\b[:.*]*\s*", text)
+        if found is None:
+            return {"action": "say", "text": text}
+        rest = text[: found.start()] + text[found.end() :]
+        return {"action": found[1].lower(), "text": rest.strip()}
+    if "verdict" in fields:
+        pattern = r"(?m)^Comment: (\S+):(\d+): (.*)$"
+        comments = [
+            {"file": file, "line": int(line), "text": words}
+            for file, line, words in re.findall(pattern, text)
+        ]
+        verdict = "pass" if "Verdict: pass" in text else "request_changes"
+        summary = re.sub(r"(?m)^Verdict: .*$", "", re.sub(pattern, "", text)).strip()
+        return {"verdict": verdict, "summary": summary, "comments": comments}
+    stated = re.search(r"Outcome: (partial|question|waiting|gave up)", text)
+    outcome = "question" if text.endswith("?") else "done"
+    ending = {"outcome": stated[1].replace(" ", "_") if stated else outcome, "summary": text}
+    return {**ending, "subtasks": []} if "subtasks" in fields else {**ending, "commit_message": ""}
+
+
+def in_javascript(call: dict) -> dict:
+    """Returns a call as Codex's default model makes it."""
+    if call.get("namespace") == "collaboration":
+        return call
+    name = "__".join(filter(None, [call.get("namespace"), call["tool"]]))
+    return {"tool": "exec", "code": f"text(await tools.{name}({json.dumps(call['input'])}))"}
+
+
+def as_spoken(request: dict, step: dict) -> dict:
+    """Returns a step with a remark before its calls, or with the ending that the prompt asks for."""
+    if "error" in step or side_answer(request) is not None:
+        return step
+    calls = [{"input": {}, **call} for call in calls_of(step)]
+    if calls:
+        if not request.get("tools"):
+            calls = list(map(in_javascript, calls))
+        return {"text": REMARK, **step, "calls": calls}
+    if step.get("prose"):
+        return step
+    text, schema = step.get("text", ""), ending_schema(request)
+    if schema is None:
+        conversation = json.dumps(request.get("messages") or request.get("input"))
+        is_due = "Outcome: done" in conversation and "Outcome:" not in text
+        return {**step, "text": f"{text}\nOutcome: done"} if is_due else step
+    ending = {**ending_of(schema["properties"], text), **step.get("ending", {})}
+    if "input" in request:
+        return {**step, "text": json.dumps(ending)}
+    return {**step, "text": REMARK, "calls": [{"tool": ENDING_TOOL, "input": ending}]}
+
+
 def example_of(schema):
     """A value that fits a JSON schema. Where there is a choice, it lets the user speak next."""
     kind = str(schema.get("type")).lower()
@@ -142,7 +246,7 @@ def side_answer(request):
     """The step for a request that is no part of a turn; None for the others."""
     if request.get("schema"):
         return {"text": json.dumps(example_of(request["schema"]))}
-    tools = [it.get("function", it) for it in request.get("tools") or []]
+    tools = [it.get("function", it) for it in tools_of(request)]
     if [it.get("name") for it in tools] == [SCHEMA_TOOL]:
         return {"tool": SCHEMA_TOOL, "input": example_of(tools[0]["parameters"])}
     return None if tools else {"text": "ok"}
@@ -235,10 +339,12 @@ class Script:
             "step": number,
             "answer": step,
             "result": result,
-            "tools": [it.get("function", it).get("name") for it in request.get("tools") or []],
+            "tools": [it.get("function", it).get("name") for it in tools_of(request)],
+            "tools_hash": hashlib.sha256(json.dumps(tools_of(request)).encode()).hexdigest(),
+            "bytes": len(json.dumps(request, ensure_ascii=False, separators=(",", ":")).encode()),
             "namespaced_tools": [
                 it.get("name")
-                for group in request.get("tools") or []
+                for group in tools_of(request)
                 for it in group.get("tools") or []
             ],
             "instructions": request.get("system") or request.get("instructions"),
@@ -339,6 +445,9 @@ def openai_items(step):
         }
         if "namespace" in call:
             item["namespace"] = call["namespace"]
+        if "code" in call:
+            del item["arguments"]
+            item.update(type="custom_tool_call", namespace="functions", input=call["code"])
         items.append(item)
     if "text" in step:
         part = {"type": "output_text", "text": step["text"], "annotations": []}
@@ -346,6 +455,7 @@ def openai_items(step):
             "type": "message",
             "id": Ids.make("msg"),
             "role": "assistant",
+            "phase": "commentary" if items else "final_answer",
             "content": [part],
             "status": "completed",
         }
@@ -512,14 +622,17 @@ class Handler(BaseHTTPRequestHandler):
         elif not path.endswith(("/messages", "/responses", "/v2/chat/completions")):
             self.reply(200, {})
             return
-        tools = [it.get("function", it) for it in request.get("tools") or []]
-        if lacks_items([it for it in tools if "nexus" in it.get("name", "")]):
-            error = {"type": "invalid_request_error", "message": "an array lacks items"}
+        refusal = schema_error(request)
+        if refusal is not None:
+            print("mismatch: %s" % refusal, flush=True)
+            error = {"type": "invalid_request_error", "message": refusal}
             self.reply(400, {"type": "error", "error": error})
             return
         step = self.script.answer(path, dict(request, key=self.headers.get("Authorization")))
+        step = as_spoken(request, step)
         if "error" in step:
-            error = {"type": "invalid_request_error", "message": "the script refuses this"}
+            message = step.get("message", "the script refuses this")
+            error = {"type": "invalid_request_error", "message": message}
             self.reply(step["error"], {"type": "error", "error": error})
         elif path.endswith("/responses"):
             self.stream(openai_events(request, step))
