@@ -9,7 +9,7 @@
 //!    `clone_refs`.
 //! 2. `staging`: turns the files into a tree; `history`: reads the agent's commits, and
 //!    `other_work` its stashes and branches.
-//! 3. `snapshot`, `merge`, `apply` and `commit` make commits, with a `message`;
+//! 3. `snapshot`, `merge`, `apply` and `commit` make commits, with a `message` and its `footers`;
 //!    `markers` finds unresolved conflicts, and `draft` carries them and the base in a snapshot.
 //! 4. `removal`: deletes the workspace with its `caches`, and sets aside what exists nowhere else.
 //! 5. `isolation`: lets sandboxes and containers work in it, with `exports` of objects, commit
@@ -26,6 +26,7 @@ mod clone_refs;
 mod commit;
 mod draft;
 mod exports;
+mod footers;
 mod history;
 mod hooks;
 mod included;

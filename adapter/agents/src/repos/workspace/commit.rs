@@ -83,10 +83,7 @@ impl Workspace {
             let chosen = self.chosen_message()?;
             let given: Message<'a> = message.into();
             let own = self.own_messages(&history, [&base, &parent])?;
-            let mut message = match &chosen {
-                Some(chosen) => given.filter(Message::Chosen(chosen).with(&own)),
-                None => given.with(&own),
-            };
+            let mut message = given.with(chosen.as_deref(), &own);
             if self.private.is_isolated() {
                 drop(commands);
                 message = match self.run_hooks(&parent, message)? {

@@ -30,9 +30,9 @@ pub struct Moved {
 }
 
 impl Workspace {
-    /// Moves the agent's work onto `new`, as one commit. `logged` is the task's base in the log,
-    /// and `title` starts the message if the agent has made several commits. While conflict markers
-    /// or an unfinished rebase remain, or a file contains a secret, it moves nothing.
+    /// Moves the agent's work onto `new`, as one commit with the messages of the agent's commits.
+    /// `logged` is the task's base in the log. While conflict markers or an unfinished rebase
+    /// remain, or a file contains a secret, it moves nothing.
     ///
     /// # Errors
     /// If the replica lacks the commit, or git fails. The files then stay as they were.
@@ -40,7 +40,7 @@ impl Workspace {
         &self,
         logged: &CommitId,
         new: &CommitId,
-        title: &str,
+        _title: &str,
     ) -> Result<Moved, GitError> {
         let _lock = self.open()?;
         let _commands = self.exclude_commands()?;
@@ -60,11 +60,11 @@ impl Workspace {
             return self.moved(old, unresolved);
         };
         let own = self.own_messages(&history, [&old, &start])?;
-        let message = Message::Fallback(if own.is_empty() { BEFORE_MERGE } else { title });
+        let message = Message::Fallback(BEFORE_MERGE).with(None, &own);
         let imported = self.import_history(&history, &old)?;
         let before = self.commit_tree(&tree, &imported.tips(), BEFORE_MERGE)?;
         self.private.write(Record::BeforeMerge, format!("{before} {old}").as_bytes())?;
-        let replayed = self.replay(&history, [&start, new], &tree, &message.with(&own));
+        let replayed = self.replay(&history, [&start, new], &tree, &message);
         if replayed.is_err() {
             self.undo_interrupted_merge()?;
         }

@@ -1,6 +1,6 @@
 //! Moving a task's change onto a new base, and conflicts that remain.
 
-use nexus_agents::repos::Workspace;
+use nexus_agents::repos::{Committed, Message, Workspace};
 use nexus_ids::CommitId;
 
 use super::support::{Shop, commit, done, git, head, read, refusal, write};
@@ -205,4 +205,33 @@ fn a_chosen_message_survives_a_move_and_a_failover() {
     move_to(&workspace, &shop.base, &newer);
     let result = done(&fail_over(&shop, &workspace, &shop.base), &shop.base, &newer).1;
     assert_eq!(shop.show(&result, "%B"), "feat: a\n\nIt helps.");
+}
+
+#[test]
+fn the_first_subject_and_all_trailers_survive_a_move_and_later_turns() {
+    let shop = Shop::new();
+    let workspace = shop.create(&shop.base);
+    let folder = workspace.folder();
+    write(&folder.join("a"), "a");
+    commit(folder, "feat!: use cents\n\nBREAKING CHANGE: no floats\nCo-authored-by: Ann <a@b.c>");
+    write(&folder.join("b"), "b");
+    commit(folder, "style: format");
+    let newer = shop.advance("new.txt", "new\n");
+    move_to(&workspace, &shop.base, &newer);
+    let finish_turn = || {
+        let committed = workspace.commit(&newer, &newer, Message::Fallback("Use cents")).unwrap();
+        assert!(matches!(committed, Committed::Done { .. }), "{committed:?}");
+        head(folder)
+    };
+    let first = finish_turn();
+    assert_eq!(shop.show(&first, "%s"), "feat!: use cents");
+    assert_eq!(shop.show(&first, "%(trailers)").trim(), "Co-authored-by: Ann <a@b.c>");
+
+    write(&folder.join("c"), "c");
+    commit(folder, "fix: round\n\nCo-authored-by: Ann <a@b.c>\nRefs: 7");
+    workspace.choose_message("feat!: store cents").unwrap();
+    let second = finish_turn();
+    assert_eq!(shop.show(&second, "%s"), "feat!: store cents");
+    assert_eq!(shop.show(&second, "%(trailers)").trim(), "Co-authored-by: Ann <a@b.c>\nRefs: 7");
+    assert!(shop.show(&second, "%b").contains("\n* fix: round\n\nBREAKING CHANGE: no floats\n\n"));
 }
