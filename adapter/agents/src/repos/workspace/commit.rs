@@ -104,7 +104,7 @@ impl Workspace {
         self.settle_branches(&history, &commit)?;
         self.move_head(&branch, &commit)?;
         self.private.write(Record::Base, parent.as_bytes())?;
-        self.finish_draft(&tree)?;
+        self.finish_draft(&tree, commit == parent)?;
         drop(commands);
         Ok(Committed::Done { base: parent, commit, notes })
     }

@@ -83,15 +83,17 @@ impl Workspace {
         self.write_draft(&draft)
     }
 
-    /// Forgets the message and the conflicts, once a result has been made from `tree`.
-    pub(super) fn finish_draft(&self, tree: &str) -> Result<(), GitError> {
-        let mut one_sided = self.draft()?.one_sided;
-        if one_sided.is_empty() {
+    /// Forgets the conflicts, once a result has been made from `tree`. The message stays only if
+    /// that result `is_empty`, because no commit has the message then.
+    pub(super) fn finish_draft(&self, tree: &str, is_empty: bool) -> Result<(), GitError> {
+        let Draft { message, mut one_sided, .. } = self.draft()?;
+        let message = message.filter(|_| is_empty);
+        if one_sided.is_empty() && message.is_none() {
             return self.private.delete(Record::Draft);
         }
         let entries = self.private.git().tree(tree)?;
         one_sided.retain(|name, id| entries.get(Path::new(name)).is_some_and(|it| it.id == *id));
-        self.write_draft(&Draft { one_sided, ..Draft::default() })
+        self.write_draft(&Draft { message, one_sided, ..Draft::default() })
     }
 
     /// Returns the lines for a snapshot's message.

@@ -235,3 +235,13 @@ fn the_first_subject_and_all_trailers_survive_a_move_and_later_turns() {
     assert_eq!(shop.show(&second, "%(trailers)").trim(), "Co-authored-by: Ann <a@b.c>\nRefs: 7");
     assert!(shop.show(&second, "%b").contains("\n* fix: round\n\nBREAKING CHANGE: no floats\n\n"));
 }
+
+#[test]
+fn a_chosen_message_survives_a_turn_without_changes() {
+    let shop = Shop::new();
+    let workspace = shop.create(&shop.base);
+    workspace.choose_message("feat: a").unwrap();
+    assert_eq!(done(&workspace, &shop.base, &shop.base).1, shop.base);
+    write(&workspace.folder().join("a"), "a");
+    assert_eq!(shop.show(&done(&workspace, &shop.base, &shop.base).1, "%B"), "feat: a");
+}
