@@ -19,6 +19,9 @@ const HOOK_ENVIRONMENT: [&str; 5] =
 /// The note for an owner without `user.name` or `user.email`.
 const NO_IDENTITY: &str = "The commit is by nexus <nexus@localhost>, because git has no user.name \
                            or user.email in the owner's clone.";
+/// The note for an agent whose commits cannot be imported.
+const NO_MESSAGES: &str = "The messages of the agent's commits are left out, because those commits \
+                           are invalid, or contain a secret or a file of .worktreeinclude.";
 
 /// The result of [`Workspace::commit`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,7 +86,8 @@ impl Workspace {
             let chosen = self.chosen_message()?;
             let given: Message<'a> = message.into();
             let own = self.own_messages(&history, [&base, &parent])?;
-            let mut message = given.with(chosen.as_deref(), &own);
+            notes.extend(own.is_none().then(|| NO_MESSAGES.to_owned()));
+            let mut message = given.with(chosen.as_deref(), &own.unwrap_or_default());
             if self.private.is_isolated() {
                 drop(commands);
                 message = match self.run_hooks(&parent, message)? {

@@ -59,12 +59,13 @@ impl Message<'_> {
 }
 
 impl Workspace {
-    /// Returns the messages of the agent's commits and of an earlier result, oldest first.
+    /// Returns the messages of the agent's commits and of an earlier result, oldest first; `None`
+    /// if those commits may not leave a sandbox or container.
     pub(super) fn own_messages(
         &self,
         history: &History,
         [base, parent]: [&CommitId; 2],
-    ) -> Result<Vec<String>, GitError> {
+    ) -> Result<Option<Vec<String>>, GitError> {
         // A confined agent could point its git at another repository of the host, so only commits
         // that can be imported count.
         let (git, head) = if self.private.is_isolated() {
@@ -72,13 +73,16 @@ impl Workspace {
         } else {
             (history.git.clone(), history.head.clone())
         };
+        if head != history.head {
+            return Ok(None);
+        }
         let log = ["log", "-z", "--reverse", "--topo-order", "--no-merges", "--format=%B", &head];
         let log = [&log[..], &["--not", base, parent, "--"]].concat();
         let log = git.map(|git| git.try_run(&log, &[], LOG_BYTES_MAX)).transpose()?;
         let log = log.map(|log| log.output).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
         let own = log.split('\0').map(str::trim).filter(|it| !["", BEFORE_MERGE].contains(it));
-        Ok(own.map(str::to_owned).collect())
+        Ok(Some(own.map(str::to_owned).collect()))
     }
 }
 

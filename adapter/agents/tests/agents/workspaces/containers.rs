@@ -44,7 +44,8 @@ fn container_cannot_commit_files_or_subjects_of_another_repository() {
     write(&folder.join(".git/refs/heads/task/1"), format!("{}\n", head(&diary)));
     symlink(&diary, folder.join("link")).unwrap();
     write(&folder.join("src/new.txt"), "new\n");
-    let result = done(&workspace, &shop.base, &shop.base).1;
+    let (_, result, notes) = done(&workspace, &shop.base, &shop.base);
+    assert!(notes.contains("messages of the agent's commits are left out"), "{notes}");
     assert_eq!(shop.names(&result), ".gitignore cart.txt link src/new.txt");
     assert_eq!(shop.show(&result, "%B"), "Fix the cart");
 }
