@@ -3,6 +3,7 @@
 use futures::FutureExt as _;
 use nexus_agents::repos::{Merged, ProjectFile};
 use nexus_domain::command::repos::Stored;
+use nexus_domain::limits::repos::MESSAGE_CHARS_MAX;
 use nexus_domain::tasks::{Commits, PullRequest, Task};
 use nexus_domain::{CommitId, Epoch, TaskId};
 
@@ -123,7 +124,9 @@ impl Round<'_> {
 
     /// Returns the message of a task's commit. A result that a person has pushed has no stored one.
     pub(super) async fn message(&self, entry: &Entry) -> Result<String, RepoError> {
-        if let Some(message) = &entry.message {
+        // The log cuts a long message at its end, where the trailers are.
+        let is_whole = |message: &&String| message.chars().count() < MESSAGE_CHARS_MAX;
+        if let Some(message) = entry.message.as_ref().filter(is_whole) {
             return Ok(message.clone());
         }
         let Entry { base, result, title, .. } = entry.clone();

@@ -126,12 +126,16 @@ async fn wait_for_inbox(team: &Team, part: &str, is_shown: bool) {
 async fn batch_lands_after_one_check_and_a_failing_one_is_split_across_workers() {
     let team = start(&[DESK, LAP]).await;
     let mut ids = submit(&team, &["one", "two"]).await;
-    let script = "touch tax; answer='Commit message: feat: add tax'";
+    let script = "touch tax; git add tax; git commit -qm tax -m \"$(seq 2000)\" -m 'Refs: 7'
+        answer='Commit message: feat: add tax'";
     ids.push(team.add_task("Tax", script, &[]).await);
     team.wait_for_stage(&ids[2], "review").await;
     approve_as_batch(&team, &ids).await;
     team.wait_for_stage(&ids[2], "done").await;
     assert_eq!(last_subjects(&team, 3).await, ["one", "two", "feat: add tax"]);
+    // The message is longer than the log stores.
+    let trailers = ["log", "-1", "--format=%(trailers)", "main"];
+    assert_eq!(team.available().git_in(&team.origin(), &trailers).await.trim(), "Refs: 7");
     assert_eq!(take_queue_checks(&team).len(), 1);
 
     // The third task conflicts only with the bad one.
