@@ -185,7 +185,9 @@ fn details(
         Some(_) if *action == Action::Return => Some("reply"),
         Some(_) | None => subcommand(*action),
     };
-    let actions: Vec<_> = task.actions.iter().filter_map(name).collect();
+    let mut actions: Vec<_> = task.actions.iter().filter_map(name).collect();
+    // Without a result, an approval would finish the task and merge nothing.
+    actions.sort_by_key(|name| *name != "reply");
     let changes = match resolution.filter(|diff| !diff.is_empty()) {
         Some(diff) => ("Changes since the approval", diff),
         None => ("Diff", if evidence.diff_incomplete { String::new() } else { evidence.diff }),
