@@ -31,7 +31,10 @@ async fn task_is_in_the_inbox_until_it_can_start() {
             person_call(node, "create_task", task).await;
         }
     }
-    assert_eq!(escalations(node).await, ["/tasks/3", "/tasks/4", "/tasks/5", "/tasks/6"]);
+    assert_eq!(
+        escalations(node).await,
+        ["/tasks/1", "/tasks/3", "/tasks/4", "/tasks/5", "/tasks/6"]
+    );
     let anna = sign_in(node, "anna").await;
     let inbox = anna.get("/").await.1;
     for part in ["inbox-reason", "did you mean shop?", "No machine starts agents", "/tasks/3#edit"]
@@ -46,11 +49,28 @@ async fn task_is_in_the_inbox_until_it_can_start() {
 
     person_call(node, "board", json!({"action": "edit", "taskId": "3", "project": ""})).await;
     person_call(node, "board", json!({"action": "cancel", "taskId": "5"})).await;
-    assert_eq!(escalations(node).await, ["/tasks/4", "/tasks/6"]);
+    assert_eq!(escalations(node).await, ["/tasks/1", "/tasks/4", "/tasks/6"]);
 
     let schedule = json!({"title": "Tidy", "every": "1h", "project": "shpo"});
     let message = person_call(node, "create_task", schedule).await["message"].to_string();
     assert!(message.contains("`nexus task edit 7 --project shop`"), "{message}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_without_a_worker_are_one_item_until_an_agent_is_open() {
+    let node = Node::bootstrap("desk").await;
+    for _ in 0..3 {
+        person_call(&node, "create_task", json!({"title": "A", "criteria": ["it works"]})).await;
+    }
+    assert_eq!(escalations(&node).await, ["/tasks/1"]);
+    let inbox = sign_in(&node, "anna").await.get("/").await.1;
+    assert!(inbox.contains("To start agents for tasks"), "{inbox}");
+    assert_eq!(person_call(&node, "get_task", json!({"taskId": "1"})).await["situation"], "ready");
+
+    person_call(&node, "board", json!({"action": "claim", "taskId": "1"})).await;
+    assert_eq!(escalations(&node).await, ["/tasks/2"]);
+    call(&node, &codex("open"), "create_task", json!({"title": "A to-do"})).await;
+    assert!(escalations(&node).await.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,7 +111,7 @@ async fn listed_tasks_have_their_own_reasons() {
     for task in [&free, &mistyped, &free, &mistyped] {
         person_call(&node, "create_task", task.clone()).await;
     }
-    assert_eq!(escalations(&node).await, ["/tasks/2", "/tasks/4"]);
+    assert_eq!(escalations(&node).await, ["/tasks/1", "/tasks/2", "/tasks/4"]);
     let board = person_call(&node, "board", json!({"action": "list"})).await;
     let tasks = board["tasks"].as_array().unwrap();
     assert_eq!(tasks.len(), 4);

@@ -213,6 +213,15 @@ fn show_task(task: &Task, out: &mut Out) {
         }
         return;
     }
+    let ready = task.board.as_ref().filter(|_| task.situation() == Situation::Ready);
+    if let Some(work) = ready.filter(|work| work.confirmed) {
+        out.line(&format!(
+            "Task {id} has no worker, and no agent is open: {}",
+            task.display_title()
+        ));
+        work.waiting.iter().for_each(|why| out.line(&format!("  {why}")));
+        return out.hint(&format!("to do it yourself, run `nexus task claim {id}`"));
+    }
     out.line(&format!("Task {id} ({}): {}", task.situation().label(), task.display_title()));
     let warnings = task.board.as_ref().map(crate::task::warning_lines);
     for text in task.code().iter().flat_map(|code| &code.answer).chain(&warnings) {

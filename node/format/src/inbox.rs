@@ -254,7 +254,11 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
         | Situation::PausedByFailure => return schedule_item(task),
         Situation::Escalated | Situation::OverBudget => (ItemKind::Escalation, "escalation"),
         Situation::CannotStart => (ItemKind::Escalation, "stuck"),
-        // Before its start, a task waits for a person only to be confirmed.
+        // It has no worker, and no agent is open.
+        Situation::Ready if work.is_some_and(|work| work.confirmed) => {
+            (ItemKind::Escalation, "no-agent")
+        }
+        // Otherwise, a task waits for a person before its start only to be confirmed.
         Situation::NeedsApproval
         | Situation::Waiting
         | Situation::Ready

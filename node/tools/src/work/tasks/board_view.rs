@@ -2,10 +2,14 @@
 
 use std::cell::{OnceCell, RefCell};
 
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{Wait, WorkerWait};
 use nexus_domain::command::board::Placement;
-use nexus_domain::tasks::{Person, Stage, Task, Workflow};
-use nexus_domain::{Direction, Epoch, Fault, KeyRange, NodeId, Read, Rows, agents};
+use nexus_domain::limits::TASKS_LIST_MAX;
+use nexus_domain::tasks::{self, Person, Stage, Task, Workflow};
+use nexus_domain::{
+    Direction, Epoch, Fault, KeyRange, NodeId, Read, Rows, TaskId, agents, conversations,
+};
 use nexus_node_core::Context;
 
 use super::waiting;
@@ -22,6 +26,8 @@ pub struct BoardView<'a> {
     stuck: RefCell<StuckTasks>,
     /// The ids of the agents that wait for an approval.
     asking: OnceCell<Vec<String>>,
+    /// The first task that waits for an open agent while there is none.
+    without_agent: OnceCell<Option<TaskId>>,
 }
 
 impl<'a> BoardView<'a> {
@@ -39,6 +45,7 @@ impl<'a> BoardView<'a> {
             lists_actions: true,
             stuck: RefCell::default(),
             asking: OnceCell::new(),
+            without_agent: OnceCell::new(),
         }
     }
 
@@ -56,7 +63,38 @@ impl<'a> BoardView<'a> {
 
     /// Returns whether a ready task starts only after a person has fixed something.
     pub(super) fn is_stuck(&self, task: &Task) -> Result<bool, Fault> {
-        self.stuck.borrow_mut().contains(self, task)
+        let Some(work) = &task.work else { return Ok(false) };
+        let obstacle = self.stuck.borrow_mut().obstacle(self, task, work)?;
+        Ok(obstacle.is_some_and(|wait| wait.needs_fix(work.is_confirmed)))
+    }
+
+    /// Returns whether a task is the first of those that have no worker while no agent is open.
+    /// They all have the same fix, so one of them is enough for the Inbox.
+    pub(super) fn is_first_without_agent(&self, task: &Task) -> Result<bool, Fault> {
+        if let Some(first) = self.without_agent.get() {
+            return Ok(*first == Some(task.id));
+        }
+        let first = self.first_without_agent()?;
+        Ok(*self.without_agent.get_or_init(|| first) == Some(task.id))
+    }
+
+    fn first_without_agent(&self) -> Result<Option<TaskId>, Fault> {
+        for task in tasks::in_stage(self.state, Stage::Ready).take(TASKS_LIST_MAX) {
+            let task = task?;
+            let is_plain = |work: &&Workflow| work.is_confirmed && work.breakdown.is_none();
+            let Some(work) = task.work.as_ref().filter(is_plain) else { continue };
+            let obstacle = self.stuck.borrow_mut().obstacle(self, &task, work)?;
+            if obstacle == Some(Wait::Worker(WorkerWait::FreeAgent)) {
+                let open = conversations::peers(self.state, None, usize::MAX)?;
+                // An agent that a worker has started gets no other task.
+                let has_agent = open.iter().any(|peer| {
+                    !peer.id.caller_kind().is_person()
+                        && !tasks::is_in_project(&peer.cwd, tasks::WORKTREES)
+                });
+                return Ok((!has_agent).then_some(task.id));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns why a task waits.
@@ -127,14 +165,18 @@ struct StuckTasks {
 }
 
 impl StuckTasks {
-    fn contains(&mut self, state: &BoardView<'_>, task: &Task) -> Result<bool, Fault> {
-        let Some(work) = task.work.as_ref().filter(|work| work.stage == Stage::Ready) else {
-            return Ok(false);
-        };
-        if Settings::of(work).is_some_and(|settings| self.startable.contains(&settings)) {
-            return Ok(false);
+    /// Returns why a ready task waits, unless a worker could start tasks with its settings.
+    fn obstacle(
+        &mut self,
+        state: &BoardView<'_>,
+        task: &Task,
+        work: &Workflow,
+    ) -> Result<Option<Wait>, Fault> {
+        let is_startable = Settings::of(work).is_some_and(|it| self.startable.contains(&it));
+        if work.stage != Stage::Ready || is_startable {
+            return Ok(None);
         }
-        Ok(self.reason(state, task, work)?.is_some_and(|wait| wait.needs_fix(work.is_confirmed)))
+        self.reason(state, task, work)
     }
 
     fn reason(

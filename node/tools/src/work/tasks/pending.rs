@@ -45,7 +45,9 @@ pub fn tasks_for(state: &BoardView<'_>, person: &str) -> Result<Pending, Fault> 
             let task = task?;
             let Some(work) = &task.work else { continue };
             if stage == Stage::Ready && !standing::awaits_confirmation(state, work)? {
-                if stuck.len() <= STAGE_MAX && state.is_stuck(&task)? {
+                if state.is_first_without_agent(&task)? {
+                    waiting.push(task);
+                } else if stuck.len() <= STAGE_MAX && state.is_stuck(&task)? {
                     stuck.push(task);
                 }
             } else if Standing::of(state, &task)?.waits_for.includes(person) {

@@ -28,6 +28,8 @@ pub enum Party {
     },
     /// A person who may answer its agent's request, which has its own Inbox item.
     Approver,
+    /// Any person, who can claim the task, open an agent or set up a worker.
+    Volunteer,
 }
 
 impl Party {
@@ -37,6 +39,7 @@ impl Party {
     pub fn includes(&self, person: &str) -> bool {
         match self {
             Self::Others | Self::Approver => false,
+            Self::Volunteer => true,
             Self::Person(id) => id == person,
             Self::Assignee(named) => {
                 named == person
@@ -67,10 +70,10 @@ impl Standing {
     }
 
     /// Returns whether the task belongs under "Needs you". Results in review have their own column,
-    /// and a person's own work is not blocked.
+    /// and work that a person has or can claim is not blocked.
     pub fn is_blocked(&self) -> bool {
         match self.waits_for {
-            Party::Others | Party::Assignee(_) => false,
+            Party::Others | Party::Assignee(_) | Party::Volunteer => false,
             Party::Approver => true,
             Party::Person(_) | Party::People { .. } => {
                 !matches!(self.situation, Situation::InReview | Situation::InProgress)
@@ -151,6 +154,7 @@ fn party(state: &BoardView<'_>, task: &Task, situation: Situation) -> Result<Par
         | Situation::OverBudget
         | Situation::Escalated => Some(Party::EVERYONE),
         Situation::ToDo => assignee(task).map(Party::Assignee),
+        Situation::Ready if state.is_first_without_agent(task)? => Some(Party::Volunteer),
         Situation::Waiting | Situation::Ready | Situation::SubtasksRunning | Situation::OnHold => {
             let awaits = work.map(|work| awaits_confirmation(state, work)).transpose()?;
             (awaits == Some(true)).then_some(Party::EVERYONE)
