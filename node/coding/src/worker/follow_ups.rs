@@ -36,6 +36,8 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The history's texts for work whose person the node does not know.
 const IN_TERMINAL: &str = "an agent in a terminal got a prompt in the task's workspace";
 const IN_SHELL: &str = "a person changed files in the task's workspace";
+/// The reason for waiting, if the node does not know the person of a shell.
+const SHELL_IS_OPEN: &str = "a person has changed its files in a shell that is still open";
 
 /// Watches the workspaces of tasks that wait for a person.
 #[derive(Debug)]
@@ -88,8 +90,8 @@ impl FollowUps {
         attempt: &Attempt,
     ) -> Result<(), TaskError> {
         let wait = || async {
-            let why = "a person has changed its files in a shell that is still open";
-            steps.show(&attempt.assignment, Some(why.to_owned())).await;
+            let why = self.open_shell_text(&Visits::of(&attempt.folder));
+            steps.show(&attempt.assignment, Some(why)).await;
             let quiet = self.wait_until_quiet(&attempt.assignment.task, &attempt.folder);
             steps.while_assigned(attempt, quiet).await
         };
@@ -209,6 +211,16 @@ impl FollowUps {
     fn edited_text(&self, visits: &Visits) -> String {
         let Some(name) = visits.person() else { return IN_SHELL.to_owned() };
         format!("{name}@{} changed files in the task's workspace", self.peers.own_name())
+    }
+
+    /// Returns the reason why edits by hand are not submitted yet.
+    fn open_shell_text(&self, visits: &Visits) -> String {
+        let Some(name) = visits.person() else { return SHELL_IS_OPEN.to_owned() };
+        format!(
+            "{name}@{} has changed its files in a shell of `nexus task open`: exit that shell to \
+             submit the changes",
+            self.peers.own_name()
+        )
     }
 
     /// Returns whether an editor that has outlived its shell has finished some edits. After an

@@ -84,6 +84,24 @@ async fn changes_in_an_opened_workspace_are_checked_and_submitted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn refused_approval_names_the_open_shell_and_its_person() {
+    let team = Team::with_project(&[], &[]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;
+    team.wait_for_stage(&id, "review").await;
+    let desk = &team.machines[0];
+    let script = "touch by-hand.txt; until test -e ~/done; do sleep 0.1; done";
+    let open = ["task", "open", &id, "--as", "dana", "--", "sh", "-c", script];
+    let _shell = Running::start(desk.command(&open));
+    team.wait_for(&id, "the open shell", |task| task.waiting().contains("dana@desk")).await;
+    let refused = team.machines[1].try_nexus(&["task", "approve", &id]).await;
+    assert_has(&refused.stderr, "dana@desk has changed its files in a shell of `nexus task open`");
+
+    write_file(&desk.home().join("done"), "");
+    wait_for_submission(&team, &id, 2).await;
+    assert_no_failure(&team.land(&id).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn edit_after_the_shell_has_ended_withdraws_an_approval() {
     let team = Team::with_project(&[], &[]).await;
     let id = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;

@@ -74,15 +74,22 @@ pub(super) fn explain_error(request: &Request, failed: WriteError) -> ApiError {
     ApiError::new(ErrorCode::Conflict, text)
 }
 
-/// Adds the next step to the refusal of a change request or a cancellation.
+/// Adds the next step to the refusal of an approval, a change request or a cancellation.
 pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiError) -> ApiError {
-    if !matches!(request.what, Move::Return | Move::Cancel) || error.code != ErrorCode::Conflict {
+    let has_hint = matches!(request.what, Move::Accept | Move::Return | Move::Cancel);
+    if !has_hint || error.code != ErrorCode::Conflict {
         return error;
     }
     let known = context.cluster.read_local(|view| tasks::task(view, request.task));
     let Ok(Some(task)) = known else { return error };
     let (id, has_workspace) = (task.id, task.work.as_ref().is_some_and(|it| it.repo().is_some()));
-    if request.what == Move::Cancel {
+    if request.what == Move::Accept {
+        // The task was in review a moment ago, so its stage alone would explain nothing.
+        let code = task.work.filter(|it| it.stage == Stage::InProgress).and_then(|it| it.code);
+        let resumed = code.filter(|code| code.is_follow_up == Some(true));
+        let Some(why) = resumed.and_then(|code| code.blocked) else { return error };
+        error.wrap(format!("task {id} is in progress again, because {why}"))
+    } else if request.what == Move::Cancel {
         let code = task.work.filter(|work| work.stage == Stage::Done).and_then(|work| work.code);
         let open = code.filter(tasks::CodeChange::has_open_pull_request);
         let Some(url) = open.and_then(|code| code.pull_request) else { return error };
