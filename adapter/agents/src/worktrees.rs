@@ -13,7 +13,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 pub use dependencies::DependencyResult;
-pub use final_tip::{FinalTip, abandoned_branches};
+pub use final_tip::{FinalTip, abandoned_branches, abandoned_tip};
 use nexus_git::preserve::{self, SetAside};
 use nexus_git::snapshot::{Differences, Flags, stage_submodules};
 use nexus_git::{Checkout, Entry, Git, GitError, IGNORED, at, listed};

@@ -15,6 +15,10 @@ pub const SHORT_COMMIT_CHARS: usize = 7;
 pub const INCOMPLETE_DIFF_NOTE: &str = " The diff here is incomplete.";
 /// The maximum number of files that an overlap names.
 const OVERLAP_FILES_MAX: usize = 5;
+/// The start of a branch with the unreviewed work of an offer's task, in the worker's clone.
+const ABANDONED_IN_CLONE: &str = "abandoned/nexus/task-";
+/// The same in the log, which accepts only `rescued/NAME`. Other rescued work starts with a number.
+const ABANDONED_IN_LOG: &str = "rescued/task-";
 
 /// Converts a check from the state's type to the contract's.
 pub fn check_view(check: repos::Check) -> Check {
@@ -56,6 +60,16 @@ pub fn retry_command(task: &Task) -> String {
 /// Abbreviates a commit id.
 pub fn short_commit(commit: &str) -> &str {
     commit.get(..SHORT_COMMIT_CHARS).unwrap_or(commit)
+}
+
+/// Returns the name under which the log records an `abandoned/` branch.
+pub fn logged_branch(abandoned: &str) -> String {
+    abandoned.replace(ABANDONED_IN_CLONE, ABANDONED_IN_LOG)
+}
+
+/// Reverses [`logged_branch`] in a text, because an offered clone has no remote for the log's name.
+pub fn with_abandoned_branch(text: &str) -> String {
+    text.replace(ABANDONED_IN_LOG, ABANDONED_IN_CLONE)
 }
 
 /// Returns the name of an agent that a worker started; its kind, such as `codex`, if it has none.

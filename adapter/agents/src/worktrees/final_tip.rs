@@ -30,6 +30,21 @@ pub fn abandoned_branches(repository: &Path, pattern: &str) -> Result<Vec<String
     Ok(String::from_utf8_lossy(&names).lines().map(str::to_owned).collect())
 }
 
+/// Returns the tip of such a branch; `None` if its commits after `base` contain a secret, and so
+/// must not leave this machine.
+///
+/// # Errors
+/// If the repository lacks the branch or `base`, or git fails.
+pub fn abandoned_tip(
+    repository: &Path,
+    branch: &str,
+    base: &CommitId,
+) -> Result<Option<CommitId>, GitError> {
+    let Some(Checkout { git, .. }) = Checkout::find(repository)? else { return Ok(None) };
+    let tip = git.text(&["rev-parse", "--verify", &format!("refs/heads/{branch}")])?;
+    Ok((!git.history_has_secret(base, &tip)?).then_some(CommitId(tip)))
+}
+
 impl Worktree {
     /// Moves the branch to `tip`, and returns a sentence on where its other commits are kept.
     pub(super) fn set_final_tip(

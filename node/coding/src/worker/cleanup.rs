@@ -7,16 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_agents::repos::{Visits, Workspace, is_worktree};
-use nexus_agents::worktrees::FinalTip;
+use nexus_agents::worktrees::{FinalTip, abandoned_branches, abandoned_tip};
+use nexus_domain::command::board::Offer;
+use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::tasks::{self, Stage, Task, Workflow};
 use nexus_domain::{CommitId, Event, RepoId, TaskId};
 use nexus_node_core::Context;
-use nexus_node_repos::{RepoError, Repos, blocking};
+use nexus_node_format::tasks::logged_branch;
+use nexus_node_repos::{RepoError, Repos, blocking, propose};
 use tokio::time::{Instant, timeout};
 
 use super::assignments::{has_repositories, wait_for_event};
 use super::checkpoints::Checkpoints;
-use super::folders::Folders;
+use super::folders::{Folders, offer_branch};
 use super::offers::export;
 use super::purges::{Purges, purged_at};
 use super::settings::WorkerSettings;
@@ -125,7 +128,12 @@ impl Cleanup {
             None => {
                 let tip = Box::pin(self.final_tip(&task, project)).await?;
                 let tree = self.folders.worktree(&task, folder);
-                blocking(&self.context.jobs, move || tree.remove(&tip)).await?
+                let notes = blocking(&self.context.jobs, move || tree.remove(&tip)).await?;
+                // The branch stays in any case, and `nexus task show` finds it on this machine.
+                if let Err(error) = Box::pin(self.record_abandoned(&task, project)).await {
+                    tracing::warn!(task = id.0, %error, "cannot record unreviewed work");
+                }
+                notes
             }
         };
         match task.work.as_ref().and_then(|work| work.code.as_ref()?.landed.as_ref()) {
@@ -180,14 +188,49 @@ impl Cleanup {
 
     /// Brings a task's result into the offered folder, if that is possible now.
     async fn fetch_result(&self, work: &Workflow, project: &str) -> Option<CommitId> {
-        let (settings, code) = (self.settings.own(), work.code.as_ref()?);
-        let (offer, result) = (settings.offer_for(project)?, code.result.as_ref()?);
-        let cluster = &self.context.cluster;
-        let repository = nexus_node_repos::repository(cluster, &code.repo).ok()?;
-        // The folder may have another history than the machine that made the result.
-        repository.holder(cluster.node()).filter(|it| it.offers.contains(&offer.project))?;
-        export(&self.context, &self.repos, &code.repo, result, offer).await.ok()?;
+        let code = work.code.as_ref()?;
+        let (offer, result) = (self.offer_of(&code.repo, project)?, code.result.as_ref()?);
+        export(&self.context, &self.repos, &code.repo, result, &offer).await.ok()?;
         Some(result.commit.clone())
+    }
+
+    /// Records a task's `abandoned/` branches as rescued work, so that every machine names them.
+    async fn record_abandoned(&self, task: &Task, project: &str) -> Result<(), RepoError> {
+        let Some(code) = task.work.as_ref().and_then(|work| work.code.as_ref()) else {
+            return Ok(());
+        };
+        let Some((offer, base)) = self.offer_of(&code.repo, project).zip(code.base.as_ref()) else {
+            return Ok(());
+        };
+        let (replicas, base) = (&self.repos.replicas, base.commit.clone());
+        let replica = replicas.open(&code.repo).await?;
+        let (clone, pattern) = (PathBuf::from(offer.folder), format!("{}-*", offer_branch(task)));
+        let import = move || {
+            let mut found = Vec::new();
+            for branch in abandoned_branches(&clone, &pattern)? {
+                if let Some(tip) = abandoned_tip(&clone, &branch, &base)? {
+                    replica.import(&clone, &tip)?;
+                    found.push((logged_branch(&branch), tip));
+                }
+            }
+            Ok(found)
+        };
+        for (branch, tip) in blocking(&self.context.jobs, import).await? {
+            let commit = replicas.publish_for(Some(task.id), &code.repo, &tip, None).await?;
+            let command = RepoCommand::Rescued { task: task.id, branch, commit };
+            propose(&self.context.cluster, command).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns this machine's offer for a project, if its folder has a repository's history. The
+    /// machine that made a result may have offered another one.
+    fn offer_of(&self, repo: &RepoId, project: &str) -> Option<Offer> {
+        let (settings, cluster) = (self.settings.own(), &self.context.cluster);
+        let offer = settings.offer_for(project)?;
+        let repository = nexus_node_repos::repository(cluster, repo).ok()?;
+        repository.holder(cluster.node()).filter(|it| it.offers.contains(&offer.project))?;
+        Some(offer.clone())
     }
 }
 

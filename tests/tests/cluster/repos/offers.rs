@@ -126,6 +126,14 @@ async fn task_gets_the_project_of_its_offered_clone_and_names_abandoned_work() {
     let branch = desk.git(&["branch", "--list", "--format=%(refname:short)", "abandoned/*"]).await;
     assert_eq!(desk.git(&["show", &format!("{branch}:late.txt")]).await, "late");
     assert_has(&desk.nexus(&["task", "show", &id]).await, &format!("not reviewed:\n  {branch}"));
+    team.wait_for(&id, "its branch", |task| task.code()["rescued"][0] == branch).await;
+    let elsewhere = &team.machines[MINI];
+    let step = format!("on desk, as {branch}");
+    wait::until("the branch in the history", TIMEOUT, async || {
+        let shown = elsewhere.nexus(&["task", "show", &id]).await;
+        if shown.contains(&step) { Ok(()) } else { Err(shown) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,7 +4,7 @@ use nexus_contract::board::{Check, Code, Hold, HoldKind, Outcome, Overlap, PullR
 use nexus_domain::command::repos::{Approver, Stored};
 use nexus_domain::tasks::{self, Task, Workflow};
 use nexus_domain::{Fault, Read, TaskId, repos};
-use nexus_node_format::tasks::{check_view, land_view};
+use nexus_node_format::tasks::{check_view, land_view, with_abandoned_branch};
 use nexus_node_format::{time, to_u64};
 
 use super::bases;
@@ -87,7 +87,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
         hold: row.hold.as_ref().and_then(hold),
         stacked_on: row.stacked_on.map(|id| id.to_string()),
         purged_at: row.purged_at.map(time::text),
-        rescued: row.rescued.iter().map(|(branch, _)| branch.clone()).collect(),
+        rescued: row.rescued.iter().map(|(branch, _)| with_abandoned_branch(branch)).collect(),
         overlaps: overlaps.map(|(id, files)| Overlap { task: id.to_string(), files }).collect(),
     }))
 }

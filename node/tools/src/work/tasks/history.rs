@@ -4,6 +4,7 @@ use nexus_contract::board::{Evidence, Step, StepDetail, StepKind};
 use nexus_domain::tasks::{self, PauseCause, PauseChange};
 use nexus_domain::{Fault, Read, TaskId};
 use nexus_node_core::caller::participant;
+use nexus_node_format::tasks::with_abandoned_branch;
 use nexus_node_format::time;
 
 use super::view::full_text;
@@ -20,7 +21,10 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
     let mut last = None;
     for step in tasks::steps(state, task) {
         let step = step?;
-        let text = full_text(&step);
+        let mut text = full_text(&step);
+        if step.kind == tasks::StepKind::Rescued {
+            text = with_abandoned_branch(&text);
+        }
         let quote = quote(&step);
         let tasks::Step { at, by, kind, evidence, file, line, machine, detail, .. } = step;
         last = last.or(evidence);
