@@ -3,6 +3,7 @@
 use std::fs;
 
 use nexus_tests::agent::git;
+use nexus_tests::command::Output;
 use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::json;
@@ -87,8 +88,9 @@ async fn damaged_repository_is_left_out_only_on_request() {
     assert!(!removed.stdout.contains("are kept in"), "{removed:?}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn clone_brings_back_the_task_results_that_a_backup_lacks() {
+/// Restores a backup without its commits. The clone `old` lacks the head, `recent` lacks only the
+/// result of task 2, and `shop` has both. Returns that result too.
+async fn restore_without_commits() -> (Shop, String) {
     let mut shop = Shop::new(&[]).await;
     let landed = shop.submit("1", "a", "landed").await;
     shop.approve("1", "done").await;
@@ -107,12 +109,36 @@ async fn clone_brings_back_the_task_results_that_a_backup_lacks() {
     shop.node = Node::with("new", shop.home.setup());
     drop(shop.node.nexus(&["restore", file, "--skip-damaged"]).await.success());
     shop.node.start(&[]).await;
+    (shop, result)
+}
 
-    let add = async |folder: &str| {
-        let folder = shop.home.path().join(folder);
-        let flags = ["--max-agents=0", "--sandbox=false", "--as=anna"];
-        shop.node.nexus(&[&["repo", "add", folder.to_str().unwrap()], &flags[..]].concat()).await
-    };
+async fn try_add(node: &Node, shop: &Shop, folder: &str) -> Output {
+    let folder = shop.home.path().join(folder);
+    let flags = ["--max-agents=0", "--sandbox=false", "--as=anna"];
+    node.nexus(&[&["repo", "add", folder.to_str().unwrap()], &flags[..]].concat()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn missing_commit_is_named_with_its_cause() {
+    let (shop, result) = Box::pin(restore_without_commits()).await;
+    let missing = format!("the work of task 2 needs the missing commit {result:.7}");
+    // The clone gets the commit without its files.
+    let (folder, name) = result.split_at(2);
+    let objects = shop.home.path().join("recent/.git/objects").join(folder);
+    fs::create_dir_all(&objects).unwrap();
+    fs::copy(shop.clone.join(".git/objects").join(folder).join(name), objects.join(name)).unwrap();
+    let damaged = try_add(&shop.node, &shop, "recent").await.success().to_string();
+    assert!(damaged.contains(&format!("{missing}: it cannot be imported from")), "{damaged}");
+
+    let lap = Node::join("lap", &shop.node, &[]).await;
+    let second = try_add(&lap, &shop, "old").await.success().to_string();
+    assert!(second.contains(&format!("{missing}: no other machine has sent it")), "{second}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clone_brings_back_the_task_results_that_a_backup_lacks() {
+    let (shop, result) = Box::pin(restore_without_commits()).await;
+    let add = async |folder: &str| try_add(&shop.node, &shop, folder).await;
     let refused = add("old").await;
     assert_eq!(refused.code(), 1, "{refused}");
     assert!(refused.stderr.contains("in a clone that has the commit"), "{refused}");

@@ -23,7 +23,7 @@ pub(super) struct Needed<'a> {
 impl Registry {
     /// Imports the needed commits that the replica lacks from a clone, which may have their last
     /// copy after a restore. Returns a warning for each branch or unfinished task that still lacks
-    /// one, unless another machine may bring it.
+    /// one, with the cause.
     #[boxed]
     pub(super) async fn import_needed(
         &self,
@@ -38,34 +38,47 @@ impl Registry {
         let needed: BTreeSet<_> =
             needed_commits(entry, &tasks).iter().map(|it| it.stored.commit.clone()).collect();
         let (clone, replica) = (clone.clone(), replica.clone());
+        let own = replica.clone();
         let import = move || {
-            let missing = replica.missing(&Vec::from_iter(needed))?;
+            let missing = own.missing(&Vec::from_iter(needed))?;
+            let mut failures = BTreeMap::new();
             for commit in &missing {
                 if clone.has_commit(commit)?
-                    && let Err(error) = replica.import(clone.root(), commit)
+                    && let Err(error) = own.import(clone.root(), commit)
                 {
-                    tracing::warn!(%commit, "cannot import: {}", error_chain(&error));
+                    let why = error_chain(&error);
+                    tracing::warn!(%commit, "cannot import: {why}");
+                    failures.insert(commit.clone(), why);
                 }
             }
-            let lost = replica.missing(&missing)?;
-            Ok((lost.len() < missing.len(), lost))
+            let lost = own.missing(&missing)?;
+            Ok((lost.len() < missing.len(), lost, failures))
         };
-        let (has_imported, lost) = blocking(&self.context.jobs, import).await?;
+        let (has_imported, mut lost, failures) = blocking(&self.context.jobs, import).await?;
         if has_imported {
             self.replicas.sync(&entry.id).await?;
         }
-        if entry.holders.len() > 1 {
-            return Ok(Vec::new());
-        }
         tasks.retain(|task| !task.status.is_finished());
-        let needed = needed_commits(entry, &tasks).into_iter();
-        let lost = needed.filter(|it| lost.contains(&it.stored.commit));
+        let needed = needed_commits(entry, &tasks);
+        lost.retain(|commit| needed.iter().any(|it| it.stored.commit == *commit));
+        let has_others = entry.holders.len() > 1;
+        if has_others && !lost.is_empty() {
+            // A running task may have saved a commit since the replica was brought up to date.
+            self.replicas.fetch(&entry.id, &lost, &[]).await.ok();
+            lost = blocking(&self.context.jobs, move || replica.missing(&lost)).await?;
+        }
+        let lost = needed.into_iter().filter(|it| lost.contains(&it.stored.commit));
         let lost: BTreeMap<_, _> = lost.map(|it| (it.what, &it.stored.commit)).collect();
-        let warnings = lost.iter().map(|(what, commit)| {
-            format!(
-                "{what} needs the missing commit {}: run `nexus repo add` in a clone that has it",
-                short_commit(commit)
-            )
+        let warnings = lost.into_iter().map(|(what, commit)| {
+            let fix = match failures.get(commit) {
+                Some(why) => format!("it cannot be imported from this clone: {why}"),
+                None if has_others => "no other machine has sent it; bring all machines with this \
+                                       repository online, or run `nexus repo add` in a clone that \
+                                       has it"
+                    .to_owned(),
+                None => "run `nexus repo add` in a clone that has it".to_owned(),
+            };
+            format!("{what} needs the missing commit {}: {fix}", short_commit(commit))
         });
         Ok(warnings.collect())
     }
