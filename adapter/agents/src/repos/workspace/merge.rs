@@ -36,12 +36,7 @@ impl Workspace {
     ///
     /// # Errors
     /// If the replica lacks the commit, or git fails. The files then stay as they were.
-    pub fn move_to_base(
-        &self,
-        logged: &CommitId,
-        new: &CommitId,
-        _title: &str,
-    ) -> Result<Moved, GitError> {
+    pub fn move_to_base(&self, logged: &CommitId, new: &CommitId) -> Result<Moved, GitError> {
         let _lock = self.open()?;
         let _commands = self.exclude_commands()?;
         self.check_commit(new)?;

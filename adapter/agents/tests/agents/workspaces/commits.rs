@@ -131,7 +131,7 @@ fn config_and_hooks_of_a_workspace_never_run() {
     }
     let newer = shop.advance("new.txt", "new\n");
     workspace.snapshot(&base).unwrap();
-    workspace.move_to_base(&base, &newer, "Fix").unwrap();
+    workspace.move_to_base(&base, &newer).unwrap();
     done(&workspace, &base, &newer);
     workspace.remove(&shop.root.join("aside")).unwrap();
     assert!(!ran.exists());

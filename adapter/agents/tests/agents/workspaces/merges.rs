@@ -9,7 +9,7 @@ const EXAMPLE: &str = "<<<<<<< HEAD\na\n=======\nb\n>>>>>>> other\n";
 
 /// Moves the work, and returns the conflicts.
 fn move_to(workspace: &Workspace, logged: &CommitId, new: &CommitId) -> Vec<String> {
-    workspace.move_to_base(logged, new, "Fix the cart").unwrap().conflicts
+    workspace.move_to_base(logged, new).unwrap().conflicts
 }
 
 /// Continues a workspace in another folder, from its snapshot.
@@ -83,7 +83,7 @@ fn a_merge_that_fails_halfway_leaves_the_work_as_it_was() {
     shop.configure("filter.broken.clean", "cat");
     shop.configure("filter.broken.smudge", "false");
     shop.configure("filter.broken.required", "true");
-    workspace.move_to_base(&shop.base, &newer, "Fix").unwrap_err();
+    workspace.move_to_base(&shop.base, &newer).unwrap_err();
     assert_eq!(workspace.snapshot(&shop.base).unwrap().changed, ["cart.txt"]);
     shop.configure("filter.broken.smudge", "cat");
     assert!(move_to(&workspace, &shop.base, &newer).is_empty());

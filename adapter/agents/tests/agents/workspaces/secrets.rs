@@ -26,7 +26,7 @@ fn secret_enters_no_checkpoint_or_result_and_no_work_is_lost() {
 
     // A move would commit the files in the replica, so it waits.
     let head = shop.advance("other.txt", "other\n");
-    assert_eq!(workspace.move_to_base(&base, &head, "Fix the cart").unwrap().base, base);
+    assert_eq!(workspace.move_to_base(&base, &head).unwrap().base, base);
     assert_eq!(read(&cart), VALUE);
     let snapshot = workspace.snapshot(&base).unwrap();
     assert_eq!(snapshot.changed, ["tax.txt"]);
@@ -36,7 +36,7 @@ fn secret_enters_no_checkpoint_or_result_and_no_work_is_lost() {
 
     write(&cart, "two\n");
     write(&folder.join("npmrc"), "token=$NPM_TOKEN");
-    assert_eq!(workspace.move_to_base(&base, &head, "Fix the cart").unwrap().base, head);
+    assert_eq!(workspace.move_to_base(&base, &head).unwrap().base, head);
     assert!(!history(&done(&workspace, &head, &head).1).contains(VALUE));
 
     write(&folder.join("env.txt"), VALUE);

@@ -235,8 +235,8 @@ impl RepositoryTasks {
                     }
                 }
             };
-        let (own, message) = (workspace.clone(), self.stored_message(attempt)?);
-        blocking(&self.context.jobs, move || own.move_to_base(&logged, &new, &message)).await?;
+        let own = workspace.clone();
+        blocking(&self.context.jobs, move || own.move_to_base(&logged, &new)).await?;
         Ok(())
     }
 

@@ -42,8 +42,8 @@ impl RepositoryTasks {
         self.repos.gate.require_target(repo, attempt.branch())?;
         let logged = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
         let workspace = self.workspace(attempt, repo).await?.with_target(attempt.branch());
-        let (old, new, message) = (logged.clone(), newest.clone(), self.stored_message(attempt)?);
-        let update = move || workspace.move_to_base(&old, &new, &message);
+        let (old, new) = (logged.clone(), newest.clone());
+        let update = move || workspace.move_to_base(&old, &new);
         let Moved { base, conflicts } = blocking(&self.context.jobs, update).await?;
         // The earlier checkpoint stays valid, and another machine would repeat the move.
         if base != logged
