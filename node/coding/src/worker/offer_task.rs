@@ -203,7 +203,7 @@ impl OfferTasks {
             return steps.run(attempt, wait).await;
         }
         let changes =
-            steps.run(attempt, || self.commit(attempt, &prepared, answer, tokens)).await?;
+            steps.run(attempt, || self.commit(attempt, &prepared, ending, tokens)).await?;
         if let Some(repo) = &prepared.repo {
             let submit = || self.submit(attempt, repo, &prepared, ending, tokens, &changes);
             let result = steps.run(attempt, submit).await;
@@ -388,12 +388,13 @@ impl OfferTasks {
         &self,
         attempt: &Attempt,
         prepared: &Prepared,
-        answer: &str,
+        ending: &Ending,
         tokens: Option<u64>,
     ) -> Result<WorktreeChanges, TaskError> {
         let (jobs, assignment) = (&self.context.jobs, &attempt.assignment);
         let tree = self.folders.worktree(&assignment.task, &prepared.folder);
-        let (own, message) = (tree.clone(), attempt.title().to_owned());
+        let own = tree.clone();
+        let message = ending.commit_message.clone().unwrap_or_else(|| attempt.title().to_owned());
         let why = if self.assignments.has_repositories()
             && let Some(operation) = blocking(jobs, move || own.unfinished_operation()).await?
         {
@@ -417,7 +418,7 @@ impl OfferTasks {
                 changes.base
             )
         };
-        let why = prompt::refusal_with_answer(&why, answer);
+        let why = prompt::refusal_with_answer(&why, &ending.words);
         if prepared.repo.is_none() {
             // Without a repository, the log cannot count the tries.
             return Err(TaskError::Permanent(why));
