@@ -67,9 +67,11 @@ pub(crate) enum Silence {
     TimedOut,
 }
 
-/// Returns whether a text has a question mark.
-pub(crate) fn has_question_mark(text: &str) -> bool {
-    text.contains(['?', '？', '؟'])
+/// Returns whether a text has a question mark, other than one inside a URL or an expression.
+#[must_use]
+pub fn has_question_mark(text: &str) -> bool {
+    let continues = |next: char| next.is_ascii_alphanumeric() || ".;=&".contains(next);
+    text.contains(['？', '؟']) || text.split('?').skip(1).any(|rest| !rest.starts_with(continues))
 }
 
 /// Returns the open questions of an asker.

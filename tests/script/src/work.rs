@@ -107,7 +107,7 @@ fn mail_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Ma
             folder: text(args.take_key("folder").unwrap_or_default()),
             expects_reply: key(args, "reply")?.unwrap_or(false),
         },
-        "unanswered" => MailCommand::Unanswered {
+        "ignored" => MailCommand::Unanswered {
             recipient: position(args, "recipient")?,
             asker: position(args, "asker")?,
             message: position(args, "message")?,

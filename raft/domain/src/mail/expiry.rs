@@ -2,7 +2,7 @@
 //! deleted after they were read, and everything else after 30 days.
 
 use super::inbox::{BySender, Owner, count, save};
-use super::{Inbox, MailTotals, arm_unread_timer};
+use super::{Envelope, Inbox, MailTotals, arm_unread_timer};
 use crate::Rule;
 use crate::command::presence::NodeState;
 use crate::context::{CommandError, Context};
@@ -52,8 +52,7 @@ fn notify_senders(context: &mut Context<'_>, owner: &str, awake: u64) -> Result<
         if before.unread_at(&envelope) > awake {
             break;
         }
-        let was_shown = number <= before.announced && envelope.is_short();
-        if !(context.has(Rule::NoticesHaveTexts) && (was_shown || envelope.answered_by.is_some())) {
+        if !was_shown(context.state, &before, number, &envelope)? {
             count(&mut senders, &envelope);
         }
         after.notified = number;
@@ -65,6 +64,17 @@ fn notify_senders(context: &mut Context<'_>, owner: &str, awake: u64) -> Result<
         notices::notify(context, &sender, NewNotice { at: now.at, fact, wake: false })?;
     }
     Ok(changed)
+}
+
+/// Returns whether the reader has the text of a message that it has not fetched.
+fn was_shown(
+    state: &dyn Store,
+    inbox: &Inbox,
+    number: u64,
+    envelope: &Envelope,
+) -> Result<bool, Fault> {
+    let was_quoted = number <= inbox.announced && envelope.is_short();
+    Ok((was_quoted || envelope.answered_by.is_some()) && Rule::NoticesHaveTexts.holds_in(state)?)
 }
 
 /// Returns an inbox that an index or a timer refers to, and its reader's home.
@@ -155,7 +165,7 @@ fn expire(
         if oldest > inbox.swept {
             delete_text(state, owner, inbox, totals, oldest)?;
         }
-        if oldest > inbox.cursor.offered {
+        if oldest > inbox.cursor.offered && !was_shown(state, inbox, oldest, &envelope)? {
             count(senders, &envelope);
         }
         delete_envelope(state, owner, totals, oldest)?;

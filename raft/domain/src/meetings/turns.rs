@@ -183,7 +183,8 @@ pub(super) fn current_step(
     let draft = meeting.draft_number();
     let (step, is_complete) = if let Some(stances) = approvals::of_draft(state, meeting)? {
         // The next draft should resolve the objections of all agents, but a person may take hours.
-        let have_answered = stances.waiting.iter().all(|id| is_person(id));
+        let have_answered =
+            stances.waiting.iter().all(|id| is_person(id) || stances.stale.contains(id));
         (Step::Stances { draft }, have_answered && !stances.objections.is_empty())
     } else {
         let mut is_complete = members.len() > 1;

@@ -158,6 +158,15 @@ fn every_offered_action_succeeds() {
     tally.check();
 }
 
+/// Such a task may be queued again, but that is not offered: it would conflict again.
+fn is_escalated_by_conflict(state: &MemoryStore, task: Option<&Task>) -> bool {
+    use tasks::StepKind::{Conflicted, Submitted};
+    task.filter(|task| task.stage() == tasks::Stage::Escalated).is_some_and(|task| {
+        let mut kinds = tasks::steps(state, task.id).map(|step| step.unwrap().kind);
+        kinds.find(|kind| matches!(kind, Conflicted | Submitted)) == Some(Conflicted)
+    })
+}
+
 #[test]
 fn every_applied_action_was_offered() {
     let mut applied = 0;
@@ -172,9 +181,11 @@ fn every_applied_action_was_offered() {
             };
             let before = tasks::task(&state, *task).unwrap();
             let offered = before.as_ref().map(|it| tasks::offered_actions(&state, it, None));
+            let would_conflict =
+                *what == Move::Accept && is_escalated_by_conflict(&state, before.as_ref());
             testing::apply_batch(&mut state, batch).unwrap();
             // A refused or repeated command changes nothing.
-            if before != tasks::task(&state, *task).unwrap() {
+            if before != tasks::task(&state, *task).unwrap() && !would_conflict {
                 let offered = offered.unwrap().unwrap();
                 assert!(offered.contains(&Action::from(what)), "seed {seed}: {entry:?}");
                 applied += 1;
