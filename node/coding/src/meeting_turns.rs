@@ -33,6 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::components::Components;
 use crate::log_entries::propose_while;
+use crate::meeting_turns::answers::Leeway;
 use crate::outages;
 use crate::replies::permission::{Action, Cause};
 use crate::replies::{POLL_INTERVAL, Replies, ReplyRequest, Speaker, result_of};
@@ -240,8 +241,8 @@ impl MeetingTurns {
             let run = self.ask(meeting, turn, addition, allowed).await.map_err(Failure::Other)?;
             let Ok(answer) = result_of(&run) else { return Err(Failure::Run(Box::new(run))) };
             text = answer;
-            let was_asked = self.was_asked(meeting, &turn.member.id);
-            if let Some(answer) = answers::read(turn, was_asked, run.ending.as_ref(), &text) {
+            let leeway = self.leeway(meeting, &turn.member.id);
+            if let Some(answer) = answers::read(turn, leeway, run.ending.as_ref(), &text) {
                 return Ok(answer);
             }
             // The agent may have taken its turn with the tools, or the meeting has moved on.
@@ -255,11 +256,16 @@ impl MeetingTurns {
         Err(Failure::Other(why))
     }
 
-    /// Returns whether a question in a meeting waits for a member's answer.
-    fn was_asked(&self, meeting: &str, member: &str) -> bool {
-        let open = self.context.cluster.read_local(|view| questions::asked_of(view, member));
-        let room = Room::Meeting(meeting.to_owned());
-        open.unwrap_or_default().iter().any(|question| question.is_in(&room))
+    fn leeway(&self, id: &str, member: &str) -> Leeway {
+        let room = Room::Meeting(id.to_owned());
+        let found = self.context.cluster.read_local(|view| {
+            let draft = meetings::meeting(view, id)?.and_then(|meeting| meeting.draft);
+            Ok(Leeway {
+                was_asked: questions::asked_of(view, member)?.iter().any(|it| it.is_in(&room)),
+                is_author: draft.is_some_and(|draft| draft.author == member),
+            })
+        });
+        found.unwrap_or_default()
     }
 
     fn has_agenda(&self, id: &str) -> bool {

@@ -4,6 +4,7 @@
 use nexus_domain::command::meetings::{Opinion, TurnAnswer};
 use nexus_domain::limits::moderation::DRAFT_CHARS_MAX;
 use nexus_domain::meetings::{Step, Turn};
+use nexus_domain::questions::has_question_mark;
 use serde_json::Value;
 
 use crate::schemas::text_in;
@@ -15,11 +16,19 @@ const LEAD_INS: [&str; 5] = ["my ", "stance:", "i ", "revised ", "final "];
 /// Words that may follow a keyword.
 const OBJECTS: [&str; 5] = ["to ", "the ", "this ", "revised ", "draft"];
 
+/// A member's reasons to do something else than the step asks for.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Leeway {
+    /// True if a question in the meeting waits for the member.
+    pub(super) was_asked: bool,
+    /// True if the member has written the open draft, and so may replace it.
+    pub(super) is_author: bool,
+}
+
 /// Interprets a member's turn; `None` if it is unclear, which never counts as an endorsement.
-/// `was_asked` is true if a question in the meeting waits for the member.
 pub(super) fn read(
     turn: &Turn,
-    was_asked: bool,
+    Leeway { was_asked, is_author }: Leeway,
     typed: Option<&Value>,
     text: &str,
 ) -> Option<TurnAnswer> {
@@ -29,6 +38,7 @@ pub(super) fn read(
     let answer = match (step, action) {
         (Step::Positions, _) | (_, None) => parse(step, text),
         (Step::Drafting { .. }, Some("draft")) => draft(text),
+        (Step::Stances { .. }, Some("draft")) if is_author => draft(text),
         (&Step::Stances { draft }, Some("endorse")) if split("OBJECT", text).is_none() => {
             Some(stance(draft, Opinion::Endorse, text))
         }
@@ -38,7 +48,7 @@ pub(super) fn read(
         _ => None,
     };
     // A member may ask or answer before it takes its turn.
-    let asks = text.contains('@') && text.contains(['?', '？']);
+    let asks = text.contains('@') && has_question_mark(text);
     let may_speak = (asks || was_asked) && matches!(action, None | Some("say")) && !text.is_empty();
     answer.or_else(|| may_speak.then(|| TurnAnswer::Message(text.to_owned())))
 }

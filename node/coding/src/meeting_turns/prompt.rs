@@ -67,7 +67,8 @@ pub(super) fn build(
         let persons = omitted.iter().rfind(|it| Some(it.id) == meeting.person_message);
         lines.splice(..0, persons.map(|message| quote(message, PERSON_CHARS_MAX)));
         let count = omitted.len();
-        lines.insert(0, format!("({count} earlier messages are left out: read_messages with meetingId \"{id}\" and afterId 0 has them)"));
+        let how = format!("read_messages with meetingId \"{id}\" and afterId 0");
+        lines.insert(0, format!("({count} earlier messages are left out: {how} has them)"));
     }
     let mut others = Vec::new();
     for member in meetings::members(state, id)?.iter().filter(|it| it.id != turn.member.id) {
@@ -105,10 +106,10 @@ fn request(turn: &Turn) -> &'static str {
              structured result, answer with \"DRAFT:\" and the whole text."
         }
         Step::Stances { .. } => {
-            "Take a stance on the draft, in view of the new messages, even if you wrote or endorsed \
-             it before. The action is \"endorse\", or \"object\" with the change that you need; \
-             without a structured result, answer with \"ENDORSE\", or with \"OBJECT:\" and that \
-             change."
+            "Take a stance on the draft, in view of the new messages, even if you wrote or \
+             endorsed it before. The action is \"endorse\", or \"object\" with the change that \
+             you need; without a structured result, answer with \"ENDORSE\", or with \"OBJECT:\" \
+             and that change. If you wrote the draft, you may replace it with the action \"draft\"."
         }
     }
 }
