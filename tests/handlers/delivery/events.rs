@@ -147,8 +147,7 @@ async fn woken_turn_starts_with_newer_messages_only() {
     let shown = text(&answer["output"]["hookSpecificOutput"]["additionalContext"]);
     assert!(shown.contains("1 new direct message") && shown.contains("\"second\""), "{shown}");
     assert!(!shown.contains("first") && !shown.contains("earlier"), "{shown}");
-    // A user's prompt also reports the unread count.
-    assert!(b.prompt().await.contains("2 direct messages, announced earlier, are still unread"));
+    assert_eq!(b.prompt().await, "", "both texts were shown whole");
 }
 
 #[tokio::test(flavor = "multi_thread")]

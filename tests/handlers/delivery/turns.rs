@@ -18,12 +18,12 @@ async fn every_kind_of_automatic_turn_counts_toward_the_limit() {
     let node = limited(3).await;
     let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
     b.prompt().await;
-    a.send("b", "one", json!({})).await;
+    a.send("b", "one", json!({"expectsReply": false})).await;
     let held = b.hook_text("Stop").await;
     assert!(held.contains("\"one\"") && held.ends_with("Automatic turn 1 of 3."), "{held}");
 
     assert_eq!(b.hook_text("Stop").await, "");
-    a.send("b", "two", json!({})).await;
+    a.send("b", "two", json!({"expectsReply": false})).await;
     let woken = text(&b.wait("idle", "w", json!({})).await["text"]);
     assert!(woken.contains("\"two\"") && woken.ends_with("Automatic turn 2 of 3."), "{woken}");
     // The prompt that a wake leads to is no input of the user, whether the client says so or not.
@@ -32,19 +32,19 @@ async fn every_kind_of_automatic_turn_counts_toward_the_limit() {
 
     b.call("listen", json!({"on": true})).await;
     assert_eq!(b.event("Stop", json!({})).await["wait"], "listen");
-    a.send("b", "three", json!({})).await;
+    a.send("b", "three", json!({"expectsReply": false})).await;
     let heard = text(&b.wait("listen", "l", json!({})).await["text"]);
     assert!(heard.contains("\"three\"") && heard.ends_with("Automatic turn 3 of 3."), "{heard}");
 
     // At the limit, a message is stored, and neither extends a turn nor ends a wait.
-    a.send("b", "four", json!({})).await;
+    a.send("b", "four", json!({"expectsReply": false})).await;
     assert_eq!(b.event("Stop", json!({})).await["output"], json!(null));
     for kind in ["listen", "idle"] {
         assert_no_news(b.wait(kind, &format!("late-{kind}"), json!({}))).await;
     }
     let shown = b.prompt().await;
     assert!(shown.contains("\"four\"") && !shown.contains("Automatic"), "{shown}");
-    a.send("b", "five", json!({})).await;
+    a.send("b", "five", json!({"expectsReply": false})).await;
     assert!(b.hook_text("Stop").await.ends_with("Automatic turn 1 of 3."), "the count begins anew");
 }
 

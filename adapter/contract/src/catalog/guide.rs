@@ -13,7 +13,7 @@ const ADVICE: [(&str, &str); 12] = [
     ),
     (
         "send_message",
-        "Use send_message for what a whole room or meeting needs to know. To ask a member there, \
+        "Use send_message for what a whole team or meeting needs to know. To ask one member, \
          write its @name and a question mark.",
     ),
     (
@@ -23,8 +23,9 @@ const ADVICE: [(&str, &str); 12] = [
     ),
     (
         "list_tasks",
-        "Use list_tasks if your user asks you to take a task. Before you start one, claim it with update_task (status \
-         running, expected_status pending). If it is already claimed, pick another.",
+        "Use list_tasks if your user asks you to take a task. Before you start one, claim it with \
+         update_task (status running, expected_status pending). If it is already claimed, pick \
+         another.",
     ),
     (
         "board",

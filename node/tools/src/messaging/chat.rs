@@ -82,6 +82,11 @@ pub(crate) async fn send_message(
     let wait = waiting::advice(context, caller, id).map(str::to_owned);
     let next = next_step(context, &meeting, caller)?;
     let mut message = match next.map(|next| wait.unwrap_or(next)) {
+        Some(next) if is_draft => {
+            format!(
+                "Message {id} is posted to meeting {meeting}, as a draft that you endorse. {next}"
+            )
+        }
         Some(next) => format!("Message {id} is posted to meeting {meeting}. {next}"),
         None => describe_posted(context, id, &meeting, meeting_id.is_none(), is_draft)?,
     };

@@ -232,8 +232,14 @@ impl Delivery {
         let news = || if has_monitor { None } else { self.continuation_text(id) };
         // The worker reminds and resumes the agent of a task.
         let is_task = self.is_started_for_task(id);
+        // News that a monitor is about to bring says more than a reminder.
+        let reminder = || {
+            let has_news = self.with_state(id, |state| state.has_headline())
+                || self.load_waking_news(id).is_some();
+            if has_monitor && has_news { None } else { self.reminder(id, is_task) }
+        };
         if !event.is_unattended()
-            && let Some(text) = news().or_else(|| self.reminder(id, is_task))
+            && let Some(text) = news().or_else(reminder)
         {
             let answer = HookAnswer { output: Some(client::block(&text)), wait: None };
             return Reaction { answer, status: Some(Status::Working) };
@@ -319,6 +325,7 @@ impl Delivery {
             let has_headline = self.with_state(id, |state| state.has_headline());
             // A monitor has announced it, or is about to.
             let is_for_monitor = !has_headline
+                && !text::needs_hook(&news, options, true)
                 && news.wakes(self.is_at_limit(turns))
                 && self.with_state(id, |state| state.has_monitor(now));
             if is_for_monitor {

@@ -15,6 +15,8 @@ use super::Delivery;
 /// The silence after which a working conversation's status file is read. Hooks run at every step,
 /// but a tool may take long.
 const STATUS_CHECK_MILLIS: u64 = 2 * 1_000;
+/// The silence after which a turn may have been interrupted, so that no hook delivers its news.
+const HOOK_GAP_MILLIS: u64 = 60 * 1_000;
 /// The timeout for reading a status file. The home folder may be on a network file system.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of bytes to read from the end. The file may hold the whole session.
@@ -76,6 +78,12 @@ async fn tail(path: &Path) -> std::io::Result<Vec<u8>> {
 }
 
 impl Delivery {
+    /// Returns whether a conversation's turn has had a hook so recently that another will follow.
+    pub(super) fn expects_hook(&self, id: &str, now: u64) -> bool {
+        let last = self.lock().conversations.get(id).map(|it| it.client.last_event_at);
+        last.is_some_and(|at| now.saturating_sub(at) < HOOK_GAP_MILLIS)
+    }
+
     /// Records ended turns and exited clients that no hook reported.
     pub(super) async fn check_clients(&self) {
         let now = self.clock.boot_millis();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use nexus_domain::chat::{self, Message};
+use nexus_domain::command::Category;
 use nexus_domain::meetings::News as MeetingNews;
 use nexus_domain::reply::IdRange;
 use nexus_domain::{Fault, Read, rooms};
@@ -57,6 +58,8 @@ pub(super) fn quote(news: &MeetingNews, mut posts: Vec<&Message>, budget: &mut u
         let from = plain(shown_name(&post.from, post.sender_name.as_deref().unwrap_or_default()));
         let role = if post.id == meeting.draft_number() {
             " (the draft)"
+        } else if post.category == Category::Decision {
+            " (the decision)"
         } else if nexus_domain::people::is_person(&post.from) {
             " (a person)"
         } else {

@@ -1,7 +1,7 @@
 //! Safe quoting of untrusted text in an announcement for a model.
 //!
-//! Each text becomes a single line that cannot close its own quotation, imitate the client's markup,
-//! or change how the line is displayed.
+//! Each text becomes a single line that cannot close its own quotation, imitate the client's
+//! markup, or change how the line is displayed.
 
 /// Returns a message as a JSON string, which loses none of its characters.
 pub(super) fn verbatim(text: &str) -> String {

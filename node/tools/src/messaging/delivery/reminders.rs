@@ -49,11 +49,13 @@ impl Delivery {
         let now = self.clock.boot_millis();
         let (marks, _) = self.with_state(id, |state| state.delivered(now));
         let open = self.cluster.read_local(|view| reminders(view, id, marks.mail)).ok()?;
+        // At the limit of automatic turns, the asker is told without a reminder.
+        let may_remind = !self.is_at_limit(self.with_state(id, |state| state.turns()));
         let mut inner = self.lock();
         let known = open.iter().map(|(question, _)| question.clone()).collect();
         let before = std::mem::replace(&mut inner.conversations.get_mut(id)?.reminded, known);
         let (ignored, new): (Vec<_>, Vec<_>) =
-            open.into_iter().partition(|(question, _)| before.contains(question));
+            open.into_iter().partition(|(question, _)| !may_remind || before.contains(question));
         if new.is_empty() && !continues && !ignored.is_empty() && inner.ignored.len() < REPORTS_MAX
         {
             inner.ignored.extend(ignored.into_iter().map(|(question, _)| question));
@@ -98,7 +100,8 @@ fn reminders(state: &dyn Read, id: &str, shown: u64) -> Result<Vec<(Question, St
         };
         let Some((text, how)) = asked else { continue };
         let line = format!(
-            "{} waits for an answer to {}. This agent's own output does not reach them; {how} does.",
+            "{} waits for an answer to {}. This agent's own output does not reach them; {how} \
+             does.",
             plain(&people::address_of(state, &question.asker)?),
             verbatim_within(&text, QUESTION_BYTES_MAX),
         );

@@ -185,15 +185,20 @@ impl Delivery {
             let counts = news.counts() && !is_working;
             let number = u64::from(u32::from_le_bytes(nexus_rt::unique_bytes()));
             let (marks, now) = (news.marks(!is_working), self.clock.boot_millis());
-            let text = text::news(&news, self.options(turns, counts));
-            // Only a hook shows that posts have reached a model in the middle of its turn.
-            let needs_hook = text.chars().count() > text::LINE_CHARS_MAX
-                || (is_working && news.posts.values().any(|posts| !posts.is_empty()))
-                || self.with_state(id, |state| state.has_headline());
-            let is_headline = kind == WaitKind::Monitor && needs_hook;
+            let options = self.options(turns, counts);
+            let is_headline = kind == WaitKind::Monitor
+                && (text::needs_hook(&news, options, is_working)
+                    || self.with_state(id, |state| state.has_headline()));
+            if is_headline && is_working && self.expects_hook(id, now) {
+                return None;
+            }
             let terms = OfferTerms { number, counts, is_headline };
             if self.with_state(id, |state| state.offer(marks, revision, terms, now)) {
-                let text = if is_headline { text::headline(&news) } else { text };
+                let text = if is_headline {
+                    text::headline(&news, is_working)
+                } else {
+                    text::news(&news, options)
+                };
                 return Some(WaitAnswer { text: Some(text), number: Some(number), ended: None });
             }
         }

@@ -2,7 +2,7 @@
 
 use nexus_contract::meetings::Briefing;
 use nexus_domain::meetings::{self, Meeting, Phase, Step};
-use nexus_domain::{Fault, chat};
+use nexus_domain::{Fault, chat, questions};
 use nexus_node_format::names::shown_name;
 use nexus_raft::View;
 
@@ -45,9 +45,14 @@ pub(crate) fn next_if_moderated(
 }
 
 fn next(view: &View<'_>, meeting: &Meeting, member: &str) -> Result<String, Fault> {
+    let room = meeting.room();
+    let asked = questions::asked_of(view, member)?.into_iter().find(|it| it.is_in(&room));
     Ok(match meetings::turn_of(view, meeting, member)? {
         Some(own) => turn(&meeting.id, &own.step),
         None if meeting.phase != Phase::Active => "The meeting has ended.".to_owned(),
+        None if let Some(question) = asked => {
+            format!("The question in #{} waits for this agent's answer.", question.message)
+        }
         None if meeting.agenda.is_some() => {
             "The meeting needs nothing from this agent now. There is no need to poll: nexus says \
              when it does."
