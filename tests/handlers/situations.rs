@@ -84,8 +84,13 @@ fn check(name: &str, state: &MemoryStore) -> Vec<Situation> {
         assert_eq!(task.situation, Some(standing.situation), "{place}");
         // A client of an older node infers the same, except what only the node knows.
         let inferred = Task { situation: None, ..task.clone() }.situation();
-        let is_unknown =
-            [Situation::Stalled, Situation::PausedByFailure].contains(&task.situation());
+        let is_unknown = [
+            Situation::Stalled,
+            Situation::PausedByFailure,
+            Situation::PartlyDone,
+            Situation::UnclearEnding,
+        ]
+        .contains(&task.situation());
         assert!(inferred == standing.situation || is_unknown, "{place}: {inferred:?}");
         assert_eq!(board.blocked.contains(&task.id), standing.is_blocked(), "{place}");
         for (person, inbox) in PEOPLE.into_iter().zip(&inboxes) {

@@ -1,7 +1,9 @@
 //! The owner, check and history of a task as text, shared by the web UI and the command line.
 
 use nexus_contract::CallerId as _;
-use nexus_contract::board::{Check, Happened, Overlap, Participant, Placement, Stage, Step, Work};
+use nexus_contract::board::{
+    Check, Happened, Overlap, Participant, Placement, Situation, Stage, Step, Work,
+};
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
 use nexus_domain::command::repos;
@@ -119,12 +121,14 @@ pub fn check_text(check: &Check) -> String {
 }
 
 /// Returns a warning for the reviewer if no node has checked the submitted commit.
-pub fn unchecked_warning(work: &Work) -> Option<String> {
+pub fn unchecked_warning(work: &Work, situation: Situation) -> Option<String> {
     let code = work.code.as_ref().filter(|code| code.has_changes())?;
     let commit = code.commit.as_ref().filter(|_| work.stage == Stage::Review)?;
     let is_checked = code.check.as_ref().is_some_and(|check| check.commit == *commit);
     let why = if code.target.is_none() {
         "only a repository from `nexus repo add` has a check"
+    } else if situation == Situation::PartlyDone {
+        "the work is unfinished, so only the merge queue would check it"
     } else if work.started_on.is_some() {
         "the repository had no check command"
     } else if code.land == Some(LandMode::Branch) {
@@ -279,7 +283,10 @@ mod tests {
     fn check_of_an_earlier_commit_does_not_vouch_for_the_submitted_one() {
         let warning = |check| {
             let code = Code { commit: Some("bb".to_owned()), check, ..Code::default() };
-            unchecked_warning(&Work { stage: Stage::Review, code: Some(code), ..Work::default() })
+            unchecked_warning(
+                &Work { stage: Stage::Review, code: Some(code), ..Work::default() },
+                Situation::InReview,
+            )
         };
         assert_eq!(warning(Some(check("bb", Some(0)))), None);
         assert_eq!(
@@ -294,7 +301,10 @@ mod tests {
         let warning = |started_on| {
             let (commit, target) = (Some("bb".to_owned()), Some("main".to_owned()));
             let code = Some(Code { commit, target, ..Code::default() });
-            unchecked_warning(&Work { stage: Stage::Review, code, started_on, ..Work::default() })
+            unchecked_warning(
+                &Work { stage: Stage::Review, code, started_on, ..Work::default() },
+                Situation::InReview,
+            )
         };
         assert!(warning(None).unwrap().ends_with("after approval, in the merge queue."));
         assert!(warning(Some("desk".to_owned())).unwrap().ends_with("had no check command."));

@@ -211,7 +211,7 @@ fn details(
         ("Commit message", message.unwrap_or_default()),
         ("Overlaps", overlaps.collect()),
         ("Warnings", warning_lines(&work)),
-        ("Check (run by nexus)", check_lines(&work)),
+        ("Check (run by nexus)", check_lines(&work, task.situation())),
         ("Result", task.result_uri.clone().unwrap_or_default()),
         (summary_heading(task, &work), evidence.output),
         ("Plan", plan),
@@ -270,8 +270,8 @@ fn code_lines(code: &Code) -> String {
 }
 
 /// Returns the outcome of the latest check, with its output: only the end if it passed.
-fn check_lines(work: &Work) -> String {
-    let mut lines: Vec<String> = unchecked_warning(work).into_iter().collect();
+fn check_lines(work: &Work, situation: Situation) -> String {
+    let mut lines: Vec<String> = unchecked_warning(work, situation).into_iter().collect();
     if let Some(check) = work.code.as_ref().and_then(|code| code.check.as_ref()) {
         lines.push(format!("`{}` {}", check.command, check_text(check)));
         let count = check.output.lines().count();

@@ -2,6 +2,7 @@
 
 use icondata_core::Icon;
 use maud::{Markup, html};
+use nexus_contract::board::Wait;
 use nexus_contract::board::{
     Check, Code, NextStep, Outcome, Priority, Risk, Situation, Stage, Work,
 };
@@ -278,7 +279,8 @@ fn why(task: &Task, render: fn(&str) -> Markup) -> Option<Markup> {
     if let Some(trouble) = &work.trouble {
         return Some(html! { span.task-trouble { (render(&reasons::sentence(trouble))) } });
     }
-    if work.stage == Stage::Waiting && task.situation() != Situation::OnHold {
+    let awaits_answer = matches!(work.waiting_for.as_deref(), Some(Wait::Answer { .. }));
+    if work.stage == Stage::Waiting && task.situation() != Situation::OnHold && !awaits_answer {
         let numbers: Vec<_> = work.depends_on.iter().map(|id| format!("#{id}")).collect();
         return Some(html! { (strings::waits_for(numbers.join(", "))) });
     }

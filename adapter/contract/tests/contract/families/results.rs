@@ -269,7 +269,7 @@ fn coding_agents(coverage: &mut Coverage) {
         device: Some("desk".into()),
         status: "failed".into(),
         output: "on it".into(),
-        final_message: None,
+        final_message: Some("it".into()),
         error: Some("it is not logged in".into()),
     };
     coverage.fit::<CodingAgents>(vec![
