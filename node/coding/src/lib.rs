@@ -11,7 +11,8 @@
 //! Layers: agents → approver, events, grants, hooks, `meeting_turns`, mentions, mover, tool,
 //! `usage_reports`, watch, worker → lists, replies, search → router → overview, queries, transfer
 //! → runs → copies → archives → components → approvals, profiles, `remote_agents` → access, models,
-//! usage → sessions → peers → protocol, persisted, `log_entries` → authors, purposes → compat.
+//! usage → sessions → peers → protocol, persisted, `log_entries` → authors, outages, purposes,
+//! schemas → compat.
 
 mod access;
 mod agents;

@@ -25,7 +25,7 @@ pub(crate) fn text_in<'a>(ending: &'a Value, field: &str) -> &'a str {
 fn task() -> Value {
     object(json!({
         "outcome": one_of(&["done", "partial", "question", "waiting", "gave_up"]),
-        "summary": text("Your whole final answer or question. People see no earlier message."),
+        "summary": text("Your whole final answer or question. Your earlier remarks are not shown."),
         "commit_message": text("The commit's message. Empty keeps the one that it has."),
     }))
 }
@@ -40,7 +40,7 @@ fn plan() -> Value {
     }));
     object(json!({
         "outcome": one_of(&["done", "question", "gave_up"]),
-        "summary": text("Your whole final answer or question. People see no earlier message."),
+        "summary": text("Your whole final answer or question. Your earlier remarks are not shown."),
         "subtasks": list(&subtask),
     }))
 }
@@ -53,7 +53,7 @@ fn review() -> Value {
     }));
     object(json!({
         "verdict": one_of(&["pass", "request_changes"]),
-        "summary": text("A short summary. People see no earlier message."),
+        "summary": text("A short summary. Your earlier remarks are not shown."),
         "comments": list(&comment),
     }))
 }
@@ -63,7 +63,7 @@ fn meeting() -> Value {
         "action": one_of(&["say", "draft", "endorse", "object"]),
         "text": text(
             "All that is posted: your position, question or answer, the draft, or the reason for \
-             your stance. Members see no earlier message."
+             your stance. Your earlier remarks are not posted."
         ),
     }))
 }

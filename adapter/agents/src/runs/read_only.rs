@@ -3,8 +3,9 @@
 //!
 //! Read-only mounts protect the workspace, but not enough to allow every command: unlike those in a
 //! sandbox, a container's commands have the agent's network and login, and a home that later hooks
-//! and checks use. Those on the host can reach the user's files and sockets. So only commands that are known to read are allowed. Everything else is denied
-//! with a reason, because nobody is watching.
+//! and checks use. Those on the host can reach the user's files and sockets. So only commands that
+//! are known to read are allowed. Everything else is denied with a reason, because nobody is
+//! watching.
 
 use std::path::{Path, PathBuf};
 

@@ -63,7 +63,11 @@ fn claude_code_gets_the_permission_mode() {
     let of = |freedom, session| line(&ClaudeDriver, &turn(freedom, session, "-x"));
     assert_eq!(of(PermissionMode::Edit, None), format!("{begin} --permission-mode acceptEdits"));
     let read = of(PermissionMode::ReadOnly, Some("s"));
-    assert_eq!(read, format!("{begin} --permission-mode plan --resume s"));
+    let no_edits = "Edit,Write,NotebookEdit,EnterPlanMode,ExitPlanMode,EnterWorktree";
+    assert_eq!(
+        read,
+        format!("{begin} --permission-mode default --resume s --disallowedTools={no_edits}")
+    );
     assert_eq!(
         of(PermissionMode::Full, None),
         format!("{begin} --permission-mode bypassPermissions")
@@ -183,6 +187,7 @@ fn codex_reports_warnings_without_ending_the_turn() {
         Event::Warning("Reconnecting... 1/5".to_owned()),
         Event::Message("One file.".to_owned()),
         Event::Finished(Ok(String::new())),
+        Event::UnknownApiError,
         Event::Finished(Err("no".to_owned())),
     ];
     assert_eq!(events, expected);

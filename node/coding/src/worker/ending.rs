@@ -55,11 +55,15 @@ impl Ending {
     pub(crate) fn of_text(text: &str) -> Self {
         let claims = stated_claims(text);
         let claim = claims.first().copied().filter(|first| claims.iter().all(|it| it == first));
-        let kept = text.lines().filter_map(|line| match outcome_in(line) {
-            Some(Statement { before, has_reason: false, .. }) => {
-                Some(before.trim_end_matches(is_markup)).filter(|rest| !rest.is_empty())
+        let mut is_code = false;
+        let kept = text.lines().filter_map(|line| {
+            is_code ^= line.matches("```").count() % 2 == 1;
+            match outcome_in(line).filter(|_| !is_code) {
+                Some(Statement { before, has_reason: false, .. }) => {
+                    Some(before.trim_end_matches(is_markup)).filter(|rest| !rest.is_empty())
+                }
+                Some(_) | None => Some(line),
             }
-            Some(_) | None => Some(line),
         });
         Self {
             claim,

@@ -24,7 +24,8 @@ pub(crate) const OUTCOMES: &str = "Nobody is watching, so decide what you can by
     - done: the whole task is finished.\n\
     - partial: some of it is left, and you say what.\n\
     - question: you cannot continue without a person, and ask them.\n\
-    - waiting: you have asked another agent with the tool send. Its answer resumes you.\n\
+    - waiting: you have asked another agent with the tool send, or your subagent still works. \
+    Its answer resumes you.\n\
     - gave up: the task cannot be done, and you say why.\n\
     Give it in your structured result. If you are asked for none, end your last message with a \
     line such as \"Outcome: done\".";
