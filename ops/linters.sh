@@ -55,7 +55,7 @@ check_shell_scripts() {
 }
 
 readonly PYTHON_SCRIPTS=(node/page/icons/render.py tests/clients/forward.py
-  ops/suspend/*.py tests/clients/token_server.py
+  ops/suspend/*.py tests/clients/token_server.py tests/clients/model_schemas.py
   ops/packaging/*.py ops/windows/*.py
   adapter/agents/tests/agents/snapshots/folding_disk.py) RUFF=ruff==0.17.8
 check_python_scripts() {

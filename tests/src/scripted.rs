@@ -22,6 +22,8 @@ const SESSION_END: &str = "SessionEnd";
 /// The `PATH` of a client.
 pub(crate) const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/// The setting that gives Codex a model which it does not know, and so plain tools.
+const SCRIPTED_MODEL: &str = "model=\"scripted\"";
 /// The key for the scripted model, which takes any.
 pub(crate) const KEY: &str = "sk-ant-dummy";
 
@@ -121,8 +123,29 @@ impl Clients {
 
     /// As [`Self::codex`], with the MCP servers that are installed in the home.
     pub fn installed_codex(&self, home: &Home, model: &Model) -> Command {
+        self.codex_exec(home, model, &["-c", SCRIPTED_MODEL])
+    }
+
+    /// Returns the JSON schema of the error notification of Codex's server.
+    ///
+    /// # Panics
+    /// When Codex does not write it.
+    pub async fn codex_schema(&self, home: &Home) -> Value {
+        let mut generate = home.command(&self.codex);
+        generate.args(["app-server", "generate-json-schema", "--out"]).arg(&home.path);
+        let _written = command::run(generate).await.success();
+        let file = std::fs::read(home.path.join("v2/ErrorNotification.json")).expect("a schema");
+        serde_json::from_slice(&file).expect("the schema is JSON")
+    }
+
+    /// As [`Self::installed_codex`], with the tools of Codex's default model.
+    pub fn default_codex(&self, home: &Home, model: &Model) -> Command {
+        self.codex_exec(home, model, &[])
+    }
+
+    fn codex_exec(&self, home: &Home, model: &Model, options: &[&str]) -> Command {
         let mut command = home.command(&self.codex);
-        command.args(scripted_provider(model));
+        command.args(scripted_provider(model)).args(options);
         command.args([
             "exec",
             "--json",
@@ -201,7 +224,7 @@ impl Clients {
         let settings = format!("[projects.{}]\ntrust_level = \"trusted\"\n", json!(project));
         write_new(&home.path.join(".codex/config.toml"), &settings);
         let mut command = home.command(&self.codex);
-        command.args(scripted_provider(model));
+        command.args(scripted_provider(model)).args(["-c", SCRIPTED_MODEL]);
         command.args([
             "--dangerously-bypass-approvals-and-sandbox",
             "--dangerously-bypass-hook-trust",
@@ -249,7 +272,6 @@ impl Clients {
 fn scripted_provider(model: &Model) -> Vec<String> {
     let url = format!("model_providers.scripted.base_url=\"{}/v1\"", model.url);
     let settings = [
-        "model=\"scripted\"",
         "model_provider=\"scripted\"",
         "model_providers.scripted.name=\"scripted\"",
         "model_providers.scripted.wire_api=\"responses\"",
@@ -375,7 +397,7 @@ impl Model {
         let log = folder.join(format!("{name}-model.jsonl"));
         let source = command::clients().join("scripted_model.py");
         let mut command = network::command_in(namespace, Path::new("python3"));
-        command.arg(source).arg("--steps").arg(script).arg("--log").arg(&log);
+        command.arg("-B").arg(source).arg("--steps").arg(script).arg("--log").arg(&log);
         let mut program = Running::start(command);
         let url = wait::until("the scripted model", START_TIMEOUT, async || {
             let said = program.stdout();
