@@ -153,7 +153,7 @@ async fn remote_access_follows_granted_permissions() {
     let run = desk.home.path().join("arguments");
     wait::until("a run that only reads", TIMEOUT, async || {
         let arguments = std::fs::read_to_string(&run).unwrap_or_default();
-        if arguments.contains("--permission-mode plan") { Ok(()) } else { Err(arguments) }
+        if arguments.contains("--disallowedTools=Edit,Write") { Ok(()) } else { Err(arguments) }
     })
     .await;
     std::fs::write(desk.resume_file(), "").unwrap();

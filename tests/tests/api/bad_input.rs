@@ -25,7 +25,8 @@ impl CheckedNode {
         wait_upgraded(&node).await;
         // A new cluster records its voter shortly after it starts.
         wait::until("the first voter's entry", TIMEOUT, async || {
-            let events = node.nexus(&["call", "list_events"]).await;
+            let events =
+                node.nexus(&["call", "list_events", r#"{"action": "node.promote"}"#]).await;
             if events.stdout.contains("node.promote") { Ok(()) } else { Err(events) }
         })
         .await;

@@ -91,6 +91,7 @@ async fn hook_prints_the_clients_format_and_wakes_it() {
     let held: Value = serde_json::from_str(&tell("Stop").await).unwrap();
     assert_eq!(held["decision"], "block");
     assert!(held["reason"].as_str().unwrap().contains("\"one\""), "{held}");
+    assert!(tell("Stop").await.contains("waits for an answer"));
     assert_eq!(tell("Stop").await, "");
 
     // Claude Code's second hook runs in the background, and its output starts a turn.
@@ -259,11 +260,7 @@ async fn failed_codex_queue_command_is_retried() {
     prompt["prompt"] = json!(text);
     assert_eq!(tell(prompt.clone()).await, "");
     prompt["prompt"] = json!("go on");
-    let shown = tell(prompt).await;
-    assert!(
-        shown.contains("1 direct message, announced earlier") && !shown.contains("one"),
-        "{shown}"
-    );
+    assert_eq!(tell(prompt).await, "");
     assert!(!home.path().join("codex.3").exists());
 }
 

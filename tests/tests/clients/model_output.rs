@@ -165,7 +165,7 @@ async fn reads_everything(client: Client) {
         call(&node, "send_message", json!({"message": text})).await;
     }
     for text in texts("mail") {
-        call(&node, "send", json!({"to": "reader", "text": text})).await;
+        call(&node, "send", json!({"to": "reader", "text": text, "expectsReply": false})).await;
     }
     std::fs::write(folder.join("sent"), "").unwrap();
     let ended = running.wait(CLIENT_TIMEOUT).await;

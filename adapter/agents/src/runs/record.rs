@@ -102,7 +102,7 @@ impl Record {
                 self.run.ending = Some(ending);
             }
             Event::StoppedWork(all) => {
-                self.run.stopped_work = all.iter().map(|it| redact(it)).collect()
+                self.run.stopped_work = all.iter().map(|it| redact(it)).collect();
             }
             Event::UnknownApiError => self.run.has_unknown_api_error = true,
             Event::Answer(text) => {

@@ -122,12 +122,16 @@ async fn finish(node: &Node, prompt: &Value) -> Value {
 
 /// Resumes a run's session, and checks that only the model sees its history.
 async fn assert_resumes(node: &Node, first: &Value, model: &Model) {
-    assert_eq!((&first["status"], &first["output"]), (&json!("done"), &json!("fired")), "{first}");
+    assert_eq!(
+        (&first["status"], &first["final_message"]),
+        (&json!("done"), &json!("fired")),
+        "{first}"
+    );
     let prompt =
         json!({"agent": first["agent"], "text": "more", "session_id": first["session_id"]});
     let second = finish(node, &prompt).await;
     assert_eq!(
-        (&second["output"], &second["resumed"]),
+        (&second["final_message"], &second["resumed"]),
         (&json!("again"), &json!(true)),
         "{second}"
     );

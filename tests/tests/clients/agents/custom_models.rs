@@ -61,7 +61,10 @@ async fn custom_model_uses_codex_tools_through_either_api() {
         assert_eq!(add(&desk, name, &url(path), &["--context", "64000"]).await["api"], api);
         let start = ["runs", "start", name, "fire", "--on", "desk", "--full", "--json"];
         run = sofa.nexus(&[&start[..], &["--folder", &project]].concat()).await.success().json();
-        assert_eq!((&run["output"], &run["endpoint"]), (&json!("it is fired"), &json!(name)));
+        assert_eq!(
+            (&run["final_message"], &run["endpoint"]),
+            (&json!("it is fired"), &json!(name))
+        );
         assert_eq!(run["usage"]["output_tokens"], 3, "{run}");
     }
     let listed = sofa.nexus(&["agents", "--json"]).await.success().stdout;
@@ -77,7 +80,7 @@ async fn custom_model_uses_codex_tools_through_either_api() {
 
     desk.kill();
     desk.start(&[]).await;
-    assert_eq!(resume(&desk, &run).await.unwrap()["output"], "again");
+    assert_eq!(resume(&desk, &run).await.unwrap()["final_message"], "again");
     let history = model.requests().last().unwrap()["input"].to_string();
     assert!(history.contains("it is fired") && history.contains("let me think"), "{history}");
     add(&desk, "kiln", &url("v2"), &["--idle-timeout", "3"]).await;
@@ -122,7 +125,7 @@ async fn a_small_model_gets_core_tools_and_its_quirks_are_handled() {
     let project = home.path().join("project").display().to_string();
     let start = ["runs", "start", "kiln", "fire", "--full", "--json", "--folder", &project];
     let run = desk.nexus(&start).await.success().json();
-    assert_eq!(run["output"], "fired", "{run}");
+    assert_eq!(run["final_message"], "fired", "{run}");
     let tools = model.requests().last().unwrap()["tools"].to_string();
     assert!(tools.contains("__peers") && !tools.contains("host_maintenance"), "{tools}");
 

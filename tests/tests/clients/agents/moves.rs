@@ -78,7 +78,7 @@ async fn answers(node: &Node, words: &str) {
         if view["runs"][0]["ended_at"].is_number() { Ok(view["runs"][0].take()) } else { Err(view) }
     });
     let run = run.await;
-    assert_eq!((&run["output"], &run["resumed"]), (&json!(words), &json!(true)), "{run}");
+    assert_eq!((&run["final_message"], &run["resumed"]), (&json!(words), &json!(true)), "{run}");
 }
 
 /// Waits until the copy on a machine has these words.

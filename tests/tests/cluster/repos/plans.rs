@@ -39,7 +39,7 @@ async fn plan_is_corrected_edited_and_combined_after_its_worker_is_lost() {
     let cycle = propose(&json!([{"title": "A", "after": [2]}, {"title": "B", "after": [1]}]));
     let valid = propose(&json!([{"title": "A"}, {"title": "Extra"}, {"title": "B", "after": [1]}]));
     let script = format!(
-        "[ $mode = plan ] && [ ! -e set-up ] || exit 1
+        "[ $mode = default ] && [ ! -e set-up ] || exit 1
         case $turn in 1) answer='Percent?';; 2) {cycle};; 3) {valid};;
         *) answer=\"It has $(cat b.txt).\";; esac"
     );

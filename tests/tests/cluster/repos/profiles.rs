@@ -65,7 +65,7 @@ async fn task_and_run_get_the_settings_of_their_profile() {
     let start = ["runs", "start", "--profile", "fixer", "--full", "--folder", "shop"];
     desk.nexus(&[&start[..], &["Task 77: Look"]].concat()).await;
     assert_has(&team.agent.turns("77")[0].prompt, INSTRUCTIONS);
-    assert!(team.agent.has_signal("tiny-plan"));
+    assert!(team.agent.has_signal("tiny-default"));
     desk.nexus(&["profile", "remove", "fixer"]).await;
 }
 
@@ -124,11 +124,11 @@ async fn two_profiles_stop_at_the_rooms_limit_until_a_person_posts() {
     // Only the person's mention may edit files.
     let expected = [
         "ping: @pong 1 acceptEdits",
-        "pong: @ping 1 plan",
-        "ping: @pong 2 plan",
-        "pong: @ping 2 plan",
-        "ping: @pong 3 plan",
-        "pong: @ping 3 plan",
+        "pong: @ping 1 default",
+        "ping: @pong 2 default",
+        "pong: @ping 2 default",
+        "ping: @pong 3 default",
+        "pong: @ping 3 default",
     ];
     assert_eq!(answers(&messages), expected);
 
@@ -170,7 +170,7 @@ async fn first_reviewer_requests_changes_twice_and_never_approves() {
     assert_eq!(reviews.len(), 3);
     for (version, review) in (1..).zip(&reviews) {
         assert_has(&review.prompt, &format!("+v{version}"));
-        assert!(team.agent.has_signal(&format!("plan-v{version}")) && !review.folder.exists());
+        assert!(team.agent.has_signal(&format!("default-v{version}")) && !review.folder.exists());
     }
 
     team.agent.set_script("@critic", r"answer='Fine.\nVerdict: pass'");
@@ -183,7 +183,7 @@ async fn first_reviewer_requests_changes_twice_and_never_approves() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failing_or_hanging_first_reviewer_does_not_block_a_task() {
-    let team = team_with_reviewer("model_outage").await;
+    let team = team_with_reviewer("exit 1").await;
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
     assert_has(&wait_for_first_review(&team, &id).await.steps("reviewed")[0], "No first review");
     team.land(&id).await;

@@ -53,9 +53,8 @@ async fn decide_through_faults(sleep: Duration) {
         let critic = json!([
             {"text": "Keep it simple.", "after": "REST or RPC", "wait_file": folder.join("asleep")},
             {"text": "I read it.\n\n**OBJECT:** It needs a version.", "after": "Use REST.*OBJECT"},
-            {"tool": "ExitPlanMode", "input": {}, "after": "under /v1.*ENDORSE"},
-            {"tool": "Bash", "input": {"command": "python3 -c 1"}, "expect": "stays read-only"},
-            {"text": "That looks fine.", "expect": "nobody approves tools"},
+            {"tool": "Bash", "input": {"command": "python3 -c 1"}, "after": "under /v1.*ENDORSE"},
+            {"text": "That looks fine.", "expect": "nobody approves"},
             {"text": "ENDORSE", "after": "could not read your last answer"},
         ]);
         [json!([]), json!([]), critic]
@@ -129,8 +128,7 @@ async fn ended_agents_are_resumed_with_permission_and_the_decision_becomes_a_tas
     let of_task = json!([
         {"tool": "Write", "input": {"file_path": "cart.txt", "content": "cart\n"}},
         {"text": "I added the cart."},
-        {"tool": "ExitPlanMode", "input": {}, "after": "State your position"},
-        {"text": "REST, as in my cart."},
+        {"text": "REST, as in my cart.", "after": "State your position"},
         {"text": format!("DRAFT: {DECISION}"), "after": "Either.*Draft a decision"},
     ]);
     let of_run = json!([

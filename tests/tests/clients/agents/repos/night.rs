@@ -222,7 +222,12 @@ async fn night(real: &mut RealTeam, count: usize) {
         let (code, asks) = (task.code(), job == ASKING);
         assert_eq!(code["outcome"].as_str(), asks.then_some("question"), "{task}");
         assert_eq!(code["check"]["passed"] == true, !asks, "{task}");
-        assert!(code["warnings"].get(0).is_none(), "{task}");
+        let mut warnings = code["warnings"].as_array().into_iter().flatten();
+        let names_server = |it: &Value| {
+            it.as_str()
+                .is_some_and(|it| it.starts_with("nexus stopped") && it.contains("http.server"))
+        };
+        assert!(warnings.clone().all(names_server) && warnings.any(names_server) != asks, "{task}");
     }
     assert_eq!(desk.node.nexus(&["agents", "--json"]).await.json()["approvals"], json!([]));
     for at in [DESK, LAP] {

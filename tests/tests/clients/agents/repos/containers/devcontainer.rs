@@ -20,7 +20,7 @@ read -r _
 session=$(cat /proc/sys/kernel/random/uuid)
 echo "{\"type\":\"system\",\"subtype\":\"init\",\"session_id\":\"$session\"}"
 report > seen.txt 2>&1
-echo '{"type":"result","subtype":"success","is_error":false,"result":"Done."}'
+echo '{"type":"result","subtype":"success","is_error":false,"result":"Done. Outcome: done"}'
 "#;
 const REPORT: &str = r#"#!/bin/sh
 echo "$(id -un) $VARIANT $MODE $FEATURE.$KEY"

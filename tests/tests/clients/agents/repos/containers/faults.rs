@@ -33,7 +33,7 @@ case $prompt in
 *": Unique"*) echo "$session" > session.txt ;;
 *": Wait"*) exec tail -f /dev/null ;;
 esac
-echo '{"type":"result","subtype":"success","is_error":false,"result":"Done."}'
+echo '{"type":"result","subtype":"success","is_error":false,"result":"Done. Outcome: done"}'
 "#;
 const DEVCONTAINER: &str = r#"{
     // The host must ignore the mount.
