@@ -10,6 +10,7 @@ mod away;
 mod background;
 mod board;
 mod concurrent_mail;
+mod cost;
 mod custom_models;
 mod guest;
 mod interrupted;

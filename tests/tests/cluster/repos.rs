@@ -11,6 +11,7 @@ mod checks;
 mod colleagues;
 mod consent_gate;
 mod copies;
+mod endings;
 mod failover;
 mod faults;
 mod forge_programs;

@@ -6,11 +6,13 @@
 
 mod built_in_sandbox;
 mod containers;
+mod endings;
 mod failover;
 mod landing;
 mod logins;
 mod managed_settings;
 mod meetings;
+mod model_written;
 mod night;
 mod plans;
 mod restricted;
@@ -22,7 +24,7 @@ use std::process::Command;
 
 use nexus_tests::agent::git;
 use nexus_tests::process::text;
-use nexus_tests::repos::{Link, NAMES, PROJECT, Task, Team, TeamSetup};
+use nexus_tests::repos::{Link, NAMES, PROJECT, Task, Team, TeamSetup, write_file};
 use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::{SystemBus, command, skip};
 use serde_json::Value;
@@ -119,6 +121,13 @@ impl RealTeam {
     async fn add_worker(&self, at: usize, options: &[&str]) {
         let agent = ["--check", CHECK, "--agent", self.programs[at].name(), "--max-agents", "1"];
         self.team.machines[at].add_repository(&[&agent[..], options].concat()).await;
+    }
+
+    /// Makes Codex on a machine use its default model, which calls all tools from JavaScript.
+    fn use_default_model(&self, at: usize) {
+        let file = self.team.machines[at].home().join(".codex/config.toml");
+        let settings = std::fs::read_to_string(&file).unwrap();
+        write_file(&file, &settings.replacen("model = \"scripted\"\n", "", 1));
     }
 
     /// Waits until a task is in review, and checks that its model's script reached this answer.
