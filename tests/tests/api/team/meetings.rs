@@ -26,6 +26,7 @@ async fn person_and_agent_decide_on_a_draft() {
         assert_has(&shown, part);
     }
 
+    one.call("read_messages", json!({"meetingId": id})).await;
     one.call("stance", json!({"meetingId": id, "messageId": draft, "stance": "endorse"})).await;
     assert_has(&anna(&node, &["meeting", "endorse", short, &number]).await, "is decided");
     let shown: Value = anna(&node, &["meeting", "show", &id, "--json"]).await.parse().unwrap();

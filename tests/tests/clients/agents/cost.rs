@@ -102,14 +102,28 @@ async fn question_between_machines_with_one_edit_takes_eight_requests() {
     let count = count_with_cached_prefix(&shop.model) + count_with_cached_prefix(&billing.model);
     eprintln!("a question takes {} requests", count - 2 * GREETING);
     assert!(count - 2 * GREETING <= 8, "{shop}\n{billing}");
+}
 
-    let model = Model::start(folder, "alone", &json!([{"text": "Hi."}])).await;
-    let command = CLAUDE.command(&clients, &Home::new(folder, "solo"), &model);
-    let alone = TerminalClient::start(CLAUDE, "alone", model, &command).await;
-    alone.prompt("hello").await;
-    // The second request has the MCP server's tools for certain, and also one call with its result.
-    let bytes = |client: &TerminalClient, at: usize| turns(&client.model)[at]["bytes"].as_u64();
-    let [with, without] = [bytes(&shop, 1), bytes(&alone, 0)].map(Option::unwrap);
+#[tokio::test(flavor = "multi_thread")]
+async fn nexus_adds_at_most_five_kilobytes_to_a_request_of_claude_code() {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let node = Node::bootstrap("desk").await;
+    let mut requests = Vec::new();
+    for name in ["with", "none"] {
+        let home = Home::new(folder, name);
+        let model = Model::start(folder, name, &json!([{"text": "Hi."}])).await;
+        if name == "with" {
+            CLAUDE.connect(&node, &home).await;
+        }
+        // Unlike a terminal, this sends no request before its MCP servers have connected.
+        let claude = Running::start(clients.installed_claude(&home, &model));
+        let _ended = claude.wait(CLIENT_TIMEOUT).await.success();
+        requests.extend(turns(&model).pop());
+    }
+    assert!(requests[0]["tools"].to_string().contains("n2n-nexus__send"), "{}", requests[0]);
+    let [with, without] = [0, 1].map(|at| requests[at]["bytes"].as_u64().unwrap());
     eprintln!("nexus adds {} bytes to {without}", with - without);
     assert!(with - without <= 5_000);
 }
