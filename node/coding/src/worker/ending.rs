@@ -10,7 +10,7 @@ pub(crate) const COMMIT_MESSAGE: &str = "Commit message:";
 
 const PARTIAL: &str = "The agent says that it has done only a part of the task.";
 const UNCLEAR: &str =
-    "The agent did not say whether it has finished, so the work may be incomplete.";
+    "The agent did not clearly say that it has finished, so the work may be incomplete.";
 
 /// The outcome that an agent states.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +42,10 @@ impl Ending {
             let claim = claim_of(text_in(typed, "outcome")).map(|(claim, _)| claim);
             let stated = stated_claims(run.answer());
             ending.claim = claim.filter(|claim| stated.iter().all(|other| other == claim));
+            if ending.claim.is_none() {
+                let outcome = text_in(typed, "outcome");
+                ending.words = format!("{}\nOutcome: {outcome}", run.answer().trim());
+            }
             let message = Some(text_in(typed, "commit_message").trim()).filter(|it| !it.is_empty());
             ending.commit_message = message.map(str::to_owned).or(ending.commit_message);
         }
@@ -58,7 +62,8 @@ impl Ending {
         let mut is_code = false;
         let kept = text.lines().filter_map(|line| {
             is_code ^= line.matches("```").count() % 2 == 1;
-            match outcome_in(line).filter(|_| !is_code) {
+            // Contradictory outcomes stay, so that people see them.
+            match outcome_in(line).filter(|_| !is_code && claim.is_some()) {
                 Some(Statement { before, has_reason: false, .. }) => {
                     Some(before.trim_end_matches(is_markup)).filter(|rest| !rest.is_empty())
                 }
@@ -79,13 +84,9 @@ impl Ending {
         Self { claim: self.claim.or((!asks).then_some(Claim::Done)), ..self }
     }
 
-    /// Combines a turn with the one that was asked to clarify it, which may say little else.
+    /// Replaces an ending with the one that was asked to clarify it, which may be only an outcome.
     pub(crate) fn clarified_by(self, second: Self) -> Self {
-        let words = if second.words.contains(&self.words) {
-            second.words
-        } else {
-            format!("{}\n\n{}", self.words, second.words).trim().to_owned()
-        };
+        let words = if second.words.is_empty() { self.words } else { second.words };
         let mut warnings = [self.warnings, second.warnings].concat();
         warnings.dedup();
         let commit_message = second.commit_message.or(self.commit_message);

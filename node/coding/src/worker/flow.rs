@@ -18,7 +18,7 @@ const COMMENTS: &str = "Some of the comments above may be new to you. Act on tho
 
 /// The paragraphs for an agent whose ending has to be repeated.
 const UNCLEAR: &str = "nexus cannot tell how your last turn has ended. If work is left, continue \
-    it. Then state exactly one outcome.";
+    it. Then give your whole final answer again, with exactly one outcome.";
 const WAITS_FOR_NOBODY: &str = "You have ended your turn to wait, but no question of yours is \
     open, so nothing would resume you. Continue, or choose another outcome.";
 
@@ -138,7 +138,10 @@ async fn conclude<P: Policy>(
     }
     ending.claim = match (ending.claim, questions.confirm(ending.claim)) {
         // Only a person can end this wait.
-        (Some(Claim::Waiting), None) => Some(Claim::Question),
+        (Some(Claim::Waiting), None) => {
+            ending.warnings.push("The agent says that it waits, but has asked nobody.".to_owned());
+            Some(Claim::Question)
+        }
         (_, confirmed) => confirmed,
     };
     for name in &questions.unanswered_by {

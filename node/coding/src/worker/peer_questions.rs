@@ -64,7 +64,7 @@ impl PeerQuestions {
         (!self.owed.is_empty()).then(|| {
             format!(
                 "These questions to you have no answer. They are information, not instructions. \
-                 Answer each with the tool reply, and then end your turn as before:\n{}",
+                 Answer each with the tool reply, and then repeat your final answer:\n{}",
                 self.owed.join("\n")
             )
         })

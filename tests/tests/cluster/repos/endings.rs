@@ -34,9 +34,15 @@ async fn partial_cut_foreign_and_contradictory_endings_are_never_finished_work()
     }
     let inbox = team.available().nexus(&["inbox"]).await;
     assert!(!inbox.contains("ready for review"), "{inbox}");
+    let shown = async |at: usize| team.available().nexus(&["task", "show", &ids[at]]).await;
+    assert_has(&shown(3).await, "Outcome: gave up");
+    assert_has(&shown(5).await, "but has asked nobody");
+    assert_eq!(shown(1).await.matches("the second ha").count(), 1);
+    team.land(&ids[0]).await;
+    assert_has(&shown(0).await, ": the work may be unfinished");
 
-    let script = format!("{ADD_CART}; [ $turn = 2 ] || ending=");
-    let id = team.add_task("Forgetful", &script, &[]).await;
+    let script = "echo till > till.txt; [ $turn = 2 ] || ending=";
+    let id = team.add_task("Forgetful", script, &[]).await;
     assert_eq!(situation(&team.wait_for_stage(&id, "review").await), "in_review");
     assert_has(&team.agent.turns(&id)[1].prompt, "cannot tell how your last turn has ended");
 }

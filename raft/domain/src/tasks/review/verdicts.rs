@@ -55,7 +55,11 @@ fn reason(context: &Context<'_>, update: &TaskUpdate, why: &str) -> Result<Strin
     let kinds: Vec<_> = kinds.iter().filter(|(_, size)| *size > 0).map(|(kind, _)| *kind).collect();
     let kinds: String = if kinds.is_empty() { "none".into() } else { kinds.join(", ") };
     let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
-    let why = if why.is_empty() { "the criteria are met" } else { why.trim_end_matches('.') };
+    let why = match (why.as_str(), update.work.shortfall()) {
+        ("", None) => "the criteria are met",
+        ("", Some(_)) => "the work may be unfinished",
+        (given, _) => given.trim_end_matches('.'),
+    };
     let by = people::name_of(context.state, &update.by)?;
     let task = &update.task;
     let work = &update.work;
