@@ -72,7 +72,7 @@ impl AppServerTurn {
             _ => {
                 let reasons = [text_at(params, "/turn/error/message"), "the turn failed"];
                 let reason = reasons.into_iter().find(|reason| !reason.is_empty());
-                Err(reason.unwrap_or_default().to_owned())
+                Err(without_json(reason.unwrap_or_default()))
             }
         });
         let error = params.pointer("/turn/error");
@@ -138,5 +138,22 @@ impl AppServerTurn {
             output_tokens: count_at(last, "/outputTokens"),
             session_cost_usd: None,
         }))
+    }
+}
+
+/// Returns the message in a provider's error, whose whole body Codex passes on.
+fn without_json(error: &str) -> String {
+    let body = serde_json::from_str::<Value>(error).unwrap_or_default();
+    body.pointer("/error/message").and_then(Value::as_str).unwrap_or(error).to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_json;
+
+    #[test]
+    fn provider_error_is_reduced_to_its_message() {
+        assert_eq!(without_json(r#"{"error": {"message": "No credit"}}"#), "No credit");
+        assert_eq!(without_json("stream disconnected"), "stream disconnected");
     }
 }
