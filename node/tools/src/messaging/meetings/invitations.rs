@@ -153,8 +153,8 @@ fn unknown(state: &dyn Read, field: &'static str, name: &str) -> Result<ApiError
         return Ok(error(format!("{name} has ended")).with_hint(Hint::text(hint)));
     }
     if name.to_lowercase().parse::<AgentKind>().is_ok() && field == "with" {
-        let hint = "to start an installed Claude Code or Codex, run `nexus meeting` in a folder on \
-                    its machine, once all machines are upgraded";
+        let hint = "only claude and codex start by name: they must be installed here, the command \
+                    must run in a folder, and all machines must be upgraded";
         let text = format!("no agent, person or profile is named {name:?}");
         return Ok(error(text).with_hint(Hint::text(hint)));
     }
@@ -163,5 +163,5 @@ fn unknown(state: &dyn Read, field: &'static str, name: &str) -> Result<ApiError
     let known = peers.iter().map(String::as_str).chain(profiles.iter().map(|it| &*it.name));
     Ok(error(format!("no agent, person or profile is named {name:?}"))
         .with_hint(Listing::Peers)
-        .with_suggestions(&name, known))
+        .with_suggestions(&name, known.chain(["claude", "codex"])))
 }
