@@ -174,8 +174,10 @@ async fn check_move(program: Program, case: Case) {
     }
     client.type_until(WORK, || folder.join("busy").exists()).await;
     recorded(&desk, &client.model, case).await;
-    let (writer, ping) =
-        (Caller::Codex("writer".to_owned()), json!({"to": "counter", "text": "ping"}));
+    let (writer, ping) = (
+        Caller::Codex("writer".to_owned()),
+        json!({"to": "counter", "text": "ping", "expectsReply": false}),
+    );
     if case == Case::PowerLoss {
         desk.kill();
     }
