@@ -280,7 +280,9 @@ impl Bench<'_> {
             let mut command = self.hook(event, Some("--wait"))?;
             let mut waiting = command.stderr(Stdio::null()).kill_on_drop(true).spawn()?;
             self.wait_for_waiter().await?;
-            let args = json!({"to": format!("claude:{SESSION}"), "text": "wake up"});
+            // A question would continue the next turn with its reminder.
+            let to = format!("claude:{SESSION}");
+            let args = json!({"to": to, "text": "wake up", "expectsReply": false});
             let begun = Instant::now();
             let message = body(Identity::Codex("bench-sender"), "send", &args);
             let (sent, ended) = tokio::join!(self.sender.send(&message), waiting.wait());
