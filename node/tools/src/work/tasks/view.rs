@@ -214,7 +214,8 @@ fn has_undone_subtasks(plan: &nexus_contract::board::Plan) -> bool {
 fn next_step(task: &Task) -> String {
     let id = &task.id;
     match task.next_step() {
-        _ if task.has_resolution() => format!(
+        // Partial work returns to its review even if no file has changed.
+        _ if task.has_resolution() && task.situation() != Situation::PartlyDone => format!(
             " It has changed since its approval: `nexus task show {id} --resolution` prints only \
              that difference, and `--diff` the whole change."
         ),
