@@ -216,7 +216,7 @@ def check_install(profile: Path) -> None:
 def check_messages(claude: Claude, codex: Codex) -> None:
     [peer] = codex.call("peers")["peers"]
     assert (peer["id"], local(peer["cwd"])) == (CLAUDE, PROJECT), peer
-    claude.call("send", to=CODEX, text="请审查 the cart")
+    claude.call("send", to=CODEX, text="请审查 the cart", expectsReply=False)
     expect("请审查 the cart", codex.call("read"))
     codex.call("send_message", message="hello from Windows")
     expect("hello from Windows", as_person("three", "read_messages", latest=True))
@@ -252,7 +252,7 @@ def check_failover(_claude: Claude, codex: Codex) -> None:
     # Like a sleeping laptop, a stopped node does not close its connections.
     NODES.pop(used).send_signal(signal.SIGSTOP)
     other = next(iter(NODES))
-    as_person(other, "send", to=CODEX, text="are you there?")
+    as_person(other, "send", to=CODEX, text="are you there?", expectsReply=False)
     wait_for("Codex to be woken through another node", is_codex_woken)
     expect("are you there?", codex.call("read"))
     codex.call("create_task", title="after the failover")

@@ -117,8 +117,9 @@ async fn corrected_clocks_cause_no_second_catch_up_and_a_missed_time_is_notified
     let target = json!({"by": "person:pat", "url": webhook.url.as_str()});
     nodes[1].http().post("/api/notifications", &target).await.unwrap();
     person_call(&nodes[1], "board", json!({"action": "start", "taskId": "1"})).await;
+    assert_eq!(webhook.wait_for(1).await[0].json()["title"], "A task needs a person");
     set_clocks_ahead(&nodes, 13 * 60 + 30);
-    let sent = webhook.wait_for(1).await[0].json();
+    let sent = webhook.wait_for(2).await[1].json();
     assert!(text(&sent["link"]).ends_with("/tasks/1"), "{sent}");
     assert_eq!(sent["title"], "A schedule creates no tasks");
 }
