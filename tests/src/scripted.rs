@@ -129,7 +129,7 @@ impl Clients {
     /// Returns the JSON schema of the error notification of Codex's server.
     ///
     /// # Panics
-    /// When Codex does not write it.
+    /// If Codex fails to generate the schema file.
     pub async fn codex_schema(&self, home: &Home) -> Value {
         let mut generate = home.command(&self.codex);
         generate.args(["app-server", "generate-json-schema", "--out"]).arg(&home.path);
