@@ -100,7 +100,8 @@ async fn log_for_sleeping_member_survives_leader_changes_and_restarts() {
     let mut two = two;
     let mut before = 0;
     for round in 0..3 {
-        one.post("mcp-a", 1_200, 1 << 10).await;
+        // A snapshot may leave up to 1,024 of these messages uncovered.
+        one.post("mcp-a", 2_100, 1 << 10).await;
         let applied = one.cluster.local_status().applied;
         assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
         let newest = || two.cluster.storage().snapshot;
