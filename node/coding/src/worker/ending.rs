@@ -73,7 +73,7 @@ impl Ending {
         Self {
             claim,
             words: Vec::from_iter(kept).join("\n").trim().to_owned(),
-            commit_message: commit_message(text).map(str::to_owned),
+            commit_message: commit_message(text),
             warnings: Vec::new(),
         }
     }
@@ -189,16 +189,24 @@ fn claim_of(value: &str) -> Option<(Claim, bool)> {
 }
 
 /// Returns the last commit message that an agent has given, without Markdown around it.
-fn commit_message(answer: &str) -> Option<&str> {
+fn commit_message(answer: &str) -> Option<String> {
     let is_markup = |letter: char| letter.is_whitespace() || letter == '*';
-    // A message with a body follows in a code block.
     let block = answer.rsplit_once(COMMIT_MESSAGE)?.1.trim_start_matches(is_markup);
     if let Some((_language, text)) = block.strip_prefix("```").and_then(|it| it.split_once('\n')) {
-        return text.split("```").next().map(str::trim).filter(|message| !message.is_empty());
+        return Some(text.split("```").next()?.trim().to_owned()).filter(|it| !it.is_empty());
     }
-    let mut lines = answer.lines().rev().map(|line| unquoted(line.trim_matches(is_markup)));
-    let rest = lines.find_map(|line| line.strip_prefix(COMMIT_MESSAGE))?;
-    Some(unquoted(rest.trim_matches(is_markup))).filter(|message| !message.is_empty())
+    let lines = Vec::from_iter(answer.lines());
+    let (at, label_line) = lines.iter().enumerate().rev().find_map(|(at, line)| {
+        Some((at, unquoted(line.trim_matches(is_markup)).strip_prefix(COMMIT_MESSAGE)?))
+    })?;
+    let later = lines.into_iter().skip(at + 1).take_while(|line| outcome_in(line).is_none());
+    let mut lines =
+        [label_line].into_iter().chain(later).skip_while(|line| line.chars().all(is_markup));
+    let subject = unquoted(lines.next()?.trim_matches(is_markup));
+    // As in git, a body follows an empty line. A line directly below is part of the answer.
+    let has_body = lines.next().is_some_and(|line| line.trim().is_empty());
+    let body = Vec::from_iter(lines.filter(|_| has_body)).join("\n");
+    Some(format!("{subject}\n\n{}", body.trim()).trim().to_owned()).filter(|it| !it.is_empty())
 }
 
 /// Removes the backticks or quotation marks that enclose a whole text.
@@ -277,7 +285,16 @@ mod tests {
     #[test]
     fn commit_message_in_a_code_block_keeps_its_body() {
         let answer = "**Commit message:**\n```text\nAdd a cart\n\nIt sums.\n```\nDone.";
-        assert_eq!(commit_message(answer), Some("Add a cart\n\nIt sums."));
+        assert_eq!(commit_message(answer).unwrap(), "Add a cart\n\nIt sums.");
+    }
+
+    #[test]
+    fn commit_message_without_a_code_block_keeps_its_body_and_trailers() {
+        let message = "feat!: use cents\n\nIt sums.\n\nBREAKING CHANGE: no floats";
+        for label in ["Commit message: ", "**Commit message:**\n", "Commit message:\r\n\r\n"] {
+            let answer = format!("All is written.\n{label}{message}\n\nOutcome: done\n");
+            assert_eq!(commit_message(&answer).unwrap(), message, "{label}");
+        }
     }
 
     #[test]
@@ -289,9 +306,9 @@ mod tests {
             "  Commit message: \"feat: add a cart\" ",
         ] {
             let answer = format!("Commit message: earlier\n{line}\nThe tests pass.");
-            assert_eq!(commit_message(&answer), Some("feat: add a cart"), "{line}");
+            assert_eq!(commit_message(&answer).unwrap(), "feat: add a cart", "{line}");
         }
-        assert_eq!(commit_message("Commit message: `a` calls `b`"), Some("`a` calls `b`"));
+        assert_eq!(commit_message("Commit message: `a` calls `b`").unwrap(), "`a` calls `b`");
         assert_eq!(commit_message("I chose no Commit message: sorry"), None);
         assert_eq!(commit_message("Commit message:"), None);
     }
