@@ -86,7 +86,9 @@ impl Workspace {
             let chosen = self.chosen_message()?;
             let given: Message<'a> = message.into();
             let own = self.own_messages(&history, [&base, &parent])?;
-            notes.extend(own.is_none().then(|| NO_MESSAGES.to_owned()));
+            if own.is_none() || self.private.text(Record::LostMessages)?.is_some() {
+                notes.push(NO_MESSAGES.to_owned());
+            }
             let mut message = given.with(chosen.as_deref(), &own.unwrap_or_default());
             if self.private.is_isolated() {
                 drop(commands);

@@ -54,8 +54,11 @@ impl Workspace {
         let Some(start) = start.filter(|_| unresolved.is_empty() && withheld.is_empty()) else {
             return self.moved(old, unresolved);
         };
-        let own = self.own_messages(&history, [&old, &start])?.unwrap_or_default();
-        let message = Message::Fallback(BEFORE_MERGE).with(None, &own);
+        let own = self.own_messages(&history, [&old, &start])?;
+        if own.is_none() {
+            self.private.write(Record::LostMessages, b"")?;
+        }
+        let message = Message::Fallback(BEFORE_MERGE).with(None, &own.unwrap_or_default());
         let imported = self.import_history(&history, &old)?;
         let before = self.commit_tree(&tree, &imported.tips(), BEFORE_MERGE)?;
         self.private.write(Record::BeforeMerge, format!("{before} {old}").as_bytes())?;

@@ -75,6 +75,8 @@ pub(super) enum Record {
     Submodules,
     /// The conflicts and the chosen message of the change, as JSON.
     Draft,
+    /// Exists once a move to a new base has had to leave out the agent's commit messages.
+    LostMessages,
 }
 
 impl Record {
@@ -91,6 +93,7 @@ impl Record {
             Self::SetupOutput => "nexus-setup-output",
             Self::Submodules => "nexus-submodules",
             Self::Draft => "nexus-draft",
+            Self::LostMessages => "nexus-lost-messages",
         }
     }
 }

@@ -49,3 +49,22 @@ fn container_cannot_commit_files_or_subjects_of_another_repository() {
     assert_eq!(shop.names(&result), ".gitignore cart.txt link src/new.txt");
     assert_eq!(shop.show(&result, "%B"), "Fix the cart");
 }
+
+#[test]
+fn messages_that_a_new_base_leaves_out_are_named_in_the_review() {
+    let shop = Shop::new();
+    let diary = repository(&shop.root.join("diary"));
+    write(&diary.join("secret"), "secret\n");
+    commit(&diary, "A private subject");
+    let workspace = create(&shop);
+    let folder = workspace.folder();
+    let alternates = folder.join(".git/objects/info/alternates");
+    let own = std::fs::read_to_string(&alternates).unwrap();
+    write(&alternates, format!("{own}{}\n", diary.join(".git/objects").display()));
+    write(&folder.join(".git/refs/heads/task/1"), format!("{}\n", head(&diary)));
+    write(&folder.join("src/new.txt"), "new\n");
+    let new = shop.advance("other.txt", "other\n");
+    workspace.move_to_base(&shop.base, &new).unwrap();
+    let (_, _, notes) = done(&workspace, &new, &new);
+    assert!(notes.contains("messages of the agent's commits are left out"), "{notes}");
+}
