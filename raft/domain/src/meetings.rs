@@ -302,6 +302,9 @@ pub struct Member {
     /// The machine and folder of an installed agent that has no profile. State version 21.
     #[n(19)]
     pub host: Option<Host>,
+    /// The turn in which its model's provider has failed, until it answers. State version 21.
+    #[n(20)]
+    pub paused: Option<u64>,
 }
 
 /// A caller's opinion on a proposal. A withdrawn one is kept, so that the author can be told.

@@ -48,6 +48,9 @@ pub struct Waiting {
     /// The cause of a failure, and its fix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
+    /// True if its model's provider has failed, and nexus retries the turn.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub retrying: bool,
 }
 
 /// A contribution that a meeting needs from a member.

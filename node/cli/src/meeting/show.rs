@@ -190,6 +190,7 @@ pub(super) fn waiting(member: &Waiting) -> String {
         Contribution::Stance => "to endorse or object",
     };
     let why = match member.why {
+        Delay::Thinking if member.retrying => "its model has failed, and nexus retries",
         Delay::Thinking => "working",
         Delay::Approval => "it needs approval to continue; see `nexus inbox`",
         Delay::NoAnswer => "no answer yet",

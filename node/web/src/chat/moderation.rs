@@ -92,6 +92,7 @@ fn waiting_row(meeting: &Meeting, member: &Waiting) -> Markup {
         Contribution::Stance => strings::owes_stance(),
     };
     let why = match member.why {
+        Delay::Thinking if member.retrying => ui::badge(Tone::Attention, strings::retrying()),
         Delay::Thinking => badges::state(State::Working),
         Delay::Approval => badges::state(State::Waiting),
         Delay::Asleep => badges::state(State::Asleep),

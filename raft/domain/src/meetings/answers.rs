@@ -44,6 +44,8 @@ pub(super) fn take_turn(
         return announce(context, &meeting, &text, Category::Update, CLUSTER).map(drop);
     }
     if let TurnAnswer::Paused(why) = answer {
+        member.paused = Some(asked);
+        MEETING_MEMBERS.put(context.state, (id, who), &member)?;
         return pause(context, &meeting, who, why);
     }
     let last_failure = member.failure.take();
@@ -52,6 +54,7 @@ pub(super) fn take_turn(
         member.session = Some(session.clone());
     } else {
         member.answered = Some(asked);
+        member.paused = None;
         member.runs = Some(member.runs.unwrap_or_default().saturating_add(1));
         if context.has(Rule::EndorsersHearPeople) && !matches!(answer, TurnAnswer::Failed(_)) {
             member.shown = member.shown.max(Some(asked));

@@ -251,6 +251,7 @@ pub(super) fn new(context: &Context<'_>, id: &str, instance: bool, last: u64) ->
         runs: None,
         asked: None,
         shown: None,
+        paused: None,
         host: None,
     }
 }

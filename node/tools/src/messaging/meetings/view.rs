@@ -88,6 +88,7 @@ fn waiting(found: &View, turn: &Turn, machines: &Machines) -> Option<Waiting> {
         },
         why,
         failure: turn.member.failure.clone().filter(|_| why == Delay::Failed),
+        retrying: why == Delay::Thinking && turn.member.paused.is_some(),
     })
 }
 

@@ -14,7 +14,14 @@ use super::{Coverage, TIME};
 
 fn waiting() -> Vec<Waiting> {
     let (id, name, failure) = ("profile:bot".into(), "bot".into(), Some("no permission".into()));
-    vec![Waiting { id, name, owes: Contribution::Draft, why: Delay::Failed, failure }]
+    vec![Waiting {
+        id,
+        name,
+        owes: Contribution::Draft,
+        why: Delay::Failed,
+        failure,
+        retrying: true,
+    }]
 }
 
 fn briefing() -> Briefing {
