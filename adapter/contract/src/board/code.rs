@@ -98,6 +98,9 @@ pub struct Code {
     /// The agent's words, if there is an outcome. Requesting changes replies to them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer: Option<String>,
+    /// True if the agent has done only a part. Only the merge queue checks such work.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
     /// Warnings for the reviewer, such as deleted tests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -58,6 +58,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
     Ok(Some(Code {
         outcome,
         answer: submission.and_then(|step| step.evidence).map(|evidence| evidence.output),
+        partial: remarks.shortfall == Some(tasks::Shortfall::Partial),
         warnings: remarks.warnings,
         approve_after: below.unapproved,
         refused_hosts: remarks.refused_hosts,

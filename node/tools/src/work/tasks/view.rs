@@ -251,7 +251,11 @@ fn describe_landing(stage: Stage, code: &Code) -> String {
     let (Some(target), Some(branch)) = (&code.target, &code.branch) else { return String::new() };
     if stage == Stage::Merging {
         let commit = short_commit(code.commit.as_deref().unwrap_or_default());
-        let check = if code.check.is_some() { " if the result passes the check" } else { "" };
+        let check = match (&code.check, code.partial) {
+            (Some(_), _) => " if the result passes the check",
+            (None, true) => " unless a check of the repository fails on it",
+            (None, false) => "",
+        };
         if code.land == Some(LandMode::Pr) {
             format!(" Commit {commit} will go into a pull request for {target}{check}.")
         } else if code.land == Some(LandMode::Push) {
@@ -438,5 +442,7 @@ mod tests {
             let code = Code { land: Some(land), ..code.clone() };
             assert_eq!(describe_landing(Stage::Merging, &code), expected);
         }
+        let partial = describe_landing(Stage::Merging, &Code { partial: true, ..code });
+        assert!(partial.ends_with("into main unless a check of the repository fails on it."));
     }
 }

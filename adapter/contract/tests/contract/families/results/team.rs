@@ -35,7 +35,7 @@ pub(super) fn work() -> Work {
         "answer": "Which lid?", "warnings": ["A test is gone."], "refused_hosts": ["example.com"],
         "pull_request_state": "open", "pull_request_problem": "it conflicts", "message": "Fix it",
         "approved_commit": "e5", "stacked_on": "6", "purged_at": TIME, "hold": hold,
-        "land": "branch", "approve_after": ["6"],
+        "land": "branch", "approve_after": ["6"], "partial": true,
     });
     let work = json!({
         "stage": "review", "criteria": ["it shuts"], "owner": anna(), "started_on": "desk",
