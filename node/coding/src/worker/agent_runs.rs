@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_agents::repos::Visits;
 use nexus_agents::repos::{Isolation, workspace_isolation};
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run, RunStatus};
@@ -301,6 +302,7 @@ impl AgentRuns {
             claim: Some(Claim::Done),
             words: words.trim().into(),
             warnings: Vec::new(),
+            editor: Visits::of(folder).person(),
             ..last
         }
     }

@@ -32,6 +32,8 @@ pub(crate) struct Ending {
     pub(crate) commit_message: Option<String>,
     /// Sentences for the reviewer.
     pub(crate) warnings: Vec<String>,
+    /// The person who has edited the files after the agent's last turn.
+    pub(crate) editor: Option<String>,
 }
 
 impl Ending {
@@ -74,7 +76,7 @@ impl Ending {
             claim,
             words: Vec::from_iter(kept).join("\n").trim().to_owned(),
             commit_message: commit_message(text),
-            warnings: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -90,7 +92,7 @@ impl Ending {
         let mut warnings = [self.warnings, second.warnings].concat();
         warnings.dedup();
         let commit_message = second.commit_message.or(self.commit_message);
-        Self { claim: second.claim, words, commit_message, warnings }
+        Self { claim: second.claim, words, commit_message, warnings, editor: self.editor }
     }
 
     /// Returns the outcome of a submission, and the reason why it may be unfinished.
@@ -118,6 +120,16 @@ impl Ending {
         }
         all.extend(self.warnings.iter().cloned());
         all
+    }
+
+    /// Returns what the task's history has to say of a submission, which it credits to the agent.
+    pub(crate) fn history_note(&self, shortfall: Option<Shortfall>) -> Option<String> {
+        match (&self.editor, shortfall) {
+            (Some(name), _) => Some(format!("{name} made the last changes by hand.")),
+            (None, Some(Shortfall::Partial)) => Some("The work is partly done.".to_owned()),
+            (None, Some(Shortfall::Unclear)) => Some("The work may be unfinished.".to_owned()),
+            (None, None) => None,
+        }
     }
 
     pub(crate) fn ends_with_question(&self) -> bool {

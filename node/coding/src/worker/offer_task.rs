@@ -213,6 +213,7 @@ impl OfferTasks {
         // Without a commit, the submission has no remarks.
         let (outcome, shortfall) = ending.judge(true);
         let mut sentences = Vec::from_iter(unfinished_sentence(outcome).map(str::to_owned));
+        sentences.extend(ending.history_note(None));
         sentences.extend(ending.all_warnings(shortfall));
         sentences.push(self.describe(attempt, &prepared, &changes));
         let text = sentences.join(" ");
@@ -449,13 +450,15 @@ impl OfferTasks {
             shortfall: storable(cluster, shortfall),
             ..Remarks::default()
         });
+        let mut sentences = Vec::from_iter(ending.history_note(shortfall));
+        sentences.push(self.describe(attempt, prepared, changes));
         let submission = Submission {
             base: changes.base.clone(),
             result: self.publish(attempt, repo, prepared, &changes.commit).await?,
             check: None,
             remarks,
             change: None,
-            text: self.describe(attempt, prepared, changes),
+            text: sentences.join(" "),
             evidence: evidence(&ending.words, &changes.files, changes.diff.clone()),
         };
         let report = Report::Submitted(Box::new(submission));

@@ -38,7 +38,7 @@ async fn partial_cut_foreign_and_contradictory_endings_are_never_finished_work()
     assert_has(&shown(3).await, "Outcome: gave up");
     assert_has(&shown(5).await, "but has asked nobody");
     assert_eq!(shown(1).await.matches("the second ha").count(), 1);
-    team.land(&ids[0]).await;
+    assert_has(&team.land(&ids[0]).await.steps("handed in")[0], "The work is partly done.");
     assert_has(&shown(0).await, ": the work may be unfinished");
 
     let script = "echo till > till.txt; [ $turn = 2 ] || ending=";
@@ -119,5 +119,6 @@ async fn member_without_a_profile_outlasts_an_outage_of_its_model() {
     let output = nexus_tests::command::run(start).await.success();
     assert_eq!(output.stdout.trim(), "Use REST.");
     assert_has(&output.stderr, "claude waits for its model");
+    assert_has(&output.stderr, "its model has failed, and nexus retries");
     assert_eq!(team.agent.turns("meeting")[0].folder, team.machines[DESK].clone_folder());
 }

@@ -97,7 +97,8 @@ async fn refused_approval_names_the_open_shell_and_its_person() {
     assert_has(&refused.stderr, "dana@desk has changed its files in a shell of `nexus task open`");
 
     write_file(&desk.home().join("done"), "");
-    wait_for_submission(&team, &id, 2).await;
+    let second = wait_for_submission(&team, &id, 2).await;
+    assert_has(&second.steps("handed in")[1], "dana made the last changes by hand");
     assert_no_failure(&team.land(&id).await);
 }
 

@@ -280,6 +280,7 @@ impl RepositoryTasks {
                 unfinished_sentence(*outcome).unwrap_or_default().to_owned()
             }
         }];
+        sentences.extend(ending.history_note(judged.shortfall));
         sentences.extend(commit.notes.iter().cloned());
         let mut remarks =
             Some(Box::pin(self.remarks(attempt, repo, judged, &changes.files)).await?);
