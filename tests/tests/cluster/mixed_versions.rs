@@ -89,6 +89,32 @@ async fn older_node_prevents_repositories_but_not_offers() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the binary of a release from state version 13 to 20"]
+async fn older_node_shows_unfinished_work_as_such() {
+    let mut setup = TeamSetup::new(Link::Loopback);
+    setup.nodes[0].binary = Some(old_binary());
+    let team = setup.start_mixed().await;
+    team.create_project(&[]).await;
+    let (old, new) = (&team.machines[0], &team.machines[1]);
+    wait::until("the state version of the older node", TIMEOUT, async || {
+        let trusted = new.try_nexus(&["consent", "always", "--all"]).await;
+        if trusted.status.success() { Ok(()) } else { Err(trusted.stderr) }
+    })
+    .await;
+    new.add_repository(&["--check", "true"]).await;
+    for (title, ending, words) in [
+        ("Partial", r"answer='Half.\nOutcome: partial'", "only a part of the task"),
+        ("Unclear", "answer=Next; ending=", "may be incomplete"),
+        ("Waiting", r"answer='Which fee?\nOutcome: waiting'", "Which fee?"),
+    ] {
+        let id = team.add_task(title, &format!("echo half > {title}; {ending}"), &[]).await;
+        team.wait_for_stage(&id, "review").await;
+        let shown = old.nexus(&["task", "show", &id]).await;
+        assert!(shown.contains(words), "{shown}");
+    }
+}
+
 /// Writes numbered documents through a node until `is_done`, and returns their ids.
 async fn write_documents(node: &Node, is_done: &Cell<bool>) -> Vec<String> {
     let (agent, mut written) = (Caller::Codex(node.name().to_owned()), Vec::new());

@@ -182,6 +182,16 @@ async fn first_reviewer_requests_changes_twice_and_never_approves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn first_review_is_retried_after_an_outage() {
+    let script = r#"[ -e "$shared/signals/failed" ] || { signal failed; model_outage; }
+        answer='Fine.\nVerdict: pass'"#;
+    let team = team_with_reviewer(script).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    assert_eq!(wait_for_first_review(&team, &id).await.steps("reviewed"), ["No objections. Fine."]);
+    assert_eq!(team.agent.turns("@critic").len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn failing_or_hanging_first_reviewer_does_not_block_a_task() {
     let team = team_with_reviewer("exit 1").await;
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;

@@ -156,6 +156,34 @@ async fn installed_agents_hold_a_meeting_and_only_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn first_reviewers_run_commands_and_only_read() {
+    let script = |program: Program| {
+        let verdict = json!({"verdict": "pass"});
+        json!({
+            "Review by @": [
+                program.shell("git log -1 --format=%s | tr a-z A-Z"),
+                step(program.shell("touch new || echo NOT-$((1+1))"), json!({"expect": "ADD A"})),
+                {"text": "I read it.", "expect": "NOT-2|denied", "ending": verdict},
+            ],
+            ": Add a cart": [program.shell("echo cart > cart.txt"), {"text": "It is added."}],
+        })
+    };
+    let Some(real) = Box::pin(RealTeam::start(PROGRAMS, |_| PROGRAMS.map(script))).await else {
+        return;
+    };
+    real.use_default_model(LAP);
+    for at in [DESK, LAP] {
+        let (machine, name) = (&real.team.machines[at], format!("critic{at}"));
+        let agent = PROGRAMS[at].name();
+        machine.nexus(&["profile", "add", &name, "--agent", agent, "--read-only"]).await;
+        real.add_worker(at, &["--reviewer", &name]).await;
+        let id = real.team.add_plain_task("Add a cart", &["--on", NAMES[at]]).await;
+        let task = real.team.wait_for(&id, "a review", |it| !it.steps("reviewed").is_empty()).await;
+        assert_eq!(task.steps("reviewed"), ["No objections. I read it."]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_error_code_of_codex_has_a_meaning() {
     let Some(clients) = super::required("the real clients", Clients::find()) else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
