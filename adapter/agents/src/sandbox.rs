@@ -6,11 +6,12 @@
 //! ```
 //!
 //! The node describes both in a `plan`, for one `instance`: `layout` chooses the mounts with
-//! `toolchains`, and `packages` the caches, registries and variables. The `helper` processes, which
+//! `toolchains` and `downloads`, and `packages` the registries and variables. The `helper` processes, which
 //! are the nexus binary under a hidden argument, carry the plan out. `hosts` has the proxy's rules.
 //! macOS has no bubblewrap, and uses the agents' `built_in` sandboxes.
 
 pub mod built_in;
+mod downloads;
 pub mod helper;
 mod hosts;
 mod instance;
@@ -31,6 +32,19 @@ pub(crate) use packages::without_credentials;
 
 use crate::containers::Mount;
 
+/// The facts of a workspace that its sandboxes need.
+#[derive(Debug, Clone, Default)]
+pub struct SandboxWorkspace {
+    /// The top of the work tree, with symbolic links resolved.
+    pub folder: PathBuf,
+    /// The folder that keeps the commands' home and `/var/tmp`.
+    pub own: PathBuf,
+    /// The owner's clone, which stays hidden even inside a visible folder.
+    pub clone: PathBuf,
+    /// The first content of `~/.gitconfig`.
+    pub git_settings: String,
+}
+
 /// The description of a sandbox.
 #[derive(Debug, Clone, Default)]
 pub struct Sandbox {
@@ -42,8 +56,10 @@ pub struct Sandbox {
     pub home: PathBuf,
     /// The node's data folder, which stays hidden even inside a visible folder.
     pub data: PathBuf,
-    /// The folder of the repository's package caches.
+    /// The folder of the repository's downloads.
     pub caches: PathBuf,
+    /// The workspace for which it runs.
+    pub workspace: Option<SandboxWorkspace>,
     /// The workspace and its git objects.
     pub mounts: Vec<Mount>,
     /// The file that has a shared lock until the sandbox is gone.

@@ -9,12 +9,13 @@ use std::process::Command;
 use nexus_rt::platform;
 pub use nexus_vendors::driver::BuiltInSandbox;
 
-use super::Sandbox;
 use super::hosts::{REGISTRIES, split_port};
-use super::packages::{CACHE_LOCKS, CACHES, Settings};
+use super::packages::Settings;
+use super::{Sandbox, downloads};
 
 /// The caches in the home, besides those of the task sandbox.
-const MORE_CACHES: [&str; 7] = [
+const MORE_CACHES: [&str; 8] = [
+    ".cache",
     ".cargo/.global-cache",
     "Library/Caches/Yarn",
     "Library/Caches/go-build",
@@ -53,7 +54,8 @@ pub fn rules(sandbox: &Sandbox) -> BuiltInSandbox {
     let Sandbox { rules, home, .. } = sandbox;
     let configured = Settings::read(sandbox).registries();
     let named = configured.iter().chain(&rules.hosts).map(|rule| split_port(rule).0);
-    let caches = CACHES.iter().chain(&CACHE_LOCKS).chain(&MORE_CACHES).map(|name| home.join(name));
+    let caches = downloads::FOLDERS.iter().chain(&downloads::LOCKS).chain(&MORE_CACHES);
+    let caches = caches.map(|name| home.join(name));
     let writable = rules.paths.iter().filter_map(|path| path.strip_suffix(":rw"));
     let is_allowed = |secret: &Path| {
         rules.paths.iter().any(|path| secret.starts_with(path.trim_end_matches(":rw")))

@@ -77,7 +77,7 @@ impl Instance {
             commands.bind(instance.run_folder(), RUN_FOLDER, false);
         }
         commands.bind(folder.join(PROXY_FILE), PROXY_SOCKET, false);
-        commands.check_mount_points()?;
+        commands.prepare_mount_points()?;
         let plan = Plan {
             bwrap,
             commands: commands.arguments(),
@@ -99,7 +99,7 @@ impl Instance {
         commands: &mut Layout,
     ) -> io::Result<Layout> {
         toolchains::of_program(&facts.program, &sandbox.home).inspect(|it| commands.show(it));
-        let mut agent = commands.clone();
+        let mut agent = commands.for_agent();
         fs::create_dir_all(&facts.agent_home)?;
         agent.bind(facts.agent_home.canonicalize()?, &facts.agent_home, true);
         needs.shared.iter().for_each(|path| commands.show_with_links(path));

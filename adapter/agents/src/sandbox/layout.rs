@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use super::packages::{CACHE_LOCKS, CACHES, Settings, filtered};
-use super::{Sandbox, toolchains};
+use super::packages::{Settings, filtered};
+use super::{Sandbox, downloads, remove_folder, toolchains};
 
 /// The parents of workspaces in the data folder.
 const WORKSPACES: [&str; 2] = ["task-worktrees", "repos/checks"];
+/// The names of the commands' home and `/var/tmp` on the host.
+const HOME: &str = "home";
+const VAR_TMP: &str = "var-tmp";
 /// The secrets in the system's folders, which a node that runs as root could read.
 const SYSTEM_SECRETS: [&str; 8] = [
     "/etc/NetworkManager",
@@ -38,34 +41,33 @@ enum Content {
 }
 
 /// The mounts by their targets, so that a folder comes before those inside it.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Layout(BTreeMap<PathBuf, Content>);
+#[derive(Debug, Clone)]
+pub(super) struct Layout {
+    mounts: BTreeMap<PathBuf, Content>,
+    /// The host's folder of the home and of `/var/tmp`, which commands may have changed at will.
+    own: PathBuf,
+}
 
 impl Layout {
     /// Returns the mounts that commands and the agent share. `folder` is the instance's.
     pub(super) fn new(sandbox: &Sandbox, settings: &Settings, folder: &Path) -> io::Result<Self> {
-        let (mut layout, home) = (Self::default(), &sandbox.home);
+        let own =
+            sandbox.workspace.as_ref().map_or_else(|| folder.join("own"), |it| it.own.clone());
+        let (mut layout, home) = (Self { mounts: BTreeMap::new(), own }, &sandbox.home);
         for path in toolchains::SYSTEM.map(Path::new) {
             match fs::read_link(path).ok().filter(|it| it.starts_with("usr")) {
-                Some(target) => drop(layout.0.insert(path.into(), Content::Link(target))),
+                Some(target) => drop(layout.mounts.insert(path.into(), Content::Link(target))),
                 None => layout.show(path),
             }
         }
-        layout.0.extend([home, Path::new("/var/tmp")].map(|it| (it.into(), Content::Empty)));
+        layout.add_home(sandbox)?;
         layout.bind_new_folder(folder.join("tmp"), "/tmp")?;
         let tools =
             toolchains::find(home, &sandbox.path).into_iter().chain(settings.certificates());
+        let tools = tools.chain(downloads::browsers(home));
         tools.filter(|path| !path.starts_with(&sandbox.data)).for_each(|path| layout.show(&path));
         for (link, program) in toolchains::link_chains(&sandbox.path) {
-            layout.0.entry(link).or_insert(Content::Link(program));
-        }
-        let cached = |name: &str| sandbox.caches.join(name.replace('.', "").replace('/', "-"));
-        for name in CACHES {
-            layout.bind_new_folder(cached(name), home.join(name))?;
-        }
-        for name in CACHE_LOCKS {
-            File::options().append(true).create(true).open(cached(name))?;
-            layout.bind(cached(name), home.join(name), true);
+            layout.mounts.entry(link).or_insert(Content::Link(program));
         }
         for (number, (target, text)) in settings.files.iter().enumerate() {
             let copy = folder.join(format!("settings-{number}"));
@@ -83,15 +85,59 @@ impl Layout {
             let writable = allowed.strip_suffix(":rw");
             let path = Path::new(writable.unwrap_or(allowed));
             if path.exists() {
-                layout.0.retain(|target, _| !target.starts_with(path) || target.exists());
+                layout.mounts.retain(|target, _| !target.starts_with(path) || target.exists());
                 layout.bind(path, path, writable.is_some());
             }
         }
         node_folders(&sandbox.data).for_each(|folder| layout.hide(&folder));
+        // A check that finds the clone's sources would pass whatever the task has done. A clone of
+        // dotfiles is the home itself.
+        let clone = sandbox.workspace.iter().map(|workspace| &workspace.clone);
+        clone.filter(|clone| !home.starts_with(clone)).for_each(|clone| layout.hide(clone));
         for mount in &sandbox.mounts {
             layout.bind(&mount.source, &mount.target, mount.is_writable);
         }
         Ok(layout)
+    }
+
+    /// Mounts the workspace's own home and `/var/tmp`, and the shared downloads in that home.
+    fn add_home(&mut self, sandbox: &Sandbox) -> io::Result<()> {
+        let Sandbox { home, caches, workspace, .. } = sandbox;
+        self.bind_new_folder(self.own.join(HOME), home)?;
+        self.bind_new_folder(self.own.join(VAR_TMP), "/var/tmp")?;
+        self.bind_new_folder(self.own.join("cache"), home.join(".cache"))?;
+        // Commands may have changed or replaced the file.
+        if let Some(workspace) = workspace
+            && let Ok(mut file) = File::create_new(self.own.join(HOME).join(".gitconfig"))
+        {
+            file.write_all(workspace.git_settings.as_bytes())?;
+        }
+        // Another sandbox may be deleting it too.
+        remove_folder(&caches.join(downloads::WHOLE_CACHE)).ok();
+        for name in downloads::FOLDERS {
+            self.bind_new_folder(downloads::source(caches, name), home.join(name))?;
+        }
+        for name in downloads::LOCKS {
+            let lock = downloads::source(caches, name);
+            File::options().append(true).create(true).open(&lock)?;
+            self.bind(lock, home.join(name), true);
+        }
+        Ok(())
+    }
+
+    /// Returns the same mounts with an empty home and `/var/tmp`. An agent would run what commands
+    /// have put there, beside its login.
+    pub(super) fn for_agent(&self) -> Self {
+        let mut layout = self.clone();
+        for content in layout.mounts.values_mut().filter(|content| self.is_private(content)) {
+            *content = Content::Empty;
+        }
+        layout
+    }
+
+    fn is_private(&self, content: &Content) -> bool {
+        let Content::Writable(source) = content else { return false };
+        [HOME, VAR_TMP].iter().any(|name| *source == self.own.join(name))
     }
 
     pub(super) fn bind(
@@ -101,7 +147,7 @@ impl Layout {
         is_writable: bool,
     ) {
         let content = if is_writable { Content::Writable } else { Content::ReadOnly };
-        self.0.insert(target.into(), content(source.into()));
+        self.mounts.insert(target.into(), content(source.into()));
     }
 
     /// Creates a folder if necessary, and mounts it for writing.
@@ -147,19 +193,19 @@ impl Layout {
     }
 
     fn cover(&mut self, real: &Path, cover: &Content) {
-        let places = self.0.iter().filter_map(|(target, content)| match content {
+        let places = self.mounts.iter().filter_map(|(target, content)| match content {
             Content::ReadOnly(source) | Content::Writable(source) => {
                 Some(target.iter().chain(real.strip_prefix(source).ok()?).collect())
             }
             Content::Empty | Content::Link(_) => None,
         });
         let covers: Vec<_> = places.map(|place| (place, cover.clone())).collect();
-        self.0.extend(covers);
+        self.mounts.extend(covers);
     }
 
     /// Returns whether the host's file at a path is writable; `None` if it is not visible there.
     fn access(&self, path: &Path) -> Option<bool> {
-        let (target, content) = path.ancestors().find_map(|it| self.0.get_key_value(it))?;
+        let (target, content) = path.ancestors().find_map(|it| self.mounts.get_key_value(it))?;
         let is_own = |source: &PathBuf| target.canonicalize().is_ok_and(|real| real == *source);
         match content {
             Content::ReadOnly(source) => is_own(source).then_some(false),
@@ -171,9 +217,10 @@ impl Layout {
 
     /// Returns the entries without the links inside a folder of the host, which has its own.
     fn entries(&self) -> impl Iterator<Item = (&PathBuf, &Content)> {
-        self.0.iter().filter(|(target, content)| {
-            let outer = target.ancestors().skip(1).find_map(|it| self.0.get(it));
-            !matches!(content, Content::Link(_)) || matches!(outer, None | Some(Content::Empty))
+        self.mounts.iter().filter(|(target, content)| {
+            let outer = target.ancestors().skip(1).find_map(|it| self.mounts.get(it));
+            !matches!(content, Content::Link(_))
+                || outer.is_none_or(|it| matches!(it, Content::Empty) || self.is_private(it))
         })
     }
 
@@ -194,17 +241,36 @@ impl Layout {
         all
     }
 
-    /// Fails if a command has put a link where bubblewrap creates a mount point, which it would
-    /// then create on the host.
-    pub(super) fn check_mount_points(&self) -> io::Result<()> {
-        for (target, _) in self.entries() {
-            let outer = target.ancestors().skip(1).find_map(|it| self.0.get_key_value(it));
+    /// Makes sure that bubblewrap follows no link of a command when it creates a mount point, which
+    /// it would then create on the host. Whatever is in the way in the workspace's own home goes.
+    pub(super) fn prepare_mount_points(&self) -> io::Result<()> {
+        for (target, content) in self.entries() {
+            let outer = target.ancestors().skip(1).find_map(|it| self.mounts.get_key_value(it));
             let Some((top, Content::Writable(source))) = outer else { continue };
-            let below = target.strip_prefix(top).into_iter().flat_map(Path::ancestors);
-            let mut places = below.map(|name| source.join(name)).filter(|place| place != source);
-            if let Some(link) = places.find(|place| place.is_symlink()) {
-                let text = format!("{} is a symbolic link: remove it", link.display());
-                return Err(io::Error::other(text));
+            let is_own = source.starts_with(&self.own);
+            let mut names = target.strip_prefix(top).into_iter().flatten().peekable();
+            let mut place = source.clone();
+            while let Some(name) = names.next() {
+                place.push(name);
+                let Ok(found) = place.symlink_metadata() else { break };
+                let fits = match content {
+                    _ if found.is_symlink() => false,
+                    _ if !is_own => true,
+                    _ if names.peek().is_some() => found.is_dir(),
+                    Content::ReadOnly(source) | Content::Writable(source) => {
+                        source.is_dir() == found.is_dir()
+                    }
+                    Content::Empty => found.is_dir(),
+                    Content::Link(_) => false,
+                };
+                if !fits && !is_own {
+                    let text = format!("{} is a symbolic link: remove it", place.display());
+                    return Err(io::Error::other(text));
+                } else if !fits && found.is_dir() {
+                    remove_folder(&place)?;
+                } else if !fits {
+                    fs::remove_file(&place)?;
+                }
             }
         }
         Ok(())

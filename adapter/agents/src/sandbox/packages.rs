@@ -1,27 +1,19 @@
-//! Gives package managers their caches, and the user's settings without the credentials in them.
+//! Gives package managers the proxy, and the user's settings without the credentials in them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use data_encoding::HEXLOWER;
+use ring::digest::{SHA256, digest};
+
 use super::Sandbox;
+use super::downloads::{PNPM_HOME, PNPM_STORE};
 use super::hosts::parse_host;
 use super::plan::PROXY_PORT;
 use crate::containers::Variables;
 use crate::runs::environment::looks_secret;
 
-/// The folders in the home that the tasks of a repository share.
-pub(super) const CACHES: [&str; 7] = [
-    ".cache",
-    ".cargo/git",
-    ".cargo/registry",
-    ".bun/install/cache",
-    ".npm",
-    ".yarn/berry",
-    "go/pkg",
-];
-/// The files with which cargo locks its caches.
-pub(super) const CACHE_LOCKS: [&str; 2] = [".cargo/.package-cache", ".cargo/.package-cache-mutate"];
 /// The settings of pnpm before version 11.
 const PNPM_SETTINGS: &str = ".config/pnpm/rc";
 /// The files that name registries, relative to the home.
@@ -129,15 +121,19 @@ impl Settings {
         // No hard link leads from a cache to the workspace, which is another mount. pnpm would
         // therefore put its store into the workspace.
         set("UV_LINK_MODE", "copy");
-        set("PNPM_HOME", &sandbox.home.join(".cache/pnpm-home").to_string_lossy());
+        set("PNPM_HOME", &sandbox.home.join(PNPM_HOME).to_string_lossy());
         set("pnpm_config_store_dir", &store);
+        if let Some(workspace) = &sandbox.workspace {
+            let hash = digest(&SHA256, workspace.folder.as_os_str().as_encoded_bytes());
+            set("NEXUS_WORKSPACE", &format!("nexus_{:.10}", HEXLOWER.encode(hash.as_ref())));
+        }
         all.extend(Variables::from_iter(nexus_rt::secrets::named(&sandbox.rules.variables)).0);
         all
     }
 }
 
 fn pnpm_store(sandbox: &Sandbox) -> String {
-    sandbox.home.join(".cache/pnpm-store").display().to_string()
+    sandbox.home.join(PNPM_STORE).display().to_string()
 }
 
 /// Returns whether a setting is a secret, or names a folder or a proxy of the host.

@@ -31,8 +31,8 @@ pub(crate) const OUTCOMES: &str = "Nobody is watching, so decide what you can by
     line such as \"Outcome: done\".";
 /// The paragraph for an agent whose commands run in the sandbox.
 pub(crate) const SANDBOX: &str = "Your commands run in a sandbox, and need no approval. They can \
-    write this folder and /tmp, open local ports, and reach package registries. Only this folder \
-    outlasts your turn. If you need a host that is refused, ask for it.";
+    write this folder, /tmp and a private home, open local ports, and reach package registries. \
+    The check gets only this folder's files. If you need a host that is refused, ask for it.";
 /// Maximum characters of one of the worker's paragraphs, and of all of them.
 const PARAGRAPH_CHARS_MAX: usize = 4_000;
 const PARAGRAPHS_CHARS_MAX: usize = 16_000;

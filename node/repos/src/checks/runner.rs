@@ -73,6 +73,7 @@ impl Runner<'_> {
         self.admission.require(&self.tasks, &executor)?;
         let workspace = self.workspace.clone().with_executor(executor);
         let ran = workspace.check(commit, &inputs.checkout, commands, self.fence).boxed().await?;
+        workspace.clear_home().await?;
         let ran = checks.explain(repo, &workspace, ran)?;
         checks.memory(repo, |it| it.record(self.target, inputs, &ran));
         Ok(ran)

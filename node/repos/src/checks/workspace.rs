@@ -63,7 +63,13 @@ impl CheckWorkspace {
 
     /// Deletes the files, including ignored ones.
     pub(super) async fn delete(&self) -> Result<(), RepoError> {
+        self.clear_home().await?;
         self.git(|it| remove_folder(it.folder()).map_err(file_error(it.folder()))).await
+    }
+
+    /// Deletes what commands have left in the sandbox's home. The next checkout would, too.
+    pub(super) async fn clear_home(&self) -> Result<(), RepoError> {
+        self.git(Workspace::clear_sandbox_home).await
     }
 
     /// Checks out a commit, and keeps all ignored files.

@@ -9,18 +9,19 @@ use super::private_git::PrivateGit;
 use super::submodules;
 
 /// The names of such folders, and the files that mark one.
-const NAMES: [&str; 9] = [
+const NAMES: [&str; 10] = [
     ".gradle",
     ".next",
     ".nox",
     ".parcel-cache",
+    ".pixi",
     ".pnpm-store",
     ".tox",
     ".turbo",
     "__pycache__",
     "node_modules",
 ];
-const MARKERS: [&str; 3] = ["CACHEDIR.TAG", ".rustc_info.json", "pyvenv.cfg"];
+const MARKERS: [&str; 4] = ["CACHEDIR.TAG", "CMakeCache.txt", ".rustc_info.json", "pyvenv.cfg"];
 /// The default caches of checks: a tracked file, and the folder beside it. These tools notice a
 /// removed source or dependency, which make, Maven and pip do not.
 const SELF_VALIDATING: [(&str, &str); 3] =

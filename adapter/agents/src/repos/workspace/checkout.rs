@@ -86,6 +86,7 @@ impl Workspace {
     ) -> Result<Vec<String>, GitError> {
         let _lock = self.lock()?;
         let _commands = self.exclude_commands()?;
+        self.clear_sandbox_home()?;
         if !self.exists() {
             return self.build(CHECK_BRANCH, commit, commit, &History::at(commit));
         }

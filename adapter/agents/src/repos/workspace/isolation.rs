@@ -20,7 +20,7 @@ use super::{Workspace, borrowed_folder, exports, is_state_folder, state_folder, 
 use crate::containers::{Mount, changes_of_home};
 use crate::executor::Executor;
 use crate::repos::OwnerClone;
-use crate::sandbox::{NetworkLog, remove_folder};
+use crate::sandbox::{NetworkLog, SandboxWorkspace, remove_folder};
 
 /// The file in the node's state that records [`Isolation::Container`], with the image's name.
 const MARKER: &str = "container";
@@ -32,6 +32,14 @@ const NETWORK_LOG: &str = "network";
 const LOCK: &str = "container.lock";
 /// The folder beside it that containers have as their home.
 const HOME: &str = "home";
+/// The folder beside it with the home of sandboxes.
+const SANDBOX_HOME: &str = "sandbox";
+/// The owner's git settings that commands get, each with its default.
+const GIT_SETTINGS: [(&str, &str, Option<&str>); 3] = [
+    ("user", "name", Some("nexus")),
+    ("user", "email", Some("nexus@localhost")),
+    ("init", "defaultbranch", None),
+];
 /// The wait for containers to be removed: this many intervals.
 const WAITS_MAX: u32 = 600;
 const WAIT_INTERVAL: Duration = Duration::from_millis(50);
@@ -119,12 +127,19 @@ impl Workspace {
         let state = state_folder(self.folder());
         let lock = state.join(LOCK);
         File::create(&lock).map_err(at(&lock))?;
+        let folder = self.folder().canonicalize().map_err(at(self.folder()))?;
         match &mut executor {
             Executor::Host { .. } => {
                 return Err(self.refused("its hooks have no container or sandbox: try again"));
             }
             Executor::Sandbox(sandbox) => {
                 (sandbox.network_log, sandbox.lock) = (Some(state.join(NETWORK_LOG)), Some(lock));
+                sandbox.workspace = Some(SandboxWorkspace {
+                    folder: folder.clone(),
+                    own: state.join(SANDBOX_HOME),
+                    clone: self.owner.root().to_owned(),
+                    git_settings: git_settings(&self.owner),
+                });
                 // git-crypt fails without its key, even in `git status`.
                 let keys = fs::read_link(self.private.directory.join("git-crypt"));
                 sandbox.rules.paths.extend(keys.map(|keys| keys.display().to_string()));
@@ -133,7 +148,6 @@ impl Workspace {
                 (container.home, container.lock) = (Some(state.join(HOME)), Some(lock));
             }
         }
-        let folder = self.folder().canonicalize().map_err(at(self.folder()))?;
         executor.add_mount(Mount { source: folder.clone(), target: folder, is_writable: true });
         let mut needed = vec![(self.private.clone(), self.needed_objects()?)];
         for (_, submodule) in submodules::checked_out(&self.private)? {
@@ -197,8 +211,18 @@ impl Workspace {
         Err(GitError::Run(io::Error::other(text)))
     }
 
-    /// Deletes the containers' home.
+    /// Deletes the home of the workspace's sandboxes, with the environments in it.
+    ///
+    /// # Errors
+    /// If a part of it remains.
+    pub fn clear_sandbox_home(&self) -> Result<(), GitError> {
+        let home = state_folder(self.folder()).join(SANDBOX_HOME);
+        remove_folder(&home).map_err(at(&home))
+    }
+
+    /// Deletes the homes of sandboxes and containers.
     pub(super) fn remove_home(&self) -> Result<(), GitError> {
+        self.clear_sandbox_home()?;
         let home = state_folder(self.folder()).join(HOME);
         remove_folder(&home)
             .and_then(|()| remove_folder(&changes_of_home(&home)))
@@ -209,6 +233,16 @@ impl Workspace {
 #[expect(clippy::disallowed_methods, reason = "this thread may block, and the wait is bounded")]
 fn pause() {
     std::thread::sleep(WAIT_INTERVAL);
+}
+
+/// Returns a global git config with which commands can commit in repositories of their own.
+fn git_settings(owner: &OwnerClone) -> String {
+    let setting = |(section, key, default): (&str, &str, Option<&str>)| {
+        let value = owner.checkout().config.get(&format!("{section}.{key}")).or(default)?;
+        let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', " ");
+        Some(format!("[{section}]\n\t{key} = \"{value}\"\n"))
+    };
+    GIT_SETTINGS.into_iter().filter_map(setting).collect()
 }
 
 /// Returns the settings that disable the commands of the owner's git config. A file that needs a
