@@ -8,8 +8,8 @@ use std::path::Path;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
-/// The public registries of Rust, Node.js, Python and Go.
-pub(super) const REGISTRIES: [&str; 10] = [
+/// The public registries of Rust, Node.js, Python, Go, Java, Ruby, .NET and conda.
+pub(super) const REGISTRIES: [&str; 18] = [
     "crates.io",
     "index.crates.io",
     "static.crates.io",
@@ -20,6 +20,14 @@ pub(super) const REGISTRIES: [&str; 10] = [
     "files.pythonhosted.org",
     "proxy.golang.org",
     "sum.golang.org",
+    "repo.maven.apache.org",
+    "repo1.maven.org",
+    "plugins.gradle.org",
+    "plugins-artifacts.gradle.org",
+    "rubygems.org",
+    "index.rubygems.org",
+    "api.nuget.org",
+    "conda.anaconda.org",
 ];
 /// The ports of a rule that names none.
 const WEB_PORTS: [u16; 2] = [80, 443];

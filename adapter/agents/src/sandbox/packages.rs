@@ -16,8 +16,16 @@ use crate::runs::environment::looks_secret;
 
 /// The settings of pnpm before version 11.
 const PNPM_SETTINGS: &str = ".config/pnpm/rc";
+/// Maven's settings, of which commands get only the mirrors.
+const MAVEN_SETTINGS: &str = ".m2/settings.xml";
+/// The place of the gems that commands install. The system's and the user's are read-only.
+const GEM_HOME: &str = ".cache/gems";
 /// The files that name registries, relative to the home.
-const SETTINGS: [&str; 13] = [
+const SETTINGS: [&str; 17] = [
+    ".bundle/config",
+    ".condarc",
+    ".config/pypoetry/config.toml",
+    ".gemrc",
     ".cargo/config",
     ".cargo/config.toml",
     ".config/go/env",
@@ -36,7 +44,8 @@ const SETTINGS: [&str; 13] = [
 const VARIABLES: &str = "LANG LANGUAGE LC_ TZ USER LOGNAME SHELL CC CXX CFLAGS CXXFLAGS LDFLAGS \
     PKG_CONFIG_PATH JAVA_HOME CARGO_ RUSTFLAGS RUSTUP_ PIP_ UV_ PYENV_ NODE_EXTRA_CA_CERTS \
     NODE_OPTIONS NPM_CONFIG_ YARN_ COREPACK_ NVM_ VOLTA_ MISE_ ASDF_ GOFLAGS GONOSUMDB GOPRIVATE \
-    GOPROXY GOROOT GOSUMDB GOTOOLCHAIN SSL_CERT_ CURL_CA_BUNDLE GIT_SSL_CAINFO REQUESTS_CA_BUNDLE";
+    GOPROXY GOROOT GOSUMDB GOTOOLCHAIN SSL_CERT_ CURL_CA_BUNDLE GIT_SSL_CAINFO REQUESTS_CA_BUNDLE \
+    BUN_CONFIG_REGISTRY PLAYWRIGHT_BROWSERS_PATH CHROME_BIN RBENV_ROOT";
 /// The ends of the names of settings that lead out of the sandbox, in lower case with `_` for `-`.
 const HOST_ONLY: &str = "cache cache_dir cachefolder store_dir target_dir build_dir rustc_wrapper \
     cargo_home corepack_home gopath project_environment prefix proxy";
@@ -59,7 +68,17 @@ impl Settings {
             });
             let target = sandbox.home.join(name);
             let text = fs::read_to_string(source.as_ref().unwrap_or(&target)).ok()?;
-            Some((target, filtered(&text, &sandbox.rules.variables)))
+            let text = match *name {
+                MAVEN_SETTINGS => maven_mirrors(&text)?,
+                // Bundler names each login after its server.
+                ".bundle/config" => {
+                    let mirrors = text.lines().filter(|line| line.starts_with("BUNDLE_MIRROR__"));
+                    mirrors
+                        .fold("---\n".to_owned(), |all, it| all + &without_credentials(it) + "\n")
+                }
+                _ => filtered(&text, &sandbox.rules.variables),
+            };
+            Some((target, text))
         };
         let is_listed = |name: &str| {
             let mut listed = VARIABLES.split(' ');
@@ -69,7 +88,8 @@ impl Settings {
         let variables = variables
             .filter(|(name, _)| is_listed(&name.to_uppercase()) && !is_withheld(name))
             .map(|(name, value)| (name, without_credentials(&value)));
-        let mut files: BTreeMap<_, _> = SETTINGS.iter().filter_map(read).collect();
+        let mut files =
+            BTreeMap::from_iter(SETTINGS.iter().chain(&[MAVEN_SETTINGS]).filter_map(read));
         let store = format!("store-dir={}\n", pnpm_store(sandbox));
         files.entry(sandbox.home.join(PNPM_SETTINGS)).or_default().push_str(&store);
         Self { files, variables: variables.collect() }
@@ -117,6 +137,12 @@ impl Settings {
         set("PATH", &sandbox.path.to_string_lossy());
         set("GIT_TERMINAL_PROMPT", "0");
         set("GIT_EDITOR", "true");
+        set("JAVA_TOOL_OPTIONS", &java_options(&sandbox.home));
+        set("GEM_HOME", &sandbox.home.join(GEM_HOME).to_string_lossy());
+        // A final colon adds Ruby's own folders.
+        let gems = ["GEM_HOME", "GEM_PATH"].iter().filter_map(std::env::var_os);
+        set("GEM_PATH", &gems.fold(String::new(), |all, it| all + &it.to_string_lossy() + ":"));
+        set("BUNDLE_GLOBAL_GEM_CACHE", "true");
         set("MISE_TRUSTED_CONFIG_PATHS", "/");
         // No hard link leads from a cache to the workspace, which is another mount. pnpm would
         // therefore put its store into the workspace.
@@ -134,6 +160,29 @@ impl Settings {
 
 fn pnpm_store(sandbox: &Sandbox) -> String {
     sandbox.home.join(PNPM_STORE).display().to_string()
+}
+
+/// Returns the properties of the JVM, which ignores `https_proxy` and `HOME`. Maven 3.9 and 4 each
+/// have a switch without which they ignore these too.
+fn java_options(home: &Path) -> String {
+    let proxies = ["http", "https"]
+        .map(|it| format!("-D{it}.proxyHost=127.0.0.1 -D{it}.proxyPort={PROXY_PORT}"));
+    let home = home.to_str().filter(|home| !home.contains([' ', '"', '\'']));
+    format!(
+        "{} -Daether.connector.http.useSystemProperties=true \
+         -Daether.transport.apache.useSystemProperties=true{}",
+        proxies.join(" "),
+        home.map(|home| format!(" -Duser.home={home}")).unwrap_or_default()
+    )
+}
+
+/// Returns settings for Maven with only the mirrors of the user's, if those have any.
+fn maven_mirrors(text: &str) -> Option<String> {
+    let mut parts = text.split("<!--");
+    let mut plain = parts.next()?.to_owned();
+    plain.extend(parts.filter_map(|part| Some(part.split_once("-->")?.1)));
+    let mirrors = plain.split_once("<mirrors>")?.1.split_once("</mirrors>")?.0;
+    Some(format!("<settings><mirrors>{}</mirrors></settings>\n", without_credentials(mirrors)))
 }
 
 /// Returns whether a setting is a secret, or names a folder or a proxy of the host.
@@ -189,7 +238,7 @@ pub(crate) fn without_credentials(text: &str) -> String {
 }
 
 fn is_url_end(letter: char) -> bool {
-    letter.is_whitespace() || "\"',|".contains(letter)
+    letter.is_whitespace() || "\"',|<>".contains(letter)
 }
 
 #[cfg(test)]
@@ -197,6 +246,18 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn maven_keeps_only_its_mirrors() {
+        let text = "<settings><servers><server><password>ZZ</password></server></servers>\r\n\
+                    <!-- <mirrors>ZZ</mirrors> --><mirrors><mirror>\
+                    <url>https://ann:ZZ@maven.corp/all</url></mirror></mirrors></settings>";
+        let kept = maven_mirrors(text).unwrap();
+        assert!(!kept.contains("ZZ"), "{kept}");
+        let settings = Settings { files: [("a".into(), kept)].into(), variables: [].into() };
+        assert_eq!(Vec::from_iter(settings.registries()), ["maven.corp"]);
+        assert_eq!(maven_mirrors("<settings/>"), None);
+    }
 
     proptest! {
         #![proptest_config(ProptestConfig {

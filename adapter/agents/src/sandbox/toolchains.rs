@@ -24,16 +24,19 @@ pub(super) const SYSTEM: [&str; 12] = [
 ];
 const MISE_SETTINGS: &str = ".config/mise/config.toml";
 /// The places of version managers in the home.
-const IN_HOME: [&str; 21] = [
+const IN_HOME: [&str; 25] = [
     ".asdf",
     ".config/git/ignore",
     MISE_SETTINGS,
+    ".gem/ruby",
     ".gitignore_global",
     ".local/lib",
     ".local/pipx/venvs",
     ".local/share/fnm",
+    ".local/share/gem/ruby",
     ".local/share/mise",
     ".local/share/pipx/venvs",
+    ".local/share/pypoetry/venv",
     ".local/share/uv/python",
     ".local/share/uv/tools",
     ".nvm",
@@ -41,6 +44,7 @@ const IN_HOME: [&str; 21] = [
     ".python-version",
     ".rbenv",
     ".rustup",
+    ".rvm",
     ".sdkman/candidates",
     ".tool-versions",
     ".volta",
@@ -48,13 +52,16 @@ const IN_HOME: [&str; 21] = [
     "sdk",
 ];
 /// The variables that move those places.
-const MOVED_BY: [&str; 9] = [
+const MOVED_BY: [&str; 12] = [
     "ASDF_DATA_DIR",
+    "GEM_HOME",
     "GOROOT",
     "JAVA_HOME",
     "MISE_DATA_DIR",
     "NVM_DIR",
+    "PLAYWRIGHT_BROWSERS_PATH",
     "PYENV_ROOT",
+    "RBENV_ROOT",
     "RUSTUP_HOME",
     "UV_PYTHON_INSTALL_DIR",
     "VOLTA_HOME",
