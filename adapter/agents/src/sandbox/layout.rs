@@ -72,7 +72,9 @@ impl Layout {
         for (number, (target, text)) in settings.files.iter().enumerate() {
             let copy = folder.join(format!("settings-{number}"));
             fs::write(&copy, text)?;
-            layout.bind(copy, target, false);
+            // bubblewrap cannot follow an absolute link, which NixOS has for each file in /etc.
+            let real = target.canonicalize().ok().filter(|_| layout.access(target).is_some());
+            layout.bind(copy, real.as_ref().unwrap_or(target), false);
         }
         for (number, file) in toolchains::settings(home, &sandbox.path).iter().enumerate() {
             let Ok(text) = fs::read_to_string(file) else { continue };
@@ -230,6 +232,10 @@ impl Layout {
         for (target, content) in self.entries() {
             let (option, source) = match content {
                 Content::ReadOnly(source) => ("--ro-bind", Some(source)),
+                // Any other mount forbids opening devices.
+                Content::Writable(source) if source.starts_with("/dev") => {
+                    ("--dev-bind", Some(source))
+                }
                 Content::Writable(source) => ("--bind", Some(source)),
                 Content::Link(source) => ("--symlink", Some(source)),
                 Content::Empty => ("--tmpfs", None),

@@ -69,6 +69,8 @@ const MOVED_BY: [&str; 12] = [
 /// The entries by which the parent of a `bin` folder is recognized as one installation.
 const MARKERS: [&str; 6] =
     ["conda-meta", "lib/modules", "lib/node_modules", "lib/rustlib", "pkg/tool", "pyvenv.cfg"];
+/// The folders beside a `bin` folder that its programs load.
+const LIBRARIES: [&str; 3] = ["lib", "lib64", "libexec"];
 /// The number of links in a row that Linux follows.
 const CHAIN_MAX: usize = 40;
 
@@ -78,7 +80,12 @@ pub(super) fn find(home: &Path, path: &OsStr) -> BTreeSet<PathBuf> {
     found.extend(MOVED_BY.iter().filter_map(std::env::var_os).map(PathBuf::from));
     found.extend(links(path).filter_map(|link| of_program(&link, home)));
     for folder in std::env::split_paths(path) {
+        // A system's folder may lead out of the system, as /usr/local does on Fedora Silverblue.
+        let folder = folder.canonicalize().ok().filter(|_| is_system(&folder)).unwrap_or(folder);
         found.insert(installation(&folder, home).unwrap_or(&folder).to_owned());
+        if folder.ends_with("bin") && folder.parent() != Some(home) {
+            found.extend(LIBRARIES.map(|name| folder.with_file_name(name)));
+        }
     }
     found.retain(|path| path.is_absolute() && !home.starts_with(path) && !is_system(path));
     found
@@ -149,7 +156,9 @@ mod tests {
         let path = ["", ".cargo/bin", ".local/bin", "tools/go/bin"].map(|name| home.join(name));
         let found = find(&home, &std::env::join_paths(path).unwrap());
         let is_shown = |name| found.iter().any(|shown| home.join(name).starts_with(shown));
-        for name in [".cargo/bin/cargo", "tools/go/pkg", "tools/just", ".rustup/toolchains"] {
+        for name in
+            [".cargo/bin/cargo", ".cargo/lib", "tools/go/pkg", "tools/just", ".rustup/toolchains"]
+        {
             assert!(is_shown(name), "{name}");
         }
         for name in [".cargo/credentials.toml", ".local/share/keyrings", ".ssh", "tools/other"] {
