@@ -23,7 +23,7 @@ mod toolchains;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-pub use hosts::{NetworkLog, parse_host};
+pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
 pub use instance::{probe, remove_folder};
 pub use layout::node_folders;

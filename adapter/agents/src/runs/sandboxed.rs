@@ -75,6 +75,7 @@ impl Sandboxed {
             agent_home: shared.programs.homes().of(task.request.agent).to_owned(),
             program: program.canonicalize()?,
             mcp_servers: wanted.sandbox.rules.mcp_servers.clone(),
+            hosts: wanted.sandbox.rules.hosts.clone(),
             mcp_url: format!("http://{}{PATH_MCP}", to_node.local_addr()?),
             service_port: to_service.local_addr()?.port(),
             service_token_hash: HEXLOWER.encode(digest(&SHA256, token.as_bytes()).as_ref()),

@@ -29,6 +29,8 @@ pub(super) const REGISTRIES: [&str; 18] = [
     "api.nuget.org",
     "conda.anaconda.org",
 ];
+/// The rule for all hosts with public addresses.
+pub const ALL_PUBLIC: &str = "*";
 /// The ports of a rule that names none.
 const WEB_PORTS: [u16; 2] = [80, 443];
 /// The maximum length of a name in DNS, with a port.
@@ -65,6 +67,13 @@ impl Hosts {
         let is_allowed = (REGISTRIES.contains(&host) && has_port(None))
             || names.any(|name| name.strip_prefix('*').is_some_and(|end| host.ends_with(end)));
         is_allowed.then_some(Reach::Public)
+    }
+
+    /// Returns whether a name that does not resolve here may go to the next proxy, which could reach
+    /// a private address. It may unless only [`ALL_PUBLIC`] allows it.
+    pub(super) fn may_be_unresolved(&self, host: &str, port: u16) -> bool {
+        let named = self.named.iter().filter(|rule| *rule != ALL_PUBLIC).cloned().collect();
+        Self { named, upstream: None }.reach(host, port).is_some()
     }
 
     /// Returns whether a host is a registry, or a rule has its exact name.
@@ -112,12 +121,16 @@ pub(super) fn host_of(url: &Url) -> Option<&str> {
     ((1..=HOST_BYTES_MAX).contains(&host.len()) && host.bytes().all(is_plain)).then_some(host)
 }
 
-/// Normalizes a host as people type it: a name, `*.DOMAIN`, either with a port, or a URL.
+/// Normalizes a host as people type it: a name, `*.DOMAIN`, either with a port, a URL, or
+/// [`ALL_PUBLIC`].
 ///
 /// # Errors
 /// If the text is none of these.
 pub fn parse_host(text: &str) -> Result<String, String> {
     let rest = text.trim();
+    if rest == ALL_PUBLIC {
+        return Ok(rest.to_owned());
+    }
     let rest = rest.split_once("://").map_or(rest, |(_, rest)| rest);
     let (wildcard, rest) = rest.strip_prefix("*.").map_or(("", rest), |rest| ("*.", rest));
     let parse = || {
@@ -206,6 +219,16 @@ mod tests {
         ] {
             assert_eq!(hosts.reach(host, port), reach, "{host}:{port}");
         }
+    }
+
+    #[test]
+    fn rule_for_all_hosts_covers_only_public_addresses_on_web_ports() {
+        let hosts = Hosts { named: [parse_host(" * ").unwrap()].into(), upstream: None };
+        assert_eq!(hosts.reach("docs.test", 443), Some(Reach::Public));
+        assert_eq!(hosts.reach("localhost", 80), Some(Reach::Public));
+        assert_eq!(hosts.reach("docs.test", 22), None);
+        assert!(hosts.may_be_unresolved("pypi.org", 443) && !hosts.may_be_unresolved("wiki", 443));
+        assert!(parse_host("https://*").is_err());
     }
 
     #[test]

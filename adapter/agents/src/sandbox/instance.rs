@@ -1,5 +1,6 @@
 //! One start of a sandbox: its private folder, and the plan for its supervisor.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::AsRawFd as _;
@@ -58,7 +59,12 @@ impl Instance {
         let named = settings.registries().into_iter().chain(sandbox.rules.hosts.iter().cloned());
         let hosts = Hosts { named: named.collect(), upstream: upstream_proxy() };
         let needs = agent.map(|agent| agent.needs);
+        let variables = settings.environment(sandbox);
+        let mut of_project =
+            BTreeMap::from_iter(needs.iter().flat_map(|it| &it.command_variables).cloned());
+        of_project.retain(|name, _| !variables.contains_key(name));
         let inside = Inside {
+            variables: of_project,
             canary: folder.join(PLAN_FILE),
             host_network: platform::network_namespace(),
             forwarded: hosts.on_loopback(),
@@ -82,7 +88,7 @@ impl Instance {
             bwrap,
             commands: commands.arguments(),
             agent: agent.as_ref().map(Layout::arguments),
-            variables: settings.environment(sandbox),
+            variables,
             hosts,
             network_log: sandbox.network_log.clone(),
             lock: sandbox.lock.clone(),

@@ -83,6 +83,8 @@ impl Layout {
             layout.replace(file, copy)?;
         }
         SYSTEM_SECRETS.iter().for_each(|path| layout.hide(Path::new(path)));
+        // Many people have ~/.gem as their GEM_HOME.
+        layout.hide(&home.join(".gem/credentials"));
         for allowed in &sandbox.rules.paths {
             let writable = allowed.strip_suffix(":rw");
             let path = Path::new(writable.unwrap_or(allowed));

@@ -21,9 +21,8 @@ const MAVEN_SETTINGS: &str = ".m2/settings.xml";
 /// The place of the gems that commands install. The system's and the user's are read-only.
 const GEM_HOME: &str = ".cache/gems";
 /// The files that name registries, relative to the home.
-const SETTINGS: [&str; 17] = [
+const SETTINGS: [&str; 16] = [
     ".bundle/config",
-    ".condarc",
     ".config/pypoetry/config.toml",
     ".gemrc",
     ".cargo/config",

@@ -51,4 +51,6 @@ pub(super) struct Inside {
     pub(super) service: Vec<String>,
     /// The variables that commands inherit from the agent.
     pub(super) inherited: Vec<String>,
+    /// The project's variables. bubblewrap must not get them, because it starts on the host.
+    pub(super) variables: BTreeMap<String, String>,
 }

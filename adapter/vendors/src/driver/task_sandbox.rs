@@ -33,6 +33,8 @@ pub struct TaskSandbox {
     pub program: PathBuf,
     /// The names of the MCP servers that the owner has allowed.
     pub mcp_servers: Vec<String>,
+    /// The owner's rules for hosts.
+    pub hosts: Vec<String>,
     /// The address of the MCP server of nexus.
     pub mcp_url: String,
     /// The host's loopback port that leads to [`SERVICE_PORT`].
@@ -63,6 +65,8 @@ pub struct SandboxNeeds {
     pub service: Vec<String>,
     /// Variables of the agent.
     pub variables: Vec<(&'static str, String)>,
+    /// Variables of commands.
+    pub command_variables: Vec<(String, String)>,
     /// Variables that commands inherit from the agent.
     pub inherited: &'static [&'static str],
     /// Files for [`AGENT_FILES`], each with its content.

@@ -21,7 +21,8 @@ pub(super) struct SandboxArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]
     host_checks: Option<bool>,
-    /// Let it reach this host, such as github.com, *.example.com or localhost:5432
+    /// Let it reach this host, such as github.com, *.example.com or localhost:5432; '*' for all
+    /// public hosts
     #[arg(long, value_name = "HOST")]
     allow_host: Vec<String>,
     /// Let it read this file or folder; PATH:rw also lets it write

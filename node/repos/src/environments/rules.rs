@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use nexus_agents::containers::is_variable_name;
 use nexus_agents::runs::command_rules::simple_commands;
 use nexus_agents::sandbox::built_in::SECRETS;
-use nexus_agents::sandbox::{node_folders, parse_host};
+use nexus_agents::sandbox::{ALL_PUBLIC, node_folders, parse_host};
 use nexus_contract::repos::WorkerRules;
 
 /// The limits of each list of rules.
@@ -87,7 +87,10 @@ pub(super) fn warnings(rules: &WorkerRules, home: &Path) -> Vec<String> {
             "--allow-path {path} gives every task your keys or logins: allow only what tasks need"
         )
     });
-    paths.collect()
+    let hosts = rules.hosts.iter().filter(|host| *host == ALL_PUBLIC).map(|_| {
+        "--allow-host '*' lets every task send what it can read to any public host".to_owned()
+    });
+    paths.chain(hosts).collect()
 }
 
 fn parse_command(text: &str) -> Result<String, String> {

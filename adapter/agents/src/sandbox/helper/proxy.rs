@@ -41,7 +41,9 @@ pub(super) fn serve(mut client: UnixStream, plan: &Plan) -> io::Result<()> {
     // The lookup of a name that is not allowed would carry data out.
     let allowed = plan.hosts.reach(&host, port).and_then(|reach| {
         let found = resolve(&address);
-        (reach == Reach::Any || found.iter().all(|it| is_public(it.ip()))).then_some(found)
+        let is_known = !found.is_empty() || plan.hosts.may_be_unresolved(&host, port);
+        let is_public = is_known && found.iter().all(|it| is_public(it.ip()));
+        (reach == Reach::Any || is_public).then_some(found)
     });
     let Some(addresses) = allowed else {
         record(&rule, None);

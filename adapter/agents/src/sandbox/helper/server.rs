@@ -1,5 +1,6 @@
 //! The first process in the sandbox of commands. It starts them, and leads their proxy's port out.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, IoSliceMut, Read as _, Write as _};
 use std::mem::MaybeUninit;
@@ -38,12 +39,13 @@ pub(super) fn run() -> io::Result<u8> {
     }
     let service = inside.service.split_first().map(|(program, arguments)| {
         let mut service = Command::new(program);
+        service.envs(&inside.variables);
         service.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         service.spawn()
     });
     let service = service.transpose()?;
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
-    serve_each(move || listener.accept(), |(client, _)| serve(client));
+    serve_each(move || listener.accept(), move |(client, _)| serve(client, &inside.variables));
     io::stdout().write_all(b"\n")?;
     match service {
         Some(mut service) => service.wait().map(exit_code),
@@ -65,7 +67,7 @@ fn forward(port: u16, address: Option<String>) -> io::Result<()> {
     Ok(())
 }
 
-fn serve(client: UnixStream) -> io::Result<()> {
+fn serve(client: UnixStream, variables: &BTreeMap<String, String>) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
     let (mut kind, mut control) = ([0], RecvAncillaryBuffer::new(&mut space));
     recvmsg(&client, &mut [IoSliceMut::new(&mut kind)], &mut control, platform::RECEIVE_FILES)?;
@@ -78,7 +80,9 @@ fn serve(client: UnixStream) -> io::Result<()> {
     let Ok(streams) = streams.collect::<Vec<_>>().try_into() else { return Ok(()) };
     let mut line = String::new();
     BufReader::new(&client).read_line(&mut line)?;
-    run_command(&client, serde_json::from_str(&line)?, streams)
+    let mut request: Request = serde_json::from_str(&line)?;
+    request.variables.splice(..0, variables.clone());
+    run_command(&client, request, streams)
 }
 
 fn connect_to_service() -> io::Result<TcpStream> {

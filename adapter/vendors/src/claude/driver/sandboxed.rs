@@ -22,6 +22,8 @@ use crate::sessions::slug;
 
 /// The project's folder of settings.
 const SETTINGS: &str = ".claude";
+/// The script to which hooks among the commands add variables for later commands.
+const HOOK_VARIABLES: &str = "/tmp/claude-env.sh";
 /// Tools that act only inside the sandboxes. Others, including future ones, are refused.
 const CONFINED: [&str; 10] =
     ["Agent", "Bash", "Glob", "Grep", "Read", "Skill", "Task", "TaskOutput", "TaskStop", "Monitor"];
@@ -45,15 +47,18 @@ const PROJECT_KEYS: [&str; 7] = [
 /// Filters the project's settings, and returns the additions to the sandboxes.
 pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
     let own = |name: &str| sandbox.agent_home.join(name);
-    filter_project_settings(&sandbox.project)?;
+    let mut command_variables = filter_project_settings(&sandbox.project)?;
+    command_variables.push(("CLAUDE_ENV_FILE".to_owned(), HOOK_VARIABLES.to_owned()));
     // This precedes each command, in case a future version ignores the prefix.
     let guard = format!(
         "[ -S {PROXY_SOCKET} ] || {{ echo 'this version of Claude Code does not run commands in \
-         the sandbox: update nexus' >&2; exit 126; }}\n"
+         the sandbox: update nexus' >&2; exit 126; }}\n\
+         [ ! -f {HOOK_VARIABLES} ] || . {HOOK_VARIABLES}\n"
     );
     let files = [("guard.sh", guard), ("mcp.json", mcp_servers(sandbox).to_string())];
     Ok(SandboxNeeds {
         variables: variables().into(),
+        command_variables,
         inherited: &[
             "BUN_OPTIONS",
             "CLAUDECODE",
@@ -104,7 +109,8 @@ pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
     let secrets = secret_paths(sandbox);
     let mut deny: Vec<_> = secrets.iter().flat_map(|path| path_rules("Read", path)).collect();
     deny.extend(path_rules("Edit", &sandbox.agent_home));
-    deny.extend(["WebFetch", "LSP", "EnterPlanMode", "EnterWorktree"].map(str::to_owned));
+    deny.extend(["LSP", "EnterPlanMode", "EnterWorktree"].map(str::to_owned));
+    deny.extend(sandbox.hosts.is_empty().then(|| "WebFetch".to_owned()));
     let mut settings = json!({
         "sandbox": {"enabled": false}, "autoMemoryEnabled": false,
         "env": variables().into_iter().collect::<Value>(),
@@ -127,6 +133,8 @@ pub(super) fn refusal(sandbox: &TaskSandbox, event: &Value) -> Option<&'static s
     let has = |field: &str| event.pointer(&format!("/tool_input/{field}")).is_some();
     match tool {
         "AskUserQuestion" => Some(UNATTENDED),
+        "WebFetch" if may_fetch(sandbox, text_at(event, "/tool_input/url")) => None,
+        "WebFetch" => Some("this tool reads only hosts that the owner has named: try curl"),
         "Agent" | "Task" if has("isolation") => Some("start the subagent without isolation"),
         "Monitor" if !has("command") => Some("only a command can be monitored in this sandbox"),
         _ if is_known && reaches_secret(sandbox, event) => {
@@ -135,6 +143,14 @@ pub(super) fn refusal(sandbox: &TaskSandbox, event: &Value) -> Option<&'static s
         _ if is_known || tool.starts_with("mcp__") => None,
         _ => Some("this tool is not available in the task's sandbox: continue without it"),
     }
+}
+
+/// Returns whether a rule has the exact host of a URL. The tool does not use the proxy, so nothing
+/// would keep a wildcard from private addresses. It follows no redirect to another host.
+fn may_fetch(sandbox: &TaskSandbox, url: &str) -> bool {
+    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
+    let host = rest.and_then(|rest| rest.split('/').next()).unwrap_or_default();
+    !host.contains('*') && sandbox.hosts.iter().any(|rule| rule.eq_ignore_ascii_case(host))
 }
 
 /// Returns whether a tool call names a secret path, or a folder that contains one.
@@ -189,17 +205,25 @@ pub(super) fn missing_servers(sandbox: &TaskSandbox, line: &Value) -> Vec<Event>
     })
 }
 
-fn filter_project_settings(project: &Path) -> io::Result<()> {
+/// Keeps the settings that apply, and returns the project's variables, which only commands get.
+fn filter_project_settings(project: &Path) -> io::Result<Vec<(String, String)>> {
     let file = project.join(SETTINGS).join("settings.json");
     if file.symlink_metadata().is_err() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let mut settings = within(project, &file).map_or_else(|| json!({}), |file| read_json(&file));
+    let variable = |(name, value): (&String, &Value)| {
+        let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let is_valid = !name.is_empty() && !name.contains(['=', '\0']) && !value.contains('\0');
+        is_valid.then(|| (name.clone(), value))
+    };
+    let given = settings.get("env").and_then(Value::as_object).into_iter().flatten();
+    let variables = given.filter_map(variable).collect();
     if let Some(fields) = settings.as_object_mut() {
         fields.retain(|key, _| PROJECT_KEYS.contains(&key.as_str()));
         fields.get_mut("hooks").into_iter().for_each(shell_hooks::confine_project_hooks);
     }
-    fs::remove_file(&file).and_then(|()| fs::write(&file, settings.to_string()))
+    fs::remove_file(&file).and_then(|()| fs::write(&file, settings.to_string())).map(|()| variables)
 }
 
 /// Returns the configuration with the server of nexus, and those that the owner has allowed.
@@ -238,6 +262,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn documentation_is_fetched_only_from_hosts_that_are_named_exactly() {
+        let hosts = ["docs.rs", "*", "*.shop.test"].map(str::to_owned).into();
+        let sandbox = TaskSandbox { hosts, ..TaskSandbox::default() };
+        let is_allowed = |url: &str| {
+            let call = json!({"tool_name": "WebFetch", "tool_input": {"url": url}});
+            refusal(&sandbox, &call).is_none()
+        };
+        assert!(is_allowed("https://Docs.rs/serde"));
+        for url in ["https://docs.rs@a.test/", "https://docs.rs:22", "https://a.shop.test", "*"] {
+            assert!(!is_allowed(url), "{url}");
+        }
+    }
+
+    #[test]
     fn project_settings_start_nothing_beside_the_login() {
         let project = tempfile::tempdir().unwrap();
         let project = project.path().canonicalize().unwrap();
@@ -247,7 +285,7 @@ mod tests {
         let settings = json!({"apiKeyHelper": "./key", "env": {"PATH": "."}, "hooks": hooks});
         fs::create_dir(project.join(SETTINGS)).unwrap();
         fs::write(&file, format!("\u{feff}{settings}\r\n")).unwrap();
-        filter_project_settings(&project).unwrap();
+        assert_eq!(filter_project_settings(&project).unwrap(), [("PATH".into(), ".".into())]);
         let hook = json!({"command": "sh ''\"$CLAUDE_PROJECT_DIR\"'/a b'"});
         assert_eq!(read_json(&file), json!({"hooks": {"Stop": [{"hooks": [hook]}]}}));
     }
