@@ -46,6 +46,15 @@ impl Executor {
         }
     }
 
+    /// Returns the same place without the project's services, which may need what `setup` installs.
+    #[must_use]
+    pub fn for_setup(mut self) -> Self {
+        if let Self::Sandbox(sandbox) = &mut self {
+            sandbox.additions.services.clear();
+        }
+        self
+    }
+
     /// Returns a redactor for the stored secrets, and the passed variables that look like secrets.
     pub(crate) fn redactor(&self) -> Redactor {
         let names: Vec<&String> = match self {

@@ -10,6 +10,7 @@
 //! are the nexus binary under a hidden argument, carry the plan out. `hosts` has the proxy's rules.
 //! macOS has no bubblewrap, and uses the agents' `built_in` sandboxes.
 
+mod additions;
 pub mod built_in;
 mod downloads;
 pub mod helper;
@@ -23,6 +24,7 @@ mod toolchains;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+pub use additions::{Additions, Readiness, SERVICE_LOGS, Service};
 pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
 pub use instance::{probe, remove_folder};
@@ -60,6 +62,10 @@ pub struct Sandbox {
     pub caches: PathBuf,
     /// The workspace for which it runs.
     pub workspace: Option<SandboxWorkspace>,
+    /// The project's variables and services.
+    pub additions: Additions,
+    /// True if the program fails with a service, as a check must. An agent may be there to fix it.
+    pub requires_services: bool,
     /// The workspace and its git objects.
     pub mounts: Vec<Mount>,
     /// The file that has a shared lock until the sandbox is gone.

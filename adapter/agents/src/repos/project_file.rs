@@ -1,8 +1,12 @@
 //! `.nexus.toml`: a repository's own defaults for its target branch, setup and check.
 
+mod additions;
+
 use std::time::Duration;
 
 use toml::de::{DeTable, DeValue};
+
+use crate::sandbox::Additions;
 
 /// The units of a timeout, with their lengths in seconds.
 const UNITS: [(char, u64); 3] = [('s', 1), ('m', 60), ('h', 3_600)];
@@ -22,11 +26,15 @@ pub struct ProjectFile {
     pub caches: Option<Vec<String>>,
     /// True if a machine runs one check at a time.
     pub has_serial_checks: Option<bool>,
+    /// The variables and services of each sandbox.
+    pub additions: Additions,
 }
 
 impl ProjectFile {
     /// The name of the file, at the top of the repository.
     pub const NAME: &str = ".nexus.toml";
+    /// Its size limit.
+    pub const BYTES_MAX: u64 = 64 * 1024;
 
     /// Parses the file.
     ///
@@ -71,10 +79,12 @@ impl ProjectFile {
                 let why = "serial_checks must be true or false, without quotes";
                 self.has_serial_checks = Some(value.as_bool().ok_or(why)?);
             }
+            "env" => self.additions.variables = additions::variables(value)?,
+            "services" => self.additions.services = additions::services(value)?,
             _ => {
                 return Err(format!(
-                    "unknown key {key:?}: use branch, setup, check, check_timeout, caches or \
-                     serial_checks"
+                    "unknown key {key:?}: use branch, setup, check, check_timeout, caches, \
+                     serial_checks, env or services"
                 ));
             }
         }

@@ -88,6 +88,9 @@ impl Sandboxed {
         for mount in &mut sandbox.mounts {
             mount.is_writable &= task.request.freedom != PermissionMode::ReadOnly;
         }
+        if task.request.freedom == PermissionMode::ReadOnly {
+            sandbox.additions.services.clear();
+        }
         let mut variables = variables(wanted, &sandbox);
         let own = Arc::clone(&facts);
         let socket = wanted.socket.clone();

@@ -1,11 +1,12 @@
 //! The processes that make up a sandbox. They use threads, so that they start without a runtime.
 //!
-//! The `supervisor` runs on the host, with the `proxy`. The `server` starts commands inside, and
+//! The `supervisor` runs on the host, with the `proxy`. The `server` starts `services` and commands inside, and
 //! its `client` hands it a command and three standard streams.
 
 mod client;
 mod proxy;
 mod server;
+mod services;
 mod supervisor;
 
 use std::ffi::OsString;
@@ -27,6 +28,8 @@ use super::plan::{INSIDE, Inside};
 pub const ARGUMENT: &str = "__sandbox";
 /// The exit code of a helper that has failed.
 const FAILED: u8 = 125;
+/// The exit code of a program that cannot be started, as in a shell.
+const NOT_FOUND: u8 = 127;
 /// The maximum number of connections that one listener serves at a time. Further ones are closed.
 const CONNECTIONS_MAX: usize = 480;
 /// The version that the helpers must have.

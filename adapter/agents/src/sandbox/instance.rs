@@ -63,7 +63,12 @@ impl Instance {
         let mut of_project =
             BTreeMap::from_iter(needs.iter().flat_map(|it| &it.command_variables).cloned());
         of_project.retain(|name, _| !variables.contains_key(name));
+        let unpassed = |(name, _): &(String, String)| !sandbox.rules.variables.contains(name);
+        of_project.extend(sandbox.additions.variables.clone().into_iter().filter(unpassed));
         let inside = Inside {
+            services: sandbox.additions.services.clone(),
+            folder: sandbox.workspace.as_ref().map_or("/".into(), |it| it.folder.clone()),
+            requires_services: sandbox.requires_services,
             variables: of_project,
             canary: folder.join(PLAN_FILE),
             host_network: platform::network_namespace(),

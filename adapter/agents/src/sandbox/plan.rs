@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use super::Service;
 use super::hosts::Hosts;
 
 /// The files in an instance's folder: the [`Plan`], the reason of a failure, and two sockets.
@@ -51,6 +52,11 @@ pub(super) struct Inside {
     pub(super) service: Vec<String>,
     /// The variables that commands inherit from the agent.
     pub(super) inherited: Vec<String>,
+    /// The project's services, and the folder in which they run.
+    pub(super) services: Vec<Service>,
+    pub(super) folder: PathBuf,
+    /// True if a command fails with a service.
+    pub(super) requires_services: bool,
     /// The project's variables. bubblewrap must not get them, because it starts on the host.
     pub(super) variables: BTreeMap<String, String>,
 }

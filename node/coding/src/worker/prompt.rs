@@ -1,6 +1,7 @@
 //! The prompt of a task's agent.
 
 use nexus_agents::runs::TASK_CHARACTERS_MAX;
+use nexus_agents::sandbox::{SERVICE_LOGS, Service};
 use nexus_contract::approvals::AskCall;
 use nexus_domain::tasks::Task;
 use nexus_domain::{Epoch, TaskId};
@@ -48,6 +49,17 @@ pub(crate) fn build(attempt: &Attempt, brief: &str, paragraphs: &[String]) -> St
     let mut opening = heading(assignment.task.id, &title(&assignment.task), assignment.work.epoch);
     opening.extend(attempt.profile.as_ref().map(profiles::instructions));
     join(&opening, brief, paragraphs)
+}
+
+/// Returns the paragraph on a sandbox's services, if it has any.
+pub(crate) fn services(services: &[Service]) -> Option<String> {
+    let names = Vec::from_iter(services.iter().map(|service| service.name.as_str())).join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "nexus starts these services of .nexus.toml in your sandbox, and anew for the check: \
+             {names}. Their logs, with any failure to start, are in {SERVICE_LOGS}."
+        )
+    })
 }
 
 /// Returns a task's title for a prompt. A title that may come from an issue is marked.

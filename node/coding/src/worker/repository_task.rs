@@ -26,7 +26,7 @@ use nexus_domain::command::repos::Report;
 use nexus_domain::tasks::{self, CodeChange, Phase, Shortfall};
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
-use nexus_node_repos::{RepoError, Repos, blocking};
+use nexus_node_repos::{Commands, RepoError, Repos, blocking};
 use updates::Update;
 
 use super::agent_runs::AgentRuns;
@@ -128,11 +128,12 @@ impl Policy for RepositoryTasks {
         let make_ready = || self.make_ready(attempt, repo, &is_stale, &has_failed);
         let update = steps.run(attempt, make_ready).await?;
         prepared.is_up_to_date = update.is_clean;
-        let check = steps.run(attempt, || self.check_command(attempt, repo)).await?;
-        let mut paragraphs = instructions(check.as_deref());
+        let commands = steps.run(attempt, || self.commands(attempt, repo)).await?;
+        let mut paragraphs = instructions(commands.check.as_deref());
         let is_sandboxed = self.isolation(attempt, repo)? == Isolation::Sandbox
             && self.agents.kind(attempt).is_some_and(nexus_vendors::takes_sandbox);
         paragraphs.extend(is_sandboxed.then(|| prompt::SANDBOX.to_owned()));
+        paragraphs.extend(prompt::services(&commands.additions.services).filter(|_| is_sandboxed));
         paragraphs.extend(steps.run(attempt, || self.write_attachments(attempt, repo)).await?);
         paragraphs.extend(continuation(attempt, prepared));
         paragraphs.extend(update.paragraphs);
@@ -303,12 +304,8 @@ impl RepositoryTasks {
         result
     }
 
-    async fn check_command(
-        &self,
-        attempt: &Attempt,
-        repo: &RepoId,
-    ) -> Result<Option<String>, TaskError> {
-        Ok(self.repos.checks.commands(repo, attempt.branch()).await?.check)
+    async fn commands(&self, attempt: &Attempt, repo: &RepoId) -> Result<Commands, TaskError> {
+        Ok(self.repos.checks.commands(repo, attempt.branch()).await?)
     }
 
     /// Updates the base, completes the submodules and runs `setup`. This is one step, because the

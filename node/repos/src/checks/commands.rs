@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nexus_agents::GitError;
 use nexus_agents::repos::{ProjectFile, Replica};
+use nexus_agents::sandbox::Additions;
 use nexus_domain::CommitId;
 use nexus_domain::command::repos::{Check, LandMode, RepoSettings};
 use nexus_domain::repos::Target;
@@ -12,8 +13,6 @@ use crate::text::git_command;
 
 /// The default timeout of each command.
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
-/// The maximum size of the project file.
-const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The command that the check of the project file is shown with.
 pub(super) const BUILT_IN_CHECK: &str = "nexus's built-in check of .nexus.toml";
 
@@ -30,11 +29,20 @@ pub struct Commands {
     pub caches: Option<Vec<String>>,
     /// True if a machine runs one check at a time.
     pub is_serial: bool,
+    /// The variables and services of the sandbox.
+    pub additions: Additions,
 }
 
 impl Default for Commands {
     fn default() -> Self {
-        Self { setup: None, check: None, timeout: TIMEOUT, caches: None, is_serial: false }
+        Self {
+            setup: None,
+            check: None,
+            timeout: TIMEOUT,
+            caches: None,
+            is_serial: false,
+            additions: Additions::default(),
+        }
     }
 }
 
@@ -68,6 +76,7 @@ impl Commands {
             timeout: seconds.map(Duration::from_secs).or(file.check_timeout).unwrap_or(TIMEOUT),
             caches: settings.caches.clone().or(file.caches),
             is_serial: settings.has_serial_checks.or(file.has_serial_checks).unwrap_or(false),
+            additions: file.additions,
         })
     }
 
@@ -101,7 +110,7 @@ pub(crate) fn read_project_file(
     replica: &Replica,
     commit: &CommitId,
 ) -> Result<Result<ProjectFile, String>, GitError> {
-    match replica.read_file(commit, ProjectFile::NAME, FILE_BYTES_MAX) {
+    match replica.read_file(commit, ProjectFile::NAME, ProjectFile::BYTES_MAX) {
         Err(GitError::Rejected(why)) => Ok(Err(why)),
         bytes => Ok(ProjectFile::parse(&bytes?.unwrap_or_default())),
     }

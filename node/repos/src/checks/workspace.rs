@@ -142,17 +142,23 @@ impl CheckWorkspace {
         fence: Option<&Fence>,
     ) -> Result<Check, RepoError> {
         let executor = self.executor.clone();
-        let executor = self.git(move |workspace| workspace.mount(executor)).await?;
-        let place = (&executor, fence);
+        let mut executor = self.git(move |workspace| workspace.mount(executor)).await?;
+        if let Executor::Sandbox(sandbox) = &mut executor {
+            sandbox.additions.clone_from(&commands.additions);
+            sandbox.requires_services = true;
+        }
+        let for_setup = executor.clone().for_setup();
         self.workspace.clear_network_log();
         let setup_failed = if commands.check.is_some() { SETUP_FAILED } else { "" };
         let mut last = Check { commit: commit.to_owned(), exit_code: Some(0), ..Check::default() };
-        for (command, start) in [(&commands.setup, setup_failed), (&commands.check, "")] {
+        let steps = [(&commands.setup, &for_setup, setup_failed), (&commands.check, &executor, "")];
+        for (command, executor, start) in steps {
             if let Some(command) = command
                 && last.passed()
             {
                 let preface = format!("{start}{}", checkout.notes);
-                let ran = self.run(commit, command, commands.timeout, place, preface).await?;
+                let ran =
+                    self.run(commit, command, commands.timeout, (executor, fence), preface).await?;
                 last = Check { millis: ran.millis.saturating_add(last.millis), ..ran };
             }
         }

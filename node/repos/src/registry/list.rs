@@ -70,7 +70,7 @@ impl Registry {
             }
         }
         match self.local_commands(&entry.id, &entry.target).await {
-            Ok(Some(Commands { setup, check, timeout, caches, is_serial })) => {
+            Ok(Some(Commands { setup, check, timeout, caches, is_serial, .. })) => {
                 (view.setup, view.check, view.commands_incomplete) = (setup, check, false);
                 view.check_timeout_seconds = Some(timeout.as_secs());
                 (view.caches, view.serial_checks) = (caches, is_serial);

@@ -140,6 +140,7 @@ impl Workspace {
                     clone: self.owner.root().to_owned(),
                     git_settings: git_settings(&self.owner),
                 });
+                sandbox.additions = self.trusted_additions()?;
                 // git-crypt fails without its key, even in `git status`.
                 let keys = fs::read_link(self.private.directory.join("git-crypt"));
                 sandbox.rules.paths.extend(keys.map(|keys| keys.display().to_string()));

@@ -10,6 +10,8 @@ use tempfile::TempDir;
 
 use super::Workspace;
 use super::private_git::Record;
+use crate::repos::ProjectFile;
+use crate::sandbox::Additions;
 
 const FOLDERS: [&str; 2] = [".claude", ".codex"];
 const FILES: [&str; 3] = ["AGENTS.md", "AGENTS.override.md", ".mcp.json"];
@@ -50,6 +52,17 @@ impl Workspace {
         let paths = self.replica.files_in(&commit, &[])?;
         let read = |path: &str| self.read_through_links(&commit, path).ok().flatten();
         Ok(ProjectInstructions::collect(paths, read))
+    }
+
+    /// Returns the variables and services of the target branch. An invalid file fails the check.
+    pub(super) fn trusted_additions(&self) -> Result<Additions, GitError> {
+        let commit = self.trusted_commit()?;
+        match self.replica.read_file(&commit, ProjectFile::NAME, ProjectFile::BYTES_MAX) {
+            Err(GitError::Rejected(_)) => Ok(Additions::default()),
+            read => {
+                Ok(ProjectFile::parse(&read?.unwrap_or_default()).unwrap_or_default().additions)
+            }
+        }
     }
 
     fn trusted_commit(&self) -> Result<CommitId, GitError> {

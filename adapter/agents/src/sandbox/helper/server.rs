@@ -1,6 +1,5 @@
 //! The first process in the sandbox of commands. It starts them, and leads their proxy's port out.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, IoSliceMut, Read as _, Write as _};
 use std::mem::MaybeUninit;
@@ -10,6 +9,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
 
 use nexus_rt::platform;
@@ -18,13 +18,27 @@ use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, recvmsg};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::client::Request;
-use super::{exit_code, join, pause, proxy, read_confined, serve_each};
-use crate::sandbox::plan::{PROXY_PORT, TO_SERVICE};
+use super::services::{Failure, Services};
+use super::{NOT_FOUND, exit_code, join, pause, proxy, read_confined, serve_each};
+use crate::sandbox::plan::{Inside, PROXY_PORT, TO_SERVICE};
 
 /// The number of pauses for which the driver's service may be starting: half a minute.
 const SERVICE_WAITS_MAX: u32 = 3_000;
-/// The exit code of a program that cannot be started, as in a shell.
-const NOT_FOUND: u8 = 127;
+
+/// The state that the server's threads share.
+struct Server {
+    inside: Inside,
+    /// The project's services, once they are ready or have failed. Commands wait for that.
+    services: OnceLock<Mutex<Services>>,
+}
+
+impl Server {
+    /// Returns the failure of a service, if commands fail with it.
+    fn service_failure(&self) -> Option<Failure> {
+        let mut services = nexus_rt::lock(self.services.wait());
+        services.failure().filter(|_| self.inside.requires_services).cloned()
+    }
+}
 
 /// Serves the listening socket that is its standard input.
 pub(super) fn run() -> io::Result<u8> {
@@ -33,9 +47,9 @@ pub(super) fn run() -> io::Result<u8> {
         return Err(io::Error::other("bubblewrap has not hidden the host's network"));
     }
     forward(PROXY_PORT, None)?;
-    for (host, port) in inside.forwarded {
+    for (host, port) in &inside.forwarded {
         // Two rules may name one port, and a low port is reachable only through the proxy.
-        forward(port, Some(format!("{host}:{port}"))).ok();
+        forward(*port, Some(format!("{host}:{port}"))).ok();
     }
     let service = inside.service.split_first().map(|(program, arguments)| {
         let mut service = Command::new(program);
@@ -45,8 +59,12 @@ pub(super) fn run() -> io::Result<u8> {
     });
     let service = service.transpose()?;
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
-    serve_each(move || listener.accept(), move |(client, _)| serve(client, &inside.variables));
+    let server = Arc::new(Server { inside, services: OnceLock::new() });
+    let shared = Arc::clone(&server);
+    serve_each(move || listener.accept(), move |(client, _)| serve(client, &shared));
+    // The agent starts meanwhile.
     io::stdout().write_all(b"\n")?;
+    server.services.get_or_init(|| Mutex::new(Services::start(&server.inside)));
     match service {
         Some(mut service) => service.wait().map(exit_code),
         None => loop {
@@ -67,11 +85,12 @@ fn forward(port: u16, address: Option<String>) -> io::Result<()> {
     Ok(())
 }
 
-fn serve(client: UnixStream, variables: &BTreeMap<String, String>) -> io::Result<()> {
+fn serve(client: UnixStream, server: &Server) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
     let (mut kind, mut control) = ([0], RecvAncillaryBuffer::new(&mut space));
     recvmsg(&client, &mut [IoSliceMut::new(&mut kind)], &mut control, platform::RECEIVE_FILES)?;
     if kind == [TO_SERVICE] {
+        server.services.wait();
         return connect_to_service().map(|service| join(client, service));
     }
     let Some(RecvAncillaryMessage::ScmRights(streams)) = control.drain().next() else {
@@ -80,9 +99,7 @@ fn serve(client: UnixStream, variables: &BTreeMap<String, String>) -> io::Result
     let Ok(streams) = streams.collect::<Vec<_>>().try_into() else { return Ok(()) };
     let mut line = String::new();
     BufReader::new(&client).read_line(&mut line)?;
-    let mut request: Request = serde_json::from_str(&line)?;
-    request.variables.splice(..0, variables.clone());
-    run_command(&client, request, streams)
+    run_command(&client, server, serde_json::from_str(&line)?, streams)
 }
 
 fn connect_to_service() -> io::Result<TcpStream> {
@@ -98,11 +115,18 @@ fn connect_to_service() -> io::Result<TcpStream> {
 /// Runs a command and sends its exit code. Kills the command if the client ends first.
 fn run_command(
     mut client: &UnixStream,
+    server: &Server,
     request: Request,
     [input, output, errors]: [OwnedFd; 3],
 ) -> io::Result<()> {
     let Some((program, arguments)) = request.program.split_first() else { return Ok(()) };
+    let mut report = File::from(output.try_clone()?);
+    if let Some(Failure { text, code }) = server.service_failure() {
+        writeln!(report, "{text}")?;
+        return client.write_all(&[code]);
+    }
     let mut command = Command::new(program);
+    command.envs(&server.inside.variables);
     command.args(arguments).current_dir(&request.folder).envs(request.variables).process_group(0);
     let mut child = match command.stdin(input).stdout(output).stderr(errors.try_clone()?).spawn() {
         Ok(child) => child,
@@ -112,6 +136,8 @@ fn run_command(
         }
     };
     drop((command, errors));
+    // The reader of an agent's command waits for the end of its output.
+    let report = Some(report).filter(|_| server.inside.requires_services);
     let (group, has_exited) = (Pid::from_child(&child), &AtomicBool::new(false));
     thread::scope(|scope| {
         scope.spawn(move || {
@@ -122,6 +148,11 @@ fn run_command(
         });
         let status = child.wait()?;
         has_exited.store(true, Ordering::SeqCst);
-        client.write_all(&[exit_code(status)])
+        // Tests may have skipped themselves without the service.
+        let Some((Failure { text, code }, mut report)) = server.service_failure().zip(report)
+        else {
+            return client.write_all(&[exit_code(status)]);
+        };
+        writeln!(report, "\n{text}").and_then(|()| client.write_all(&[code]))
     })
 }

@@ -140,7 +140,7 @@ impl RepositoryTasks {
         let commands = self.repos.checks.commands_at(repo, &target).await?;
         let Commands { setup: Some(setup), timeout, .. } = commands else { return Ok(None) };
         let (executor, own) = (self.setup_executor(attempt, repo).await?, workspace.clone());
-        let executor = blocking(&self.context.jobs, move || own.mount(executor)).await?;
+        let executor = blocking(&self.context.jobs, move || own.mount(executor)).await?.for_setup();
         let (folder, fence) = (&attempt.folder, Fence::new(&self.context.clock));
         let own = workspace.clone();
         let list_work = move || own.is_set_up().then(|| own.work_before_setup()).transpose();
