@@ -17,6 +17,7 @@ pub mod helper;
 mod hosts;
 mod instance;
 mod layout;
+mod misses;
 mod packages;
 mod plan;
 mod toolchains;
@@ -29,6 +30,7 @@ pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
 pub use instance::{probe, remove_folder};
 pub use layout::node_folders;
+pub use misses::Miss;
 use nexus_contract::repos::WorkerRules;
 pub(crate) use packages::without_credentials;
 
@@ -72,4 +74,6 @@ pub struct Sandbox {
     pub lock: Option<PathBuf>,
     /// The file of the [`NetworkLog`].
     pub network_log: Option<PathBuf>,
+    /// The log of each [`Miss`]. Watching files slows commands down, so only a trial has one.
+    pub miss_log: Option<PathBuf>,
 }

@@ -1,13 +1,15 @@
 //! The processes that make up a sandbox. They use threads, so that they start without a runtime.
 //!
-//! The `supervisor` runs on the host, with the `proxy`. The `server` starts `services` and commands inside, and
-//! its `client` hands it a command and three standard streams.
+//! The `supervisor` runs on the host, with the `proxy`. The `server` starts `services` and commands
+//! inside, and its `client` hands it a command and three standard streams. Both sides `watch` for
+//! what commands miss.
 
 mod client;
 mod proxy;
 mod server;
 mod services;
 mod supervisor;
+mod watch;
 
 use std::ffi::OsString;
 use std::fs::File;

@@ -68,6 +68,7 @@ impl Instance {
         let inside = Inside {
             services: sandbox.additions.services.clone(),
             folder: sandbox.workspace.as_ref().map_or("/".into(), |it| it.folder.clone()),
+            watches_files: sandbox.miss_log.is_some(),
             requires_services: sandbox.requires_services,
             variables: of_project,
             canary: folder.join(PLAN_FILE),
@@ -96,6 +97,8 @@ impl Instance {
             variables,
             hosts,
             network_log: sandbox.network_log.clone(),
+            miss_log: sandbox.miss_log.clone(),
+            twins: sandbox.workspace.as_ref().map(|it| [it.folder.clone(), it.clone.clone()]),
             lock: sandbox.lock.clone(),
         };
         fs::write(inside.canary, serde_json::to_vec(&plan)?)?;

@@ -19,7 +19,18 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-contract", &["nexus-contract", "nexus-domain", "nexus-ids"]),
     ("nexus-vendors", &["nexus-contract", "nexus-rt"]),
     ("nexus-git", &["nexus-rt"]),
-    ("nexus-agents", &["nexus-git", "nexus-ids", "nexus-vendors", "nexus-contract", "nexus-rt"]),
+    ("nexus-syscalls", &[]),
+    (
+        "nexus-agents",
+        &[
+            "nexus-git",
+            "nexus-ids",
+            "nexus-syscalls",
+            "nexus-vendors",
+            "nexus-contract",
+            "nexus-rt",
+        ],
+    ),
     ("nexus-adapter", &["nexus-vendors", "nexus-contract", "nexus-rt"]),
     (
         "nexus-client",
@@ -101,7 +112,7 @@ const ARROWS: &[(&str, &[&str])] = &[
 ];
 
 /// The crates with `unsafe` code, which the workspace lints forbid.
-const UNSAFE: [&str; 2] = ["nexus-sleep", "nexus-simulation"];
+const UNSAFE: [&str; 3] = ["nexus-sleep", "nexus-syscalls", "nexus-simulation"];
 
 /// The section of the root manifest that has the build settings of our crates.
 const PROFILES: &str = "[profile.dev.package]";

@@ -18,14 +18,15 @@ const MARKERS: [&str; 9] = [
 ];
 
 /// Prefixes of exempt paths: the module itself, the module lists that differ on Windows, the
-/// allocator, the sleep notifications, the benchmarks, and this rule.
-const EXEMPT: [&str; 10] = [
+/// allocator, the sleep notifications, the watcher of system calls, the benchmarks, and this rule.
+const EXEMPT: [&str; 11] = [
     "ops/rt/src/platform",
     "ops/rt/src/lib.rs",
     "adapter/client/src/lib.rs",
     "node/src/main.rs",
     "node/src/allocator.rs",
     "node/sleep/",
+    "adapter/syscalls/",
     "node/src/sleep",
     "ops/bench/",
     "ops/src/bench",

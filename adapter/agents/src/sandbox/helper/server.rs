@@ -19,6 +19,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::client::Request;
 use super::services::{Failure, Services};
+use super::watch::Paths;
 use super::{NOT_FOUND, exit_code, join, pause, proxy, read_confined, serve_each};
 use crate::sandbox::plan::{Inside, PROXY_PORT, TO_SERVICE};
 
@@ -30,6 +31,7 @@ struct Server {
     inside: Inside,
     /// The project's services, once they are ready or have failed. Commands wait for that.
     services: OnceLock<Mutex<Services>>,
+    paths: Paths,
 }
 
 impl Server {
@@ -51,6 +53,9 @@ pub(super) fn run() -> io::Result<u8> {
         // Two rules may name one port, and a low port is reachable only through the proxy.
         forward(*port, Some(format!("{host}:{port}"))).ok();
     }
+    let paths = Paths::watch(&inside);
+    // The supervisor takes all further output for reports of the watcher.
+    io::stdout().write_all(b"\n")?;
     let service = inside.service.split_first().map(|(program, arguments)| {
         let mut service = Command::new(program);
         service.envs(&inside.variables);
@@ -59,11 +64,9 @@ pub(super) fn run() -> io::Result<u8> {
     });
     let service = service.transpose()?;
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let server = Arc::new(Server { inside, services: OnceLock::new() });
+    let server = Arc::new(Server { inside, services: OnceLock::new(), paths });
     let shared = Arc::clone(&server);
     serve_each(move || listener.accept(), move |(client, _)| serve(client, &shared));
-    // The agent starts meanwhile.
-    io::stdout().write_all(b"\n")?;
     server.services.get_or_init(|| Mutex::new(Services::start(&server.inside)));
     match service {
         Some(mut service) => service.wait().map(exit_code),
@@ -123,6 +126,7 @@ fn run_command(
     let mut report = File::from(output.try_clone()?);
     if let Some(Failure { text, code }) = server.service_failure() {
         writeln!(report, "{text}")?;
+        server.paths.report_missing();
         return client.write_all(&[code]);
     }
     let mut command = Command::new(program);
@@ -148,6 +152,7 @@ fn run_command(
         });
         let status = child.wait()?;
         has_exited.store(true, Ordering::SeqCst);
+        server.paths.report_missing();
         // Tests may have skipped themselves without the service.
         let Some((Failure { text, code }, mut report)) = server.service_failure().zip(report)
         else {

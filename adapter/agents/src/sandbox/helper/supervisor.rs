@@ -12,7 +12,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 
 use super::client::Request;
-use super::{ARGUMENT, FAILED, exit_code, proxy, serve_each};
+use super::{ARGUMENT, FAILED, exit_code, proxy, serve_each, watch};
 use crate::runs::environment::ENV_RUN;
 use crate::sandbox::plan::{FAILURE_FILE, HELPER, PLAN_FILE, PROXY_FILE, Plan, SERVER_FILE};
 
@@ -33,12 +33,16 @@ fn supervise(folder: &Path, program: &[String]) -> io::Result<u8> {
     let (listener, rules) = (UnixListener::bind(PROXY_FILE)?, Arc::clone(&plan));
     serve_each(move || listener.accept(), move |(client, _)| proxy::serve(client, &rules));
     let mut server = start_server(&plan)?;
+    let (reports, rules) = (server.stdout.take(), Arc::clone(&plan));
+    let recorder = thread::spawn(move || reports.map(|reports| watch::record(reports, &rules)));
     let Some(mounts) = &plan.agent else {
         let request = Request { program: program.into(), folder: folder.into(), variables: vec![] };
         // The command may be the cause, so it fails, and is not retried.
-        return request
-            .run(SERVER_FILE)
-            .or_else(|_| writeln!(io::stdout(), "nexus: {DIED}").map(|()| FAILED));
+        let ran = request.run(SERVER_FILE);
+        let code = ran.or_else(|_| writeln!(io::stdout(), "nexus: {DIED}").map(|()| FAILED));
+        // The last reports are in the pipe, which ends with the sandbox.
+        server.kill().map(|()| drop(recorder.join())).ok();
+        return code;
     };
     let mut agent = bwrap(&plan, mounts);
     agent.args(["--share-net", "--chdir"]).arg(folder);
@@ -58,7 +62,7 @@ fn start_server(plan: &Plan) -> io::Result<Child> {
     command.env_clear().envs(&plan.variables).env(ENV_RUN, mark);
     command.stdin(OwnedFd::from(UnixListener::bind(SERVER_FILE)?));
     let mut server = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    if server.stdout.take().is_some_and(|mut ready| ready.read_exact(&mut [0]).is_ok()) {
+    if server.stdout.as_mut().is_some_and(|ready| ready.read_exact(&mut [0]).is_ok()) {
         return Ok(server);
     }
     let errors = server.wait_with_output()?.stderr;
