@@ -7,6 +7,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -25,6 +26,10 @@ use crate::sandbox::plan::{Inside, PROXY_PORT, TO_SERVICE};
 
 /// The number of pauses for which the driver's service may be starting: half a minute.
 const SERVICE_WAITS_MAX: u32 = 3_000;
+/// The niceness of commands, which gives them a third of the weight of the owner's programs.
+const NICENESS: i32 = 5;
+/// The highest adjustment of the kernel's score for killing a process.
+const KILL_FIRST: i32 = 1_000;
 
 /// The state that the server's threads share.
 struct Server {
@@ -53,6 +58,7 @@ pub(super) fn run() -> io::Result<u8> {
         // Two rules may name one port, and a low port is reachable only through the proxy.
         forward(*port, Some(format!("{host}:{port}"))).ok();
     }
+    give_way_to_the_owner();
     let paths = Paths::watch(&inside);
     // The supervisor takes all further output for reports of the watcher.
     io::stdout().write_all(b"\n")?;
@@ -73,6 +79,17 @@ pub(super) fn run() -> io::Result<u8> {
         None => loop {
             thread::park();
         },
+    }
+}
+
+/// Lowers the priority of this thread and of all that it starts, and has the kernel kill their
+/// largest process first when memory runs out. A system that refuses a step runs them all the same.
+fn give_way_to_the_owner() {
+    rustix::process::nice(NICENESS).ok();
+    let own = Path::new(platform::PROCESS_FOLDER.unwrap_or_default()).join("self");
+    // Without a controller of processor time, Linux compares sessions instead of processes.
+    for (file, value) in [("autogroup", NICENESS), ("oom_score_adj", KILL_FIRST)] {
+        std::fs::write(own.join(file), value.to_string()).ok();
     }
 }
 
