@@ -13,7 +13,7 @@
 //!    `markers` finds unresolved conflicts, and `draft` carries them and the base in a snapshot.
 //! 4. `removal`: deletes the workspace with its `caches`, and sets aside what exists nowhere else.
 //! 5. `isolation`: lets sandboxes and containers work in it, with `exports` of objects, commit
-//!    `hooks`, `pre_push` and `trusted_settings`.
+//!    `hooks`, `pre_push`, their `hook_copies`, and `trusted_settings`.
 //!
 //! Operations on one workspace wait for each other, and each can be repeated after a crash.
 
@@ -28,6 +28,7 @@ mod draft;
 mod exports;
 mod footers;
 mod history;
+mod hook_copies;
 mod hooks;
 mod included;
 mod isolation;

@@ -3,11 +3,11 @@
 //! There, git commits the node's index in a temporary git directory. The node takes only the tree
 //! and the message of that commit, and makes the real one on the host, where the signing key is.
 
+use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
-use std::{fs, io};
 
 use nexus_git::{GitError, at, capture, files};
 use nexus_ids::CommitId;
@@ -16,8 +16,8 @@ use serde::Deserialize;
 use super::Workspace;
 use super::agent_git::AgentGit;
 use super::private_git::{PrivateGit, Record};
-use crate::containers::{Mount, RUN_FOLDER};
-use crate::executor::Started;
+use crate::containers::Mount;
+use crate::executor::{Executor, Started};
 
 /// The hooks that `git commit` runs.
 const HOOKS: [&str; 4] = ["pre-commit", "prepare-commit-msg", "commit-msg", "post-commit"];
@@ -25,8 +25,6 @@ const HOOKS: [&str; 4] = ["pre-commit", "prepare-commit-msg", "commit-msg", "pos
 const TIMEOUT: Duration = Duration::from_secs(600);
 /// The temporary git directory inside the container.
 const GIT_DIRECTORY: &str = "/nexus/git";
-/// The depth to which the owner's folder of hooks is copied. A link could make a cycle.
-const DEPTH_MAX: usize = 4;
 /// The exit code of [`SCRIPT`] in an image without git.
 const NO_GIT: i32 = 3;
 /// The size limit of its output, which is one commit id.
@@ -68,27 +66,32 @@ impl Workspace {
         }
         let directory = &self.private.directory;
         let scratch = tempfile::tempdir_in(directory).map_err(at(directory))?;
-        let instance = self.prepare_hooks(scratch.path(), parent)?;
-        let hooks = match owners.zip(instance.run_folder()) {
-            Some((owners, run_folder)) => {
-                Path::new(RUN_FOLDER).join(copy_hooks(&owners, &run_folder).map_err(at(&owners))?)
-            }
+        let mut executor = self.add_mounts(self.executor.clone())?;
+        let hooks = match owners {
+            Some(owners) => self.mount_hooks(&owners, &mut executor)?,
             None => configured,
         };
-        match self.commit_in(instance, scratch.path(), &hooks, &message)? {
+        let instance = self.prepare_hooks(executor, scratch.path(), parent)?;
+        let committed = self.commit_in(instance, scratch.path(), &hooks, &message);
+        self.remove_hook_mount_point(&hooks);
+        match committed? {
             Ok(commit) => self.adopt(scratch.path(), &commit, parent),
             Err(why) => Ok(Hooked::Refused(why)),
         }
     }
 
     /// Creates the temporary git directory in `scratch`, and a place that has it.
-    fn prepare_hooks(&self, scratch: &Path, parent: &CommitId) -> Result<Started, GitError> {
+    fn prepare_hooks(
+        &self,
+        mut executor: Executor,
+        scratch: &Path,
+        parent: &CommitId,
+    ) -> Result<Started, GitError> {
         let twin = PrivateGit { folder: scratch.to_owned(), ..self.private.clone() };
         let git = AgentGit(&twin);
         git.init(&self.owner, parent)?;
         git.copy_index(&self.private.index())?;
         git.set_head(Some(&self.private.required(Record::Branch)?), parent)?;
-        let mut executor = self.add_mounts(self.executor.clone())?;
         let (source, target) = (git.directory(), GIT_DIRECTORY.into());
         executor.add_mount(Mount { source, target, is_writable: true });
         executor.start().map_err(GitError::Run)
@@ -185,30 +188,4 @@ fn failed_hook(trace: &[u8]) -> Option<(&'static str, i32)> {
         }
     }
     None
-}
-
-/// Copies the owner's hooks into a folder, and returns their path relative to that folder.
-pub(super) fn copy_hooks(hooks: &Path, folder: &Path) -> io::Result<&'static str> {
-    // The hooks that husky generates in `_` run the scripts beside that folder.
-    let (top, name) = match hooks.parent().filter(|_| hooks.ends_with("_")) {
-        Some(parent) => (parent, "hooks/_"),
-        None => (hooks, "hooks"),
-    };
-    copy_folder(top, &folder.join("hooks"), DEPTH_MAX)?;
-    Ok(name)
-}
-
-/// Copies a folder of the owner. It follows links, which would dangle in the container.
-fn copy_folder(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
-    fs::create_dir(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let (path, copy) = (entry.path(), to.join(entry.file_name()));
-        if path.is_file() {
-            fs::copy(path, copy)?;
-        } else if path.is_dir() && depth > 0 {
-            copy_folder(&path, &copy, depth - 1)?;
-        }
-    }
-    Ok(())
 }

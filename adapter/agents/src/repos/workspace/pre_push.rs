@@ -5,21 +5,17 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use nexus_git::{GitError, at, files};
+use nexus_git::{GitError, at};
 use nexus_ids::CommitId;
 use nexus_vendors::install::quoted;
 
 use super::Workspace;
 use super::checkout::CHECK_BRANCH;
-use super::hooks::copy_hooks;
-use crate::containers::Mount;
 use crate::executor::Executor;
 use crate::sandbox::without_credentials;
 
 /// The hook's name.
 const HOOK: &str = "pre-push";
-/// The read-only copy of the owner's hooks, inside a sandbox or a container.
-const MOUNT: &str = "/nexus/push";
 /// The hook's variables. The node uploads Git LFS objects itself, with the owner's login. A hook
 /// may name an interpreter in the owner's clone, which may be hidden, and then tries the `PATH`.
 const VARIABLES: &str = r#"GIT_LFS_SKIP_PUSH=1 PATH="$PATH:$PWD/.venv/bin""#;
@@ -63,11 +59,7 @@ impl Workspace {
         let _lock = self.open()?;
         let mut hook = hooks.join(HOOK);
         if !matches!(executor, Executor::Host { .. }) {
-            let source = self.private.directory.join("nexus-push");
-            files::remove(&source)?;
-            fs::create_dir(&source).map_err(at(&source))?;
-            hook = Path::new(MOUNT).join(copy_hooks(hooks, &source).map_err(at(hooks))?).join(HOOK);
-            executor.add_mount(Mount { source, target: MOUNT.into(), is_writable: false });
+            hook = self.mount_hooks(hooks, &mut executor)?.join(HOOK);
         }
         let url = self.owner.git().line(&["remote", "get-url", "--push", "origin"])?;
         let url = url.unwrap_or_default();
