@@ -178,7 +178,9 @@ impl Registry {
         mut notes: Vec<String>,
     ) -> Result<Added, ApiError> {
         let target = entry.target.clone();
-        let (mut proposal, chosen) = (proposal::for_project(clone.root()), target.settings.clone());
+        let (root, chosen) = (clone.root().to_owned(), target.settings.clone());
+        let propose = move || Ok(proposal::for_project(&root));
+        let mut proposal = blocking(&self.context.jobs, propose).await.unwrap_or_default();
         let compare = move || {
             let compared = compare_branch(&clone, &replica, &target)?;
             Ok(Vec::from_iter(compared.into_iter().chain(ignored_branch(&clone, &target))))
