@@ -9,6 +9,7 @@ pub mod names;
 pub mod plans;
 pub mod schedules;
 pub mod tasks;
+pub mod test_counts;
 pub mod time;
 pub mod versions;
 pub mod waiting;
