@@ -21,6 +21,6 @@ pub use replica::{
 };
 pub(crate) use workspace::borrowed_folder;
 pub use workspace::{
-    Committed, Isolation, Merged, Message, MissingSubmodule, Moved, Pulled, Snapshot, Visits,
-    Workspace, is_state_folder, is_worktree, state_folder, workspace_isolation,
+    Committed, HookFailure, Isolation, Merged, Message, MissingSubmodule, Moved, Pulled, Snapshot,
+    Visits, Workspace, is_state_folder, is_worktree, state_folder, workspace_isolation,
 };

@@ -23,7 +23,7 @@ mod plan;
 mod toolchains;
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 pub use additions::{Additions, Readiness, SERVICE_LOGS, Service};
 pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
@@ -32,9 +32,11 @@ pub use instance::{probe, remove_folder};
 pub use layout::node_folders;
 pub use misses::Miss;
 use nexus_contract::repos::WorkerRules;
+use packages::Settings;
 pub(crate) use packages::without_credentials;
 
 use crate::containers::Mount;
+use crate::runs::environment::looks_secret;
 
 /// The facts of a workspace that its sandboxes need.
 #[derive(Debug, Clone, Default)]
@@ -76,4 +78,31 @@ pub struct Sandbox {
     pub network_log: Option<PathBuf>,
     /// The log of each [`Miss`]. Watching files slows commands down, so only a trial has one.
     pub miss_log: Option<PathBuf>,
+}
+
+impl Sandbox {
+    /// Returns whether commands get a variable.
+    pub fn has_variable(&self, name: &str) -> bool {
+        self.additions.variables.contains_key(name)
+            || Settings::read(self).environment(self).contains_key(name)
+    }
+
+    /// Returns the user's settings files from which commands get a copy without its credentials.
+    pub fn withheld_logins(&self) -> Vec<PathBuf> {
+        let has_login = |file: &PathBuf| {
+            let text = std::fs::read_to_string(file).unwrap_or_default();
+            looks_secret(&text) || without_credentials(&text) != text
+        };
+        let is_allowed = |file: &Path| self.rules.paths.iter().any(|rule| file.starts_with(rule));
+        let files = Settings::read(self).files.into_keys();
+        files.filter(|file| has_login(file) && !is_allowed(file)).collect()
+    }
+
+    /// Returns whether a path is in a cache, whose files a tool makes again if they are missing.
+    pub fn is_cache(&self, miss: &Miss) -> bool {
+        let is_in_own_folder =
+            miss.top.ancestors().skip(2).any(|it| it == self.home.join(".cache"));
+        is_in_own_folder
+            || downloads::FOLDERS.iter().any(|name| miss.path.starts_with(self.home.join(name)))
+    }
 }

@@ -14,7 +14,8 @@ use crate::marks::{ReadMarks, is_false};
 use crate::schema;
 pub use container::{ContainerRequest, ContainerView, NetworkAccess};
 pub use environment::{
-    Baseline, EnvironmentRequest, EnvironmentView, Proposal, TryRequest, WorkerRules,
+    AgentTrial, Baseline, EnvironmentRequest, EnvironmentView, Hidden, HiddenKind, Proposal,
+    TryRequest, WorkerRules,
 };
 
 /// `GET` the [`RepoList`]. `POST` an [`AddRequest`]; returns [`Added`].

@@ -1,6 +1,7 @@
 //! The owner, check and history of a task as text, shared by the web UI and the command line.
 
 use nexus_contract::CallerId as _;
+use nexus_contract::board::TestCounts;
 use nexus_contract::board::{
     Check, Happened, Overlap, Participant, Placement, Situation, Stage, Step, Work,
 };
@@ -9,6 +10,7 @@ use nexus_contract::tasks::Task;
 use nexus_domain::command::repos;
 
 use crate::names::shown_name;
+use crate::test_counts;
 use crate::time::local_text;
 
 /// The length of an abbreviated commit id.
@@ -24,7 +26,10 @@ const ABANDONED_IN_LOG: &str = "rescued/task-";
 
 /// Converts a check from the state's type to the contract's.
 pub fn check_view(check: repos::Check) -> Check {
+    let at_least = check.output.lines().any(|line| line.ends_with(" bytes omitted]"));
+    let tests = test_counts::count(&check.output).filter(|it| it.ran > 0 || !at_least);
     Check {
+        tests: tests.map(|it| TestCounts { ran: it.ran, skipped: it.skipped, at_least }),
         passed: check.passed(),
         command: check.command,
         commit: check.commit.0,
@@ -117,7 +122,13 @@ pub fn check_text(check: &Check) -> String {
         (None, Some(_)) => "; it is flaky: the first run failed".to_owned(),
         (None, None) => String::new(),
     };
-    format!("{outcome} on commit {} in {seconds}.{tenths} s{remark}", short_commit(&check.commit))
+    let tests = check.tests.map(|TestCounts { ran, skipped, at_least }| {
+        let least = if at_least { "at least " } else { "" };
+        let noun = if ran == 1 { "test" } else { "tests" };
+        format!(" ({least}{ran} {noun} ran, {skipped} skipped)")
+    });
+    let (commit, tests) = (short_commit(&check.commit), tests.unwrap_or_default());
+    format!("{outcome} on commit {commit} in {seconds}.{tenths} s{tests}{remark}")
 }
 
 /// Returns a warning for the reviewer if no node has checked the submitted commit.

@@ -5,18 +5,19 @@
 //! on the head. `runner` finds the cause of a failure, with `faults` and its `memory`, and `pauses`
 //! keeps work away from a machine that is the cause. `pool` bounds the workspaces, and `workspace`
 //! works in one of them. `red_bases` resumes tasks once a failing head passes again.
-//! `missing_rules` finds what a trial has missed in the sandbox.
+//! A baseline is the result of a `trial`, and `hidden` names what that has missed in the sandbox.
 
 mod baseline;
 mod commands;
 mod faults;
+mod hidden;
 mod leftovers;
 mod memory;
-mod missing_rules;
 mod pauses;
 mod pool;
 mod red_bases;
 mod runner;
+mod trial;
 mod workspace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -159,6 +160,11 @@ impl Checks {
         let mut runner = self.runner(repo, &target, &slot, Some(fence)).await?;
         runner.commands.check = None;
         runner.passes_on_head().boxed().await
+    }
+
+    /// Returns the hosts and ports that the sandbox has refused to this machine's check of a commit.
+    pub fn refused_in_check(&self, repo: &RepoId, commit: &CommitId) -> BTreeSet<String> {
+        self.memory(repo, |it| it.refused(commit))
     }
 
     /// Runs the check once, unless the same files have passed it in the same environment.

@@ -118,7 +118,8 @@ impl ConsentGate {
     pub(crate) fn is_trial_due(&self, repo: &RepoId) -> Result<bool, RepoError> {
         let local = self.environments.read(repo)?;
         let target = || target_of(&self.cluster, repo, None);
-        let blocked = local.baseline.filter(|(_, it)| !it.missing_rules.is_empty());
+        let blocked =
+            local.baseline.filter(|(_, it)| !it.missing_rules.is_empty() || it.hook_stops_tasks);
         if let Some(failed) = blocked.and_then(|(_, it)| it.result) {
             return Ok(failed.commit != target()?.head.commit.0);
         }

@@ -54,6 +54,10 @@ pub(crate) struct Local {
     pub(crate) allow: WorkerRules,
     /// The setup and check commands that were last tried with these settings, and their result.
     pub(crate) baseline: Option<([Option<String>; 2], Baseline)>,
+    /// The description of that trial's variables and services. Earlier releases tried less, and
+    /// wrote none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) trial_additions: Option<String>,
     /// The description of that trial's container, if it had one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) container: Option<String>,
@@ -293,6 +297,7 @@ impl Environments {
             path: path.or_else(|| old.path.clone()),
             allow: allow.map_err(RepoError::Invalid)?,
             baseline: old.baseline.clone(),
+            trial_additions: old.trial_additions.clone(),
             container: old.container.clone(),
             trial_lacked_consent: old.trial_lacked_consent,
         };
@@ -395,10 +400,21 @@ impl Environments {
             }
             self.forget_unreachable(repo);
         }
-        let (_, Baseline { missing_tool, missing_rules, result, .. }) =
-            self.read(repo)?.baseline.unwrap_or_default();
+        let (
+            _,
+            Baseline { missing_tool, missing_rules, result, failed_hook, hook_stops_tasks, .. },
+        ) = self.read(repo)?.baseline.unwrap_or_default();
         let Check { command, .. } = result.unwrap_or_default();
+        let failed_hook = failed_hook.filter(|_| hook_stops_tasks);
+        if let Some(failure) = failed_hook.as_ref().filter(|_| missing_rules.is_empty()) {
+            return Err(RepoError::Unavailable(format!(
+                "a commit hook fails without any task: fix it, and run `nexus repo check`. Its \
+                 error: {:.600}",
+                failure.replace('\n', " ")
+            )));
+        }
         if !missing_rules.is_empty() {
+            let command = if failed_hook.is_some() { "git commit" } else { &command };
             let flags = self.with_clone(repo, &missing_rules.join(" "))?;
             return Err(RepoError::Unavailable(format!(
                 "`{command:.100}` needs more than the sandbox allows: run `nexus repo add \

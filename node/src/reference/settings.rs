@@ -28,11 +28,12 @@ const VARIABLES: [(&str, &str); 14] = [
 ];
 
 /// The variables that only nexus itself or its tests set.
-const INTERNAL_VARIABLES: [&str; 13] = [
+const INTERNAL_VARIABLES: [&str; 15] = [
     "NEXUS_CONVERSATION_FILE",
     "NEXUS_CXX",
     "NEXUS_FEATURE_COMMANDS",
     "NEXUS_GATE",
+    "NEXUS_HOOK_PROBE",
     "NEXUS_NOTIFY_FROM",
     "NEXUS_NOTIFY_KIND",
     "NEXUS_NOTIFY_LINK",
@@ -42,6 +43,7 @@ const INTERNAL_VARIABLES: [&str; 13] = [
     "NEXUS_RELAY_TOKEN",
     "NEXUS_RUN",
     "NEXUS_RUN_TOKEN",
+    "NEXUS_WORKSPACE",
 ];
 
 struct Setting {

@@ -14,6 +14,7 @@
 //! 4. `removal`: deletes the workspace with its `caches`, and sets aside what exists nowhere else.
 //! 5. `isolation`: lets sandboxes and containers work in it, with `exports` of objects, commit
 //!    `hooks`, `pre_push`, their `hook_copies`, and `trusted_settings`.
+//! 6. `rehearsal`: tries the hooks, and breaks the sources, in the workspace of a trial.
 //!
 //! Operations on one workspace wait for each other, and each can be repeated after a crash.
 
@@ -40,6 +41,7 @@ mod other_work;
 mod pre_push;
 mod private_git;
 mod pulls;
+mod rehearsal;
 mod removal;
 mod snapshot;
 mod staging;
@@ -54,6 +56,7 @@ use std::path::{Path, PathBuf};
 use agent_git::AgentGit;
 pub use apply::Merged;
 pub use commit::Committed;
+pub use hooks::HookFailure;
 pub use isolation::{Isolation, workspace_isolation};
 pub use merge::Moved;
 pub use message::Message;
@@ -103,6 +106,11 @@ impl Workspace {
     /// Returns the top of the work tree.
     pub fn folder(&self) -> &Path {
         &self.private.folder
+    }
+
+    /// Returns the top of the owner's clone.
+    pub fn clone_folder(&self) -> &Path {
+        self.owner.root()
     }
 
     /// Returns whether the workspace is complete: neither half created nor half removed.

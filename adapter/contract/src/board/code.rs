@@ -222,6 +222,29 @@ pub struct Check {
     /// The commit without the task's change, if the check fails there too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub red_base: Option<String>,
+    /// The tests that the output reports; absent if nexus does not know its form.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tests: Option<TestCounts>,
+}
+
+/// The numbers of tests in a check's output.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TestCounts {
+    /// The tests that passed or failed.
+    pub ran: u64,
+    /// The tests that were skipped.
+    pub skipped: u64,
+    /// True if the middle of the output was left out, which may have had more.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub at_least: bool,
+}
+
+impl TestCounts {
+    /// Returns whether it is certain that no test ran.
+    #[must_use]
+    pub fn is_none_run(self) -> bool {
+        self.ran == 0 && !self.at_least
+    }
 }
 
 /// Another unfinished task that changed some of the same files.

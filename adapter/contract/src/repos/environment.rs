@@ -101,6 +101,75 @@ pub struct Baseline {
     pub missing_rules: Vec<String>,
     /// True if the command failed in the sandbox, and the owner has not allowed the host.
     pub kept_in_sandbox: bool,
+    /// The things that commands have looked for, and that the sandbox hides.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub hidden: Vec<Hidden>,
+    /// The variables that the output names, and that neither the sandbox nor the node has.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unset_variables: Vec<String>,
+    /// False if the check also passes on broken sources; absent if that was not tried.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fails_on_broken_sources: Option<bool>,
+    /// The failure of a commit hook.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_hook: Option<String>,
+    /// True if that hook would fail for every task, so that this machine starts none.
+    #[serde(skip_serializing_if = "crate::marks::is_false")]
+    pub hook_stops_tasks: bool,
+    /// Another worker on which the commands pass, although they fail here.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub passes_on: Option<String>,
+    /// The start of this machine's agent; absent if it was not tried.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub agent: Option<AgentTrial>,
+}
+
+/// The result of starting an agent without a prompt.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgentTrial {
+    /// The agent's name.
+    pub name: String,
+    /// The reason why it does not start.
+    pub error: Option<String>,
+}
+
+/// Something that a command has looked for, and that the sandbox hides.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Hidden {
+    /// The kind.
+    pub kind: HiddenKind,
+    /// The host, the path or the variable's name.
+    pub name: String,
+    /// The flag of `nexus repo add` that allows it, quoted for a shell; absent if there is none.
+    pub flag: Option<String>,
+    /// True if the output names it, so that it probably matters.
+    pub is_in_output: bool,
+}
+
+/// The kind of a [`Hidden`] thing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum HiddenKind {
+    /// The owner's clone, which no check may read.
+    Clone,
+    /// A port on which this machine listens.
+    Port,
+    /// Another host.
+    Host,
+    /// A file or folder of the clone that git ignores.
+    IgnoredFile,
+    /// Another file or folder.
+    Path,
+    /// A device, or the socket of a program.
+    Device,
+    /// A variable or a secret of the node.
+    Variable,
+    /// A file with keys or logins.
+    Login,
+    /// A kind from a newer version.
+    #[serde(other)]
+    Other,
 }
 
 impl Baseline {
@@ -108,5 +177,11 @@ impl Baseline {
     #[must_use]
     pub fn passed(&self) -> bool {
         self.result.as_ref().is_none_or(|result| result.passed)
+    }
+
+    /// Returns whether the commands, the commit hooks and the agent all work.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.passed() && !self.hook_stops_tasks && self.agent.iter().all(|it| it.error.is_none())
     }
 }

@@ -253,12 +253,13 @@ async fn offer_host_checks(
 
 /// Runs a worker's setup and check in a terminal, or else says how to try a new container.
 async fn try_commands(view: &RepoView, may_be_untried: bool, caller: &CallerArgs, out: &mut Out) {
-    let RepoView { name, setup, check, machines, container, .. } = view;
+    let RepoView { name, setup, check, machines, container, environment, .. } = view;
+    let has_sandbox = environment.as_ref().is_some_and(|it| it.sandbox);
     if !machines.iter().any(|machine| machine.is_local && machine.agent.is_some()) {
         return;
     }
     // A script is not kept waiting, and the repository is added whatever the result.
-    if (setup.is_some() || check.is_some()) && prompt::is_interactive(out) {
+    if (setup.is_some() || check.is_some() || has_sandbox) && prompt::is_interactive(out) {
         if let Err(Failure::Refused(error)) = check::run(name, true, caller, out).await {
             out.warning(&error.to_string());
         }

@@ -3,9 +3,11 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use nexus_contract::board::Check;
-use nexus_contract::repos::{Baseline, TryRequest};
+use nexus_contract::board::{Check, TestCounts};
+use nexus_contract::repos::{AgentTrial, Baseline, Hidden, HiddenKind, TryRequest};
 use nexus_node_format::tasks::check_text;
+use nexus_rt::terminal::revealed;
+use nexus_vendors::install::quoted;
 use tokio::time::{Instant, timeout};
 
 use super::{path_of, transfer};
@@ -39,23 +41,114 @@ pub(super) async fn run(
     } else {
         show(&found, out);
     }
-    Ok(if found.passed() { Exit::Done } else { Exit::Failed })
+    Ok(if found.is_ready() { Exit::Done } else { Exit::Failed })
 }
 
 fn show(found: &Baseline, out: &mut Out) {
-    let Some(result) = &found.result else {
-        return out
-            .line("The repository has no setup and no check: set them with `nexus repo add`.");
+    match (&found.failed_in_sandbox, &found.result) {
+        (Some(failed), Some(result)) => {
+            show_command("In the sandbox, ", failed, out);
+            show_command("Outside it, ", result, out);
+        }
+        (_, Some(result)) => show_command("", result, out),
+        (_, None) => {
+            out.line("The repository has no setup and no check: set them with `nexus repo add`.");
+        }
+    }
+    match found.fails_on_broken_sources {
+        Some(true) => out.line("It fails on broken sources, as it should."),
+        None if found.passed() && found.result.is_some() => {
+            out.line(
+                "It was not tried on broken sources, for lack of a check or of known sources.",
+            );
+        }
+        Some(false) | None => {}
+    }
+    if let Some(failure) = &found.failed_hook {
+        out.line("An empty commit failed:");
+        failure.lines().for_each(|line| out.line(&format!("  {line}")));
+    }
+    match &found.agent {
+        Some(AgentTrial { name, error: None }) => out.line(&format!("{name} starts.")),
+        Some(AgentTrial { name, error: Some(error) }) => {
+            out.line(&format!("{name} does not start: {error}"));
+        }
+        None => {}
+    }
+    show_hidden(found, out);
+    show_consequences(found, out);
+}
+
+/// Lists what the sandbox has hidden, each with the action that allows it and what that exposes.
+fn show_hidden(found: &Baseline, out: &mut Out) {
+    let mut lines = Vec::from_iter(found.hidden.iter().map(describe));
+    for name in found.unset_variables.iter().filter(|name| std::env::var_os(name).is_some()) {
+        lines.push([
+            format!("the variable {name} of this shell"),
+            format!(
+                "printenv {name} | nexus secret set {name} && nexus repo add --pass-env {name}"
+            ),
+            "gives every task its value".to_owned(),
+        ]);
+    }
+    if lines.is_empty() {
+        return;
+    }
+    let need = if found.is_ready() { ", and tests may have been skipped for that" } else { "" };
+    out.line(&format!("The commands looked for things that the sandbox hides{need}:"));
+    for [what, action, effect] in lines {
+        out.line(&format!("- {}", revealed(&what)));
+        let action = if action.is_empty() { action } else { format!("`{action}` ") };
+        out.line(&format!("  {}{effect}.", revealed(&action)));
+    }
+}
+
+/// Returns a hidden thing, the command that allows it if there is one, and the effect of that.
+fn describe(Hidden { kind, name, flag, .. }: &Hidden) -> [String; 3] {
+    let mut action = flag.as_ref().map(|flag| format!("nexus repo add {flag}")).unwrap_or_default();
+    let (what, effect) = match kind {
+        HiddenKind::Clone => (
+            "a path in your clone,",
+            "A check must test the workspace instead. If the project is installed from your clone, \
+             as by `pip install -e`, have the setup install it into a new environment",
+        ),
+        HiddenKind::Port => (
+            "the server at",
+            "lets every task read and change its data. A service in .nexus.toml gives each task a \
+             server of its own instead",
+        ),
+        HiddenKind::Host => ("the host", "lets every task send what it can read to that host"),
+        HiddenKind::IgnoredFile => {
+            let pattern = quoted(&format!("/{name}"));
+            action = format!("echo {pattern} >> .worktreeinclude && nexus repo check");
+            (
+                "your clone's ignored",
+                "gives every task a copy. If it is built from the sources, build it in the setup \
+                 instead",
+            )
+        }
+        HiddenKind::Path | HiddenKind::Other => ("the path", "lets every task read it"),
+        HiddenKind::Device => ("the device or socket", "lets every task use it as you"),
+        HiddenKind::Variable => ("the variable", "gives every task its value"),
+        HiddenKind::Login if flag.is_some() => {
+            ("the credentials in", "gives every task all logins in that file")
+        }
+        HiddenKind::Login => (
+            "your keys or privileges in",
+            "If tasks need a login, give them a limited one with `nexus secret set NAME` and \
+             `nexus repo add --pass-env NAME`",
+        ),
     };
-    if let Some(failed) = &found.failed_in_sandbox {
-        show_command("In the sandbox, ", failed, out);
-        show_command("Outside it, ", result, out);
+    [format!("{what} {name}"), action, effect.to_owned()]
+}
+
+fn show_consequences(found: &Baseline, out: &mut Out) {
+    if found.failed_in_sandbox.is_some() {
         out.warning("nexus runs it outside the sandbox, with the code that agents have changed");
-        return out.hint(
+        out.hint(
             "allow what it needs: `nexus repo add` with --allow-host, --allow-path or --pass-env",
         );
     }
-    show_command("", result, out);
     if let Some(tool) = &found.missing_tool {
         out.warning(&format!("{tool} is not in the PATH, so this machine starts no task"));
         out.hint(
@@ -65,8 +158,22 @@ fn show(found: &Baseline, out: &mut Out) {
     } else if !found.missing_rules.is_empty() {
         out.warning("it needs more than the sandbox allows, so this machine starts no task");
         out.hint(&format!("run `nexus repo add {}`", found.missing_rules.join(" ")));
-    } else if !result.passed {
+    } else if let Some(machine) = &found.passes_on {
+        out.warning(&format!("it passes on {machine}, so this machine starts no task"));
+    } else if !found.passed() {
         out.warning("it fails before any agent has worked, so each task has to fix that first");
+    } else if found.hook_stops_tasks {
+        out.warning("the hook would fail for every task, so this machine starts none");
+    } else if found.failed_hook.is_some() {
+        out.warning("if a task's commit fails in the same way, this machine pauses");
+    }
+    let tests = found.result.as_ref().filter(|it| it.passed).and_then(|it| it.tests);
+    if tests.is_some_and(TestCounts::is_none_run) {
+        out.warning("the check ran no test, and each review says so");
+    }
+    if found.fails_on_broken_sources == Some(false) {
+        out.warning("the check also passes if the sources are broken, and each review says so");
+        out.hint("it may skip its tests, or test an installed copy: change it with --check CMD");
     }
     if found.kept_in_sandbox {
         out.hint(

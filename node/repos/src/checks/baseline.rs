@@ -1,33 +1,18 @@
 //! Tries setup and check on the target branch, so that no agent is blamed for this machine.
 
-use std::fs;
 use std::path::Path;
 
 use nexus_agents::Executor;
-use nexus_agents::repos::Isolation;
-use nexus_agents::sandbox::{Sandbox, remove_folder};
-use nexus_contract::board::Check;
+use nexus_agents::repos::{Isolation, Workspace};
 use nexus_contract::repos::Baseline;
-use nexus_domain::{CommitId, Event, RepoId, tasks};
-use nexus_node_format::tasks::check_view;
+use nexus_domain::{Event, RepoId, tasks};
 use nexus_rt::boxed;
 
-use super::workspace::CheckWorkspace;
-use super::{Checks, Commands, faults, missing_rules};
-use crate::consent_gate::Admission;
-use crate::environments::{Local, file_error};
+use super::trial::Trial;
+use super::{Checks, Commands, pool};
+use crate::environments::Local;
 use crate::error::{RepoError, blocking};
 use crate::log::{target, wait_for_event};
-
-/// The commands that are tried, and their place.
-struct Attempt<'a> {
-    checks: &'a Checks,
-    repo: &'a RepoId,
-    head: &'a CommitId,
-    admission: Admission<'a>,
-    commands: &'a Commands,
-    workspace: CheckWorkspace,
-}
 
 impl Checks {
     /// Runs setup and check on the head, in a fresh workspace. With `may_reuse`, returns an earlier
@@ -50,7 +35,7 @@ impl Checks {
         // A running trial must not hold up those who can do with the last one.
         if may_reuse
             && let Some(known) =
-                self.commands(repo, None).await?.baseline_in(&self.environments.read(repo)?)
+                self.commands(repo, None).await?.current_baseline_in(&self.environments.read(repo)?)
         {
             return Ok(known.clone());
         }
@@ -59,24 +44,27 @@ impl Checks {
         let admission = self.gate.admit(repo, &target)?;
         let commands = self.commands_at(repo, &target).await?;
         let before = self.environments.read(repo)?;
-        if let Some(known) = commands.baseline_in(&before).filter(|_| may_reuse) {
+        if let Some(known) = commands.current_baseline_in(&before).filter(|_| may_reuse) {
             return Ok(known.clone());
         }
         let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
-        let attempt =
-            Attempt { checks: self, repo, head, admission, commands: &commands, workspace };
-        let found = Box::pin(attempt.run()).await;
-        attempt.workspace.delete().await?;
-        let found = found?;
+        let trial = Trial { checks: self, repo, head, admission, commands: &commands, workspace };
+        let found = Box::pin(trial.run()).await;
+        trial.workspace.delete().await?;
+        let mut found = found?;
+        let hooks = trial.workspace.hooks_fingerprint().await?;
+        self.memory(repo, |it| it.tried_hooks = Some(hooks));
         let baseline = Some(([commands.setup.clone(), commands.check.clone()], found.clone()));
+        let trial_additions = Some(commands.additions_text());
         let trial_lacked_consent = !found.passed()
             && before.allows_host()
-            && !attempt.admission.has_head
+            && !trial.admission.has_head
             && self.environments.isolation(repo, None)? == Isolation::Sandbox;
         self.environments.update(repo, |now| {
             // The owner may have changed the rules meanwhile.
             let now = now?;
-            Ok(if now == before { Local { baseline, trial_lacked_consent, ..now } } else { now })
+            let tried = Local { baseline, trial_lacked_consent, trial_additions, ..now.clone() };
+            Ok(if now == before { tried } else { now })
         })?;
         Ok(found)
     }
@@ -126,16 +114,55 @@ impl Checks {
         let admission = self.gate.admit(repo, &target)?;
         let commands = self.commands_at(repo, &target).await?;
         let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
-        let attempt =
-            Attempt { checks: self, repo, head, admission, commands: &commands, workspace };
-        let result = Box::pin(attempt.run_in(sandbox)).await;
-        attempt.workspace.delete().await?;
-        let found = Baseline { result: result?, ..Baseline::default() };
-        if !found.passed() {
+        let trial = Trial { checks: self, repo, head, admission, commands: &commands, workspace };
+        let result = Box::pin(trial.run_in(sandbox)).await;
+        trial.workspace.delete().await?;
+        if result?.is_some_and(|ran| !ran.passed) {
             return Ok(true);
         }
-        let baseline = Some(([commands.setup.clone(), commands.check.clone()], found));
-        self.environments.update(repo, |now| Ok(Local { baseline, ..now? })).map(|()| false)
+        self.environments.update(repo, |now| Ok(Local { baseline: None, ..now? })).map(|()| false)
+    }
+
+    /// Finds out whether a hook that has refused a task's commit does the same without any task.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] if it does, which pauses the worker. Otherwise as
+    /// [`Self::baseline`].
+    #[boxed]
+    pub async fn rule_out_broken_hook(
+        &self,
+        repo: &RepoId,
+        workspace: &Workspace,
+        refusal: &str,
+    ) -> Result<(), RepoError> {
+        if self.environments.isolation(repo, None)? != Isolation::Sandbox {
+            return Ok(());
+        }
+        let own = workspace.clone();
+        let hooks = blocking(&self.context.jobs, move || own.hooks_fingerprint()).await?;
+        let is_tried = self.memory(repo, |it| it.tried_hooks == Some(hooks));
+        let found = self.baseline(repo, is_tried).await?;
+        let trial_folder = self.folder.join(repo.as_str()).join(pool::BASELINE);
+        let is_same = |failed: &String| {
+            without_details(failed, &trial_folder) == without_details(refusal, workspace.folder())
+        };
+        if found.failed_hook.as_ref().is_some_and(is_same) {
+            self.environments.update(repo, |now| {
+                let mut now = now?;
+                now.baseline.iter_mut().for_each(|(_, it)| it.hook_stops_tasks = true);
+                Ok(now)
+            })?;
+        }
+        self.environments.check_usable(repo).await
+    }
+
+    /// Returns the last trial of a repository's current commands, without running one.
+    ///
+    /// # Errors
+    /// If the commands or the settings cannot be read.
+    #[boxed]
+    pub async fn last_baseline(&self, repo: &RepoId) -> Result<Option<Baseline>, RepoError> {
+        Ok(self.commands(repo, None).await?.baseline_in(&self.environments.read(repo)?).cloned())
     }
 
     /// Tries the commands of this worker's repositories whenever they have changed. Never returns.
@@ -165,86 +192,19 @@ impl Commands {
         let ([setup, check], baseline) = local.baseline.as_ref()?;
         (*setup == self.setup && *check == self.check).then_some(baseline)
     }
-}
 
-impl Attempt<'_> {
-    async fn run(&self) -> Result<Baseline, RepoError> {
-        let environments = &self.checks.environments;
-        let executor = environments.executor(self.repo, None).await?;
-        let has_caches = matches!(&executor, Executor::Sandbox(it) if it.caches.exists());
-        let first =
-            Baseline { result: self.run_in(executor.clone()).await?, ..Baseline::default() };
-        let Some(failed) = first.result.as_ref().filter(|result| !result.passed) else {
-            return Ok(first);
-        };
-        if let Some(tool) = faults::missing_tool(failed.exit_code, &failed.output)
-            && (matches!(executor, Executor::Container(_))
-                || (environments.has_trial(self.repo)?
-                    && !environments.has_tool(self.repo, tool)?))
-        {
-            return Ok(Baseline { missing_tool: Some(tool.to_owned()), ..first });
-        }
-        let Executor::Sandbox(sandbox) = executor else { return Ok(first) };
-        let refused = self.workspace.network_log().refused;
-        if has_caches && let Some(passed) = self.retry_with_new_caches(&sandbox).await? {
-            return Ok(passed);
-        }
-        if !environments.read(self.repo)?.allows_host() {
-            let missing_rules = missing_rules::find(&failed.output, &refused, &sandbox);
-            return Ok(Baseline { missing_rules, kept_in_sandbox: true, ..first });
-        }
-        let outside = match self.run_in(environments.host(self.repo)?).await {
-            // The commands stay in the sandbox, and the trial is repeated after the consent.
-            Err(RepoError::NeedsConsent { .. }) if !self.admission.has_head => None,
-            ran => ran?.filter(|it| it.passed),
-        };
-        if outside.is_none() {
-            return Ok(first);
-        }
-        // One flaky failure must not take the commands out of the sandbox.
-        if !has_caches && let Some(passed) = self.retry_with_new_caches(&sandbox).await? {
-            return Ok(passed);
-        }
-        Ok(Baseline { result: outside, failed_in_sandbox: first.result, ..Baseline::default() })
+    /// As [`Self::baseline_in`], if that trial also had these variables and services.
+    fn current_baseline_in<'a>(&self, local: &'a Local) -> Option<&'a Baseline> {
+        self.baseline_in(local).filter(|_| local.trial_additions == Some(self.additions_text()))
     }
 
-    /// Runs the commands with empty caches, which replace the old ones if that helps.
-    async fn retry_with_new_caches(&self, old: &Sandbox) -> Result<Option<Baseline>, RepoError> {
-        let (current, new) = (old.caches.clone(), old.caches.with_extension("new"));
-        let sandbox = Box::new(Sandbox { caches: new.clone(), ..old.clone() });
-        let result = self.run_in(Executor::Sandbox(sandbox)).await?.filter(|it| it.passed);
-        let has_passed = result.is_some();
-        let settle = move || {
-            let done = if has_passed { replace(&current, &new) } else { remove_folder(&new) };
-            done.map_err(file_error(&current))
-        };
-        blocking(&self.checks.context.jobs, settle).await?;
-        Ok(has_passed.then(|| Baseline { result, ..Baseline::default() }))
-    }
-
-    async fn run_in(&self, executor: Executor) -> Result<Option<Check>, RepoError> {
-        let commands = self.commands;
-        if commands.setup.is_none() && commands.check.is_none() {
-            return Ok(None);
-        }
-        self.workspace.delete().await?;
-        let workspace = self.workspace.clone().with_executor(executor.clone());
-        let checkout = workspace.check_out(self.head, commands).await?;
-        let _turn = self.checks.pool(self.repo).turn(commands.is_serial).await;
-        self.admission.require(&[], &executor)?;
-        let ran = Box::pin(workspace.check(self.head, &checkout, commands, None)).await?;
-        // The host has other caches and temporary files, so the commands might pass there.
-        if !ran.passed() && faults::is_disk_full(&ran.output) {
-            let text = format!("`{}` {}", ran.command, faults::DISK_FULL);
-            return Err(RepoError::Unavailable(text));
-        }
-        self.checks.explain(self.repo, &workspace, ran).map(check_view).map(Some)
+    fn additions_text(&self) -> String {
+        format!("{:?}", self.additions)
     }
 }
 
-/// Replaces the caches. Running tasks still use the old ones, which go at the next replacement.
-fn replace(current: &Path, new: &Path) -> std::io::Result<()> {
-    let old = current.with_extension("old");
-    remove_folder(&old)?;
-    fs::rename(current, old).and_then(|()| fs::rename(new, current))
+/// Returns a hook's output without what differs between two runs: its folder, times and ids.
+fn without_details(output: &str, folder: &Path) -> String {
+    let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+    output.replace(&*folder.to_string_lossy(), "").replace(char::is_numeric, "")
 }

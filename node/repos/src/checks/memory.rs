@@ -1,7 +1,7 @@
 //! The results of a repository's commands on this machine. A restart forgets them, because the
 //! node's variables may then differ.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use nexus_domain::CommitId;
@@ -42,6 +42,10 @@ pub(super) struct Memory {
     working_setup: Option<String>,
     /// The latest base that has failed even with new caches, and the command.
     pub(super) red: Option<(CommitId, String)>,
+    /// The fingerprint of the commit hooks at the last trial.
+    pub(super) tried_hooks: Option<String>,
+    /// The hosts and ports that the sandbox has refused to the latest checks, by their commits.
+    refused: VecDeque<(CommitId, BTreeSet<String>)>,
 }
 
 impl Memory {
@@ -59,6 +63,16 @@ impl Memory {
             }
             _ => (self.working_setup.as_deref() == Some(setup)).then_some(true),
         }
+    }
+
+    pub(super) fn refused(&self, commit: &CommitId) -> BTreeSet<String> {
+        let known = self.refused.iter().find(|(known, _)| known == commit);
+        known.map(|(_, hosts)| hosts.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn record_refused(&mut self, commit: &CommitId, hosts: BTreeSet<String>) {
+        self.refused.push_front((commit.clone(), hosts));
+        self.refused.truncate(PASSES_MAX);
     }
 
     pub(super) fn record(&mut self, target: &Target, inputs: Inputs, ran: &Check) {

@@ -12,6 +12,8 @@ use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 
 /// The maximum number of tasks of one repository that a machine checks at once.
 const TASK_SLOTS: usize = 2;
+/// The name of the workspace of trials.
+pub(super) const BASELINE: &str = "baseline";
 /// The number of turns: more than there are workspaces. A command that runs alone takes all.
 const TURNS: u16 = 64;
 
@@ -53,7 +55,7 @@ impl Pool {
         let folder = |name: &str| Arc::new(Mutex::new(parent.join(name)));
         let tasks = std::array::from_fn(|number| folder(&format!("task-{number}")));
         let turns = Arc::new(Semaphore::new(TURNS.into()));
-        Self { queue: folder("queue"), baseline: folder("baseline"), tasks, turns }
+        Self { queue: folder("queue"), baseline: folder(BASELINE), tasks, turns }
     }
 
     /// Waits until commands may run. The holder of a turn must not wait for a slot.

@@ -67,6 +67,7 @@ impl Runner<'_> {
         if mode == Mode::Reuse
             && let Some(passed) = checks.memory(repo, |it| it.pass(&inputs))
         {
+            checks.memory(repo, |it| it.record_refused(commit, it.refused(&passed.commit)));
             return Ok(Check { commit: commit.to_owned(), ..passed });
         }
         let _turn = checks.pool(repo).turn(commands.is_serial || mode == Mode::Alone).await;
@@ -74,6 +75,7 @@ impl Runner<'_> {
         let workspace = self.workspace.clone().with_executor(executor);
         let ran = workspace.check(commit, &inputs.checkout, commands, self.fence).boxed().await?;
         workspace.clear_home().await?;
+        checks.memory(repo, |it| it.record_refused(commit, workspace.network_log().refused));
         let ran = checks.explain(repo, &workspace, ran)?;
         checks.memory(repo, |it| it.record(self.target, inputs, &ran));
         Ok(ran)

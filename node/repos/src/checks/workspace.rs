@@ -2,12 +2,13 @@
 //!
 //! Every operation starts with a reset, so it does not matter where the previous one was cut off.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use nexus_agents::repos::{Merged, Workspace, run_command};
+use nexus_agents::repos::{HookFailure, Merged, Workspace, run_command};
 use nexus_agents::runs::Fence;
 use nexus_agents::sandbox::{NetworkLog, remove_folder};
 use nexus_agents::{Executor, GitError};
@@ -70,6 +71,42 @@ impl CheckWorkspace {
     /// Deletes what commands have left in the sandbox's home. The next checkout would, too.
     pub(super) async fn clear_home(&self) -> Result<(), RepoError> {
         self.git(Workspace::clear_sandbox_home).await
+    }
+
+    /// Returns the workspace's folder as its sandbox has it.
+    pub(super) fn real_folder(&self) -> PathBuf {
+        self.workspace.folder().canonicalize().unwrap_or_else(|_| self.workspace.folder().into())
+    }
+
+    pub(super) fn clone_folder(&self) -> &Path {
+        self.workspace.clone_folder()
+    }
+
+    /// As [`Workspace::try_hooks`].
+    pub(super) async fn try_hooks(
+        &self,
+        timeout: Duration,
+    ) -> Result<Option<HookFailure>, RepoError> {
+        let executor = self.executor.clone();
+        self.git(move |it| it.clone().with_executor(executor).try_hooks(timeout)).await
+    }
+
+    /// As [`Workspace::hooks_fingerprint`].
+    pub(super) async fn hooks_fingerprint(&self) -> Result<String, RepoError> {
+        self.git(Workspace::hooks_fingerprint).await
+    }
+
+    /// As [`Workspace::break_sources`].
+    pub(super) async fn break_sources(&self, commands: String) -> Result<bool, RepoError> {
+        self.git(move |workspace| workspace.break_sources(&commands)).await
+    }
+
+    /// As [`Workspace::ignored_in_clone`].
+    pub(super) async fn ignored_in_clone(
+        &self,
+        names: Vec<PathBuf>,
+    ) -> Result<BTreeSet<PathBuf>, RepoError> {
+        self.git(move |workspace| workspace.ignored_in_clone(&names)).await
     }
 
     /// Checks out a commit, and keeps all ignored files.

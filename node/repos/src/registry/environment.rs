@@ -120,6 +120,9 @@ impl Registry {
             }
             Some(_) | None => {}
         }
+        if baseline.is_some_and(|it| it.fails_on_broken_sources == Some(false)) {
+            warnings.push("the check also passes on broken sources: see `nexus repo check`".into());
+        }
         let needs_host_checks = self.environments.needs_host_checks(&repo)?
             && (view.setup.is_some() || view.check.is_some());
         let host_checks = local.allows_host();

@@ -114,6 +114,8 @@ catalogue! {
     check_timed_out = "Check timed out", "检查超时";
     check_exited(code) = "Check failed with exit code {code}", "检查未通过，退出码 {code}";
     check_killed = "Check was killed", "检查被终止";
+    check_tests(ran, skipped) = "Tests: {ran} ran, {skipped} skipped",
+        "测试：运行 {ran} 个，跳过 {skipped} 个";
     check_run(commit, seconds) = "Run by nexus on {commit} in {seconds} s",
         "由 nexus 在 {commit} 上运行，用时 {seconds} 秒";
     no_output = "The command printed nothing.", "该命令没有输出。";

@@ -60,6 +60,10 @@ pub(crate) fn check(check: &Check) -> Markup {
                 b.toned { (ui::icon(icon)) (outcome) }
                 code.truncate { (ui::text(&check.command)) }
                 span.muted { (strings::check_run(short_commit(&check.commit), seconds)) }
+                @if let Some(tests) = check.tests {
+                    @let ran = format!("{}{}", tests.ran, if tests.at_least { "+" } else { "" });
+                    span.muted { (strings::check_tests(ran, tests.skipped)) }
+                }
             }
             @if check.output.trim().is_empty() { p.muted { (strings::no_output()) } }
             @else { (ui::output(&check.output)) }

@@ -7,7 +7,7 @@ use nexus_git::{Git, GitError, at, index, listed, scratch_folder};
 use nexus_ids::CommitId;
 
 use super::Workspace;
-use super::hooks::{Hooked, refusal};
+use super::hooks::{self, Hooked, refusal};
 use super::message::Message;
 use super::private_git::Record;
 use super::staging::Staged;
@@ -92,9 +92,9 @@ impl Workspace {
             let mut message = given.with(chosen.as_deref(), &own.unwrap_or_default());
             if self.private.is_isolated() {
                 drop(commands);
-                message = match self.run_hooks(&parent, message)? {
+                message = match self.run_hooks(&parent, message, hooks::TIMEOUT)? {
                     Hooked::Passed(message) => message,
-                    Hooked::Refused(why) => return Ok(Committed::RefusedByHook(why)),
+                    Hooked::Refused(why) => return Ok(Committed::RefusedByHook(why.text)),
                 };
                 commands = self.exclude_commands()?;
             }
@@ -159,7 +159,7 @@ impl Workspace {
         match result.code {
             Some(0) => Ok(None),
             // git's own failures have the code 128.
-            Some(1) => Ok(Some(refusal(&trace, &result.errors))),
+            Some(1) => Ok(Some(refusal(&trace, &result.errors).text)),
             _ => Err(GitError::Failed { command: "commit".to_owned(), stderr: result.errors }),
         }
     }

@@ -22,11 +22,13 @@ use crate::executor::{Executor, Started};
 /// The hooks that `git commit` runs.
 const HOOKS: [&str; 4] = ["pre-commit", "prepare-commit-msg", "commit-msg", "post-commit"];
 /// The timeout of all hooks together, as on the host.
-const TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
 /// The temporary git directory inside the container.
 const GIT_DIRECTORY: &str = "/nexus/git";
 /// The exit code of [`SCRIPT`] in an image without git.
 const NO_GIT: i32 = 3;
+/// The exit codes of git and of a shell for a program that cannot be started.
+const NOT_RUN: [i32; 3] = [-1, 126, 127];
 /// The size limit of its output, which is one commit id.
 const OUTPUT_BYTES_MAX: u64 = 1_024;
 /// The size limit of git's trace, which also has the git commands that hooks run.
@@ -52,12 +54,32 @@ pub(super) enum Hooked {
     /// The node's index has the files to commit, with this message.
     Passed(String),
     /// The agent has to fix this first.
-    Refused(String),
+    Refused(HookFailure),
+}
+
+/// The reason why the hooks have let no commit through.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HookFailure {
+    /// The description, with the hook's output.
+    pub text: String,
+    /// False if the hook could not judge the commit, because it hangs or lacks a program.
+    pub is_verdict: bool,
+}
+
+impl Hooked {
+    fn invalid(text: String) -> Self {
+        Self::Refused(HookFailure { text, is_verdict: true })
+    }
 }
 
 impl Workspace {
     /// Runs the hooks, if there are any, for a commit of the node's index on top of `parent`.
-    pub(super) fn run_hooks(&self, parent: &CommitId, message: String) -> Result<Hooked, GitError> {
+    pub(super) fn run_hooks(
+        &self,
+        parent: &CommitId,
+        message: String,
+        timeout: Duration,
+    ) -> Result<Hooked, GitError> {
         let configured = self.owner.hooks_setting()?;
         let owners = Some(self.owner.root().join(&configured)).filter(|hooks| hooks.is_dir());
         let hooks = owners.clone().unwrap_or_else(|| self.folder().join(&configured));
@@ -72,7 +94,7 @@ impl Workspace {
             None => configured,
         };
         let instance = self.prepare_hooks(executor, scratch.path(), parent)?;
-        let committed = self.commit_in(instance, scratch.path(), &hooks, &message);
+        let committed = self.commit_in(instance, scratch.path(), &hooks, &message, timeout);
         self.remove_hook_mount_point(&hooks);
         match committed? {
             Ok(commit) => self.adopt(scratch.path(), &commit, parent),
@@ -104,20 +126,22 @@ impl Workspace {
         scratch: &Path,
         hooks: &Path,
         message: &str,
-    ) -> Result<Result<CommitId, String>, GitError> {
+        timeout: Duration,
+    ) -> Result<Result<CommitId, HookFailure>, GitError> {
         let folder = self.folder().canonicalize().map_err(at(self.folder()))?;
         let mut command = instance.command("hooks", &folder, "/bin/sh".as_ref());
         command.args(["-c", SCRIPT, "sh", GIT_DIRECTORY]).arg(hooks).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.spawn().map_err(GitError::Run)?;
-        let result = capture(child, message.as_bytes(), OUTPUT_BYTES_MAX, TIMEOUT);
+        let result = capture(child, message.as_bytes(), OUTPUT_BYTES_MAX, timeout);
         let ended = result.as_ref().ok().and_then(Option::as_ref);
         let failure = ended.and_then(|ended| instance.failure(ended.code, &ended.errors));
         drop(instance);
         drop(self.exclude_commands()?);
         let Some(result) = result.map_err(GitError::Run)? else {
-            let seconds = TIMEOUT.as_secs();
-            return Ok(Err(format!("`git commit` timed out after {seconds} s: a hook may hang")));
+            let seconds = timeout.as_secs();
+            let text = format!("`git commit` timed out after {seconds} s: a hook may hang");
+            return Ok(Err(HookFailure { text, is_verdict: false }));
         };
         if let Some(error) = failure {
             return Err(GitError::Run(io::Error::other(error)));
@@ -138,12 +162,12 @@ impl Workspace {
     ) -> Result<Hooked, GitError> {
         match self.replica.import_own(scratch, commit) {
             Err(error) if !error.is_transient() => {
-                return Ok(Hooked::Refused(format!("the commit is invalid: {error}")));
+                return Ok(Hooked::invalid(format!("the commit is invalid: {error}")));
             }
             imported => imported?,
         }
         if !self.replica.is_ancestor(parent, commit)? {
-            return Ok(Hooked::Refused("a commit hook has moved HEAD elsewhere".to_owned()));
+            return Ok(Hooked::invalid("a commit hook has moved HEAD elsewhere".to_owned()));
         }
         self.private.git().run(&["read-tree", "--reset", commit])?;
         let text = self.replica.git().text(&["cat-file", "commit", commit])?;
@@ -153,17 +177,18 @@ impl Workspace {
 
 /// Describes a refused commit. git names the hook and its exit code only in its trace, the file
 /// of `GIT_TRACE2_EVENT`.
-pub(super) fn refusal(trace: &Path, output: &str) -> String {
+pub(super) fn refusal(trace: &Path, output: &str) -> HookFailure {
     let failed = files::read(trace, TRACE_BYTES_MAX).and_then(|trace| failed_hook(&trace));
     let start = match failed {
         Some((name, code)) => format!("the {name} hook refused the commit with exit code {code}"),
         None => "a commit hook refused the commit".to_owned(),
     };
-    if output.is_empty() {
+    let text = if output.is_empty() {
         format!("{start}, and printed nothing")
     } else {
         format!("{start}:\n{output}")
-    }
+    };
+    HookFailure { text, is_verdict: failed.is_none_or(|(_, code)| !NOT_RUN.contains(&code)) }
 }
 
 /// Returns the name and the exit code of the first hook that failed in a trace.

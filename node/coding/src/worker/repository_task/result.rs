@@ -3,6 +3,7 @@
 use futures::{FutureExt as _, TryFutureExt as _};
 use nexus_agents::repos::{Committed, Isolation, Message, Pulled, Workspace, state_folder};
 use nexus_agents::runs::Fence;
+use nexus_agents::sandbox::Additions;
 use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
@@ -203,6 +204,7 @@ impl RepositoryTasks {
         if let Committed::RefusedByHook(why) = &committed {
             let (mut log, environments) = (workspace.network_log(), &self.repos.environments);
             environments.check_network(repo, &log, why)?;
+            self.repos.checks.rule_out_broken_hook(repo, &workspace, why).await?;
             let allowed = environments.rules(repo).unwrap_or_default().hosts;
             log.refused.retain(|host| why.contains(host) && !allowed.contains(host));
             if let Some(note) = refused_hosts_note(&log) {
@@ -311,7 +313,10 @@ impl RepositoryTasks {
         let (checks, environments) = (&self.repos.checks, &self.repos.environments);
         let (workspace, commands) =
             (self.workspace(attempt, repo).await?, checks.commands(repo, attempt.branch()).await?);
-        let mut refused_hosts = Vec::from_iter(workspace.network_log().refused);
+        let mut refused_hosts = workspace.network_log().refused;
+        refused_hosts.extend(checks.refused_in_check(repo, &judged.commit.id));
+        let mut refused_hosts = Vec::from_iter(refused_hosts);
+        let has_additions = commands.additions != Additions::default();
         let allowed = environments.rules(repo).unwrap_or_default().hosts;
         refused_hosts.retain(|host| !allowed.contains(host));
         let (replica, files) = (self.repos.replicas.open(repo).await?, files.to_vec());
@@ -332,11 +337,18 @@ impl RepositoryTasks {
         if judged.check.as_ref().is_some_and(|check| check.flake.is_some()) {
             warnings.push(warnings::FLAKY_CHECK.to_owned());
         }
-        if judged.check.is_some()
-            && environments.isolation(repo, None)? == Isolation::Sandbox
-            && checks.baseline(repo, true).await?.failed_in_sandbox.is_some()
-        {
-            warnings.push(warnings::UNCONFINED_CHECK.to_owned());
+        if let Some(check) = &judged.check {
+            let has_sandbox = environments.isolation(repo, None)? == Isolation::Sandbox;
+            let trial = match environments.has_trial(repo)? {
+                true => Some(checks.baseline(repo, true).await?),
+                false => checks.last_baseline(repo).await?,
+            };
+            let has_left = has_sandbox && trial.iter().any(|it| it.failed_in_sandbox.is_some());
+            warnings.extend(has_left.then(|| warnings::UNCONFINED_CHECK.to_owned()));
+            if has_additions && (has_left || !has_sandbox) {
+                warnings.push(warnings::NO_SERVICES.to_owned());
+            }
+            warnings.extend(warnings::of_check(check, trial.as_ref()));
         }
         let shortfall = storable(&self.context.cluster, judged.shortfall);
         Ok(Remarks { outcome: judged.outcome, warnings, refused_hosts, shortfall })

@@ -2,7 +2,11 @@
 
 use nexus_agents::GitError;
 use nexus_agents::repos::Replica;
+use nexus_contract::board::TestCounts;
+use nexus_contract::repos::Baseline;
 use nexus_domain::CommitId;
+use nexus_domain::command::repos::Check;
+use nexus_node_format::tasks::check_view;
 use nexus_node_repos::Commands;
 use serde_json::Value;
 
@@ -12,6 +16,12 @@ pub(super) const UNCONFINED_CHECK: &str = "The check ran outside the sandbox, be
 /// The warning for a check that passed only when it was repeated.
 pub(super) const FLAKY_CHECK: &str =
     "The check is flaky: it failed once, and then passed on the same commit.";
+/// The warnings for a passed check that may have tested nothing.
+const CANNOT_FAIL: &str = "The check also passes if the sources are broken, so it may not have \
+    tested this change. See `nexus repo check` on the worker.";
+const NO_TESTS: &str = "The check ran no test.";
+pub(super) const NO_SERVICES: &str =
+    "The check ran without the services and variables of .nexus.toml, which need the sandbox.";
 /// The label for the files in which a merge has dropped a change.
 pub(super) const ONE_SIDED: &str =
     "The target branch changed these files too, and the commit keeps only one side's version";
@@ -63,6 +73,14 @@ pub(super) fn of_changes(
         listing("Changed scripts or settings of the check", &scripts),
     ];
     Ok(all.into_iter().flatten().collect())
+}
+
+/// Returns the reasons to doubt a passed check. `trial` is this machine's last one.
+pub(super) fn of_check(check: &Check, trial: Option<&Baseline>) -> Vec<String> {
+    let cannot_fail = trial.is_some_and(|it| it.fails_on_broken_sources == Some(false));
+    let has_no_tests = check_view(check.clone()).tests.is_some_and(TestCounts::is_none_run);
+    let all = [(cannot_fail, CANNOT_FAIL), (has_no_tests, NO_TESTS)].into_iter();
+    all.filter(|(applies, _)| *applies && check.passed()).map(|(_, it)| it.to_owned()).collect()
 }
 
 /// Returns a sentence with the first names, unless there are none.

@@ -24,6 +24,7 @@ pub(super) fn work() -> Work {
     let check = json!({
         "command": "make test", "commit": "b2", "passed": false, "exit_code": 2, "timed_out": true,
         "output": "1 failed", "duration_ms": 1_500, "flake": "2 failed", "red_base": "a1",
+        "tests": {"ran": 3, "skipped": 1, "at_least": true},
     });
     let hold = json!({"kind": "red_base", "commit": "a1", "task": "6"});
     let code = json!({

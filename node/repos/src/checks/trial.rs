@@ -1,0 +1,210 @@
+//! Rehearses a task on the head: setup, services, the check, a commit, and a check that must fail.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use futures::FutureExt as _;
+use nexus_agents::Executor;
+use nexus_agents::sandbox::{Miss, Sandbox, remove_folder};
+use nexus_contract::board::Check;
+use nexus_contract::repos::{Baseline, HiddenKind};
+use nexus_domain::{CommitId, RepoId};
+use nexus_node_format::tasks::check_view;
+
+use super::hidden::{self, Observed};
+use super::workspace::{CheckWorkspace, Checkout};
+use super::{Checks, Commands, faults};
+use crate::consent_gate::Admission;
+use crate::environments::file_error;
+use crate::error::{RepoError, blocking};
+use crate::text::clipped;
+
+/// The length of a hook's output that is kept.
+const HOOK_OUTPUT_CHARS_MAX: usize = 6_000;
+
+/// The commands that are tried, and their place.
+pub(super) struct Trial<'a> {
+    pub(super) checks: &'a Checks,
+    pub(super) repo: &'a RepoId,
+    pub(super) head: &'a CommitId,
+    pub(super) admission: Admission<'a>,
+    pub(super) commands: &'a Commands,
+    pub(super) workspace: CheckWorkspace,
+}
+
+impl Trial<'_> {
+    pub(super) async fn run(&self) -> Result<Baseline, RepoError> {
+        let executor = self.checks.environments.executor(self.repo, None).await?;
+        let Executor::Sandbox(sandbox) = &executor else {
+            let found = self.judge(self.run_in(executor.clone()).await?, &executor)?;
+            return self.try_broken_sources(found, executor).boxed().await;
+        };
+        let has_caches = sandbox.caches.exists();
+        let first = self.observe(sandbox).boxed().await?;
+        if first.passed() || first.missing_tool.is_some() {
+            return self.try_broken_sources(first, executor).boxed().await;
+        }
+        // New caches mean a download of everything, which cannot allow a host.
+        let may_retry = has_caches && first.missing_rules.is_empty();
+        if may_retry && let Some(passed) = self.retry_with_new_caches(sandbox).boxed().await? {
+            return Ok(passed);
+        }
+        if !self.checks.environments.read(self.repo)?.allows_host() {
+            return Ok(Baseline { kept_in_sandbox: true, ..first });
+        }
+        // With the host as a way out, the worker does not pause.
+        let first = Baseline { missing_rules: Vec::new(), ..first };
+        let Some(outside) = self.try_host(&first).boxed().await? else { return Ok(first) };
+        // One flaky failure must not take the commands out of the sandbox.
+        if !may_retry && let Some(passed) = self.retry_with_new_caches(sandbox).boxed().await? {
+            return Ok(passed);
+        }
+        Ok(outside)
+    }
+
+    /// Returns the result on the host, if the commands pass there.
+    async fn try_host(&self, inside: &Baseline) -> Result<Option<Baseline>, RepoError> {
+        let host = self.checks.environments.host(self.repo)?;
+        let result = match self.run_in(host.clone()).await {
+            // The commands stay in the sandbox, and the trial is repeated after the consent.
+            Err(RepoError::NeedsConsent { .. }) if !self.admission.has_head => None,
+            ran => ran?.filter(|it| it.passed),
+        };
+        if result.is_none() {
+            return Ok(None);
+        }
+        let found = Baseline { result, failed_in_sandbox: inside.result.clone(), ..inside.clone() };
+        let found = self.try_broken_sources(found, host).await?;
+        let tests_clone = found.fails_on_broken_sources == Some(false)
+            && found.hidden.iter().any(|it| it.kind == HiddenKind::Clone);
+        Ok(Some(found).filter(|_| !tests_clone))
+    }
+
+    /// Adds the program that a failed command lacks.
+    fn judge(&self, result: Option<Check>, executor: &Executor) -> Result<Baseline, RepoError> {
+        let environments = &self.checks.environments;
+        let mut missing_tool = None;
+        if let Some(failed) = result.as_ref().filter(|result| !result.passed)
+            && let Some(tool) = faults::missing_tool(failed.exit_code, &failed.output)
+            && (matches!(executor, Executor::Container(_))
+                || (environments.has_trial(self.repo)?
+                    && !environments.has_tool(self.repo, tool)?))
+        {
+            missing_tool = Some(tool.to_owned());
+        }
+        Ok(Baseline { result, missing_tool, ..Baseline::default() })
+    }
+
+    /// Runs the commands and the commit hooks in a sandbox, and names what they miss there.
+    async fn observe(&self, sandbox: &Sandbox) -> Result<Baseline, RepoError> {
+        let scratch = nexus_git::scratch_folder()?;
+        let log = scratch.path().join("misses");
+        let mut sandbox = Sandbox { miss_log: Some(log.clone()), ..sandbox.clone() };
+        sandbox.additions.clone_from(&self.commands.additions);
+        let executor = Executor::Sandbox(Box::new(sandbox.clone()));
+        let mut found = self.judge(self.run_in(executor.clone()).await?, &executor)?;
+        let mut output = found.result.as_ref().map(|it| it.output.clone()).unwrap_or_default();
+        // A hook may need what the setup installs, or run the tests too.
+        if found.passed() {
+            if found.result.is_none() {
+                self.workspace.check_out(self.head, self.commands).await?;
+            }
+            self.admission.require(&[], &executor)?;
+            let workspace = self.workspace.clone().with_executor(executor);
+            if let Some(failed) = workspace.try_hooks(self.commands.timeout).await? {
+                output = nexus_rt::secrets::redact(&failed.text);
+                let log = self.workspace.network_log();
+                self.checks.environments.check_network(self.repo, &log, &output)?;
+                found.hook_stops_tasks = !failed.is_verdict;
+                found.failed_hook = Some(clipped(&output, HOOK_OUTPUT_CHARS_MAX));
+            }
+        }
+        let (misses, workspace) = (Miss::read_log(&log), self.workspace.real_folder());
+        let in_workspace = misses.iter().filter_map(|miss| miss.top.strip_prefix(&workspace).ok());
+        let in_workspace = BTreeSet::from_iter(in_workspace.map(PathBuf::from));
+        let observed = Observed {
+            sandbox: &sandbox,
+            workspace: &workspace,
+            clone: self.workspace.clone_folder(),
+            refused: &self.workspace.network_log().refused,
+            misses: &misses,
+            ignored: &self.workspace.ignored_in_clone(Vec::from_iter(in_workspace)).await?,
+            output: &output,
+            has_failed: !found.passed() || found.failed_hook.is_some(),
+        };
+        found.hidden = observed.hidden();
+        found.unset_variables = observed.variables();
+        found.unset_variables.retain(|name| found.hidden.iter().all(|it| it.name != *name));
+        if observed.has_failed && found.missing_tool.is_none() {
+            found.missing_rules = hidden::missing_rules(&found.hidden);
+            found.hook_stops_tasks |= found.passed() && !found.missing_rules.is_empty();
+        }
+        Ok(found)
+    }
+
+    /// Breaks the sources of the workspace in which a check has just passed, and checks again.
+    async fn try_broken_sources(
+        &self,
+        found: Baseline,
+        executor: Executor,
+    ) -> Result<Baseline, RepoError> {
+        let Commands { setup, check, is_serial, .. } = self.commands;
+        let named = Vec::from_iter(setup.iter().chain(check).cloned()).join("\n");
+        if check.is_none() || !found.passed() || !self.workspace.break_sources(named).await? {
+            return Ok(found);
+        }
+        let _turn = self.checks.pool(self.repo).turn(*is_serial).await;
+        self.admission.require(&[], &executor)?;
+        let (workspace, checkout) =
+            (self.workspace.clone().with_executor(executor), Checkout::default());
+        let only_check = Commands { setup: None, ..self.commands.clone() };
+        let mut ran = workspace.check(self.head, &checkout, &only_check, None).boxed().await?;
+        // The setup may build or install the sources that the check then tests.
+        if ran.passed() && setup.is_some() {
+            ran = workspace.check(self.head, &checkout, self.commands, None).boxed().await?;
+        }
+        Ok(Baseline { fails_on_broken_sources: Some(!ran.passed()), ..found })
+    }
+
+    /// Runs the commands with empty caches, which replace the old ones if that helps.
+    async fn retry_with_new_caches(&self, old: &Sandbox) -> Result<Option<Baseline>, RepoError> {
+        let (current, new) = (old.caches.clone(), old.caches.with_extension("new"));
+        let found = self.observe(&Sandbox { caches: new.clone(), ..old.clone() }).await?;
+        let has_passed = found.passed();
+        let settle = move || {
+            let done = if has_passed { replace(&current, &new) } else { remove_folder(&new) };
+            done.map_err(file_error(&current))
+        };
+        blocking(&self.checks.context.jobs, settle).await?;
+        let found =
+            self.try_broken_sources(found, Executor::Sandbox(Box::new(old.clone()))).await?;
+        Ok(has_passed.then_some(found))
+    }
+
+    pub(super) async fn run_in(&self, executor: Executor) -> Result<Option<Check>, RepoError> {
+        let commands = self.commands;
+        if commands.setup.is_none() && commands.check.is_none() {
+            return Ok(None);
+        }
+        self.workspace.delete().await?;
+        let workspace = self.workspace.clone().with_executor(executor.clone());
+        let checkout = workspace.check_out(self.head, commands).await?;
+        let _turn = self.checks.pool(self.repo).turn(commands.is_serial).await;
+        self.admission.require(&[], &executor)?;
+        let ran = Box::pin(workspace.check(self.head, &checkout, commands, None)).await?;
+        // The host has other caches and temporary files, so the commands might pass there.
+        if !ran.passed() && faults::is_disk_full(&ran.output) {
+            let text = format!("`{}` {}", ran.command, faults::DISK_FULL);
+            return Err(RepoError::Unavailable(text));
+        }
+        self.checks.explain(self.repo, &workspace, ran).map(check_view).map(Some)
+    }
+}
+
+/// Replaces the caches. Running tasks still use the old ones, which go at the next replacement.
+fn replace(current: &Path, new: &Path) -> std::io::Result<()> {
+    let old = current.with_extension("old");
+    remove_folder(&old)?;
+    fs::rename(current, old).and_then(|()| fs::rename(new, current))
+}
