@@ -73,7 +73,7 @@ impl Sandboxed {
             project: wanted.project.path().canonicalize()?,
             user_home: wanted.sandbox.home.clone(),
             agent_home: shared.programs.homes().of(task.request.agent).to_owned(),
-            program: program.canonicalize()?,
+            program: std::path::absolute(program)?,
             mcp_servers: wanted.sandbox.rules.mcp_servers.clone(),
             hosts: wanted.sandbox.rules.hosts.clone(),
             mcp_url: format!("http://{}{PATH_MCP}", to_node.local_addr()?),

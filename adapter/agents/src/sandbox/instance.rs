@@ -113,6 +113,7 @@ impl Instance {
         commands: &mut Layout,
     ) -> io::Result<Layout> {
         toolchains::of_program(&facts.program, &sandbox.home).inspect(|it| commands.show(it));
+        commands.show(&facts.program);
         let mut agent = commands.for_agent();
         fs::create_dir_all(&facts.agent_home)?;
         agent.bind(facts.agent_home.canonicalize()?, &facts.agent_home, true);

@@ -1,6 +1,7 @@
 //! Runs Claude Code: `claude -p` with streamed JSON, and permission requests on its pipes.
 
 mod built_in_sandbox;
+mod configured_files;
 mod ending;
 mod instructions;
 mod logins;

@@ -29,7 +29,7 @@ pub struct TaskSandbox {
     pub user_home: PathBuf,
     /// The agent's configuration folder.
     pub agent_home: PathBuf,
-    /// The agent's binary, with symbolic links resolved.
+    /// The agent's program as it was found. A version manager's shim needs that name.
     pub program: PathBuf,
     /// The names of the MCP servers that the owner has allowed.
     pub mcp_servers: Vec<String>,
@@ -46,6 +46,21 @@ pub struct TaskSandbox {
 }
 
 impl TaskSandbox {
+    /// Returns the file outside the agent's folder that a value in the user's settings names.
+    pub(crate) fn named_file(&self, value: &str) -> Option<PathBuf> {
+        let path = match value.strip_prefix("~/") {
+            Some(below) => self.user_home.join(below),
+            None => self.agent_home.join(value),
+        };
+        let mut plain = PathBuf::new();
+        for part in &path {
+            if part != ".." || !plain.pop() {
+                plain.push(part);
+            }
+        }
+        Some(plain).filter(|it| it.is_file() && !it.starts_with(&self.agent_home))
+    }
+
     /// Returns a warning for each allowed MCP server that does not work.
     pub(crate) fn missing_servers(&self, works: impl Fn(&str) -> bool) -> Vec<Event> {
         let warning = |name| {

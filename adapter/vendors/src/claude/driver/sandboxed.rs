@@ -11,7 +11,7 @@ use std::{fs, io};
 use serde_json::{Map, Value, json};
 
 use super::policy::{HARMLESS, deny_flags, path_rules};
-use super::{logins, shell_hooks};
+use super::{configured_files, logins, shell_hooks};
 use crate::driver::events::text_at;
 use crate::driver::task_sandbox::{AGENT_FILES, ENTER, ENV_MCP_TOKEN, PROXY_SOCKET};
 use crate::driver::{
@@ -67,7 +67,13 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
             "CLAUDE_PROJECT_DIR",
         ],
         files: files.into_iter().chain(logins::key_files(sandbox)).collect(),
-        read_only: [logins::cloud_paths(sandbox), vec![own("settings.json")]].concat(),
+        read_only: [
+            logins::cloud_paths(sandbox),
+            configured_files::of_settings(sandbox),
+            configured_files::imported(sandbox),
+            vec![own("settings.json")],
+        ]
+        .concat(),
         shared: INSTRUCTIONS.map(own).into(),
         copied: vec![sandbox.user_home.join(".claude.json")],
         rewritten: shell_hooks::rewritten_user_files(&sandbox.agent_home),
@@ -101,6 +107,7 @@ fn secret_paths(sandbox: &TaskSandbox) -> Vec<PathBuf> {
     secrets.extend([".credentials.json", "backups"].map(|name| agent_home.join(name)));
     secrets.extend([user_home.join(".claude.json"), "/proc".into(), "/nexus".into()]);
     secrets.extend(logins::cloud_paths(sandbox));
+    secrets.extend(configured_files::of_settings(sandbox));
     secrets
 }
 

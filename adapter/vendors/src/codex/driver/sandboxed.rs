@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_contract::approvals::QUESTION_TOOL;
 use serde_json::{Map, Value, json};
+use toml::de::{DeTable, DeValue};
 
 use super::approvals::Approvals;
 use super::profile;
@@ -38,18 +39,36 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> SandboxNeeds {
         sandbox.service_token_hash
     );
     let options = options.split(' ').map(str::to_owned);
+    let settings = ["config.toml", "hooks.json", "AGENTS.md", "agents", "rules"];
     SandboxNeeds {
         service: std::iter::once(program.display().to_string()).chain(options).collect(),
         // A resumed thread would otherwise regain the local environment.
         variables: vec![("CODEX_EXEC_SERVER_URL", "none".to_owned())],
-        read_only: ["config.toml", "hooks.json", "AGENTS.md", "agents", "rules"].map(own).into(),
+        read_only: settings.map(own).into_iter().chain(configured_files(sandbox)).collect(),
         shared: vec![own("skills"), sandbox.user_home.join(".agents/skills")],
         ..SandboxNeeds::default()
     }
 }
 
+/// Returns the files that the user's settings name, such as `model_instructions_file`.
+fn configured_files(sandbox: &TaskSandbox) -> Vec<PathBuf> {
+    let text = fs::read_to_string(sandbox.agent_home.join("config.toml")).unwrap_or_default();
+    let Ok(table) = DeTable::parse(text.trim_start_matches('\u{feff}')) else { return Vec::new() };
+    let mut pending = Vec::from_iter(table.get_ref().values());
+    let mut files = Vec::new();
+    while let Some(value) = pending.pop() {
+        match value.get_ref() {
+            DeValue::Table(table) => pending.extend(table.values()),
+            DeValue::Array(items) => pending.extend(items.iter()),
+            other => files.extend(other.as_str().and_then(|it| sandbox.named_file(it))),
+        }
+    }
+    files
+}
+
 /// Returns the binary behind npm's launcher, which an agent's `pkill node` would end.
-fn native_binary(launcher: &Path) -> Option<PathBuf> {
+fn native_binary(program: &Path) -> Option<PathBuf> {
+    let launcher = program.canonicalize().ok()?;
     let package = launcher.ancestors().nth(2).filter(|_| launcher.ends_with("bin/codex.js"))?;
     let scopes = [package.join("node_modules/@openai"), package.parent()?.to_owned()];
     let targets = scopes.into_iter().flat_map(entries).flat_map(|it| entries(it.join("vendor")));
@@ -131,7 +150,7 @@ pub(super) fn failed_servers(sandbox: &TaskSandbox, status: &Value) -> Vec<Event
 fn subagents(project: &Path) -> Map<String, Value> {
     let describe = |file: PathBuf| {
         let text = fs::read_to_string(within(project, &file)?).ok()?;
-        let table = toml::de::DeTable::parse(text.trim_start_matches('\u{feff}')).ok()?;
+        let table = DeTable::parse(text.trim_start_matches('\u{feff}')).ok()?;
         let field = |name: &str| table.get_ref().get(name)?.get_ref().as_str();
         let name = field("name").or_else(|| file.file_stem()?.to_str())?.to_owned();
         Some((name, json!({"description": field("description")?, "config_file": file})))
