@@ -49,6 +49,11 @@ case "$prompt" in *'"subtype":"initialize"'*)
   read -r prompt || exit 1
   ;;
 esac
+case "$prompt" in *'"subtype":"get_settings"'*)
+  echo '{"type":"control_response","response":{"subtype":"success","request_id":"settings"}}'
+  read -r prompt || exit 1
+  ;;
+esac
 case "$prompt" in
 *'"content":"Mention of @'* | *'"content":"Review by @'*)
   heading=${prompt#*@}

@@ -5,6 +5,7 @@ mod configured_files;
 mod ending;
 mod instructions;
 mod logins;
+mod managed;
 mod outage;
 mod policy;
 mod sandboxed;
@@ -25,6 +26,7 @@ use crate::driver::{
     Sandbox, SandboxNeeds, TaskSandbox, Turn, TurnEnd, WorkKind,
 };
 use ending::LastMessage;
+use managed::Managed;
 use outage::OutageDetector;
 use policy::{Policy, REGISTRATION};
 
@@ -98,6 +100,7 @@ impl Driver for ClaudeDriver {
             policy: policy(turn),
             sandbox: turn.sandbox.cloned(),
             background: BackgroundWork::new(turn.is_task),
+            managed: Managed::default(),
             sent: 0,
             acknowledged: 0,
             is_interrupted: false,
@@ -156,6 +159,7 @@ struct StreamJson {
     text: String,
     policy: Option<Policy>,
     sandbox: Option<Arc<TaskSandbox>>,
+    managed: Managed,
     background: BackgroundWork,
     /// Messages sent, and messages echoed. Claude Code echoes a message when it starts to work on
     /// it; one that arrives too late for a turn starts the next turn.
@@ -188,6 +192,11 @@ impl StreamJson {
         match (&event, &self.sandbox) {
             (Event::ApprovalRequested(request), Some(sandbox)) => {
                 let decision = sandboxed::decide(sandbox, request);
+                if matches!(decision, Decision::Allow(_))
+                    && self.managed.needs_person(&request.tool)
+                {
+                    return vec![event];
+                }
                 vec![self.answer(&request.id, &decision).map_or(event, Event::Send)]
             }
             (Event::Finished(Ok(_)), _) if !self.is_interrupted => {
@@ -230,6 +239,25 @@ impl StreamJson {
         }
     }
 
+    /// Takes the next step of the handshake, if a line answers the last one.
+    fn continue_handshake(&mut self, line: &Value) -> Option<Event> {
+        match text_at(line, "/response/request_id") {
+            REGISTRATION if text_at(line, "/response/subtype") != "success" => {
+                let error = "this version of Claude Code cannot be restricted: update it";
+                return Some(Event::Finished(Err(error.to_owned())));
+            }
+            REGISTRATION if self.sandbox.is_some() => return Some(Event::Send(Managed::request())),
+            REGISTRATION => {}
+            managed::REQUEST => match Managed::read(line) {
+                Ok(managed) => self.managed = managed,
+                Err(error) => return Some(Event::Finished(Err(error))),
+            },
+            _ => return None,
+        }
+        let text = std::mem::take(&mut self.text);
+        Some(Event::Send(self.user_message(&text)))
+    }
+
     fn user_message(&mut self, text: &str) -> String {
         self.sent += 1;
         json!({"type": "user", "message": {"role": "user", "content": text}}).to_string()
@@ -247,18 +275,13 @@ impl Protocol for StreamJson {
     }
 
     fn on_line(&mut self, line: &Value) -> Vec<Event> {
-        if self.has_callback() {
-            if text_at(line, "/request/subtype") == "hook_callback" {
-                return vec![Event::Send(self.answer_callback(line))];
-            }
-            if self.sent == 0 && text_at(line, "/response/request_id") == REGISTRATION {
-                if text_at(line, "/response/subtype") != "success" {
-                    let error = "this version of Claude Code cannot be restricted: update it";
-                    return vec![Event::Finished(Err(error.to_owned()))];
-                }
-                let text = std::mem::take(&mut self.text);
-                return vec![Event::Send(self.user_message(&text))];
-            }
+        if self.has_callback() && text_at(line, "/request/subtype") == "hook_callback" {
+            return vec![Event::Send(self.answer_callback(line))];
+        }
+        if self.sent == 0
+            && let Some(event) = self.continue_handshake(line)
+        {
+            return vec![event];
         }
         self.acknowledged += u32::from(line.get("isReplay") == Some(&Value::Bool(true)));
         let mut events: Vec<_> = usage::of(line).map(Event::Usage).into_iter().collect();

@@ -164,6 +164,8 @@ enum Request {
     LocalEnvironment,
     /// The environment inside it.
     Environment,
+    /// The administrator's requirements, which must permit that sandbox.
+    Requirements,
     /// The features, which must include the proxy of Codex's own sandbox.
     Features,
     /// The configuration that a confined thread has to override.
@@ -356,6 +358,13 @@ impl AppServerTurn {
                 ))]
             }
             (Request::LocalEnvironment, Err(_)) => {
+                let method = "configRequirements/read";
+                vec![Event::Send(self.request(Request::Requirements, method, &Value::Null))]
+            }
+            (Request::Requirements, Ok(found)) if !sandboxed::is_permitted(found) => {
+                vec![Event::Finished(Err(sandboxed::FORBIDDEN.to_owned()))]
+            }
+            (Request::Requirements, _) => {
                 vec![Event::Send(self.request(Request::Config, "config/read", &json!({})))]
             }
             (Request::Environment | Request::LocalEnvironment, _) => {

@@ -21,6 +21,11 @@ use crate::sessions::files::within;
 /// The error for a Codex whose environments work differently.
 pub(super) const UNSUPPORTED: &str = "this version of Codex cannot keep its commands in the task's \
                                       sandbox, so the prompt was not sent: update Codex and nexus";
+/// The error for requirements that forbid the sandbox of nexus.
+pub(super) const FORBIDDEN: &str = "allowed_sandbox_modes in Codex's managed requirements forbids \
+                                    the sandbox of nexus: run `nexus repo add --sandbox=false`, or \
+                                    have your administrator allow external-sandbox and \
+                                    danger-full-access";
 /// Codex would fetch its plugins at the start, and each task would report a refused host.
 pub(super) const ARGUMENTS: [&str; 2] = ["-c", "features.plugins=false"];
 /// The id of the environment.
@@ -85,6 +90,12 @@ pub(super) fn environment(sandbox: &TaskSandbox) -> Value {
         "environmentId": ENVIRONMENT, "authBearerToken": sandbox.service_token,
         "execServerUrl": format!("ws://127.0.0.1:{}", sandbox.service_port),
     })
+}
+
+/// Returns whether the result of `configRequirements/read` permits the mode of [`thread`].
+pub(super) fn is_permitted(found: &Value) -> bool {
+    let modes = found.pointer("/requirements/allowedSandboxModes").and_then(Value::as_array);
+    modes.is_none_or(|modes| modes.iter().any(|mode| mode == "danger-full-access"))
 }
 
 /// Returns the parameters that each turn needs.
