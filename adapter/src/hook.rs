@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use nexus_contract::hook::{HookAnswer, HookCall, SESSION_END, SESSION_START, WaitKind};
 use nexus_contract::http::PATH_HOOK;
+use nexus_vendors::hooks::ENV_PROBE;
 use nexus_vendors::hooks::{Environment, Hooks};
 
 use crate::endpoint::EndpointSource;
@@ -65,6 +66,11 @@ pub struct Hook {
 impl Hook {
     /// Runs until there is nothing more to do. Never fails: without a node, nothing happens.
     pub fn run(&self, mode: Mode, input: impl Read, output: &mut impl Write) -> Outcome {
+        if let Some(file) = (self.environment.variable)(ENV_PROBE) {
+            // The caller takes a missing file for a hook that does not work.
+            std::fs::File::create_new(file).ok();
+            return Outcome::Done;
+        }
         match mode {
             Mode::Event => self.event(input, output),
             Mode::Wait => self.wait_idle(input),

@@ -19,6 +19,7 @@ pub mod changes;
 pub mod confinement;
 pub mod containers;
 pub mod endpoints;
+mod error_line;
 mod executor;
 pub mod programs;
 pub mod repos;

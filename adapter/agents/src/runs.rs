@@ -14,7 +14,8 @@
 //! 7. `container`: starts the agent in a container, with its login and its session. `read_only`
 //!    answers its approval requests if it may only read a workspace.
 //!
-//! `command` runs a repository's setup and check with the same environment and cleanup.
+//! `command` runs a repository's setup and check with the same environment and cleanup, and `probe`
+//! starts an agent without a prompt.
 
 mod attempt;
 mod background;
@@ -31,6 +32,7 @@ mod lines;
 mod listening;
 mod outcome;
 mod preparation;
+mod probe;
 mod process;
 mod process_tree;
 mod read_only;

@@ -220,6 +220,11 @@ pub trait Protocol: Debug + Send {
         None
     }
 
+    /// Like [`Self::start`], for a caller that needs an answer before the prompt would be sent.
+    fn start_with_handshake(&mut self) -> Option<String> {
+        self.start()
+    }
+
     /// Handles a line of the agent's output.
     fn on_line(&mut self, line: &Value) -> Vec<Event>;
 

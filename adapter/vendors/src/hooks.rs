@@ -16,6 +16,8 @@ use crate::Info;
 
 /// The variable that marks the processes of a run with the run's id.
 pub const ENV_RUN: &str = "NEXUS_RUN";
+/// The variable of an agent that is only tried. Its hooks create this file, and report nothing.
+pub const ENV_PROBE: &str = "NEXUS_HOOK_PROBE";
 
 /// The hook support of one agent.
 pub trait Hooks: Debug + Sync {

@@ -11,6 +11,7 @@
 //! a task whose workspace a person works in.
 
 mod agent_runs;
+mod agent_trials;
 mod assignments;
 mod attachments;
 mod attempt;
@@ -51,9 +52,10 @@ use follow_ups::FollowUps;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use health::Health;
+use nexus_contract::repos::AgentTrial;
 use nexus_domain::command::board::Observation;
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Event, TaskId, limits};
+use nexus_domain::{Event, RepoId, TaskId, limits};
 use nexus_node_core::Context;
 use nexus_rt::boxed;
 use pauses::Pauses;
@@ -132,6 +134,13 @@ impl Worker {
             )
         };
         stopping.run_until_cancelled(all).await;
+    }
+
+    /// Starts this machine's agent for a repository without a prompt; `None` if that is impossible.
+    #[boxed]
+    pub async fn try_agent(&self, repo: &RepoId) -> Option<AgentTrial> {
+        let offer = self.settings.own().offer_in(repo)?.clone();
+        self.settings.trials.run(repo, &offer, &offer.agent).await
     }
 
     /// Returns whether a task's agent has finished on this machine, and the log lacks its result.

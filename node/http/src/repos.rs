@@ -65,7 +65,9 @@ pub(super) async fn check(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Baseline>, ErrorResponse> {
     let (name, TryRequest { reuse }) = (parse_name(name)?, parse_body(body)?);
-    Ok(Json(shared.node.agents.repos.registry.try_commands(&name, reuse).await?))
+    let agents = &shared.node.agents;
+    let (repo, found) = agents.repos.registry.try_commands(&name, reuse).await?;
+    Ok(Json(Baseline { agent: agents.worker.try_agent(&repo).await, ..found }))
 }
 
 /// `POST /api/repos/{name}/push`.

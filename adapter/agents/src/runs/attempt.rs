@@ -8,6 +8,7 @@ use std::sync::Arc;
 use nexus_contract::agents::PermissionMode;
 use nexus_vendors::VendorRef;
 use nexus_vendors::driver::{self, Confinement, Driver, Event, ModelRelay, Protocol};
+use nexus_vendors::hooks::ENV_PROBE;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -19,6 +20,7 @@ use super::fallback::with_prior;
 use super::gate::Gate;
 use super::listening::{Controls, Listener, TurnState};
 use super::outcome::{Attempt, Progress};
+use super::probe::{self, WithoutPrompt};
 use super::process::Launch;
 use super::read_only::ReadOnly;
 use super::record::Outcome;
@@ -51,6 +53,7 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         until: Instant::now() + shared.limits.total,
         // The relay of an added model has no structured output.
         schema: task.request.schema.as_ref().filter(|_| task.request.endpoint.is_none()),
+        is_probe: false,
     };
     let request = &task.request;
     if let Some(remark) = request.remark {
@@ -89,6 +92,14 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
     work.attempt(None, &continued()).await.outcome()
 }
 
+/// Starts a task's agent once, and withholds the prompt.
+pub(super) async fn probe(shared: &Shared, task: Task) -> Outcome {
+    let (_sender, inputs) = mpsc::channel(1);
+    let until = Instant::now() + probe::TIMEOUT;
+    let mut work = Runner { shared, task: &task, inputs, until, schema: None, is_probe: true };
+    work.start(work.driver(), None, &task.request.text).await.outcome()
+}
+
 /// A running task.
 struct Runner<'a> {
     shared: &'a Shared,
@@ -97,6 +108,8 @@ struct Runner<'a> {
     until: Instant,
     /// The schema of the result, until the agent or its provider refuses it.
     schema: Option<&'a serde_json::Value>,
+    /// True if the agent is only tried.
+    is_probe: bool,
 }
 
 impl Runner<'_> {
@@ -213,6 +226,11 @@ impl Runner<'_> {
         let mut protocol = driver.protocol(&turn);
         if task.request.place.container().is_none() && task.request.endpoint.is_none() {
             arguments.splice(..0, protocol.log_in(shared.programs.homes().of(agent), &environment));
+        }
+        if self.is_probe {
+            protocol = Box::new(WithoutPrompt(protocol));
+            // No file can have this path, and the agent's hooks register no session.
+            environment.push((ENV_PROBE.into(), "/".into()));
         }
         let (mut listener, input) = RunListener::new(shared, task, protocol);
         listener.exchange.read_only = ReadOnly::of(&task.request, confinement.as_deref());

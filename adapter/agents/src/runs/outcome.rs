@@ -6,6 +6,7 @@ use super::container;
 use super::listening::EndReason;
 use super::process::Ended;
 use super::record::Outcome;
+use crate::error_line;
 
 /// Number of characters of non-JSON output that are kept.
 const PRINTED_CHARACTERS_MAX: usize = 300;
@@ -170,7 +171,7 @@ impl Attempt {
                 Outcome::Done
             }
             (EndReason::Exited, None) => {
-                let last_error = ended.errors.trim().lines().last().unwrap_or_default().to_owned();
+                let last_error = error_line::of(&ended.errors).to_owned();
                 let code = ended.code.map_or("a signal".to_owned(), |code| format!("exit {code}"));
                 // An agent that needs setup first prints a notice, and exits with code 0.
                 let printed = if progress.is_json { String::new() } else { progress.printed };

@@ -274,6 +274,10 @@ impl Protocol for StreamJson {
         Some(self.user_message(&text))
     }
 
+    fn start_with_handshake(&mut self) -> Option<String> {
+        Some(Policy::registration())
+    }
+
     fn on_line(&mut self, line: &Value) -> Vec<Event> {
         if self.has_callback() && text_at(line, "/request/subtype") == "hook_callback" {
             return vec![Event::Send(self.answer_callback(line))];

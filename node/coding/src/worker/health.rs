@@ -131,7 +131,9 @@ impl Health {
             // A binary with an ambiguous name counts as installed only once it is identified.
             self.programs.find(kind).await;
         }
-        let error = self.settings.check_usable(&offer.agent, offer.skips_approvals).err()?;
+        let Err(error) = self.settings.check_usable(&offer.agent, offer.skips_approvals) else {
+            return self.settings.trials.problem(repo, offer).await;
+        };
         Some(WorkerProblem { why: error.to_string(), agent: Some(offer.agent.clone()) })
     }
 }

@@ -17,8 +17,9 @@ use super::settings::WorkerSettings;
 
 /// The first pause if the reset time is unknown. It doubles each time that the task is interrupted.
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
-/// The pause after a refused login. From then on, the worker's problem keeps tasks away.
-const LOGIN_PAUSE_MILLIS: u64 = 10_000;
+/// The pause after a refused login or a failed start. From then on, the worker's problem keeps
+/// tasks away.
+const PROBLEM_PAUSE_MILLIS: u64 = 10_000;
 const UNKNOWN_PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// The longest pause, which covers a weekly limit. A later reset time may be a mistake.
 const PAUSE_MILLIS_MAX: u64 = 7 * 24 * 3_600 * 1_000;
@@ -46,6 +47,20 @@ impl Pauses {
         why: &str,
     ) -> Result<(), RepoError> {
         let until = end_of_pause(outage, interruptions, self.context.clock.wall_millis());
+        self.pause_until(agent, until, why).await
+    }
+
+    /// Pauses an agent for the moment in which the worker reports its problem.
+    pub(crate) async fn pause_until_reported(
+        &self,
+        agent: &str,
+        why: &str,
+    ) -> Result<(), RepoError> {
+        let until = self.context.clock.wall_millis().saturating_add(PROBLEM_PAUSE_MILLIS);
+        self.pause_until(agent, until, why).await
+    }
+
+    async fn pause_until(&self, agent: &str, until: u64, why: &str) -> Result<(), RepoError> {
         // Another task may have learned of a later reset.
         if self.settings.own().pause_of(agent).is_some_and(|pause| pause.until >= until) {
             return Ok(());
@@ -81,7 +96,7 @@ impl Pauses {
 /// Returns the end of a pause that starts at `now`. Both are in milliseconds since 1970.
 fn end_of_pause(outage: Outage, interruptions: u64, now: u64) -> u64 {
     if outage.needs_login {
-        return now.saturating_add(LOGIN_PAUSE_MILLIS);
+        return now.saturating_add(PROBLEM_PAUSE_MILLIS);
     }
     let reset = outage.resets_at.map(|seconds| seconds.saturating_mul(1_000));
     // A reset in the past says nothing, and would restart the agent at once.

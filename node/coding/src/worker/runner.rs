@@ -210,6 +210,11 @@ impl TaskRunner {
             outage.filter(|it| has_repositories && (has_health || !it.needs_login))
         {
             return self.report_outage(attempt, run, outage, tokens).await;
+        } else if let Some(error) = Box::pin(self.start_error(attempt, run)).await {
+            let why = format!("{} on {} does not start: {error}", attempt.agent(), self.machine());
+            let pause = || self.pauses.pause_until_reported(attempt.agent(), &error);
+            self.deliver(&attempt.assignment, pause).await;
+            return self.give_back(&attempt.assignment, why, tokens).await;
         } else if has_repositories && attempt.assignment.work.repo().is_none() {
             // Another machine would start without these files.
             let (machine, folder) = (self.machine(), &run.workspace);
@@ -245,6 +250,19 @@ impl TaskRunner {
         let why = format!("{agent} on {} {problem}: {}", self.machine(), run.error);
         let cause = if run.error.is_empty() { problem } else { run.error.as_str() };
         self.deliver(assignment, || self.pauses.pause(agent, outage, interruptions, cause)).await;
+        self.give_back(assignment, why, tokens).await;
+    }
+
+    /// Returns the reason if a run has failed before the model's first answer, and its agent does
+    /// not start without the task either.
+    async fn start_error(&self, attempt: &Attempt, run: &Run) -> Option<String> {
+        let is_early = run.tools == 0 && run.output.is_empty() && attempt.image().is_none();
+        let repo = attempt.assignment.work.repo().filter(|_| is_early)?;
+        self.settings.trials.run(repo, &attempt.offer, attempt.agent()).await?.error
+    }
+
+    /// Ends an assignment without counting a failure.
+    async fn give_back(&self, assignment: &Assignment, why: String, tokens: Option<u64>) {
         let report = Report::Interrupted { why };
         self.deliver(assignment, || {
             self.assignments.report_code(assignment, tokens, report.clone())

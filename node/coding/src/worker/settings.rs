@@ -18,6 +18,7 @@ use nexus_node_format::time;
 use nexus_node_repos::{Containers, blocking};
 use nexus_rt::boxed;
 
+use super::agent_trials::AgentTrials;
 use super::assignments::{has_repositories, propose, wait_for_event};
 use super::logins::Logins;
 use crate::components::Components;
@@ -35,6 +36,7 @@ pub struct WorkerSettings {
     usage: Arc<Usage>,
     containers: Arc<Containers>,
     pub(crate) logins: Logins,
+    pub(crate) trials: AgentTrials,
 }
 
 impl WorkerSettings {
@@ -45,6 +47,7 @@ impl WorkerSettings {
             usage: Arc::clone(&components.usage),
             containers: Arc::clone(&components.repos.containers),
             logins: Logins::new(&components.programs, &components.context.data),
+            trials: AgentTrials::new(components),
         })
     }
 

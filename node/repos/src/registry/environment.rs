@@ -16,18 +16,23 @@ use crate::environments::{Fallback, Local};
 use crate::error::{RepoError, blocking};
 
 impl Registry {
-    /// Runs a repository's setup and check on its target branch.
+    /// Runs a repository's setup and check on its target branch. Returns its id too.
     ///
     /// # Errors
     /// If this machine lacks the repository, or cannot start the commands.
     #[boxed]
-    pub async fn try_commands(&self, name: &str, may_reuse: bool) -> Result<Baseline, ApiError> {
+    pub async fn try_commands(
+        &self,
+        name: &str,
+        may_reuse: bool,
+    ) -> Result<(RepoId, Baseline), ApiError> {
         let entry = self.current_entry(name).await?;
         self.replicas.owner_clone(&entry.id).await?;
         self.environments.forget_unreachable(&entry.id);
         self.checks.forget_results(&entry.id);
         self.containers.forget_lookup().await;
-        Ok(self.checks.baseline(&entry.id, may_reuse).await?)
+        let found = self.checks.baseline(&entry.id, may_reuse).await?;
+        Ok((entry.id, found))
     }
 
     /// Adds to this machine's rules for a repository.

@@ -65,7 +65,7 @@ pub(super) fn run() -> io::Result<u8> {
     let service = inside.service.split_first().map(|(program, arguments)| {
         let mut service = Command::new(program);
         service.envs(&inside.variables);
-        service.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        service.args(arguments).stdin(Stdio::null()).stdout(Stdio::null());
         service.spawn()
     });
     let service = service.transpose()?;

@@ -13,11 +13,16 @@ use std::thread;
 
 use super::client::Request;
 use super::{ARGUMENT, FAILED, exit_code, proxy, serve_each, watch};
+use crate::error_line;
 use crate::runs::environment::ENV_RUN;
 use crate::sandbox::plan::{FAILURE_FILE, HELPER, PLAN_FILE, PROXY_FILE, Plan, SERVER_FILE};
 
 /// The error if the server ends before the program.
 const DIED: &str = "the sandbox has died: a command may have killed it, or memory ran out";
+/// The lowest exit code that stands for a signal.
+const KILLED: u8 = 128;
+/// The number of bytes that are kept of the server's errors.
+const ERRORS_BYTES_MAX: u64 = 16 * 1024;
 
 pub(super) fn run(folder: &Path, program: &[String]) -> io::Result<u8> {
     supervise(folder, program).inspect_err(|error| {
@@ -50,8 +55,26 @@ fn supervise(folder: &Path, program: &[String]) -> io::Result<u8> {
     let (ended, first) = mpsc::channel();
     let died = ended.clone();
     thread::spawn(move || ended.send(agent.wait().map(exit_code)));
-    thread::spawn(move || died.send(server.wait().and(Err(io::Error::other(DIED)))));
+    thread::spawn(move || died.send(Err(wait_for_death(server))));
     first.recv().map_err(io::Error::other)?
+}
+
+/// Waits until the server has ended, and returns the reason. It ends with the driver's service,
+/// whose errors are its own.
+fn wait_for_death(mut server: Child) -> io::Error {
+    let mut start = Vec::new();
+    if let Some(mut errors) = server.stderr.take() {
+        // Without the errors, the reason is only less exact.
+        (&mut errors).take(ERRORS_BYTES_MAX).read_to_end(&mut start).ok();
+        io::copy(&mut errors, &mut io::sink()).ok();
+    }
+    let has_exited = server.wait().is_ok_and(|status| exit_code(status) < KILLED);
+    match error_line::of(&String::from_utf8_lossy(&start)) {
+        line if has_exited && !line.is_empty() => {
+            io::Error::other(format!("the agent's server in the sandbox has failed: {line:.300}"))
+        }
+        _ => io::Error::other(DIED),
+    }
 }
 
 /// Starts the sandbox of commands, and waits until its server has probed the confinement.
