@@ -2,10 +2,10 @@
 //!
 //! The commands come from the settings or from the head, never from the commit under test, though
 //! a task can change the scripts that they run. `commands` resolves them, and `baseline` tries them
-//! on the head. `runner` finds the cause of a failure, with `faults` and its `memory`, and `pauses`
-//! keeps work away from a machine that is the cause. `pool` bounds the workspaces, and `workspace`
-//! works in one of them. `red_bases` resumes tasks once a failing head passes again.
-//! A baseline is the result of a `trial`, and `hidden` names what that has missed in the sandbox.
+//! on the head, in a `trial` of which `hidden` names what it has missed. `runner` finds the cause
+//! of a failure, with `faults`, `other_workers` and its `memory`, and `pauses` keeps work away from
+//! a machine that is the cause. `pool` bounds the workspaces, and `workspace` works in one of them.
+//! `red_bases` resumes tasks once a failing head passes again.
 
 mod baseline;
 mod commands;
@@ -13,6 +13,7 @@ mod faults;
 mod hidden;
 mod leftovers;
 mod memory;
+mod other_workers;
 mod pauses;
 mod pool;
 mod red_bases;
@@ -162,7 +163,7 @@ impl Checks {
         runner.passes_on_head().boxed().await
     }
 
-    /// Returns the hosts and ports that the sandbox has refused to this machine's check of a commit.
+    /// Returns the hosts and ports that were refused to this machine's check of a commit.
     pub fn refused_in_check(&self, repo: &RepoId, commit: &CommitId) -> BTreeSet<String> {
         self.memory(repo, |it| it.refused(commit))
     }

@@ -172,7 +172,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         added.repository = send(&node, &accepted, out).await?.repository;
     }
     Box::pin(offer_host_checks(&node, &request, &mut added.repository, out)).await?;
-    warn_of_missing_submodules(Path::new(&request.folder), out);
+    warn_of_incomplete_clone(Path::new(&request.folder), out);
     Box::pin(warn_of_acp_agent_in_container(&added.repository, caller, out)).await;
     if out.is_json() {
         out.value(&added);
@@ -317,9 +317,18 @@ pub(crate) fn absolute(folder: &Path) -> Result<String, Failure> {
     })
 }
 
-/// Warns if a clone has submodules that are not checked out: workspaces copy them from the clone.
-pub(super) fn warn_of_missing_submodules(folder: &Path, out: &mut Out) {
+/// Warns if a clone lacks submodules or files of `.worktreeinclude`: workspaces copy them from it.
+pub(super) fn warn_of_incomplete_clone(folder: &Path, out: &mut Out) {
     let Ok(clone) = OwnerClone::open(folder) else { return };
+    let missing = clone.missing_included_files();
+    if !missing.is_empty() {
+        out.warning(&format!(
+            "tasks on this machine will lack these files of .worktreeinclude: {}. Copy them \
+             into {}",
+            revealed(&missing.join(", ")),
+            clone.root().display()
+        ));
+    }
     let missing = missing_submodules(clone.root());
     if !missing.is_empty() {
         out.warning(&format!(

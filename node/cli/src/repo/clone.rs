@@ -58,7 +58,7 @@ pub(super) async fn run(
             ));
         })?
     };
-    add::warn_of_missing_submodules(Path::new(&folder), out);
+    add::warn_of_incomplete_clone(Path::new(&folder), out);
     if out.is_json() {
         out.value(&added);
         return Ok(());

@@ -52,6 +52,12 @@ impl Checks {
         let found = Box::pin(trial.run()).await;
         trial.workspace.delete().await?;
         let mut found = found?;
+        // A cause that the trial has found pauses the worker already, and names its fix.
+        let has_cause = found.missing_tool.is_some() || !found.missing_rules.is_empty();
+        if let Some(failed) = found.result.as_ref().filter(|it| !it.passed && !has_cause) {
+            let ask = self.pause_if_others_pass(repo, &target, &commands, &failed.output);
+            found.passes_on = Box::pin(ask).await;
+        }
         let hooks = trial.workspace.hooks_fingerprint().await?;
         self.memory(repo, |it| it.tried_hooks = Some(hooks));
         let baseline = Some(([commands.setup.clone(), commands.check.clone()], found.clone()));

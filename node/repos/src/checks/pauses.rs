@@ -26,13 +26,15 @@ pub(super) enum Cause {
     /// The setup fails on the head, and a task has not fixed it. The command itself may be wrong,
     /// and then every further task would pay an agent in vain.
     BrokenSetup,
+    /// The head fails on this machine, and passes on another.
+    PassesElsewhere,
 }
 
 /// A pause of this machine's work on one repository.
 #[derive(Debug, Clone)]
 pub(super) struct Pause {
-    cause: Cause,
-    why: String,
+    pub(super) cause: Cause,
+    pub(super) why: String,
     since: Instant,
     /// The target as it was last tried. A new head or new settings are tried at once.
     target: Target,
@@ -115,9 +117,9 @@ impl Checks {
     /// Tries the commands on the head if that is due, and returns whether the pause lasts.
     async fn still_fails(&self, repo: &RepoId, pause: &Pause) -> Result<bool, RepoError> {
         let target = target_of(&self.context.cluster, repo, Some(pause.target.branch.as_str()))?;
-        if target.head.commit != pause.target.head.commit
-            || target.settings != pause.target.settings
-        {
+        let has_changed = target.head.commit != pause.target.head.commit
+            || target.settings != pause.target.settings;
+        if has_changed {
             if pause.cause == Cause::BrokenSetup {
                 return Ok(false);
             }
@@ -130,13 +132,16 @@ impl Checks {
         });
         let slot = self.pool(repo).for_task().await;
         let mut runner = self.runner(repo, &target, &slot, None).await?;
-        if !matches!(pause.cause, Cause::Machine { is_in_setup: false }) {
+        if !matches!(pause.cause, Cause::Machine { is_in_setup: false } | Cause::PassesElsewhere) {
             runner.commands.check = None;
         }
         let ran = runner.run(&target.head.commit, Mode::Alone).boxed().await?;
         Ok(match pause.cause {
             Cause::Machine { .. } => runner.machine_fault(&ran)?.is_some(),
-            Cause::BrokenSetup => !ran.passed(),
+            Cause::PassesElsewhere if has_changed && !ran.passed() => {
+                self.worker_that_passes(repo, &target, &runner.commands).await.is_some()
+            }
+            Cause::BrokenSetup | Cause::PassesElsewhere => !ran.passed(),
         })
     }
 

@@ -3,7 +3,8 @@
 //! 1. The check runs again, alone on this machine. If it passes, the failure was a flake.
 //! 2. If the failure suggests a fault of this machine, and the head shows one too, the machine
 //!    pauses, and the check has no result.
-//! 3. The check runs on the base. If it fails there too, even with new caches, the base is red.
+//! 3. The check runs on the base. If it fails there too, even with new caches, the base is red,
+//!    unless it passes on another worker. This machine then pauses, as in step 2.
 
 use std::path::Path;
 
@@ -101,8 +102,14 @@ impl Runner<'_> {
         if on_base.passed() && !self.commands.is_failed_setup(&last) {
             return Ok(last);
         }
+        let failure = on_base.output.clone();
         if on_base.passed() || self.repair(on_base).boxed().await?.passed() {
             return self.run_again(failed).await;
+        }
+        if *base == self.target.head.commit {
+            let (checks, repo) = (self.checks, self.repo);
+            checks.pause_if_others_pass(repo, self.target, &self.commands, &failure).boxed().await;
+            checks.require_same_results(repo)?;
         }
         if self.commands.is_failed_setup(&last)
             && let Some(why) = self.checks.pause_if_setup_is_broken(self.repo).await?

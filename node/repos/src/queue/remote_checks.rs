@@ -1,4 +1,4 @@
-//! Runs checks for the merger of a queue, which is another machine.
+//! Runs checks for another machine: the merger of a queue, or a worker on which the head fails.
 
 use std::time::Duration;
 
@@ -55,8 +55,12 @@ impl MergeQueue {
     ) -> Result<Option<Check>, RepoError> {
         let CheckRequest { repo, branch, head, commit } = request;
         let (cluster, job) = (&self.context.cluster, Job { repo: repo.clone(), branch });
+        // This machine runs the head in any case, so any worker may ask for that.
+        let is_head = commit == head;
         let is_allowed = read_confirmed(cluster, |view| {
-            Ok(job.is_merger(view, from)? && repos::workers(view, &repo)?.contains(&cluster.node()))
+            let workers = repos::workers(view, &repo)?;
+            let may_ask = job.is_merger(view, from)? || (is_head && workers.contains(&from));
+            Ok(may_ask && workers.contains(&cluster.node()))
         });
         if !is_allowed.await? {
             let why = "only the queue's merger may ask for a check, and only a worker runs it";
@@ -68,14 +72,17 @@ impl MergeQueue {
                 || consent::trusts(view, cluster.node(), from)?;
             Ok((job.tasks(view)?.iter().map(|task| task.id).collect::<Vec<_>>(), is_trusted))
         })?;
-        if !is_trusted && !self.checks.gate.is_confined(&repo) {
+        if !is_head && !is_trusted && !self.checks.gate.is_confined(&repo) {
             return Err(RepoError::Unavailable("it does not trust the merger".to_owned()));
         }
         // The commands come from this machine's log, never from the request.
         let target = job.target(cluster)?;
         self.checks.gate.admit(&repo, &target)?;
-        self.replicas.fetch(&repo, &[target.head.commit.clone(), commit.clone()], &[from]).await?;
-        if target.head.commit != head || !self.checks.is_ancestor(&repo, &head, &commit).await? {
+        if target.head.commit != head {
+            return Err(outdated());
+        }
+        self.replicas.fetch(&repo, &[head.clone(), commit.clone()], &[from]).await?;
+        if !self.checks.is_ancestor(&repo, &head, &commit).await? {
             return Err(outdated());
         }
         if let Some(problem) = self.checks.setup_problem(&repo).await {
@@ -83,7 +90,7 @@ impl MergeQueue {
         }
         let slot = tokio::time::timeout(SLOT_TIMEOUT, self.checks.queue_slot(&repo)).await;
         let slot = slot.map_err(|_elapsed| RepoError::Unavailable("it is busy".to_owned()))?;
-        let slot = slot.with_tasks(tasks);
+        let slot = slot.with_tasks(if is_head { Vec::new() } else { tasks });
         let check = self.checks.once(&repo, &target, &slot, &commit, None).boxed().await?;
         if check.as_ref().is_some_and(|check| check.exit_code == Some(NOT_FOUND)) {
             return Err(RepoError::Unavailable("it may lack a program of the check".to_owned()));

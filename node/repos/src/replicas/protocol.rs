@@ -30,7 +30,8 @@ pub(super) enum Opening {
     Check(CheckRequest),
 }
 
-/// A merger's request that another worker check a commit. State version 15.
+/// A request that another worker check a commit: any for a merger, and the head for other workers.
+/// State version 15.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct CheckRequest {
     pub(crate) repo: RepoId,

@@ -10,11 +10,32 @@ use nexus_ids::CommitId;
 
 use super::private_git::{PrivateGit, Record};
 use super::{Workspace, removal};
+use crate::repos::OwnerClone;
 
 /// The file with the patterns, in the syntax of `.gitignore`.
 const PATTERNS: &str = ".worktreeinclude";
 /// The size limit of that file.
 const PATTERNS_BYTES_MAX: u64 = 1 << 20;
+/// The number of its lines whose files are looked for.
+const NAMED_MAX: usize = 20;
+
+impl OwnerClone {
+    /// Returns the lines of the clone's `.worktreeinclude` that name one path, which it lacks.
+    pub fn missing_included_files(&self) -> Vec<String> {
+        let list = files::read(&self.root().join(PATTERNS), PATTERNS_BYTES_MAX).unwrap_or_default();
+        let list = String::from_utf8_lossy(&list);
+        let lines = list.trim_start_matches('\u{feff}').lines().map(str::trim);
+        let names = lines.filter(|it| !it.is_empty() && !it.contains(['#', '!', '*', '?', '[']));
+        let git = Git::unconfined(self.root());
+        // A name without a slash matches in any folder.
+        let is_missing = |name: &&str| {
+            let list = ["ls-files", "-z", "--others", "--ignored", "--exclude", name];
+            !files::exists(&self.root().join(name.trim_start_matches('/')))
+                && git.paths(&list).is_ok_and(|found| found.is_empty())
+        };
+        names.take(NAMED_MAX).filter(is_missing).map(str::to_owned).collect()
+    }
+}
 
 impl Workspace {
     /// Copies the files, and deletes earlier copies that the owner has since removed. Returns a

@@ -42,7 +42,8 @@ impl RepositoryTasks {
             }
             return Ok(());
         }
-        self.setup_executor(attempt, repo).await.map(drop)
+        self.setup_executor(attempt, repo).await?;
+        Ok(self.repos.checks.require_same_results(repo)?)
     }
 
     async fn setup_executor(

@@ -29,8 +29,11 @@ impl RepositoryTasks {
         }
         if !has_failed.load(Ordering::Relaxed) {
             let base = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
-            let check = self.check(attempt, repo, [&base, &base]).await?;
-            if check.is_none_or(|check| check.passed()) {
+            let check = self.check(attempt, repo, [&base, &base]).await;
+            // If the base passes on another worker, the submodule is the likely difference.
+            let fails_only_here = matches!(check, Err(TaskError::Transient(_)))
+                && self.repos.checks.require_same_results(repo).is_err();
+            if !fails_only_here && check?.is_none_or(|check| check.passed()) {
                 return Ok(());
             }
             has_failed.store(true, Ordering::Relaxed);
