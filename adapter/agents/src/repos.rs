@@ -4,6 +4,7 @@
 //! Agents and checks work in a [`Workspace`], with the settings of the [`OwnerClone`].
 //! Commits are lower-case hexadecimal strings. Functions block unless they are `async`.
 
+mod clone_facts;
 mod lfs_objects;
 mod owner_clone;
 mod project_file;
@@ -13,6 +14,7 @@ pub mod session;
 mod workspace;
 
 pub use crate::runs::command::{CommandOutput, run_command};
+pub use clone_facts::CloneFacts;
 pub use owner_clone::{OwnerClone, PushOutcome};
 pub use project_file::ProjectFile;
 pub use replica::{

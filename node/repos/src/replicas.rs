@@ -3,11 +3,12 @@
 //! A transfer is one stream between two nodes (`channel`). The opening node asks the other to send
 //! commits, to take a copy, or to send a diff (`protocol`). `server` answers by the rules in
 //! `access`, and [`Peers`] chooses whom to ask. `sync` keeps the replicas up to date with the log,
-//! whose refs `plan` reads.
+//! whose refs `plan` reads, and `clone_facts` fetches the tags of other clones.
 
 mod access;
 mod channel;
 mod check_requests;
+mod clone_facts;
 mod diffs;
 mod failures;
 mod plan;

@@ -47,6 +47,7 @@ impl Checks {
         if let Some(known) = commands.current_baseline_in(&before).filter(|_| may_reuse) {
             return Ok(known.clone());
         }
+        Box::pin(self.replicas.fetch_clone_facts(repo)).await;
         let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
         let trial = Trial { checks: self, repo, head, admission, commands: &commands, workspace };
         let found = Box::pin(trial.run()).await;

@@ -62,6 +62,9 @@ pub(super) fn check(
         {
             return allow(false, "it serves this repository only to machines that offer it");
         }
+        Request::CloneFacts { .. } => {
+            return allow(access == Access::Sessions, "it sends its tags only to workers");
+        }
         Request::Copy { .. } => {
             // The sender stops asking once it has applied the removal.
             let removed = || RepoError::Unavailable("it does not hold this repository".to_owned());

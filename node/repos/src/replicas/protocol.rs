@@ -60,6 +60,8 @@ pub(super) enum Request {
     },
     /// Asks for a file of a commit. The answer is an empty message, and then the contents.
     File { repo: RepoId, commit: CommitId, path: String },
+    /// Asks for the tags and the origin of the other machine's clone. The answer is their data.
+    CloneFacts { repo: RepoId },
 }
 
 impl Request {
@@ -67,7 +69,8 @@ impl Request {
         let (Self::Fetch { repo, .. }
         | Self::Copy { repo, .. }
         | Self::Diff { repo, .. }
-        | Self::File { repo, .. }) = self;
+        | Self::File { repo, .. }
+        | Self::CloneFacts { repo }) = self;
         repo
     }
 }

@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use nexus_agents::GitError;
 use nexus_agents::repos::{Replica, Wanted};
 use nexus_domain::{CommitId, NodeId, RepoId};
 use nexus_raft::StreamHandler;
@@ -52,6 +53,7 @@ enum Work {
     Receive(Wanted),
     Diff { base: CommitId, commit: CommitId, approved: Option<[CommitId; 2]> },
     File { commit: CommitId, path: String },
+    Data(Vec<u8>),
 }
 
 impl Replicas {
@@ -94,6 +96,11 @@ impl Replicas {
             Request::File { repo, commit, path } => {
                 (self.existing(&repo)?, Work::File { commit, path }, None)
             }
+            Request::CloneFacts { repo } => {
+                let replica = self.existing(&repo)?;
+                let facts = self.own_clone_facts(&repo, &replica).await?;
+                (replica, Work::Data(facts), None)
+            }
             Request::Copy { repo, commits } => {
                 receiving = Some(self.locks(&repo).receiving.read_owned().await);
                 let replica = self.open(&repo).await?;
@@ -133,6 +140,9 @@ impl Work {
                 protocol::send_commits(replica, channel, &wanted)
             }
             Self::Receive(wanted) => protocol::receive_copy(replica, channel, &wanted),
+            Self::Data(bytes) => channel.write_data(STALL_TIMEOUT, |to| {
+                to.write_all(&bytes).map_err(GitError::Interrupted)
+            }),
             Self::File { commit, path } => {
                 if !replica.has(&commit)? {
                     return Err(RepoError::Unavailable("it does not have the commit".to_owned()));

@@ -45,7 +45,8 @@ impl Replicas {
     /// Keeps the replicas of the repositories that this machine holds up to date. Never returns.
     #[boxed]
     pub async fn run(&self) {
-        futures::future::join(Box::pin(self.follow_held()), self.keep_witness_copies()).await;
+        let (follow, facts) = (Box::pin(self.follow_held()), Box::pin(self.keep_clone_facts()));
+        futures::future::join3(follow, facts, self.keep_witness_copies()).await;
     }
 
     async fn follow_held(&self) {
