@@ -3,15 +3,16 @@
 
 use std::io::Write as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use nexus_rt::{Clock as _, SystemClock};
 use nexus_vendors::VendorRef;
+use nexus_vendors::hooks::{ENV_PROBE, HookProbe};
 use nexus_vendors::install::{self, Problem, ProblemKind, Setup};
 use serde_json::json;
 
-/// Timeout for the MCP server's first answer, about that of real clients.
+/// Timeout for an agent's hooks and for the MCP server's first answer, about that of real clients.
 const ANSWER_TIMEOUT_MILLIS: u64 = 10_000;
 /// Interval for checking the server.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -79,9 +80,31 @@ pub fn client(client: VendorRef, folder: &Path, setup: &Setup) -> Vec<Finding> {
     if plan.steps.is_empty() {
         found.push(Finding::good(format!("{title} is connected to nexus in {}", folder.display())));
         found.push(server(title, setup));
+        found.extend(hooks(client, folder, setup));
     }
     found.extend(client.installer().diagnose(folder, &setup.home).into_iter().map(Finding::from));
     found
+}
+
+/// Has the agent run its hooks, which a setting from any source may turn off. An agent that is
+/// missing, or too old for that, gives no finding.
+fn hooks(client: VendorRef, folder: &Path, setup: &Setup) -> Option<Finding> {
+    let HookProbe { argument, fix } = nexus_vendors::hooks_of(client.kind())?.probe()?;
+    let scratch = tempfile::tempdir().ok()?;
+    let marker = scratch.path().join("fired");
+    let mut agent = Command::new(client.id());
+    agent.arg(argument).current_dir(&scratch).env(ENV_PROBE, &marker);
+    if folder != client.default_home(&setup.home) {
+        agent.env(client.info().home_variable?, folder);
+    }
+    agent.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    let has_ended = wait(&mut agent.spawn().ok()?).is_ok_and(|status| status.success());
+    let title = client.name();
+    if marker.exists() {
+        return Some(Finding::good(format!("{title} runs the hooks of nexus")));
+    }
+    let text = format!("{title} does not run the hooks of nexus, so messages cannot reach it");
+    has_ended.then(|| Finding::bad(text, fix))
 }
 
 /// Starts the MCP server with a minimal environment, as a client does, and initialises it.
@@ -122,17 +145,25 @@ fn first_answer(setup: &Setup) -> std::io::Result<String> {
     if let Some(mut input) = server.stdin.take() {
         writeln!(input, "{hello}")?;
     }
+    wait(&mut server)?;
+    let output = server.wait_with_output()?;
+    Ok(String::from_utf8_lossy(&output.stdout).chars().take(500).collect())
+}
+
+/// Waits for a program, and kills it at the timeout.
+fn wait(child: &mut Child) -> std::io::Result<ExitStatus> {
     let since = SystemClock.boot_millis();
-    while server.try_wait()?.is_none() {
+    loop {
+        if let Some(status) = child.try_wait()? {
+            return Ok(status);
+        }
         if SystemClock.boot_millis().saturating_sub(since) > ANSWER_TIMEOUT_MILLIS {
-            server.kill()?;
-            server.wait()?;
+            child.kill()?;
+            child.wait()?;
             return Err(std::io::ErrorKind::TimedOut.into());
         }
         pause();
     }
-    let output = server.wait_with_output()?;
-    Ok(String::from_utf8_lossy(&output.stdout).chars().take(500).collect())
 }
 
 #[expect(clippy::disallowed_methods, reason = "nothing else runs in this program meanwhile")]

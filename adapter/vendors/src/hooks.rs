@@ -29,6 +29,11 @@ pub trait Hooks: Debug + Sync {
         Host::default()
     }
 
+    /// Returns the way to make the agent run its hooks without a request to its model.
+    fn probe(&self) -> Option<HookProbe> {
+        None
+    }
+
     /// Tells what an event means in the shared format. `event` is its JSON, as the agent wrote it.
     fn translate_event(&self, _: &Environment, _name: &str, _event: &[u8]) -> Translation {
         Translation::Unchanged
@@ -143,6 +148,15 @@ pub enum IdentitySource {
     ParentProcess,
     /// The agent starts an MCP server for each session, with the session's id in this variable.
     Variable(&'static str),
+}
+
+/// A start of an agent that only runs its hooks.
+#[derive(Debug, Clone, Copy)]
+pub struct HookProbe {
+    /// The agent's argument.
+    pub argument: &'static str,
+    /// The fix if no hook of nexus runs.
+    pub fix: &'static str,
 }
 
 /// The environment of a process that an agent started: a hook, or the MCP server.

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{INFO, status};
+use crate::hooks::HookProbe;
 use crate::hooks::{
     CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, Host, IdentitySource, Wake,
 };
@@ -51,6 +52,12 @@ pub(super) struct ClaudeHooks;
 impl Hooks for ClaudeHooks {
     fn info(&self) -> &'static HookInfo {
         &HOOK_INFO
+    }
+
+    fn probe(&self) -> Option<HookProbe> {
+        let fix = "remove disableAllHooks from its settings, or have your administrator change \
+                   allowManagedHooksOnly or strictKnownMarketplaces";
+        Some(HookProbe { argument: "--init-only", fix })
     }
 
     fn host(&self, environment: &Environment) -> Host {
