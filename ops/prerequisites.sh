@@ -21,7 +21,10 @@ has_npm_packages() {
 }
 
 # The real clients, at the versions that the tests were written against.
-readonly CLIENTS=(@anthropic-ai/claude-code@2.1.358 @openai/codex@0.177.3 @devcontainers/cli@0.91.0)
+CLIENTS=(@anthropic-ai/claude-code@2.1.358 @openai/codex@0.177.3 @devcontainers/cli@0.91.0)
+[[ -z "${NEXUS_TEST_NEWEST_AGENTS:-}" ]] \
+  || CLIENTS=(@anthropic-ai/claude-code@latest @openai/codex@latest "${CLIENTS[2]}")
+readonly CLIENTS
 export NEXUS_TEST_CLIENTS="${NEXUS_TEST_CLIENTS:-${XDG_CACHE_HOME:-$HOME/.cache}/nexus/clients}"
 need_clients() {
   has_npm_packages "$NEXUS_TEST_CLIENTS" "${CLIENTS[@]}" && return 0

@@ -4,6 +4,9 @@ on:
   push:
     branches: [main]
   pull_request:
+  # A weekly run with the newest agents notices a vendor's change before users do.
+  schedule:
+    - cron: "17 5 * * 1"
 
 permissions:
   contents: read
@@ -14,6 +17,7 @@ concurrency:
 
 env:
   CARGO_TARGET_DIR: ${{ github.workspace }}/target
+  NEXUS_TEST_NEWEST_AGENTS: ${{ github.event_name == 'schedule' && 'yes' || '' }}
 
 jobs:
   linux:

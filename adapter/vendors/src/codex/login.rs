@@ -77,7 +77,7 @@ impl Login for CodexLogin {
         // With `true`, Codex would renew an expiring token twice.
         let params = json!({"refreshToken": false});
         let read = json!({"id": REFRESH_ID, "method": "account/read", "params": params});
-        (&["-c", "features.plugins=false", "app-server"], format!("{}\n{read}\n", initialize()))
+        (&["--disable", "plugins", "app-server"], format!("{}\n{read}\n", initialize()))
     }
 }
 

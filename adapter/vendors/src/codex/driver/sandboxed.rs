@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_contract::approvals::QUESTION_TOOL;
 use serde_json::{Map, Value, json};
-use toml::de::{DeTable, DeValue};
+use toml::de::DeTable;
 
 use super::approvals::Approvals;
 use super::profile;
@@ -27,7 +27,7 @@ pub(super) const FORBIDDEN: &str = "allowed_sandbox_modes in Codex's managed req
                                     have your administrator allow external-sandbox and \
                                     danger-full-access";
 /// Codex would fetch its plugins at the start, and each task would report a refused host.
-pub(super) const ARGUMENTS: [&str; 2] = ["-c", "features.plugins=false"];
+pub(super) const ARGUMENTS: [&str; 2] = ["--disable", "plugins"];
 /// The id of the environment.
 const ENVIRONMENT: &str = "task";
 /// The name of the MCP server of nexus. The installed one needs the local environment, and an
@@ -62,11 +62,10 @@ fn configured_files(sandbox: &TaskSandbox) -> Vec<PathBuf> {
     let mut pending = Vec::from_iter(table.get_ref().values());
     let mut files = Vec::new();
     while let Some(value) = pending.pop() {
-        match value.get_ref() {
-            DeValue::Table(table) => pending.extend(table.values()),
-            DeValue::Array(items) => pending.extend(items.iter()),
-            other => files.extend(other.as_str().and_then(|it| sandbox.named_file(it))),
-        }
+        let value = value.get_ref();
+        pending.extend(value.as_table().into_iter().flat_map(|table| table.values()));
+        pending.extend(value.as_array().into_iter().flat_map(|items| items.iter()));
+        files.extend(value.as_str().and_then(|text| sandbox.named_file(text)));
     }
     files
 }
