@@ -89,6 +89,7 @@ need_all() {
   command -v git >/dev/null 2>&1 || apt_install git
   command -v curl >/dev/null 2>&1 || apt_install curl
   need_package bubblewrap "the sandbox" command -v bwrap
+  need_package postgresql "a task's database" compgen -G '/usr/lib/postgresql/*/bin/initdb'
   need_package socat "Claude Code's own sandbox" command -v socat
   need_package iproute2 "network namespaces" command -v ip
   need_package wireguard-go "phones over WireGuard" command -v wireguard-go

@@ -1,13 +1,14 @@
 //! The sandbox of a task: bubblewrap with the host's toolchains, and a proxy as its only network.
 //!
 //! ```text
-//! node ─▶ supervisor ─┬─▶ bwrap ─▶ server ─▶ commands     workspace, /tmp, caches; own loopback
-//!         (proxy)     └─▶ bwrap ─▶ agent ─▶ enter ─┘      the same, the login, the host's network
+//! node ─▶ supervisor ─┬─▶ bwrap ─▶ server ─▶ commands     workspace, /tmp, home; own loopback
+//!         (proxy)     └─▶ bwrap ─▶ agent ─▶ enter ─┘      workspace, /tmp, login; host's network
 //! ```
 //!
 //! The node describes both in a `plan`, for one `instance`: `layout` chooses the mounts with
-//! `toolchains` and `downloads`, and `packages` the registries and variables. The `helper` processes, which
-//! are the nexus binary under a hidden argument, carry the plan out. `hosts` has the proxy's rules.
+//! `toolchains` and `downloads`, and `packages` the registries and variables. The `helper`
+//! processes, which are the nexus binary under a hidden argument, carry the plan out. `hosts` has
+//! the proxy's rules, `additions` what a project adds, and `misses` the files that it has lacked.
 //! macOS has no bubblewrap, and uses the agents' `built_in` sandboxes.
 
 mod additions;

@@ -4,6 +4,7 @@
 #![cfg(target_os = "linux")]
 #![expect(clippy::print_stderr, reason = "all of this module is a test")]
 
+mod applications;
 mod built_in_sandbox;
 mod containers;
 mod endings;

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use nexus_tests::command::{self, Output};
 use nexus_tests::process::{Node, text};
+use nexus_tests::scripted::{Clients, Home, Model};
 use serde_json::{Value, json};
 
 use super::{nexus, nexus_command};
@@ -250,4 +251,34 @@ async fn doctor_names_leftovers_of_n2n_nexus() {
     let by_hand = says("wrong", "delete those hooks from the file");
     assert_eq!(finding(&after, "settings.local.json still has hooks"), by_hand);
     assert_eq!(after.stdout.matches("still has").count(), 1, "{after}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_notices_hooks_that_claude_code_does_not_run() {
+    let clients = match Clients::find() {
+        Ok(clients) => clients,
+        Err(why) => return nexus_tests::skip("the real clients", why),
+    };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let home = Home::new(folder.path(), "home");
+    let model = Model::start(folder.path(), "model", &json!([])).await;
+    let mut node = Node::new("desk");
+    node.start(&[]).await;
+    let run = async |arguments: &[&str]| {
+        let mut command = nexus_command(home.path(), arguments);
+        command.arg("--data").arg(node.data()).envs(clients.variables(&home, &model));
+        command::run(command).await
+    };
+    let _installed = run(&["install", "claude"]).await.success();
+    let doctor = ["doctor", "--json"];
+    assert_eq!(finding(&run(&doctor).await, "Claude Code runs the hooks"), says("ok", ""));
+
+    let file = home.path().join(".claude/settings.json");
+    let text = std::fs::read_to_string(&file).unwrap_or_default();
+    let mut settings: Value = serde_json::from_str(&text).unwrap_or_default();
+    settings["disableAllHooks"] = json!(true);
+    std::fs::write(file, settings.to_string()).unwrap();
+    let (grade, fix) = finding(&run(&doctor).await, "does not run the hooks");
+    assert!(grade == "wrong" && fix.contains("disableAllHooks"), "{fix}");
+    assert_eq!(model.requests(), Vec::<Value>::new());
 }

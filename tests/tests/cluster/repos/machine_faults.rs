@@ -1,6 +1,8 @@
 //! A fault of the worker's machine, or a flaky check, costs a task none of its tries.
 
-use nexus_tests::repos::{write_file, write_script};
+use nexus_tests::process::TIMEOUT;
+use nexus_tests::repos::{Machine, PROJECT, write_file, write_script};
+use nexus_tests::wait;
 
 use super::{ADD_CART, DESK, LAP, assert_has, assert_no_failure, team_with_clones};
 
@@ -71,4 +73,83 @@ async fn held_tasks_resume_on_the_same_head_after_an_unrecognized_outage() {
         assert_no_failure(&team.wait_for_stage(id, "review").await);
         assert_eq!(team.agent.turns(id).len(), 2);
     }
+}
+
+/// Waits until the Inbox has these words once, or not at all, and returns it.
+async fn wait_for_inbox(machine: &Machine, words: &str, is_there: bool) -> String {
+    wait::until(words, TIMEOUT, async || {
+        tokio::time::sleep(std::time::Duration::from_millis(300)).await;
+        let inbox = machine.nexus(&["inbox"]).await;
+        if inbox.matches(words).count() == usize::from(is_there) { Ok(inbox) } else { Err(inbox) }
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn broken_agent_pauses_its_worker_and_the_other_does_all_tasks() {
+    let team = team_with_clones(&[]).await;
+    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    for machine in [desk, lap] {
+        machine.add_repository(&[]).await;
+    }
+    let program = lap.home().join("bin/claude");
+    let sound = std::fs::read_to_string(&program).unwrap();
+    let error = "Error: Missing optional dependency";
+    std::fs::remove_file(&program).unwrap();
+    write_script(&program, &format!("#!/bin/sh\nprintf '{error}\\n\\nNode.js v20\\n' >&2; exit 1"));
+    let mut ids = vec![team.add_task("Pinned", ADD_CART, &["--on", "lap"]).await];
+    for number in 0..3 {
+        ids.push(team.add_task(&format!("Cart {number}"), ADD_CART, &[]).await);
+    }
+    for id in &ids[1..] {
+        assert_no_failure(&team.wait_for_stage(id, "review").await);
+    }
+    assert_has(&wait_for_inbox(desk, "claude does not start", true).await, error);
+    let trial = lap.try_nexus(&["repo", "check", PROJECT]).await;
+    assert!(trial.code() == 1 && trial.stdout.contains(error), "{trial}");
+
+    write_script(&program, &sound);
+    assert_no_failure(&team.wait_for_stage(&ids[0], "review").await);
+    wait_for_inbox(desk, "does not start", false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn worker_whose_clone_lacks_a_file_pauses_and_its_task_moves() {
+    let team = team_with_clones(&[(".gitignore", ".env\n"), (".worktreeinclude", ".env\n")]).await;
+    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    write_file(&desk.clone_folder().join(".env"), "PORT=1\n");
+    desk.add_repository(&["--check", "grep PORT .env"]).await;
+    let added = lap.try_nexus(&["repo", "add", PROJECT, "--sandbox=false"]).await.success();
+    assert_has(&added.stderr, "will lack these files of .worktreeinclude: .env");
+    // Each worker gets one of the tasks.
+    let script = format!("{ADD_CART}; await both");
+    let ids = [team.add_task("One", &script, &[]).await, team.add_task("Two", &script, &[]).await];
+    for id in &ids {
+        team.agent.wait_for_turn(id, 1).await;
+    }
+    team.agent.signal("both");
+    for id in &ids {
+        let task = team.wait_for_stage(id, "review").await;
+        assert_no_failure(&task);
+        assert!(task.steps("check failed").is_empty(), "{task}");
+    }
+    let inbox = wait_for_inbox(desk, "passes the check on desk", true).await;
+    assert!(inbox.contains("lap") && inbox.contains(".env"), "{inbox}");
+
+    write_file(&lap.clone_folder().join(".env"), "PORT=1\n");
+    wait_for_inbox(desk, "passes the check on desk", false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn worker_gets_the_tags_that_its_clone_lacks() {
+    let team = team_with_clones(&[]).await;
+    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    desk.git(&["tag", "-am", "First", "v1.0"]).await;
+    desk.git(&["tag", "light"]).await;
+    desk.add_repository(&["--max-agents=0", "--check", "git describe; git tag"]).await;
+    desk.commit("A private commit", &[("diary", "")]).await;
+    desk.git(&["tag", "private"]).await;
+    lap.add_repository(&[]).await;
+    let found = lap.try_nexus(&["repo", "check", PROJECT, "--json"]).await.json();
+    assert_eq!(found["result"]["output"], "v1.0\nlight\nv1.0\n", "{found}");
 }

@@ -1,5 +1,8 @@
 //! The sandbox of setup and check, as `nexus repo check` shows it.
 
+mod services;
+mod trial;
+
 use std::os::unix::fs::symlink;
 use std::process::Command;
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use nexus_tests::command::Running;
 use nexus_tests::process::{TIMEOUT, text};
-use nexus_tests::repos::{Machine, NAMES, Task, write_file, write_script};
+use nexus_tests::repos::{Machine, NAMES, PROJECT, Task, write_file, write_script};
 use nexus_tests::wait;
 use nexus_tests::web::Session;
 use serde_json::{Value, json};
@@ -279,7 +279,7 @@ async fn damaged_cache_is_not_blamed_on_the_task_whose_check_it_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn commit_hook_is_confined_and_its_refused_host_reaches_a_person() {
+async fn commit_hook_is_confined_and_its_refused_host_costs_no_turn() {
     let script = |it: Program, _: &_| json!([it.shell("touch a"), {"text": "Done."}]);
     let Some(real) = start(script).await else { return };
     let lap = &real.team.machines[LAP];
@@ -287,9 +287,9 @@ async fn commit_hook_is_confined_and_its_refused_host_reaches_a_person() {
     write_script(&lap.clone_folder().join(".git/hooks/pre-commit"), hook);
     real.add_worker(LAP, &[]).await;
     let id = real.team.add_plain_task("Write", &[]).await;
-    let task =
-        real.team.wait_for(&id, "a person", |task| !task.steps("escalated").is_empty()).await;
-    assert!(task.0.to_string().contains("--allow-host hooks.shop.test"), "{task}");
+    let flag = "--allow-host hooks.shop.test";
+    real.team.wait_for(&id, flag, |task| task.waiting().contains(flag)).await;
+    assert!(real.models[LAP].requests().is_empty());
     assert!(!lap.home().join("out").exists());
 }
 
@@ -305,4 +305,20 @@ async fn key_helper_gives_its_key_to_claude_code_but_not_to_commands() {
     let id = real.team.add_plain_task("Write", &[]).await;
     assert!(!real.wait_for_review(&id, "Done.").await.0.to_string().contains("PRIVATE-MARK"));
     assert_eq!(real.models[DESK].requests().pop().unwrap()["key"], "Bearer PRIVATE-MARK");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hook_that_fails_without_the_task_too_costs_no_try() {
+    let script = |it: Program, _: &_| json!([it.shell("touch a"), {"text": "Done."}]);
+    let Some(real) = start(script).await else { return };
+    let lap = &real.team.machines[LAP];
+    real.add_worker(LAP, &[]).await;
+    lap.nexus(&["repo", "check", PROJECT]).await;
+    let hook = lap.clone_folder().join(".git/hooks/pre-commit");
+    write_script(&hook, "#!/bin/sh\necho no licence in $PWD at $(date +%N); exit 1");
+    let id = real.team.add_plain_task("Write", &[]).await;
+    real.team.wait_for(&id, "the pause", |it| it.waiting().contains("without any task")).await;
+    std::fs::remove_file(hook).unwrap();
+    lap.nexus(&["repo", "check", PROJECT]).await;
+    assert!(real.wait_for_review(&id, "Done.").await.steps("returned").is_empty());
 }

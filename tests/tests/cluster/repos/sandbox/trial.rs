@@ -1,0 +1,151 @@
+//! The trial names what a workspace lacks, and does not take a check's pass on trust.
+
+use std::net::TcpListener;
+use std::os::unix::fs::symlink;
+
+use nexus_tests::process::text;
+use nexus_tests::repos::{Link, PROJECT, Team, TeamSetup, write_file, write_script};
+use serde_json::{Value, json};
+
+use super::{output_of, try_check, wait_for_inbox};
+use crate::repos::{DESK, assert_has};
+
+const TEST: &str = "import unittest, shop\nclass Cart(unittest.TestCase):\n    \
+    def test_sum(self): assert shop.ONE == 1\n    \
+    @unittest.skip('later')\n    def test_tax(self): pass\n";
+const PYTHON: &str = "/usr/bin/python3";
+
+pub(super) async fn pair_with(files: &[(&str, &str)]) -> Team {
+    let team = TeamSetup::new(Link::Loopback).start_pair().await;
+    team.create_project(files).await;
+    team
+}
+
+/// Returns the findings of a trial as `kind name`, with `~` for the desk's home.
+fn hidden(team: &Team, found: &Value) -> Vec<String> {
+    let home = team.machines[DESK].home().display().to_string();
+    let all = found["hidden"].as_array().into_iter().flatten();
+    all.map(|it| format!("{} {}", text(&it["kind"]), text(&it["name"]).replace(&home, "~")))
+        .collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_that_cannot_fail_or_runs_no_test_is_flagged_in_each_review() {
+    let team = pair_with(&[("shop.py", "ONE = 1\n"), ("test_shop.py", TEST)]).await;
+    let desk = &team.machines[DESK];
+    let found = try_check(desk, &format!("{PYTHON} -m unittest"), &[]).await;
+    assert_eq!(found["failsOnBrokenSources"], true, "{found}");
+    assert_eq!(found["result"]["tests"], json!({"ran": 1, "skipped": 1}));
+
+    let built = ["--setup", "cp *.py /var/tmp"];
+    let found = try_check(desk, &format!("{PYTHON} /var/tmp/shop.py"), &built).await;
+    assert_eq!(found["failsOnBrokenSources"], true, "{found}");
+
+    let empty = "echo 'Ran 0 tests in 0.000s'; echo; echo OK";
+    desk.add_repository(&["--max-agents=1", "--setup=", "--check", empty]).await;
+    let shown = desk.try_nexus(&["repo", "check", PROJECT]).await.success();
+    assert_has(&shown.stdout, "(0 tests ran, 0 skipped)");
+    assert_has(&shown.stderr, "also passes if the sources are broken");
+    let id = team.add_task("Break the shop", "echo '(' > shop.py", &[]).await;
+    let warnings = team.wait_for_stage(&id, "review").await.code()["warnings"].to_string();
+    assert_has(&warnings, "also passes if the sources are broken");
+    assert_has(&warnings, "The check ran no test.");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_never_tests_the_clone_of_the_owner() {
+    let team = pair_with(&[("src/shop.py", "ONE = 1\n"), ("test_shop.py", TEST)]).await;
+    let desk = &team.machines[DESK];
+    let clone = desk.clone_folder().display().to_string();
+    // An editable install puts the clone on Python's path in the same way.
+    let check = format!("PYTHONPATH={clone}/src {PYTHON} -B -m unittest");
+    for options in [&[][..], &["--allow-path", &clone], &["--host-checks"]] {
+        let found = try_check(desk, &check, options).await;
+        assert_eq!(found["result"]["passed"], false, "{options:?}: {found}");
+        assert!(hidden(&team, &found)[0].starts_with("clone ~/shop"), "{found}");
+    }
+    assert_has(&desk.try_nexus(&["repo", "check", PROJECT]).await.stdout, "pip install -e");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn passed_check_names_the_ports_and_files_that_it_has_missed() {
+    let team = pair_with(&[(".gitignore", ".env\n")]).await;
+    let desk = &team.machines[DESK];
+    let servers = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let [database, own] = servers.each_ref().map(|it| it.local_addr().unwrap().port());
+    for file in ["fixtures/a/prices.csv", "shop/.env", ".ssh/id", ".bashrc"] {
+        write_file(&desk.home().join(file), "");
+    }
+    let ports = format!(
+        "import socket; [socket.socket().connect_ex(('127.0.0.1', it)) for it in ({database}, \
+         {own}, 1)]; socket.socket().bind(('', {own}))"
+    );
+    let check = format!(
+        "{PYTHON} -c \"{ports}\"; cat ~/fixtures/a/prices.csv .env ~/.ssh/id ~/.bashrc ~/none \
+         2>/dev/null; true"
+    );
+    let found = try_check(desk, &check, &[]).await;
+    let port = format!("port localhost:{database}");
+    assert_eq!(hidden(&team, &found), [&port, "ignored_file .env", "path ~/fixtures/a"], "{found}");
+    assert_eq!(found["missingRules"], json!([]));
+    let shown = desk.nexus(&["repo", "check", PROJECT]).await;
+    assert_has(&shown, &format!("`nexus repo add --allow-host localhost:{database}` lets every"));
+    assert_has(&shown, ">> .worktreeinclude");
+
+    let fixtures = desk.home().join("fixtures").display().to_string();
+    write_file(&desk.clone_folder().join(".worktreeinclude"), "/.env\n");
+    let found = try_check(desk, &check, &["--allow-path", &fixtures]).await;
+    assert_eq!(hidden(&team, &found), [port]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn home_lasts_from_the_setup_to_the_check_and_no_longer() {
+    let team = pair_with(&[]).await;
+    let desk = &team.machines[DESK];
+    write_file(&desk.home().join(".cache/ms-playwright/chromium-1/chrome"), "browser\n");
+    // The link would lead the mount point of cargo's downloads out of the home.
+    let setup = "! ls ~/env ~/.cache/pypoetry/virtualenvs /var/tmp/env 2>/dev/null | grep . && \
+                 mkdir ~/.cache/pypoetry/virtualenvs && echo kept | tee ~/env /var/tmp/env && \
+                 mv ~/.cargo ~/moved && ln -s /tmp ~/.cargo";
+    let check = "cat ~/env /var/tmp/env ~/.cache/ms-playwright/*/chrome; test ! -L ~/.cargo && \
+                 git init -q /tmp/a && git -C /tmp/a commit -q --allow-empty -m a && \
+                 echo $NEXUS_WORKSPACE $(cat /proc/self/oom_score_adj); test $(nice) -gt 0";
+    for _ in 0..2 {
+        let output = output_of(desk, check, &["--setup", setup]).await;
+        assert_has(&output, "kept\nkept\nbrowser\nnexus_");
+        assert_has(&output, " 1000\n");
+    }
+    let mut search = std::process::Command::new("find");
+    search.arg(desk.node.data()).args(["-name", "virtualenvs"]);
+    assert_eq!(nexus_tests::command::run(search).await.stdout, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hooks_find_the_scripts_beside_them_and_a_broken_one_pauses_the_worker() {
+    let team = pair_with(&[]).await;
+    let desk = &team.machines[DESK];
+    let clone = desk.clone_folder();
+    let hook = "#!/bin/sh\ncd \"$(dirname \"$(readlink -f \"$0\")\")/..\" && scripts/lint.sh\n";
+    write_script(&clone.join(".githooks/pre-commit"), hook);
+    write_script(&clone.join("scripts/lint.sh"), "#!/bin/sh\necho linted; exit 1\n");
+    desk.git(&["add", "."]).await;
+    desk.git(&["commit", "-m", "Add a hook"]).await;
+    let linked = clone.join(".git/hooks/pre-commit");
+    symlink("../../.githooks/pre-commit", &linked).unwrap();
+    assert_has(&text(&try_check(desk, "true", &[]).await["failedHook"]), "linted");
+    desk.git(&["config", "core.hooksPath", ".githooks"]).await;
+    let found = try_check(desk, "true", &[]).await;
+    assert_has(&text(&found["failedHook"]), "linted");
+    // It may refuse only an empty commit.
+    assert!(found["hookStopsTasks"].is_null(), "{found}");
+
+    desk.add_repository(&["--sandbox", "--max-agents=1", "--check-timeout=5s"]).await;
+    for (script, words) in [("shoplint", "shoplint: not found"), ("sleep 600", "may hang")] {
+        write_script(&clone.join(".githooks/pre-commit"), &format!("#!/bin/sh\n{script}\n"));
+        assert_eq!(desk.try_nexus(&["repo", "check", PROJECT]).await.code(), 1);
+        wait_for_inbox(desk, words, 1).await;
+    }
+    write_script(&clone.join(".githooks/pre-commit"), "#!/bin/sh\n");
+    desk.nexus(&["repo", "check", PROJECT]).await;
+    wait_for_inbox(desk, "cannot start tasks", 0).await;
+}
