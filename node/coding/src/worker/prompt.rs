@@ -34,6 +34,9 @@ pub(crate) const OUTCOMES: &str = "Nobody is watching, so decide what you can by
 pub(crate) const SANDBOX: &str = "Your commands run in a sandbox, and need no approval. They can \
     write this folder, /tmp and a private home, open local ports, and reach package registries. \
     The check gets only this folder's files. If you need a host that is refused, ask for it.";
+/// The paragraph for an agent that cannot run the check which judges it.
+pub(crate) const CHECK_OUTSIDE: &str = "The check fails in your sandbox even without your changes, \
+    so nexus runs it outside. Do not change the tests to make them pass here.";
 /// Maximum characters of one of the worker's paragraphs, and of all of them.
 const PARAGRAPH_CHARS_MAX: usize = 4_000;
 const PARAGRAPHS_CHARS_MAX: usize = 16_000;

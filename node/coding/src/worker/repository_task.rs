@@ -133,6 +133,10 @@ impl Policy for RepositoryTasks {
         let is_sandboxed = self.isolation(attempt, repo)? == Isolation::Sandbox
             && self.agents.kind(attempt).is_some_and(nexus_vendors::takes_sandbox);
         paragraphs.extend(is_sandboxed.then(|| prompt::SANDBOX.to_owned()));
+        let trial = self.repos.checks.last_baseline(repo).await.ok().flatten();
+        if is_sandboxed && trial.is_some_and(|trial| trial.failed_in_sandbox.is_some()) {
+            paragraphs.push(prompt::CHECK_OUTSIDE.to_owned());
+        }
         paragraphs.extend(prompt::services(&commands.additions.services).filter(|_| is_sandboxed));
         paragraphs.extend(steps.run(attempt, || self.write_attachments(attempt, repo)).await?);
         paragraphs.extend(continuation(attempt, prepared));
