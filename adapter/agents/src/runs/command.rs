@@ -225,6 +225,19 @@ impl Excerpt {
             self.start.extend(format!("\n[{} bytes omitted]\n", self.bytes_cut).bytes());
         }
         self.start.extend(self.end);
-        String::from_utf8_lossy(&self.start).chars().take(self.bytes_max).collect()
+        let text = without_colours(&String::from_utf8_lossy(&self.start));
+        text.chars().take(self.bytes_max).collect()
     }
+}
+
+/// Removes the sequences that set colours. `NO_COLOR` would prevent them, but it fails the tests of
+/// programs that print in colour.
+fn without_colours(text: &str) -> String {
+    let mut pieces = text.split("\u{1b}[");
+    let mut plain = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let rest = piece.trim_start_matches(|it: char| it.is_ascii_digit() || ";:".contains(it));
+        plain.extend(rest.strip_prefix('m').map_or(["\u{1b}[", piece], |rest| ["", rest]));
+    }
+    plain
 }

@@ -96,7 +96,7 @@ pub(crate) fn of_command(
     // git fails if it has this count without its `GIT_CONFIG_KEY_` variables.
     let mut kept: Vec<_> =
         ours.filter(|(name, _)| is_kept(name, &[], &["GIT_CONFIG_COUNT"])).collect();
-    let added = [("NO_COLOR", "1"), ("CI", "1"), ("GIT_TERMINAL_PROMPT", "0")];
+    let added = [("CI", "1"), ("GIT_TERMINAL_PROMPT", "0")];
     kept.extend(added.map(|(name, value)| (name.into(), value.into())));
     kept
 }
@@ -157,7 +157,7 @@ mod tests {
         let ours = ["PATH", "ANTHROPIC_API_KEY", "NEXUS_TOKEN", "GIT_CONFIG_COUNT"];
         let kept = of_command(ours.into_iter().map(|name| (name.into(), "x".into())));
         let names: Vec<_> = kept.iter().map(|(name, _)| name.to_str().unwrap()).collect();
-        assert_eq!(names, ["PATH", "NO_COLOR", "CI", "GIT_TERMINAL_PROMPT"]);
+        assert_eq!(names, ["PATH", "CI", "GIT_TERMINAL_PROMPT"]);
     }
 
     #[test]

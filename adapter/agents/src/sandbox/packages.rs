@@ -129,7 +129,7 @@ impl Settings {
         for name in ["no_proxy", "NO_PROXY"] {
             set(name, "localhost,127.0.0.1,0.0.0.0,::1");
         }
-        for name in ["CI", "NO_COLOR", "NODE_USE_ENV_PROXY"] {
+        for name in ["CI", "NODE_USE_ENV_PROXY"] {
             set(name, "1");
         }
         set("HOME", &sandbox.home.to_string_lossy());

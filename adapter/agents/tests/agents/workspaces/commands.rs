@@ -104,3 +104,11 @@ async fn every_line_counts_and_shell_constructs_keep_their_meaning() {
         assert_eq!((ran.exit_code, ran.output.as_str()), (Some(code), output), "{command:?}");
     }
 }
+
+#[tokio::test]
+async fn command_may_print_in_colour_and_its_output_is_plain() {
+    let folder = tempfile::tempdir().unwrap();
+    let command = r"printf '\033[1;31mred\033[m 5m \033[2J\033[38:5:1m.\033[3'";
+    let ran = run_command(command, folder.path(), &Executor::HOST, TIMEOUT, 100, None).await;
+    assert_eq!(ran.unwrap().output, "red 5m \u{1b}[2J.\u{1b}[3");
+}
