@@ -66,6 +66,8 @@ const fn test(
     Test { command, markers, spellings, arguments }
 }
 
+/// The marker of a Django project. Flask applications also have a `manage.py`.
+pub(super) const DJANGO: &str = "manage.py:django";
 const CARGO_ARGUMENTS: &str =
     "--workspace --all --exclude= --all-features --features= --no-default-features --all-targets";
 const CMAKE_TEST: &str = "cmake --build .cmake-build && \
@@ -168,8 +170,9 @@ const ECOSYSTEMS: &[Ecosystem] = &[
         markers: &["uv.lock"],
         workspaces: &["pyproject.toml:[tool.uv.workspace]"],
         locks: &["uv.lock"],
-        install: "uv sync --locked",
-        run: "uv run --locked ",
+        // `--locked` fails if the file has an earlier version of the project, or another index.
+        install: "uv sync --frozen",
+        run: "uv run --frozen ",
         ..PYTHON
     },
     Ecosystem {
@@ -206,7 +209,7 @@ const ECOSYSTEMS: &[Ecosystem] = &[
         markers: &[
             "pyproject.toml",
             "setup.py",
-            "manage.py",
+            DJANGO,
             "requirements.txt",
             "requirements-dev.txt",
             "requirements-test.txt",
@@ -309,7 +312,7 @@ pub(super) fn has_test_command(script: &str) -> bool {
     ECOSYSTEMS.iter().any(|row| row.is_tested_by(script))
 }
 
-fn has_marker(folder: &Folder, markers: &[&str]) -> bool {
+pub(super) fn has_marker(folder: &Folder, markers: &[&str]) -> bool {
     markers.iter().any(|marker| match marker.split_once(':') {
         Some((file, text)) => folder.read(file).contains(text) && !is_ignored_lock(folder, file),
         None => folder.has(marker) && !is_ignored_lock(folder, marker),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::documents::{at, fields, items, strings, toml};
-use super::ecosystems::Ecosystem;
+use super::ecosystems::{DJANGO, Ecosystem, has_marker};
 use super::folder::{Folder, file_name, join, parents};
 use super::shell::{mentions, with_arguments};
 use super::workflows::Command;
@@ -15,6 +15,14 @@ const TEST_NAMES: [&[&str]; 2] = [&["test", "tests", "testing"], &["dev", "devel
 /// The paths of requirements files, with `*` for one of those names.
 const REQUIREMENTS: &str = "requirements-*.txt requirements_*.txt *-requirements.txt \
     *_requirements.txt requirements/*.txt */requirements.txt";
+/// The files that can configure pytest.
+const SETTINGS: [&str; 4] = ["pyproject.toml", "setup.cfg", "tox.ini", "pytest.ini"];
+/// Texts in those files, each with the plugin that it needs.
+const PLUGINS: [(&str, &str); 3] = [
+    ("DJANGO_SETTINGS_MODULE", "pytest-django"),
+    ("asyncio_mode", "pytest-asyncio"),
+    ("--cov", "pytest-cov"),
+];
 /// The number of test files that are read.
 const TEST_FILES_MAX: usize = 40;
 /// The number of paths that a test command names.
@@ -27,9 +35,9 @@ pub(super) fn default_test(folder: &Folder) -> Option<String> {
     let listing = folder.listing();
     // A subfolder with a manifest is a part of its own.
     let is_nested = |path: &str| {
-        let names = ["pyproject.toml", "setup.py", "manage.py", "requirements.txt", "Pipfile"];
+        let names = ["pyproject.toml", "setup.py", DJANGO, "requirements.txt", "Pipfile"];
         let mut parents = parents(path).filter(|parent| !mentions(parent, "test tests"));
-        parents.any(|parent| names.iter().any(|it| folder.has(&join(parent, it))))
+        parents.any(|parent| names.iter().any(|it| has_marker(folder, &[&join(parent, it)])))
     };
     let files = listing.files.iter().map(String::as_str).filter(|path| {
         let name = file_name(path);
@@ -38,8 +46,7 @@ pub(super) fn default_test(folder: &Folder) -> Option<String> {
     let files = files.filter(|path| !is_nested(path)).take(TEST_FILES_MAX);
     let files = files.map(|path| (path, folder.read(path)));
     let files = Vec::from_iter(files.filter(|(_, text)| text.contains("def test")));
-    let settings =
-        ["pyproject.toml", "setup.cfg", "tox.ini", "pytest.ini"].map(|it| folder.read(it));
+    let settings = SETTINGS.map(|it| folder.read(it));
     let is_set =
         |texts: &[&str]| texts.iter().any(|it| settings.iter().any(|all| all.contains(it)));
     let is_configured = is_set(&["[tool.pytest", "[tool:pytest]", "[pytest]"])
@@ -53,7 +60,7 @@ pub(super) fn default_test(folder: &Folder) -> Option<String> {
         file_name(path).starts_with("test")
             && parents(path).all(|parent| folder.has(&join(parent, "__init__.py")))
     };
-    if folder.has("manage.py") && !is_configured {
+    if has_marker(folder, &[DJANGO]) && !is_configured {
         let folders = files.iter().map(|(path, _)| parents(path).last().unwrap_or("."));
         let is_named = !files.iter().any(|(path, _)| is_found(path));
         let folders = BTreeSet::from_iter(folders.filter(|_| is_named)).into_iter().take(PATHS_MAX);
@@ -173,10 +180,12 @@ impl<'a> Dependencies<'a> {
         let plugins = named.flat_map(|it| &it.words).filter(|word| word.starts_with("pytest-"));
         packages.extend(plugins.cloned());
         let texts = files.iter().map(|file| self.folder.read(file));
-        let mut listed = texts.chain(self.requirements(true)).chain(packages.clone());
-        if self.needs_pytest && !listed.any(|it| it.lines().any(|it| it.starts_with("pytest"))) {
-            packages.push("pytest".to_owned());
-        }
+        let listed = Vec::from_iter(texts.chain(self.requirements(true)).chain(packages.clone()));
+        let is_listed = |name: &str| listed.join("\n").lines().any(|it| it.starts_with(name));
+        let settings = SETTINGS.map(|it| self.folder.read(it)).concat();
+        let implied = PLUGINS.iter().filter(|(text, _)| settings.contains(text)).map(|it| it.1);
+        let needed = implied.chain(["pytest"]).filter(|it| self.needs_pytest && !is_listed(it));
+        packages.extend(needed.map(str::to_owned));
         packages
             .retain(|it| it.starts_with(char::is_alphanumeric) && !it.contains(char::is_control));
         let mut packages = Vec::from_iter(BTreeSet::from_iter(packages));

@@ -118,7 +118,7 @@ fn pip_installs_the_project_with_its_test_dependencies() {
 
 #[test]
 fn python_checks_find_the_tests() {
-    let (case, manage) = (("tests/test_a.py", CASE), ("manage.py", ""));
+    let (case, manage) = (("tests/test_a.py", CASE), ("manage.py", "import django"));
     let cases: &[(Files<'_>, &str)] = &[
         (&[], "|"),
         (&[case], "&& pip install pytest | python -m pytest"),
@@ -128,6 +128,14 @@ fn python_checks_find_the_tests() {
         (&[manage, ("a/tests.py", CASE), ("a/__init__.py", "")], "| python manage.py test"),
         (&[manage, case], "| python manage.py test tests"),
         (&[manage, ("a/tests.py", "# Nothing yet.")], "|"),
+        (
+            &[("a/manage.py", "import flask"), ("a/test_a.py", PYTEST.1)],
+            "&& pip install pytest | python -m pytest",
+        ),
+        (
+            &[PYTEST, ("pytest.ini", "[pytest]\nDJANGO_SETTINGS_MODULE = a")],
+            "&& pip install pytest pytest-django | python -m pytest",
+        ),
         (&[manage, case, ("pytest.ini", "")], "&& pip install pytest | python -m pytest"),
     ];
     for (files, rest) in cases {
@@ -145,11 +153,11 @@ fn python_lock_files_choose_their_tools() {
         (&[("pyproject.toml", "[tool.ruff]")], "|"),
         (
             &[PYTEST, ("uv.lock", ""), ("pyproject.toml", "dependency-groups.test = ['pytest']")],
-            "uv sync --locked --group test | uv run --locked python -m pytest",
+            "uv sync --frozen --group test | uv run --frozen python -m pytest",
         ),
         (
             &[PYTEST, ("uv.lock", "")],
-            "uv sync --locked && uv pip install pytest | uv run --locked python -m pytest",
+            "uv sync --frozen && uv pip install pytest | uv run --frozen python -m pytest",
         ),
         (
             &[PYTEST, ("poetry.lock", ""), ("pyproject.toml", poetry)],
@@ -275,7 +283,7 @@ fn workflows_supply_test_commands_and_install_flags() {
         (
             &[manifest, PYTEST, ("uv.lock", "")],
             &["uv run --extra a coverage run -m pytest"],
-            "uv sync --locked --extra a | uv run --locked python -m pytest",
+            "uv sync --frozen --extra a | uv run --frozen python -m pytest",
         ),
     ];
     for (files, steps, expected) in cases {
@@ -343,7 +351,7 @@ fn subfolders_are_parts_unless_a_workspace_covers_them() {
                 ("api/pyproject.toml", "dependency-groups.dev = ['pytest']"),
                 ("api/test_a.py", PYTEST.1),
             ],
-            "uv sync --locked --all-packages | (cd api && uv run --locked python -m pytest)",
+            "uv sync --frozen --all-packages | (cd api && uv run --frozen python -m pytest)",
         ),
     ]);
 }
