@@ -160,6 +160,11 @@ fn show_consequences(found: &Baseline, out: &mut Out) {
         out.hint(&format!("run `nexus repo add {}`", found.missing_rules.join(" ")));
     } else if let Some(machine) = &found.passes_on {
         out.warning(&format!("it passes on {machine}, so this machine starts no task"));
+    } else if !found.passed() && !found.hidden.is_empty() {
+        out.warning(
+            "it fails before any agent has worked. Allow what it needs of the above, or each task \
+             has to fix it first",
+        );
     } else if !found.passed() {
         out.warning("it fails before any agent has worked, so each task has to fix that first");
     } else if found.hook_stops_tasks {
