@@ -4,14 +4,17 @@
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use nexus_vendors::driver::task_sandbox::PROXY_SOCKET;
 use percent_encoding::percent_decode_str;
 use reqwest::Url;
 
 use super::join;
+use super::watch::is_loopback;
 use crate::sandbox::hosts::{NetworkLog, Reach, host_of, is_public, rule_for};
 use crate::sandbox::plan::Plan;
 
@@ -56,7 +59,7 @@ pub(super) fn serve(mut client: UnixStream, plan: &Plan) -> io::Result<()> {
         Some(proxy) => connect_through(proxy, &address),
         None => connect(&addresses),
     };
-    let mut server = match connected {
+    let server = match connected {
         Ok(server) => server,
         Err(error) => {
             let tried = upstream.as_ref().map_or(address, address_of);
@@ -67,6 +70,36 @@ pub(super) fn serve(mut client: UnixStream, plan: &Plan) -> io::Result<()> {
             return respond(&client, "502 Bad Gateway", &format!("cannot reach {rule}: {error}"));
         }
     };
+    pass_on(head, client, server)
+}
+
+/// Serves one connection to the proxy's port inside a sandbox. Some clients ignore `no_proxy`, so a
+/// request for one of the sandbox's own servers goes there. Any other goes to [`serve`].
+pub(super) fn serve_inside(mut client: TcpStream) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    let bytes = read_head(&mut client)?;
+    if let Some(Request { host, port, head }) = parse(&bytes)
+        && let Ok(server) = connect(&loopback_addresses(&host, port))
+    {
+        return pass_on(head, client, server);
+    }
+    let mut outside = UnixStream::connect(PROXY_SOCKET)?;
+    outside.write_all(&bytes).map(|()| join(client, outside))
+}
+
+/// Returns the addresses of a host that means the loopback, and none for any other.
+fn loopback_addresses(host: &str, port: u16) -> Vec<SocketAddr> {
+    let hosts = if host == "localhost" { vec!["127.0.0.1", "[::1]"] } else { vec![host] };
+    let addresses = hosts.iter().filter_map(|host| format!("{host}:{port}").parse().ok());
+    addresses.filter(|address| is_loopback(*address)).collect()
+}
+
+/// Sends a request's head to the server, or confirms a tunnel, and then copies both directions.
+fn pass_on(
+    head: Option<Vec<u8>>,
+    mut client: impl Write + Into<OwnedFd>,
+    mut server: TcpStream,
+) -> io::Result<()> {
     match head {
         Some(head) => server.write_all(&head)?,
         None => client.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n")?,

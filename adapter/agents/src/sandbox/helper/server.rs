@@ -97,8 +97,9 @@ fn give_way_to_the_owner() {
 fn forward(port: u16, address: Option<String>) -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     let relay = move |(client, _): (TcpStream, _)| {
+        let Some(address) = &address else { return proxy::serve_inside(client) };
         let mut outside = UnixStream::connect(PROXY_SOCKET)?;
-        address.iter().try_for_each(|address| proxy::open_tunnel(&mut outside, address, ""))?;
+        proxy::open_tunnel(&mut outside, address, "")?;
         client.set_nodelay(true).map(|()| join(client, outside))
     };
     serve_each(move || listener.accept(), relay);

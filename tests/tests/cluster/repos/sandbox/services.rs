@@ -22,6 +22,11 @@ async fn check_waits_for_its_services_and_fails_if_one_does() {
         push(&format!("run = 'sleep 1; sh ~/serve'\nready = {ready}")).await;
         assert_has(&output_of(desk, "curl -sf $SHOP_URL/", &[]).await, "README.md");
     }
+    // A client that ignores `no_proxy` reaches the sandbox's own servers too.
+    let through_proxy = "for url in localhost 127.0.0.1; do for way in --http1.1 --proxytunnel; do \
+                         curl -sfo /dev/null -w '%{http_code} ' --noproxy '' $way $url:8000; \
+                         done; done";
+    assert_has(&output_of(desk, through_proxy, &[]).await, "200 200 200 200");
     let stop = "touch /tmp/stop; until grep -q dying /tmp/nexus-services/web.log; do sleep 0.1; \
                 done; while kill -0 $(cat /tmp/pid) && ! grep -q Z /proc/$(cat /tmp/pid)/stat; do \
                 sleep 0.1; done; true";
