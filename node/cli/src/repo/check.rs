@@ -94,7 +94,13 @@ fn show_hidden(found: &Baseline, out: &mut Out) {
     if lines.is_empty() {
         return;
     }
-    let need = if found.is_ready() { ", and tests may have been skipped for that" } else { "" };
+    let tests = found.result.as_ref().and_then(|it| it.tests);
+    let has_run_all = tests.is_some_and(|it| it.ran > 0 && it.skipped == 0 && !it.at_least);
+    let need = match (found.is_ready(), has_run_all) {
+        (true, true) => ", but passed without them and skipped no test",
+        (true, false) => ", and tests may have been skipped for that",
+        (false, _) => "",
+    };
     out.line(&format!("The commands looked for things that the sandbox hides{need}:"));
     for [what, action, effect] in lines {
         out.line(&format!("- {}", revealed(&what)));
@@ -182,8 +188,9 @@ fn show_consequences(found: &Baseline, out: &mut Out) {
     }
     if found.kept_in_sandbox {
         out.hint(
-            "it ran only in the sandbox. `nexus repo add` allows more with --allow-host, \
-             --allow-path and --pass-env; with --host-checks, checks run the code of agents as you",
+            "it ran only in the sandbox. If it passes in a fresh clone, `nexus repo add` allows \
+             more with --allow-host, --allow-path and --pass-env; with --host-checks, checks run \
+             the code of agents as you",
         );
     }
 }

@@ -25,6 +25,8 @@ const UNAUTHORIZED: [&str; 5] = ["401", "e401", "eneedauth", "unauthorized", "au
 /// The paths that shells and the C library try in any case. Relative ones are in the home.
 const ALWAYS_TRIED: &str = ".bash_profile .bashrc .config/git .curlrc .profile .terminfo /dev/log \
     /dev/pts /proc /run/dbus /run/nscd /run/systemd /run/user /var/run/dbus /var/run/nscd";
+/// The folder whose content differs for each process, so that a rule for it means nothing.
+const DESCRIPTORS: &str = "/dev/fd";
 /// The system's folders, in which only sockets and devices count.
 const SYSTEM: [&str; 5] = ["/dev", "/etc", "/run", "/tmp", "/var"];
 /// The sockets whose use is the same as root on this machine.
@@ -127,7 +129,8 @@ impl Observed<'_> {
             SYSTEM.iter().any(|top| path.starts_with(top) && !path.starts_with(home));
         let is_noise = ALWAYS_TRIED.split_whitespace().any(|it| path.starts_with(home.join(it)))
             || (is_of_system && !is_device(path) && !path.starts_with(self.clone));
-        let is_of_node = path.starts_with(self.workspace) || path.starts_with(data);
+        let is_of_node =
+            [self.workspace, data, Path::new(DESCRIPTORS)].iter().any(|it| path.starts_with(it));
         !is_of_node && !self.sandbox.is_cache(miss) && (!is_noise || self.names_path(path))
     }
 
