@@ -117,8 +117,12 @@ impl Instance {
         let mut agent = commands.for_agent();
         fs::create_dir_all(&facts.agent_home)?;
         agent.bind(facts.agent_home.canonicalize()?, &facts.agent_home, true);
+        // A home that a dotfile manager has built may be read-only.
+        let writable = needs.writable.iter().filter(|folder| fs::create_dir_all(folder).is_ok());
+        let writable = Vec::from_iter(writable.flat_map(fs::canonicalize));
         needs.shared.iter().for_each(|path| commands.show_with_links(path));
         needs.shared.iter().chain(&needs.read_only).for_each(|path| agent.show_with_links(path));
+        writable.iter().for_each(|folder| agent.make_writable(folder));
         for (number, file) in needs.copied.iter().filter(|file| file.is_file()).enumerate() {
             let copy = self.folder.join(format!("copy-{number}"));
             fs::copy(file, &copy)?;

@@ -196,6 +196,11 @@ impl Layout {
         file.canonicalize().map(|real| self.cover(&real, &Content::ReadOnly(other)))
     }
 
+    /// Makes a folder without links in its path writable, wherever a mount shows it.
+    pub(super) fn make_writable(&mut self, real: &Path) {
+        self.cover(real, &Content::Writable(real.to_owned()));
+    }
+
     fn cover(&mut self, real: &Path, cover: &Content) {
         let places = self.mounts.iter().filter_map(|(target, content)| match content {
             Content::ReadOnly(source) | Content::Writable(source) => {

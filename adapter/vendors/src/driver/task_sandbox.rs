@@ -90,6 +90,8 @@ pub struct SandboxNeeds {
     pub read_only: Vec<PathBuf>,
     /// Paths that the agent and commands can only read.
     pub shared: Vec<PathBuf>,
+    /// Folders below those in which the agent itself can write.
+    pub writable: Vec<PathBuf>,
     /// Files of which the agent gets a copy.
     pub copied: Vec<PathBuf>,
     /// Files that have another content for the agent.

@@ -75,6 +75,8 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
         ]
         .concat(),
         shared: INSTRUCTIONS.map(own).into(),
+        // Claude Code runs a plugin's hook only after it has created a folder there.
+        writable: vec![own("plugins/data")],
         copied: vec![sandbox.user_home.join(".claude.json")],
         rewritten: shell_hooks::rewritten_user_files(&sandbox.agent_home),
         emptied: SESSION_DATA.map(own).into(),

@@ -201,6 +201,7 @@ async fn hooks_of_the_user_and_of_plugins_run_among_the_commands() {
     let desk = &real.team.machines[DESK];
     let own = desk.home().join(".claude");
     write_file(&own.join("private"), "PRIVATE-MARK");
+    std::fs::create_dir_all(own.join("plugins")).unwrap();
     write_file(&own.join("skills/tidy/.claude-plugin/plugin.json"), r#"{"name": "tidy"}"#);
     for (file, name) in [("settings.json", "user"), ("skills/tidy/hooks/hooks.json", "plugin")] {
         let target = format!("${{CLAUDE_PROJECT_DIR}}/{name}");
