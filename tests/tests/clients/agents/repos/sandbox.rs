@@ -185,12 +185,18 @@ async fn agent_whose_interface_has_changed_runs_no_command() {
     for at in [DESK, LAP] {
         real.add_worker(at, &[]).await;
         let id = real.team.add_plain_task("Write", &["--on", NAMES[at]]).await;
-        let has_ended =
-            |task: &Task| task.stage() == "review" || !task.steps("released").is_empty();
+        // The trial of Codex notices the change, and pauses its worker.
+        let has_ended = |task: &Task| match at {
+            DESK => task.stage() == "review",
+            _ => task.board()["waiting"].to_string().contains("codex does not start"),
+        };
         let task = real.team.wait_for(&id, "the end of the turn", has_ended).await;
         let told = json!([task.0, real.models[at].steps()]).to_string();
         assert!(told.contains("this version of"), "{told}");
-        assert!(!real.team.machines[at].workspace(&id).unwrap().join("ran").exists());
+        let workspace = real.team.machines[at].workspace(&id);
+        assert!(at != DESK || workspace.is_some());
+        assert!(workspace.is_none_or(|it| !it.join("ran").exists()));
+        assert!(at == DESK || real.models[at].steps().is_empty(), "{told}");
     }
 }
 
