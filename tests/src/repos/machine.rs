@@ -243,9 +243,12 @@ pub fn write_file(path: &Path, content: &str) {
 /// # Panics
 /// When that fails.
 pub fn write_script(path: &Path, content: &str) {
-    write_file(path, content);
+    // Linux refuses to write to a file that a node is starting.
+    let new = path.with_added_extension("new");
+    write_file(&new, content);
     let executable = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(path, executable).expect("a file can be made executable");
+    std::fs::set_permissions(&new, executable).expect("a file can be made executable");
+    std::fs::rename(new, path).expect("a script can be replaced");
 }
 
 /// Returns whether a process exists and is no zombie.
