@@ -27,9 +27,13 @@ async fn open(
     node: &Node,
     folder: &Path,
 ) -> TerminalClient {
-    let greeting = vec![program.tool("set_profile", json!({"name": name})), json!({"text": "Hi."})];
+    let greeted = format!("{name}-greeted");
+    let last = json!({"text": "Hi.", "touch": folder.join(&greeted)});
+    let greeting = vec![program.tool("set_profile", json!({"name": name})), last];
     let steps = (name, [greeting, steps].concat().into());
     let client = TerminalClient::launch(clients, program, steps, node, folder).await;
+    // A prompt that is typed before the model's last answer would join the greeting's turn.
+    wait_for_marker(folder, &greeted, &[&client]).await;
     wait_for_status(node, name, "listening").await;
     client
 }
