@@ -1,4 +1,4 @@
-//! What builds read from an ordinary clone: its tags, and the address of origin.
+//! The git data that builds read from a clone: its tags, and the address of origin.
 //!
 //! A clone from `nexus repo clone` has neither, and others may be stale. So each worker keeps the
 //! facts of the other machines' clones beside its replica.

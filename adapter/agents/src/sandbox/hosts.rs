@@ -72,8 +72,8 @@ impl Hosts {
         is_allowed.then_some(Reach::Public)
     }
 
-    /// Returns whether a name that does not resolve here may go to the next proxy, which could
-    /// reach a private address. It may unless only [`ALL_PUBLIC`] allows it.
+    /// Returns whether an unresolved name can be forwarded to the upstream proxy. That proxy could
+    /// reach a private address, so the name needs a rule other than [`ALL_PUBLIC`].
     pub(super) fn may_be_unresolved(&self, host: &str, port: u16) -> bool {
         let named = self.named.iter().filter(|rule| *rule != ALL_PUBLIC).cloned().collect();
         Self { named, upstream: None }.reach(host, port).is_some()
