@@ -55,6 +55,15 @@ impl Executor {
         self
     }
 
+    /// Returns the same place with the downloads of checks, which no agent can change.
+    #[must_use]
+    pub fn for_checks(mut self) -> Self {
+        if let Self::Sandbox(sandbox) = &mut self {
+            sandbox.downloads = sandbox.downloads.of_checks();
+        }
+        self
+    }
+
     /// Returns a redactor for the stored secrets, and the passed variables that look like secrets.
     pub(crate) fn redactor(&self) -> Redactor {
         let names: Vec<&String> = match self {

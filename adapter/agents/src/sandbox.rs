@@ -27,6 +27,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 pub use additions::{Additions, Readiness, SERVICE_LOGS, Service};
+pub use downloads::Downloads;
 pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
 pub use instance::{probe, remove_folder};
@@ -63,8 +64,8 @@ pub struct Sandbox {
     pub home: PathBuf,
     /// The node's data folder, which stays hidden even inside a visible folder.
     pub data: PathBuf,
-    /// The folder of the repository's downloads.
-    pub caches: PathBuf,
+    /// The folder of the downloads that the repository's agents share, or those of its checks.
+    pub downloads: Downloads,
     /// The workspace for which it runs.
     pub workspace: Option<SandboxWorkspace>,
     /// The project's variables and services.

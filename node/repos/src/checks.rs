@@ -44,12 +44,12 @@ use pauses::Pause;
 use pool::Pool;
 pub(crate) use pool::Slot;
 use runner::{Mode, Runner};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 use workspace::CheckWorkspace;
 
 use crate::consent_gate::ConsentGate;
 use crate::containers::Containers;
-use crate::environments::Environments;
+use crate::environments::{Environments, file_error};
 use crate::error::{RepoError, blocking};
 use crate::log::{mergers, repository, target, target_of, wait_for_event};
 use crate::replicas::Replicas;
@@ -299,6 +299,23 @@ impl Checks {
         Ok(Runner { checks: self, repo, target, admission, tasks, commands, workspace, fence })
     }
 
+    /// Waits until commands may run. The commands of a project that installs its artifacts among
+    /// the downloads run alone, and find none of an earlier commit.
+    async fn turn(&self, repo: &RepoId, is_alone: bool) -> Result<OwnedSemaphorePermit, RepoError> {
+        let (pool, downloads) = (self.pool(repo), self.environments.downloads(repo).of_checks());
+        let (jobs, own) = (&self.context.jobs, downloads.clone());
+        let has_installed = blocking(jobs, move || Ok(!own.find_installed().is_empty())).await?;
+        if !pool.installs_artifacts(has_installed) {
+            return Ok(pool.turn(is_alone).await);
+        }
+        let turn = pool.turn(true).await;
+        let delete = move || {
+            let mut folders = downloads.find_installed().into_iter();
+            folders.try_for_each(|it| remove_folder(&it).map_err(file_error(&it)))
+        };
+        blocking(jobs, delete).await.map(|()| turn)
+    }
+
     fn memory<T>(&self, repo: &RepoId, access: impl FnOnce(&mut Memory) -> T) -> T {
         access(lock(&self.memories).entry(repo.to_owned()).or_default())
     }
@@ -381,13 +398,11 @@ impl Checks {
         for repo in unused {
             self.forget_results(&repo);
             let (slots, folder) = (self.pool(&repo).all().await, self.folder.join(repo.as_str()));
-            let caches =
-                ["caches", "caches.old"].map(|it| self.environments.folder(&repo).join(it));
+            let downloads = self.environments.downloads(&repo);
             let delete = move || {
                 let _slots = slots;
-                if let Err(error) =
-                    caches.iter().chain([&folder]).try_for_each(|it| remove_folder(it))
-                {
+                let deleted = downloads.delete().and(downloads.of_checks().delete());
+                if let Err(error) = deleted.and(remove_folder(&folder)) {
                     tracing::warn!(%error, "cannot delete {}", folder.display());
                 }
             };

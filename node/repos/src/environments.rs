@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_agents::repos::Isolation;
+use nexus_agents::sandbox::Downloads;
 use nexus_agents::sandbox::built_in::{self, BuiltInSandbox};
 use nexus_agents::sandbox::{self, NetworkLog, Sandbox};
 use nexus_agents::{Executor, GitError};
@@ -242,9 +243,14 @@ impl Environments {
             path: self.path(repo)?,
             home: self.home.clone(),
             data: data.canonicalize().map_err(file_error(data))?,
-            caches: self.folder(repo).join("caches"),
+            downloads: self.downloads(repo),
             ..Sandbox::default()
         })
+    }
+
+    /// Returns the downloads that a repository's agents share.
+    pub fn downloads(&self, repo: &RepoId) -> Downloads {
+        Downloads(self.folder(repo).join("caches"))
     }
 
     /// Returns the owner's rules.

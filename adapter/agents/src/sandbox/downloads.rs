@@ -1,10 +1,15 @@
 //! The parts of the home that the workspaces of a repository share.
 //!
 //! They hold only what a tool has downloaded, or has stored under a hash of its inputs. Everything
-//! else, such as Poetry's environments, stays in the workspace's own home and goes with it.
+//! else, such as Poetry's environments, stays in the workspace's own home and goes with it. Agents
+//! and checks each have their own set, because an agent may patch a dependency where it finds it.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use nexus_git::preserve::is_folder;
+
+use super::remove_folder;
 
 /// The shared folders. Gradle's dependencies are not among them, because its processes ask each
 /// other for their lock over the loopback, which sandboxes do not share.
@@ -30,13 +35,23 @@ pub(super) const FOLDERS: [&str; 27] = [
     ".cargo/git",
     ".cargo/registry",
     ".gradle/wrapper",
-    ".m2/repository",
+    MAVEN,
     ".m2/wrapper",
     ".npm",
     ".nuget/packages",
     ".yarn/berry",
     "go/pkg",
 ];
+/// Maven's repository, into which `mvn install` also puts the project's own artifacts.
+const MAVEN: &str = ".m2/repository";
+/// The file that marks such an artifact.
+const MAVEN_INSTALLED: &str = "maven-metadata-local.xml";
+/// The extension of the files in which Maven remembers a failed download for a day.
+const MAVEN_FAILED: &str = "lastUpdated";
+/// The name of the checks' set, beside that of the agents.
+const OF_CHECKS: &str = "check-caches";
+/// The file that marks a set with which commands have passed.
+const PASSED: &str = "passed";
 /// The files with which cargo locks its downloads.
 pub(super) const LOCKS: [&str; 2] = [".cargo/.package-cache", ".cargo/.package-cache-mutate"];
 /// The places of pnpm's packages, and of the versions of itself that it fetches.
@@ -47,6 +62,79 @@ pub(super) const WHOLE_CACHE: &str = "cache";
 /// The folders in which test tools keep one folder for each browser.
 const BROWSERS: [&str; 4] =
     [".cache/Cypress", ".cache/ms-playwright", ".cache/puppeteer", ".cache/selenium"];
+
+/// One set of downloads, by its folder on the host.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Downloads(pub PathBuf);
+
+impl Downloads {
+    /// Returns the checks' set, given that of the agents.
+    #[must_use]
+    pub fn of_checks(&self) -> Self {
+        Self(self.0.with_file_name(OF_CHECKS))
+    }
+
+    /// Returns a set that may take this one's place.
+    #[must_use]
+    pub fn candidate(&self) -> Self {
+        Self(self.0.with_extension("new"))
+    }
+
+    /// Returns whether commands have ever passed with this set.
+    pub fn has_worked(&self) -> bool {
+        self.0.join(PASSED).exists()
+    }
+
+    /// Records that commands have passed. Without the record, a repair only comes later.
+    pub fn record_pass(&self) {
+        fs::write(self.0.join(PASSED), "").ok();
+    }
+
+    /// Empties the set, or replaces it with its candidate. Running sandboxes keep the old files,
+    /// which are deleted at the next replacement.
+    ///
+    /// # Errors
+    /// If a folder cannot be moved or deleted.
+    pub fn replace(&self, candidate: Option<&Self>) -> io::Result<()> {
+        let old = self.0.with_extension("old");
+        remove_folder(&old)?;
+        if self.0.exists() {
+            fs::rename(&self.0, old)?;
+        }
+        candidate.map_or(Ok(()), |new| fs::rename(&new.0, &self.0))
+    }
+
+    /// Deletes the set, with its predecessor and its candidate.
+    ///
+    /// # Errors
+    /// If a part of it remains.
+    pub fn delete(&self) -> io::Result<()> {
+        ["", "old", "new"].iter().try_for_each(|it| remove_folder(&self.0.with_extension(it)))
+    }
+
+    /// Returns the folders of artifacts that a build has installed among the downloads. Also makes
+    /// Maven retry the downloads that have failed, whose host may be allowed by now.
+    pub fn find_installed(&self) -> Vec<PathBuf> {
+        let top = source(&self.0, MAVEN);
+        let (mut pending, mut installed) = (vec![top.clone()], Vec::new());
+        while let Some(folder) = pending.pop() {
+            let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
+            let paths = Vec::from_iter(entries.map(|entry| entry.path()));
+            if folder != top && paths.iter().any(|path| path.ends_with(MAVEN_INSTALLED)) {
+                installed.push(folder);
+                continue;
+            }
+            for path in paths {
+                if is_folder(&path) {
+                    pending.push(path);
+                } else if path.extension().is_some_and(|it| it == MAVEN_FAILED) {
+                    fs::remove_file(path).ok();
+                }
+            }
+        }
+        installed
+    }
+}
 
 /// Returns the place of a shared folder or lock, below the repository's folder of downloads.
 pub(super) fn source(caches: &Path, name: &str) -> PathBuf {

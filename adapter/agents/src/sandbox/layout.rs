@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use super::packages::{Settings, filtered};
-use super::{Sandbox, downloads, remove_folder, toolchains};
+use super::{Downloads, Sandbox, downloads, remove_folder, toolchains};
 
 /// The parents of workspaces in the data folder.
 const WORKSPACES: [&str; 2] = ["task-worktrees", "repos/checks"];
@@ -106,7 +106,7 @@ impl Layout {
 
     /// Mounts the workspace's own home and `/var/tmp`, and the shared downloads in that home.
     fn add_home(&mut self, sandbox: &Sandbox) -> io::Result<()> {
-        let Sandbox { home, caches, workspace, .. } = sandbox;
+        let Sandbox { home, downloads: Downloads(caches), workspace, .. } = sandbox;
         self.bind_new_folder(self.own.join(HOME), home)?;
         self.bind_new_folder(self.own.join(VAR_TMP), "/var/tmp")?;
         self.bind_new_folder(self.own.join("cache"), home.join(".cache"))?;

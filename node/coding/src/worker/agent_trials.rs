@@ -137,14 +137,12 @@ impl AgentTrials {
     fn place(&self, repo: &RepoId) -> Option<(Place, PathBuf)> {
         fs::create_dir_all(&self.folder).ok()?;
         let folder = self.folder.canonicalize().ok()?;
-        let mut sandbox = self.environments.sandbox(repo).ok()?;
+        let sandbox = self.environments.sandbox(repo).ok()?;
         if self.environments.isolation(repo, None).ok()? != Isolation::Sandbox {
             let rules = HostRules { path: Some(sandbox.path), passed: sandbox.rules.variables };
             return Some((Place::Host(rules), folder));
         }
-        // If the shared downloads existed, the first trial of the commands would suspect them.
         let project = Arc::new(nexus_git::scratch_folder().ok()?);
-        sandbox.caches = project.path().join("caches");
         // Nothing listens there, so the agent reaches no node.
         let socket = project.path().join("socket");
         let variables = Variables([(ENV_MCP_TOKEN.to_owned(), "none".to_owned())].into());

@@ -108,7 +108,8 @@ impl Checks {
         let Some(failed) = failed else { return Ok(executor) };
         let is_affected =
             is_check || self.commands(repo, None).await?.setup == Some(failed.command);
-        if is_affected && Box::pin(self.still_fails_in(repo, executor.clone())).await? {
+        if is_affected && Box::pin(self.still_fails_in(repo, executor.clone().for_checks())).await?
+        {
             return self.environments.host(repo);
         }
         Ok(executor)

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::select_all;
 use nexus_domain::TaskId;
@@ -48,6 +49,7 @@ pub(super) struct Pool {
     baseline: Arc<Mutex<PathBuf>>,
     tasks: [Arc<Mutex<PathBuf>>; TASK_SLOTS],
     turns: Arc<Semaphore>,
+    installs_artifacts: AtomicBool,
 }
 
 impl Pool {
@@ -55,7 +57,18 @@ impl Pool {
         let folder = |name: &str| Arc::new(Mutex::new(parent.join(name)));
         let tasks = std::array::from_fn(|number| folder(&format!("task-{number}")));
         let turns = Arc::new(Semaphore::new(TURNS.into()));
-        Self { queue: folder("queue"), baseline: folder(BASELINE), tasks, turns }
+        Self {
+            queue: folder("queue"),
+            baseline: folder(BASELINE),
+            tasks,
+            turns,
+            installs_artifacts: false.into(),
+        }
+    }
+
+    /// Returns whether a command has installed artifacts, just now or at any earlier time.
+    pub(super) fn installs_artifacts(&self, has_installed: bool) -> bool {
+        self.installs_artifacts.fetch_or(has_installed, Ordering::Relaxed) || has_installed
     }
 
     /// Waits until commands may run. The holder of a turn must not wait for a slot.

@@ -55,7 +55,7 @@ impl Runner<'_> {
     /// Runs the commands on a clean checkout of a commit.
     pub(super) async fn run(&self, commit: &CommitId, mode: Mode) -> Result<Check, RepoError> {
         let (checks, repo, commands) = (self.checks, self.repo, &self.commands);
-        let executor = checks.executor(repo, None, commands.check.is_some()).await?;
+        let executor = checks.executor(repo, None, commands.check.is_some()).await?.for_checks();
         let checkout = self.workspace.check_out(commit, commands).await?;
         let (replica, own) = (checks.replicas.open(repo).await?, commit.to_owned());
         let tree = blocking(&checks.context.jobs, move || replica.tree_at(&own, "")).await?;
@@ -71,13 +71,16 @@ impl Runner<'_> {
             checks.memory(repo, |it| it.record_refused(commit, it.refused(&passed.commit)));
             return Ok(Check { commit: commit.to_owned(), ..passed });
         }
-        let _turn = checks.pool(repo).turn(commands.is_serial || mode == Mode::Alone).await;
+        let _turn = checks.turn(repo, commands.is_serial || mode == Mode::Alone).await?;
         self.admission.require(&self.tasks, &executor)?;
         let workspace = self.workspace.clone().with_executor(executor);
         let ran = workspace.check(commit, &inputs.checkout, commands, self.fence).boxed().await?;
         workspace.clear_home().await?;
         checks.memory(repo, |it| it.record_refused(commit, workspace.network_log().refused));
         let ran = checks.explain(repo, &workspace, ran)?;
+        if ran.passed() {
+            checks.environments.downloads(repo).of_checks().record_pass();
+        }
         checks.memory(repo, |it| it.record(self.target, inputs, &ran));
         Ok(ran)
     }
@@ -177,12 +180,12 @@ impl Runner<'_> {
         commit: &CommitId,
         is_alone: bool,
     ) -> Result<Check, RepoError> {
-        let executor = self.checks.executor(self.repo, None, true).await?;
+        let executor = self.checks.executor(self.repo, None, true).await?.for_checks();
         let checkout = self.workspace.check_out(commit, &self.commands).await?;
         let (hook, executor) =
             self.workspace.pre_push_command(hooks, executor, push, commit).await?;
         let commands = Commands { check: Some(hook), ..self.commands.clone() };
-        let _turn = self.checks.pool(self.repo).turn(is_alone).await;
+        let _turn = self.checks.turn(self.repo, is_alone).await?;
         self.admission.require(&self.tasks, &executor)?;
         let workspace = self.workspace.clone().with_executor(executor);
         let mut ran = workspace.check(commit, &checkout, &commands, self.fence).boxed().await?;

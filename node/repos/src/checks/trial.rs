@@ -1,8 +1,7 @@
 //! Rehearses a task on the head: setup, services, the check, a commit, and a check that must fail.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use futures::FutureExt as _;
 use nexus_agents::Executor;
@@ -35,18 +34,22 @@ pub(super) struct Trial<'a> {
 
 impl Trial<'_> {
     pub(super) async fn run(&self) -> Result<Baseline, RepoError> {
-        let executor = self.checks.environments.executor(self.repo, None).await?;
+        let executor = self.checks.environments.executor(self.repo, None).await?.for_checks();
         let Executor::Sandbox(sandbox) = &executor else {
             let found = self.judge(self.run_in(executor.clone()).await?, &executor)?;
             return self.try_broken_sources(found, executor).boxed().await;
         };
-        let has_caches = sandbox.caches.exists();
+        let has_caches = sandbox.downloads.0.exists();
         let first = self.observe(sandbox).boxed().await?;
         if first.passed() || first.missing_tool.is_some() {
             return self.try_broken_sources(first, executor).boxed().await;
         }
-        // New caches mean a download of everything, which cannot allow a host.
-        let may_retry = has_caches && first.missing_rules.is_empty();
+        // New caches mean a download of everything. That cannot allow a host, and is unlikely to
+        // help a check that has never passed.
+        let is_in_setup =
+            first.result.as_ref().map(|it| &it.command) == self.commands.setup.as_ref();
+        let may_be_damaged = sandbox.downloads.has_worked() || (has_caches && is_in_setup);
+        let may_retry = may_be_damaged && first.missing_rules.is_empty();
         if may_retry && let Some(passed) = self.retry_with_new_caches(sandbox).boxed().await? {
             return Ok(passed);
         }
@@ -107,6 +110,7 @@ impl Trial<'_> {
         let mut output = found.result.as_ref().map(|it| it.output.clone()).unwrap_or_default();
         // A hook may need what the setup installs, or run the tests too.
         if found.passed() {
+            sandbox.downloads.record_pass();
             if found.result.is_none() {
                 self.workspace.check_out(self.head, self.commands).await?;
             }
@@ -154,7 +158,7 @@ impl Trial<'_> {
         if check.is_none() || !found.passed() || !self.workspace.break_sources(named).await? {
             return Ok(found);
         }
-        let _turn = self.checks.pool(self.repo).turn(*is_serial).await;
+        let _turn = self.checks.turn(self.repo, *is_serial).await?;
         self.admission.require(&[], &executor)?;
         let (workspace, checkout) =
             (self.workspace.clone().with_executor(executor), Checkout::default());
@@ -169,12 +173,12 @@ impl Trial<'_> {
 
     /// Runs the commands with empty caches, which replace the old ones if that helps.
     async fn retry_with_new_caches(&self, old: &Sandbox) -> Result<Option<Baseline>, RepoError> {
-        let (current, new) = (old.caches.clone(), old.caches.with_extension("new"));
-        let found = self.observe(&Sandbox { caches: new.clone(), ..old.clone() }).await?;
+        let (current, new) = (old.downloads.clone(), old.downloads.candidate());
+        let found = self.observe(&Sandbox { downloads: new.clone(), ..old.clone() }).await?;
         let has_passed = found.passed();
         let settle = move || {
-            let done = if has_passed { replace(&current, &new) } else { remove_folder(&new) };
-            done.map_err(file_error(&current))
+            let done = if has_passed { current.replace(Some(&new)) } else { remove_folder(&new.0) };
+            done.map_err(file_error(&current.0))
         };
         blocking(&self.checks.context.jobs, settle).await?;
         let found =
@@ -190,7 +194,7 @@ impl Trial<'_> {
         self.workspace.delete().await?;
         let workspace = self.workspace.clone().with_executor(executor.clone());
         let checkout = workspace.check_out(self.head, commands).await?;
-        let _turn = self.checks.pool(self.repo).turn(commands.is_serial).await;
+        let _turn = self.checks.turn(self.repo, commands.is_serial).await?;
         self.admission.require(&[], &executor)?;
         let ran = Box::pin(workspace.check(self.head, &checkout, commands, None)).await?;
         // The host has other caches and temporary files, so the commands might pass there.
@@ -200,11 +204,4 @@ impl Trial<'_> {
         }
         self.checks.explain(self.repo, &workspace, ran).map(check_view).map(Some)
     }
-}
-
-/// Replaces the caches. Running tasks still use the old ones, which go at the next replacement.
-fn replace(current: &Path, new: &Path) -> std::io::Result<()> {
-    let old = current.with_extension("old");
-    remove_folder(&old)?;
-    fs::rename(current, old).and_then(|()| fs::rename(new, current))
 }

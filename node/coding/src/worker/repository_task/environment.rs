@@ -3,6 +3,7 @@
 use std::fs;
 
 use nexus_agents::Executor;
+use nexus_agents::GitError;
 use nexus_agents::repos::{CommandOutput, Isolation, Workspace, run_command, state_folder};
 use nexus_agents::runs::Fence;
 use nexus_domain::RepoId;
@@ -99,16 +100,25 @@ impl RepositoryTasks {
         }
         let mut problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
         let mut is_target_red = false;
-        if problem.is_some() && attempt.image().is_none() {
-            // This replaces a damaged cache, and is a transient error if the machine is at fault.
-            let fence = Fence::new(&self.context.clock);
-            let retry = self.repos.checks.setup_passes_on_head(repo, attempt.branch(), &fence);
-            is_target_red = !self.fenced(attempt, &fence, Box::pin(retry)).await??;
-            problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
-        }
         let code = self.code(attempt)?;
         let has_work = code.result.is_some()
             || code.checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty());
+        if problem.is_some() && attempt.image().is_none() {
+            // This is a transient error if the machine is at fault.
+            let fence = Fence::new(&self.context.clock);
+            let retry = self.repos.checks.setup_passes_on_head(repo, attempt.branch(), &fence);
+            is_target_red = !self.fenced(attempt, &fence, Box::pin(retry)).await??;
+            if !is_target_red && !has_work {
+                // The same files pass with the downloads of checks.
+                let damaged = self.repos.environments.downloads(repo);
+                let empty = move || {
+                    let emptied = damaged.replace(None);
+                    emptied.map_err(|source| GitError::File { path: damaged.0, source })
+                };
+                blocking(&self.context.jobs, empty).await?;
+            }
+            problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
+        }
         // The task may exist to fix the setup, but only a person can allow a host.
         let may_fix =
             has_work || was_set_up || (is_target_red && workspace.network_log().refused.is_empty());

@@ -275,14 +275,20 @@ async fn always_allow_button_covers_the_next_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damaged_cache_is_not_blamed_on_the_task_whose_check_it_fails() {
-    let script =
-        |it: Program, _: &_| json!([it.shell("touch a ~/.npm/damaged"), {"text": "Done."}]);
+async fn downloads_that_an_agent_has_changed_reach_no_check_and_stop_no_other_task() {
+    let script = |it: Program, _: &_| {
+        let [damage, write] = ["touch a ~/.npm/changed", "touch b"].map(|line| it.shell(line));
+        json!([damage, {"text": "Done."}, write, {"text": "Done."}])
+    };
     let Some(real) = start(script).await else { return };
-    let options = ["--agent=codex", "--check=test ! -e ~/.npm/damaged"];
+    let options = ["--agent=codex", "--setup=test ! -e ~/.npm/changed", "--check=true"];
     real.team.machines[LAP].add_repository(&options).await;
-    let id = real.team.add_plain_task("Write", &[]).await;
-    assert!(real.wait_for_review(&id, "Done.").await.steps("check failed").is_empty());
+    for _ in 0..2 {
+        let id = real.team.add_plain_task("Write", &[]).await;
+        let task = real.wait_for_review(&id, "Done.").await;
+        assert!(task.steps("check failed").is_empty(), "{task}");
+        assert!(!task.code()["warnings"].to_string().contains("flaky"), "{task}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -149,3 +149,15 @@ async fn hooks_find_the_scripts_beside_them_and_a_broken_one_pauses_the_worker()
     desk.nexus(&["repo", "check", PROJECT]).await;
     wait_for_inbox(desk, "cannot start tasks", 0).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_finds_the_downloads_of_maven_but_no_artifact_that_was_installed() {
+    let team = pair_with(&[]).await;
+    let desk = &team.machines[DESK];
+    let install = "cd ~/.m2/repository; mkdir -p shop/cart/1 org/junit; touch org/junit/a.jar \
+                   org/junit/b.jar.lastUpdated shop/cart/maven-metadata-local.xml \
+                   shop/cart/1/a.jar";
+    output_of(desk, install, &[]).await;
+    let found = output_of(desk, "cd ~/.m2/repository; find . -type f", &[]).await;
+    assert_eq!(found.trim(), "./org/junit/a.jar");
+}
