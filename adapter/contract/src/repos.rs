@@ -3,6 +3,7 @@
 mod container;
 mod environment;
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use schemars::JsonSchema;
@@ -372,7 +373,7 @@ impl Body for PushRequest {
     }
 }
 
-/// The state of a long transfer into this machine's copy.
+/// The state of a long transfer into this machine's copy, and of its trials.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// The name of the repository; absent if nothing is being added or cloned.
@@ -383,6 +384,9 @@ pub struct Progress {
     /// True while a container's image is prepared for its first start.
     #[serde(default, rename = "isPreparingImage", skip_serializing_if = "std::ops::Not::not")]
     pub is_preparing_image: bool,
+    /// The step that each running trial is at, by the name of its repository.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub trials: BTreeMap<String, String>,
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 //!
 //! The commands come from the settings or from the head, never from the commit under test, though
 //! a task can change the scripts that they run. `commands` resolves them, and `baseline` tries them
-//! on the head, in a `trial` of which `hidden` names what it has missed. `runner` finds the cause
+//! on the head, in a `trial` that a `running_trial` tracks. `hidden` names what it has missed.
+//! `runner` finds the cause
 //! of a failure, with `faults`, `other_workers` and its `memory`, and `pauses` keeps work away from
 //! a machine that is the cause. `pool` bounds the workspaces, and `workspace` works in one of them.
 //! `red_bases` resumes tasks once a failing head passes again.
@@ -18,6 +19,7 @@ mod pauses;
 mod pool;
 mod red_bases;
 mod runner;
+mod running_trial;
 mod trial;
 mod workspace;
 

@@ -192,11 +192,15 @@ impl Registry {
     #[boxed]
     pub async fn progress(&self) -> Progress {
         let transfer = nexus_rt::lock(&self.transfer).upgrade();
-        let Some(transfer) = transfer else { return Progress::default() };
+        let all = self.context.cluster.read_local(|view| repos::all(view)).unwrap_or_default();
+        let steps =
+            all.into_iter().filter_map(|it| Some((it.name, self.checks.trial_step(&it.id)?)));
+        let trials = steps.collect();
+        let Some(transfer) = transfer else { return Progress { trials, ..Progress::default() } };
         let (repository, replica) = (Some(transfer.name.clone()), transfer.replica.clone());
         let bytes = blocking(&self.context.jobs, move || Ok(replica.disk_bytes())).await;
         let is_preparing_image = self.containers.is_preparing_image();
-        Progress { repository, bytes: bytes.unwrap_or_default(), is_preparing_image }
+        Progress { repository, bytes: bytes.unwrap_or_default(), is_preparing_image, trials }
     }
 
     /// Opens a replica, and reports its growth as progress until the result is dropped.

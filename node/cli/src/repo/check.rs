@@ -4,7 +4,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use nexus_contract::board::{Check, TestCounts};
-use nexus_contract::repos::{AgentTrial, Baseline, Hidden, HiddenKind, TryRequest};
+use nexus_contract::repos::{
+    AgentTrial, Baseline, Hidden, HiddenKind, PATH_REPO_PROGRESS, Progress, TryRequest,
+};
 use nexus_node_format::tasks::check_text;
 use nexus_rt::terminal::revealed;
 use nexus_vendors::install::quoted;
@@ -33,7 +35,12 @@ pub(super) async fn run(
     let found: Baseline = loop {
         match timeout(PROGRESS_INTERVAL, &mut request).await {
             Ok(answer) => break answer.map_err(hint_restart_if_outdated)?,
-            Err(_) => out.note(&format!("Still running after {} s …", start.elapsed().as_secs())),
+            Err(_) => {
+                let progress = timeout(PROGRESS_INTERVAL, node.get::<Progress>(PATH_REPO_PROGRESS));
+                let step = progress.await.ok().and_then(|it| it.ok()?.trials.remove(name));
+                let step = step.map(|step| format!(" {}", revealed(&step))).unwrap_or_default();
+                out.note(&format!("After {} s, still running{step} …", start.elapsed().as_secs()));
+            }
         }
     };
     if out.is_json() {

@@ -1,6 +1,7 @@
 //! Tries setup and check on the target branch, so that no agent is blamed for this machine.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use nexus_agents::Executor;
 use nexus_agents::repos::{Isolation, Workspace};
@@ -22,6 +23,38 @@ impl Checks {
     /// If the workspace or the sandbox cannot be prepared, or a registry is unreachable.
     #[boxed]
     pub async fn baseline(&self, repo: &RepoId, may_reuse: bool) -> Result<Baseline, RepoError> {
+        let trial = Arc::clone(&self.pool(repo).trial);
+        loop {
+            tokio::select! {
+                biased;
+                found = self.find_baseline(repo, may_reuse) => return found,
+                // The person's trial has the answer for this caller too.
+                () = trial.requested(), if may_reuse => trial.answered().await,
+            }
+        }
+    }
+
+    /// As [`Self::baseline`], for a person, who does not wait for an automatic trial unless it
+    /// answers the request.
+    pub(crate) async fn requested_baseline(
+        &self,
+        repo: &RepoId,
+        may_reuse: bool,
+    ) -> Result<Baseline, RepoError> {
+        let trial = Arc::clone(&self.pool(repo).trial);
+        let (commands, local) = (self.commands(repo, None).await?, self.environments.read(repo)?);
+        let _request =
+            (!may_reuse || trial.is_outdated(&commands, &local)).then(|| trial.request());
+        self.find_baseline(repo, may_reuse).await
+    }
+
+    /// Describes what a repository's trial runs now, if anything.
+    pub(crate) fn trial_step(&self, repo: &RepoId) -> Option<String> {
+        self.pool(repo).trial.step()
+    }
+
+    #[boxed]
+    async fn find_baseline(&self, repo: &RepoId, may_reuse: bool) -> Result<Baseline, RepoError> {
         let may_reuse = may_reuse && !self.gate.is_trial_due(repo)?;
         if let Err(error) = self.environments.forget_trial_of_other_container(repo).await {
             // Otherwise `keep_baselines` would repeat a failed build after every event.
@@ -47,8 +80,11 @@ impl Checks {
         if let Some(known) = commands.current_baseline_in(&before).filter(|_| may_reuse) {
             return Ok(known.clone());
         }
+        let running = Arc::clone(&self.pool(repo).trial);
+        let _running = running.begin(commands.clone(), before.clone());
         Box::pin(self.replicas.fetch_clone_facts(repo)).await;
-        let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
+        let workspace = self.workspace(repo, slot).await?.with_trial(Arc::clone(&running));
+        let head = &target.head.commit;
         let trial = Trial { checks: self, repo, head, admission, commands: &commands, workspace };
         let found = Box::pin(trial.run()).await;
         trial.workspace.delete().await?;

@@ -11,6 +11,8 @@ use futures::future::select_all;
 use nexus_domain::TaskId;
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 
+use super::running_trial::RunningTrial;
+
 /// The maximum number of tasks of one repository that a machine checks at once.
 const TASK_SLOTS: usize = 2;
 /// The name of the workspace of trials.
@@ -50,6 +52,7 @@ pub(super) struct Pool {
     tasks: [Arc<Mutex<PathBuf>>; TASK_SLOTS],
     turns: Arc<Semaphore>,
     installs_artifacts: AtomicBool,
+    pub(super) trial: Arc<RunningTrial>,
 }
 
 impl Pool {
@@ -63,6 +66,7 @@ impl Pool {
             tasks,
             turns,
             installs_artifacts: false.into(),
+            trial: Arc::default(),
         }
     }
 

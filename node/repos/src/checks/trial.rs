@@ -66,9 +66,14 @@ impl Trial<'_> {
         Ok(outside)
     }
 
+    fn report(&self, circumstances: &'static str) {
+        self.checks.pool(self.repo).trial.set_circumstances(circumstances);
+    }
+
     /// Returns the result on the host, if the commands pass there.
     async fn try_host(&self, inside: &Baseline) -> Result<Option<Baseline>, RepoError> {
         let host = self.checks.environments.host(self.repo)?;
+        self.report("outside the sandbox");
         let result = match self.run_in(host.clone()).await {
             // The commands stay in the sandbox, and the trial is repeated after the consent.
             Err(RepoError::NeedsConsent { .. }) if !self.admission.has_head => None,
@@ -158,6 +163,7 @@ impl Trial<'_> {
         if check.is_none() || !found.passed() || !self.workspace.break_sources(named).await? {
             return Ok(found);
         }
+        self.report("on broken sources");
         let _turn = self.checks.turn(self.repo, *is_serial).await?;
         self.admission.require(&[], &executor)?;
         let (workspace, checkout) =
@@ -173,6 +179,7 @@ impl Trial<'_> {
 
     /// Runs the commands with empty caches, which replace the old ones if that helps.
     async fn retry_with_new_caches(&self, old: &Sandbox) -> Result<Option<Baseline>, RepoError> {
+        self.report("with empty caches");
         let (current, new) = (old.downloads.clone(), old.downloads.candidate());
         let found = self.observe(&Sandbox { downloads: new.clone(), ..old.clone() }).await?;
         let has_passed = found.passed();

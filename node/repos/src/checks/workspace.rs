@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -20,11 +21,14 @@ use nexus_rt::disk::Space;
 use nexus_rt::{Jobs, error_chain};
 
 use super::pool::Slot;
+use super::running_trial::RunningTrial;
 use super::{Commands, faults};
 use crate::environments::file_error;
 use crate::error::{RepoError, blocking};
 use crate::text::clipped;
 
+/// The length of a command in a trial's progress.
+const STEP_CHARS_MAX: usize = 60;
 /// The start of the output of a failed setup command.
 const SETUP_FAILED: &str = "The setup command failed, so the check did not run.\n";
 
@@ -46,11 +50,21 @@ pub(super) struct CheckWorkspace {
     slot: Slot,
     jobs: Jobs,
     executor: Executor,
+    /// The trial that learns of each command.
+    trial: Option<Arc<RunningTrial>>,
 }
 
 impl CheckWorkspace {
     pub(super) fn new(workspace: Workspace, slot: Slot, jobs: Jobs) -> Self {
-        Self { workspace, slot, jobs, executor: Executor::HOST }
+        Self { workspace, slot, jobs, executor: Executor::HOST, trial: None }
+    }
+
+    pub(super) fn with_trial(self, trial: Arc<RunningTrial>) -> Self {
+        Self { trial: Some(trial), ..self }
+    }
+
+    fn report(&self, step: &str) {
+        self.trial.iter().for_each(|trial| trial.set_step(step.to_owned()));
     }
 
     pub(super) fn with_executor(self, executor: Executor) -> Self {
@@ -88,6 +102,7 @@ impl CheckWorkspace {
         timeout: Duration,
     ) -> Result<Option<HookFailure>, RepoError> {
         let executor = self.executor.clone();
+        self.report("the commit hooks");
         self.git(move |it| it.clone().with_executor(executor).try_hooks(timeout)).await
     }
 
@@ -213,6 +228,7 @@ impl CheckWorkspace {
     ) -> Result<Check, RepoError> {
         let room = OUTPUT_CHARS_MAX.saturating_sub(preface.chars().count());
         let folder = self.workspace.folder();
+        self.report(&format!("`{}`", clipped(command, STEP_CHARS_MAX)));
         // Erasing the type keeps the callers' futures within the compiler's depth limit.
         let ran = run_command(command, folder, executor, timeout, room, fence).boxed().await;
         let ran = ran.map_err(|error| {

@@ -31,7 +31,7 @@ impl Registry {
         self.environments.forget_unreachable(&entry.id);
         self.checks.forget_results(&entry.id);
         self.containers.forget_lookup().await;
-        let found = self.checks.baseline(&entry.id, may_reuse).await?;
+        let found = Box::pin(self.checks.requested_baseline(&entry.id, may_reuse)).await?;
         Ok((entry.id, found))
     }
 

@@ -2,9 +2,11 @@
 
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
+use std::path::PathBuf;
 
-use nexus_tests::process::text;
-use nexus_tests::repos::{Link, PROJECT, Team, TeamSetup, write_file, write_script};
+use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::repos::{Link, Machine, PROJECT, Team, TeamSetup, write_file, write_script};
+use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use super::{output_of, try_check, wait_for_inbox};
@@ -160,4 +162,36 @@ async fn check_finds_the_downloads_of_maven_but_no_artifact_that_was_installed()
     output_of(desk, install, &[]).await;
     let found = output_of(desk, "cd ~/.m2/repository; find . -type f", &[]).await;
     assert_eq!(found.trim(), "./org/junit/a.jar");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requested_trial_ends_an_automatic_one_and_a_failure_runs_once() {
+    let team = pair_with(&[]).await;
+    let desk = &team.machines[DESK];
+    desk.add_repository(&["--sandbox", "--max-agents=1", "--check=sleep 600"]).await;
+    wait::until("the trial's check", TIMEOUT, async || {
+        let progress = desk.node.http().get("/api/repo-progress").await.unwrap();
+        if progress["trials"][PROJECT] == "`sleep 600`" {
+            Ok(())
+        } else {
+            Err(progress.to_string())
+        }
+    })
+    .await;
+    // A second run, with empty caches, would pass.
+    let check = "test ! -e ~/.npm/seen";
+    std::fs::write(checks_npm_folder(desk).await.join("seen"), "").unwrap();
+    assert_eq!(try_check(desk, check, &[]).await["result"]["exit_code"], 1);
+}
+
+async fn checks_npm_folder(machine: &Machine) -> PathBuf {
+    let mut found = String::new();
+    wait::until("the downloads", TIMEOUT, async || {
+        let mut search = std::process::Command::new("find");
+        search.arg(machine.node.data()).args(["-path", "*/check-caches/npm"]);
+        found = nexus_tests::command::run(search).await.stdout;
+        if found.is_empty() { Err("none".to_owned()) } else { Ok(()) }
+    })
+    .await;
+    found.trim().into()
 }
