@@ -34,8 +34,9 @@ const SETTINGS: [&str; 2] = ["settings.json", "config.toml"];
 /// The last trial of one agent for one repository.
 #[derive(Debug, Clone)]
 struct Tried {
-    /// The description of the agent's version, its settings and its place.
-    inputs: String,
+    /// The description of the agent's version, its settings and its place; `None` for an agent
+    /// that cannot be tried.
+    inputs: Option<String>,
     error: Option<String>,
     at: Instant,
 }
@@ -79,12 +80,21 @@ impl AgentTrials {
             if offer.skips_approvals { PermissionMode::Full } else { PermissionMode::Edit };
         let (place, folder) = self.place(repo)?;
         let error = self.runs.probe(kind, freedom, place, folder).await.err();
+        self.record(repo, agent, Some(inputs), error.clone());
+        Some(AgentTrial { name: agent.to_owned(), error })
+    }
+
+    /// Counts a task's failure before the model's first answer as a failed trial.
+    pub(crate) fn record_failure(&self, repo: &RepoId, agent: &str, error: String) {
+        self.record(repo, agent, self.inputs(repo, agent).map(|(_, it)| it), Some(error));
+    }
+
+    fn record(&self, repo: &RepoId, agent: &str, inputs: Option<String>, error: Option<String>) {
         let tried = Tried { inputs, error: error.clone(), at: Instant::now() };
         let earlier = lock(&self.tried).insert((repo.clone(), agent.to_owned()), tried);
         if earlier.and_then(|earlier| earlier.error) != error {
             self.environments.changed.notify_one();
         }
-        Some(AgentTrial { name: agent.to_owned(), error })
     }
 
     /// Returns an agent that does not start, after the trials that are due. In the sandbox, the
@@ -99,7 +109,7 @@ impl AgentTrials {
         }
         let mut problems = Vec::new();
         for (agent, tried) in known {
-            let Some((_, inputs)) = self.inputs(repo, &agent) else { continue };
+            let inputs = self.inputs(repo, &agent).map(|(_, inputs)| inputs);
             let is_current = |it: &Tried| {
                 it.inputs == inputs && (it.error.is_none() || it.at.elapsed() < RETRY_INTERVAL)
             };

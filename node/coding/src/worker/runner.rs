@@ -253,12 +253,22 @@ impl TaskRunner {
         self.give_back(assignment, why, tokens).await;
     }
 
-    /// Returns the reason if a run has failed before the model's first answer, and its agent does
-    /// not start without the task either.
+    /// Returns the reason if a run has failed before the model's first answer, unless that keeps
+    /// happening to this task alone.
     async fn start_error(&self, attempt: &Attempt, run: &Run) -> Option<String> {
         let is_early = run.tools == 0 && run.output.is_empty() && attempt.image().is_none();
         let repo = attempt.assignment.work.repo().filter(|_| is_early)?;
-        self.settings.trials.run(repo, &attempt.offer, attempt.agent()).await?.error
+        let (trials, agent) = (&self.settings.trials, attempt.agent());
+        if let Some(error) = trials.run(repo, &attempt.offer, agent).await.and_then(|it| it.error) {
+            return Some(error);
+        }
+        // An error of the model's server has been counted already.
+        let is_machine_fault = !run.has_unknown_api_error
+            && self.agents.unknown_errors.is_outage(agent, attempt.assignment.task.id, false);
+        is_machine_fault.then(|| {
+            trials.record_failure(repo, agent, run.error.clone());
+            run.error.clone()
+        })
     }
 
     /// Ends an assignment without counting a failure.

@@ -114,6 +114,19 @@ async fn broken_agent_pauses_its_worker_and_the_other_does_all_tasks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn agent_that_starts_but_dies_before_its_first_answer_costs_no_try() {
+    let team = team_with_clones(&[]).await;
+    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    lap.add_repository(&[]).await;
+    let script =
+        format!("[ $machine = desk ] || {{ echo 'Error: no heap' >&2; exit 1; }}; {ADD_CART}");
+    let id = team.add_task("Add a cart", &script, &[]).await;
+    assert_has(&wait_for_inbox(desk, "claude does not start", true).await, "Error: no heap");
+    desk.add_repository(&[]).await;
+    assert_no_failure(&team.wait_for_stage(&id, "review").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn worker_whose_clone_lacks_a_file_pauses_and_its_task_moves() {
     let team = team_with_clones(&[(".gitignore", ".env\n"), (".worktreeinclude", ".env\n")]).await;
     let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
