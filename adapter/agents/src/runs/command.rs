@@ -32,6 +32,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 const CUT_NOTE_BYTES_MAX: usize = 40;
 /// The number of bytes that are read of a container engine's standard error.
 const ENGINE_ERRORS_BYTES_MAX: u64 = 4_096;
+/// The exit code of a shell whose command has got `SIGKILL`.
+const KILLED: i32 = 137;
 /// The size of one read.
 const READ_BYTES: usize = 64 * 1024;
 
@@ -113,6 +115,8 @@ pub async fn run_command(
     }
     if has_engine && exit_code != Some(0) {
         excerpt.explain_container_failure(exit_code, &errors);
+    } else if matches!(executor, Executor::Sandbox(_)) && exit_code == Some(KILLED) {
+        excerpt.push(b"\nnexus: the command was killed, most likely because memory ran out\n");
     }
     Ok(CommandOutput {
         exit_code,
