@@ -1,5 +1,6 @@
 //! The sandbox of setup and check, as `nexus repo check` shows it.
 
+mod memory;
 mod services;
 mod trial;
 
