@@ -1,6 +1,7 @@
 //! The client checks of `nexus doctor`: whether an agent is connected, and whether its MCP server
 //! starts in the environment that the agent gives it.
 
+use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -76,31 +77,41 @@ pub fn client(client: VendorRef, folder: &Path, setup: &Setup) -> Vec<Finding> {
             return vec![Finding::bad(text, fix)];
         }
     };
-    let mut found = Vec::new();
+    let (mut found, problems) = (Vec::new(), client.installer().diagnose(folder, &setup.home));
     if plan.steps.is_empty() {
         found.push(Finding::good(format!("{title} is connected to nexus in {}", folder.display())));
         found.push(server(title, setup));
-        found.extend(hooks(client, folder, setup));
+        if problems.iter().all(|problem| problem.kind != ProblemKind::UntrustedHooks) {
+            found.extend(hooks(client, folder, setup));
+        }
     }
-    found.extend(client.installer().diagnose(folder, &setup.home).into_iter().map(Finding::from));
+    found.extend(problems.into_iter().map(Finding::from));
     found
 }
 
 /// Has the agent run its hooks, which a setting from any source may turn off. An agent that is
 /// missing, or too old for that, gives no finding.
 fn hooks(client: VendorRef, folder: &Path, setup: &Setup) -> Option<Finding> {
-    let HookProbe { argument, fix } = nexus_vendors::hooks_of(client.kind())?.probe()?;
+    let HookProbe { arguments, input, read, fix } =
+        nexus_vendors::hooks_of(client.kind())?.probe()?;
     let scratch = tempfile::tempdir().ok()?;
     let marker = scratch.path().join("fired");
     let mut agent = Command::new(client.id());
-    agent.arg(argument).current_dir(&scratch).env(ENV_PROBE, &marker);
+    agent.args(arguments).current_dir(&scratch).env(ENV_PROBE, &marker);
     if folder != client.default_home(&setup.home) {
         agent.env(client.info().home_variable?, folder);
     }
-    agent.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    let has_ended = wait(&mut agent.spawn().ok()?).is_ok_and(|status| status.success());
+    let output = scratch.path().join("output");
+    agent.stdin(Stdio::piped()).stdout(File::create(&output).ok()?).stderr(Stdio::null());
+    let mut agent = agent.spawn().ok()?;
+    // An agent may exit at the end of its input, before it has answered.
+    let mut pipe = agent.stdin.take().filter(|_| !input.is_empty());
+    pipe.as_mut().and_then(|pipe| pipe.write_all(input.as_bytes()).ok());
+    let answer = || std::fs::read_to_string(&output).ok()?.lines().find_map(read);
+    let ended = wait(&mut agent, || drop(pipe.take_if(|_| answer().is_some())));
+    let has_ended = answer().is_some() || (input.is_empty() && ended.is_ok_and(|it| it.success()));
     let title = client.name();
-    if marker.exists() {
+    if marker.exists() || answer() == Some(true) {
         return Some(Finding::good(format!("{title} runs the hooks of nexus")));
     }
     let text = format!("{title} does not run the hooks of nexus, so messages cannot reach it");
@@ -145,13 +156,13 @@ fn first_answer(setup: &Setup) -> std::io::Result<String> {
     if let Some(mut input) = server.stdin.take() {
         writeln!(input, "{hello}")?;
     }
-    wait(&mut server)?;
+    wait(&mut server, || {})?;
     let output = server.wait_with_output()?;
     Ok(String::from_utf8_lossy(&output.stdout).chars().take(500).collect())
 }
 
 /// Waits for a program, and kills it at the timeout.
-fn wait(child: &mut Child) -> std::io::Result<ExitStatus> {
+fn wait(child: &mut Child, mut meanwhile: impl FnMut()) -> std::io::Result<ExitStatus> {
     let since = SystemClock.boot_millis();
     loop {
         if let Some(status) = child.try_wait()? {
@@ -162,6 +173,7 @@ fn wait(child: &mut Child) -> std::io::Result<ExitStatus> {
             child.wait()?;
             return Err(std::io::ErrorKind::TimedOut.into());
         }
+        meanwhile();
         pause();
     }
 }

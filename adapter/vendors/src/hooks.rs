@@ -150,11 +150,15 @@ pub enum IdentitySource {
     Variable(&'static str),
 }
 
-/// A start of an agent that only runs its hooks.
+/// A start of an agent that only runs its hooks, or says which ones it would run.
 #[derive(Debug, Clone, Copy)]
 pub struct HookProbe {
-    /// The agent's argument.
-    pub argument: &'static str,
+    /// The agent's arguments.
+    pub arguments: &'static [&'static str],
+    /// The agent's input.
+    pub input: &'static str,
+    /// Returns whether the hooks of nexus are active, if a line of the agent's output says so.
+    pub read: fn(&str) -> Option<bool>,
     /// The fix if no hook of nexus runs.
     pub fix: &'static str,
 }

@@ -57,7 +57,7 @@ impl Hooks for ClaudeHooks {
     fn probe(&self) -> Option<HookProbe> {
         let fix = "remove disableAllHooks from its settings, or have your administrator change \
                    allowManagedHooksOnly or strictKnownMarketplaces";
-        Some(HookProbe { argument: "--init-only", fix })
+        Some(HookProbe { arguments: &["--init-only"], input: "", read: |_| None, fix })
     }
 
     fn host(&self, environment: &Environment) -> Host {

@@ -11,6 +11,7 @@ use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::{INTERRUPT, Process, SESSION_START};
 
 use super::INFO;
+use crate::hooks::HookProbe;
 use crate::hooks::{
     CallIdentity, CallOrigin, Details, Environment, HookInfo, Hooks, IdentitySource, Wake,
 };
@@ -34,12 +35,41 @@ static HOOK_INFO: HookInfo = HookInfo {
          app-server daemon start` before you start Codex",
 };
 
+/// Returns whether Codex would run all hooks of nexus, if a line is its answer to `hooks/list`.
+fn lists_active_hooks(line: &str) -> Option<bool> {
+    let answer: serde_json::Value = serde_json::from_str(line).ok()?;
+    let hooks = answer.pointer("/result/data/0/hooks")?.as_array()?;
+    let text = |hook: &serde_json::Value, key: &str| hook[key].as_str().map(str::to_owned);
+    let is_own = |hook: &&_| text(hook, "command").is_some_and(|it| it.contains("nexus"));
+    let mut own = hooks.iter().filter(is_own).peekable();
+    let is_active = |hook: &serde_json::Value| {
+        hook["enabled"] == true
+            && !matches!(text(hook, "trustStatus").as_deref(), Some("untrusted" | "modified"))
+    };
+    Some(own.peek().is_some() && own.all(is_active))
+}
+
 #[derive(Debug)]
 pub(super) struct CodexHooks;
 
 impl Hooks for CodexHooks {
     fn info(&self) -> &'static HookInfo {
         &HOOK_INFO
+    }
+
+    /// Codex runs its first hook only together with a request to its model.
+    fn probe(&self) -> Option<HookProbe> {
+        let input = concat!(
+            r#"{"id":1,"method":"initialize","#,
+            r#""params":{"clientInfo":{"name":"nexus","version":""}}}"#,
+            "\n",
+            r#"{"id":"hooks","method":"hooks/list","params":{}}"#,
+            "\n"
+        );
+        let fix = "turn on features.hooks in its config.toml, and enable and trust the hooks with \
+                   /hooks; an administrator's requirements.toml may forbid them";
+        let arguments = &["--disable", "plugins", "app-server"];
+        Some(HookProbe { arguments, input, read: lists_active_hooks, fix })
     }
 
     fn details(&self, environment: &Environment, transcript: Option<&Path>) -> Details {

@@ -9,6 +9,7 @@ use nexus_tests::command::{self, Output};
 use nexus_tests::process::{Node, text};
 use nexus_tests::scripted::{Clients, Home, Model};
 use serde_json::{Value, json};
+use std::process::Stdio;
 
 use super::{nexus, nexus_command};
 
@@ -280,5 +281,55 @@ async fn doctor_notices_hooks_that_claude_code_does_not_run() {
     std::fs::write(file, settings.to_string()).unwrap();
     let (grade, fix) = finding(&run(&doctor).await, "does not run the hooks");
     assert!(grade == "wrong" && fix.contains("disableAllHooks"), "{fix}");
+    assert_eq!(model.requests(), Vec::<Value>::new());
+}
+
+/// Returns the settings with which Codex trusts the hooks that it lists.
+fn trust_of_listed_hooks(mut server: std::process::Command) -> String {
+    let mut server = server.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let client = json!({"clientInfo": {"name": "test", "version": "1"}});
+    for (id, method, params) in [(1, "initialize", client), (2, "hooks/list", json!({}))] {
+        let request = json!({"id": id, "method": method, "params": params});
+        writeln!(server.stdin.as_ref().unwrap(), "{request}").unwrap();
+    }
+    let lines = BufReader::new(server.stdout.take().unwrap()).lines();
+    let mut answers = lines.map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());
+    let listed = answers.find(|answer| answer["id"] == 2).unwrap();
+    server.wait().unwrap();
+    let hooks = listed["result"]["data"][0]["hooks"].as_array().unwrap().iter();
+    let entry =
+        |it: &Value| format!("[hooks.state.{}]\ntrusted_hash = {}", it["key"], it["currentHash"]);
+    format!("\n{}\n", Vec::from_iter(hooks.map(entry)).join("\n"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_notices_hooks_that_codex_has_turned_off() {
+    let clients = match Clients::find() {
+        Ok(clients) => clients,
+        Err(why) => return nexus_tests::skip("the real clients", why),
+    };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let home = Home::new(folder.path(), "home");
+    let model = Model::start(folder.path(), "model", &json!([])).await;
+    let mut node = Node::new("desk");
+    node.start(&[]).await;
+    let run = async |arguments: &[&str]| {
+        let mut command = nexus_command(home.path(), arguments);
+        command.arg("--data").arg(node.data()).envs(clients.variables(&home, &model));
+        command::run(command).await
+    };
+    let _installed = run(&["install", "codex"]).await.success();
+    let file = home.path().join(".codex/config.toml");
+    let mut codex = std::process::Command::new("codex");
+    codex.args(["--disable", "plugins", "app-server"]).env_clear();
+    codex.envs(clients.variables(&home, &model)).env("HOME", home.path());
+    let text = std::fs::read_to_string(&file).unwrap() + &trust_of_listed_hooks(codex);
+    std::fs::write(&file, &text).unwrap();
+    let doctor = ["doctor", "--json"];
+    assert_eq!(finding(&run(&doctor).await, "Codex runs the hooks"), says("ok", ""));
+
+    std::fs::write(file, format!("features.hooks = false\n{text}")).unwrap();
+    let (grade, fix) = finding(&run(&doctor).await, "does not run the hooks");
+    assert!(grade == "wrong" && fix.contains("features.hooks"), "{fix}");
     assert_eq!(model.requests(), Vec::<Value>::new());
 }
