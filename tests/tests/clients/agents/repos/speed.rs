@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use nexus_tests::command;
-use nexus_tests::repos::NAMES;
+use nexus_tests::repos::{NAMES, PROJECT};
 use nexus_tests::scripted::{Clients, Home};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -75,9 +75,53 @@ async fn measure_task_and_command() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a benchmark: see ops/docs/benchmarks.md"]
+async fn measure_trial() {
+    let Some(real) = start(0, 0).await else { return };
+    let desk = &real.team.machines[DESK];
+    desk.commit("Add a source", &[("shop.js", "")]).await;
+    let (setup, check) = ("sleep 3", "sleep 2; node shop.js");
+    real.add_worker(DESK, &["--setup", setup, "--check", check]).await;
+    let mut rounds = Vec::new();
+    for _ in 0..ROUNDS {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &[setup, check, check].join(";")]).current_dir(desk.clone_folder());
+        let since = Instant::now();
+        let _done = command::run(shell).await.success();
+        let by_hand = since.elapsed().as_secs_f64();
+        let since = Instant::now();
+        let shown = desk.nexus(&["repo", "check", PROJECT]).await;
+        assert!(shown.contains("It fails on broken sources"), "{shown}");
+        rounds.push([by_hand, since.elapsed().as_secs_f64()]);
+    }
+    let [by_hand, trial] = [0, 1].map(|it| median(rounds.iter().map(|round| round[it]).collect()));
+    eprintln!("one setup and two checks: {by_hand:.1} s; the trial: {trial:.1} s");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a benchmark: see ops/docs/benchmarks.md; needs poetry in the PATH"]
+async fn measure_disk_after_20_poetry_tasks() {
+    let Some(real) = start(20, 1).await else { return };
+    let desk = &real.team.machines[DESK];
+    let project = "[tool.poetry]\npackage-mode = false\n[tool.poetry.dependencies]\n\
+                   python = '^3.9'\nsix = '1.16.0'\n";
+    desk.commit("Use Poetry", &[("pyproject.toml", project)]).await;
+    let check = "poetry run python -c 'import six'";
+    real.add_worker(DESK, &["--setup", "poetry install", "--check", check]).await;
+    for _ in 0..20 {
+        let id = real.team.add_plain_task("Write", &[]).await;
+        real.team.land(&id).await;
+        desk.wait_for_cleanup(&id).await;
+    }
+    let mut search = Command::new("find");
+    search.args([desk.node.data(), desk.home()]).args(["-name", "pyvenv.cfg"]);
+    eprintln!("environments: {}", command::run(search).await.stdout.lines().count());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a benchmark: see ops/docs/benchmarks.md"]
 async fn measure_disk_after_100_tasks() {
     let Some(real) = start(100, 1).await else { return };
-    // Only the trial may download the package.
+    // Only the trial and the first task may download the package.
     let setup = "npm install --no-save --no-audit typescript@5.8.3 \
                  $(test -d ~/.npm/_cacache && echo --offline)";
     real.add_worker(DESK, &["--setup", setup]).await;
