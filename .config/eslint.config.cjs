@@ -1,5 +1,5 @@
-// ESLint's recommended rules for the scripts of the web UI and for the plugins of agents. ops/test
-// installs the packages and names the files.
+// ESLint's recommended rules for the scripts of the web UI, the plugins of agents and the local
+// GitHub server. ops/test installs the packages and names the files.
 const js = require("@eslint/js");
 const globals = require("globals");
 
@@ -9,4 +9,5 @@ module.exports = [
   { files: ["node/page/session.js"], languageOptions: { sourceType: "script" } },
   { files: ["adapter/vendors/src/*/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
   { files: ["ops/packaging/*.cjs"], languageOptions: { globals: globals.node } },
+  { files: ["tests/clients/github/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
 ];

@@ -11,6 +11,7 @@ skip_linter() {
 # ESLint and TypeScript's checker, for the scripts of the web UI and the plugins of agents.
 readonly BROWSER_SCRIPTS=(node/page/*.js) PLUGIN_SCRIPTS=(adapter/vendors/src/*/*.js)
 readonly NPM_LAUNCHER=ops/packaging/launcher.cjs
+readonly GITHUB_SERVER_SCRIPTS=(tests/clients/github/*.mjs)
 readonly LINTERS=(node@22.23.3 eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2
   @types/node@26.6.12)
 readonly LINTERS_FOLDER="${XDG_CACHE_HOME:-$HOME/.cache}/nexus/linters"
@@ -25,7 +26,7 @@ check_javascript() {
   fi
   local with_linters=(env PATH="$modules/.bin:$PATH" NODE_PATH="$modules")
   step eslint "${with_linters[@]}" eslint --config .config/eslint.config.cjs \
-    "${BROWSER_SCRIPTS[@]}" "${PLUGIN_SCRIPTS[@]}" "$NPM_LAUNCHER"
+    "${BROWSER_SCRIPTS[@]}" "${PLUGIN_SCRIPTS[@]}" "$NPM_LAUNCHER" "${GITHUB_SERVER_SCRIPTS[@]}"
   local tsc=("${with_linters[@]}" tsc --noEmit --allowJs --checkJs --strict --target es2022
     --module es2022)
   step "JavaScript types" "${tsc[@]}" "${BROWSER_SCRIPTS[@]}"
