@@ -123,7 +123,7 @@ const ECOSYSTEMS: &[Ecosystem] = &[
     },
     Ecosystem {
         tool: "bun",
-        markers: &["bun.lock", "bun.lockb"],
+        markers: &["bun.lock", "bun.lockb", "bunfig.toml"],
         manager: "bun@",
         locks: &["bun.lock", "bun.lockb"],
         lock_flags: [" --frozen-lockfile", " --no-save"],

@@ -143,8 +143,22 @@ impl Project<'_> {
             setup = setup.iter().map(|it| with_arguments(it, &self.cmake_options())).collect();
         }
         let target = self.target_command(&fill(ecosystem.run));
+        let default =
+            default.or_else(|| (ecosystem.tool == "cmake").then(|| self.cmake_programs())?);
         let check = if used.is_empty() { Vec::from_iter(target.or(default)) } else { used };
         Commands { setup, check }
+    }
+
+    /// Returns the check of a project without `ctest`: its build, and its test programs.
+    fn cmake_programs(self) -> Option<String> {
+        let text = self.folder.read("CMakeLists.txt");
+        let declared = text.lines().filter_map(|line| line.trim().strip_prefix("add_executable("));
+        let names = declared.filter_map(|rest| rest.split([' ', '\t', ')']).next());
+        let is_plain =
+            |name: &&str| name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
+        let tests = names.filter(is_plain).filter(|name| mentions(name, "test tests"));
+        let runs = String::from_iter(tests.map(|name| format!(" && .cmake-build/{name}")));
+        (!runs.is_empty()).then(|| format!("cmake --build .cmake-build{runs}"))
     }
 
     fn target_command(self, run: &str) -> Option<String> {
@@ -174,6 +188,10 @@ impl Project<'_> {
             let flag = if is_ignored.iter().any(|it| folder.ignores(it)) { "" } else { " -B" };
             let tests = tests.iter().map(|it| format!("{prefix}python{flag} {it}"));
             commands.check = target.map_or_else(|| tests.collect(), |it| vec![it]);
+            if python::needs_static_files(folder) {
+                let collect = format!("{prefix}python{flag} manage.py collectstatic --noinput");
+                commands.check.insert(0, collect);
+            }
         }
         if ecosystem.tool != "pixi" {
             // The job that runs `make test` also shows what to install.

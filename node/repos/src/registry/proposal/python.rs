@@ -30,6 +30,14 @@ const PATHS_MAX: usize = 8;
 /// The number of dependency groups that are expanded.
 const GROUPS_MAX: usize = 16;
 
+/// Returns whether a Django project renders its pages only once its static files are collected.
+pub(super) fn needs_static_files(folder: &Folder) -> bool {
+    let is_settings = |path: &&String| path.contains("settings") && path.ends_with(".py");
+    let mut settings = folder.listing().files.iter().filter(is_settings).take(TEST_FILES_MAX);
+    has_marker(folder, &[DJANGO])
+        && settings.any(|it| folder.read(it).contains("ManifestStaticFilesStorage"))
+}
+
 /// Returns the interpreter's arguments that run the tests, or `None` if there are no tests.
 pub(super) fn default_test(folder: &Folder) -> Option<String> {
     let listing = folder.listing();

@@ -41,6 +41,19 @@ fn assert_proposals(cases: &[(Files<'_>, &str)]) {
     }
 }
 
+#[test]
+fn tests_get_the_steps_that_their_tools_leave_to_the_developer() {
+    let cmake = "add_executable(cart_tests a.cpp)\nadd_executable(latest b.cpp)";
+    let check = for_project(project(&[("CMakeLists.txt", cmake)]).path()).check;
+    assert_eq!(check.unwrap(), "cmake --build .cmake-build && .cmake-build/cart_tests");
+    let settings = ("shop/settings.py", "whitenoise.storage.CompressedManifestStaticFilesStorage");
+    assert_proposals(&[(
+        &[("manage.py", "import django"), REQUIREMENTS, settings, ("test_a.py", CASE)],
+        "VENV && pip install -r requirements.txt | python manage.py collectstatic --noinput && \
+         python manage.py test",
+    )]);
+}
+
 /// Returns a workflow with one job.
 fn workflow(steps: &[&str]) -> String {
     let steps = Vec::from_iter(steps.iter().map(|it| serde_json::json!({"run": it})));
