@@ -13,6 +13,8 @@ const WORKSPACES: [&str; 2] = ["task-worktrees", "repos/checks"];
 /// The names of the commands' home and `/var/tmp` on the host.
 const HOME: &str = "home";
 const VAR_TMP: &str = "var-tmp";
+/// The file in which a program finds the home if it has no `HOME`.
+const USERS: &str = "/etc/passwd";
 /// The secrets in the system's folders, which a node that runs as root could read.
 const SYSTEM_SECRETS: [&str; 8] = [
     "/etc/NetworkManager",
@@ -29,6 +31,19 @@ const SYSTEM_SECRETS: [&str; 8] = [
 pub fn node_folders(data: &Path) -> impl Iterator<Item = PathBuf> {
     let moved = WORKSPACES.map(|name| data.join(name)).into_iter().filter(|it| it.is_symlink());
     moved.chain([data.to_owned()]).flat_map(fs::canonicalize)
+}
+
+/// Returns the list of users with this user's home changed, if it names another one.
+fn with_home(users: &str, home: &Path) -> Option<String> {
+    let (id, home) = (rustix::process::geteuid().as_raw().to_string(), home.to_str()?);
+    let change = |line: &str| match Vec::from_iter(line.split(':')).as_slice() {
+        [name, password, user, group, about, _, shell] if *user == id => {
+            format!("{name}:{password}:{user}:{group}:{about}:{home}:{shell}\n")
+        }
+        _ => format!("{line}\n"),
+    };
+    Some(String::from_iter(users.lines().map(change)))
+        .filter(|it| it != users && !home.contains(':'))
 }
 
 #[derive(Debug, Clone)]
@@ -81,6 +96,11 @@ impl Layout {
             let copy = folder.join(format!("toolchain-{number}"));
             fs::write(&copy, filtered(&text, &sandbox.rules.variables))?;
             layout.replace(file, copy)?;
+        }
+        if let Some(users) = fs::read_to_string(USERS).ok().and_then(|it| with_home(&it, home)) {
+            let copy = folder.join("passwd");
+            fs::write(&copy, users)?;
+            layout.replace(Path::new(USERS), copy)?;
         }
         SYSTEM_SECRETS.iter().for_each(|path| layout.hide(Path::new(path)));
         // Many people have ~/.gem as their GEM_HOME.

@@ -110,6 +110,7 @@ async fn home_lasts_from_the_setup_to_the_check_and_no_longer() {
                  mkdir ~/.cache/pypoetry/virtualenvs && echo kept | tee ~/env /var/tmp/env && \
                  mv ~/.cargo ~/moved && ln -s /tmp ~/.cargo";
     let check = "cat ~/env /var/tmp/env ~/.cache/ms-playwright/*/chrome; test ! -L ~/.cargo && \
+                 test \"$(getent passwd $(id -u) | cut -d: -f6)\" = \"$HOME\" && \
                  git init -q /tmp/a && git -C /tmp/a commit -q --allow-empty -m a && \
                  echo $NEXUS_WORKSPACE $(cat /proc/self/oom_score_adj); test $(nice) -gt 0";
     for _ in 0..2 {
