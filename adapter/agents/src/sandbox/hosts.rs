@@ -40,6 +40,17 @@ const LOG_BYTES_MAX: u64 = 16 * 1024;
 /// The starts of its lines for ports. No host has them.
 const TRIED: char = '@';
 const BOUND: char = '+';
+/// The hosts that Chromium tries at each start, whatever page it opens. They stay refused, but no
+/// test needs them.
+const BROWSER_HOSTS: [&str; 7] = [
+    "android.clients.google.com",
+    "clients2.google.com",
+    "content-autofill.googleapis.com",
+    "optimizationguide-pa.googleapis.com",
+    "redirector.gvt1.com",
+    "safebrowsingohttpgateway.googleapis.com",
+    "update.googleapis.com",
+];
 
 /// The rules of a proxy.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -190,6 +201,7 @@ impl NetworkLog {
             }
             match line.split_once(' ') {
                 Some((host, address)) => log.unreachable.insert((host.into(), address.into())),
+                None if BROWSER_HOSTS.contains(&line) => false,
                 None => log.refused.insert(line.to_owned()),
             };
         }
