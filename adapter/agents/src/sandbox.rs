@@ -36,6 +36,7 @@ pub use misses::Miss;
 use nexus_contract::repos::WorkerRules;
 use packages::Settings;
 pub(crate) use packages::without_credentials;
+pub use plan::PROXY_PORT;
 
 use crate::containers::Mount;
 use crate::runs::environment::looks_secret;

@@ -20,7 +20,7 @@ pub(super) const INSIDE: &str = "/nexus/inside.json";
 pub(super) const SERVER_SOCKET: &str = "/nexus/server";
 
 /// The proxy's port inside. It is above the ports that Linux assigns.
-pub(super) const PROXY_PORT: u16 = 61_128;
+pub const PROXY_PORT: u16 = 61_128;
 /// The first byte of a connection to the server that continues to the driver's service.
 pub(super) const TO_SERVICE: u8 = b'S';
 

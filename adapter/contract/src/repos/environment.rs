@@ -110,6 +110,9 @@ pub struct Baseline {
     /// False if the check also passes on broken sources; absent if that was not tried.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fails_on_broken_sources: Option<bool>,
+    /// The check without the sandbox's proxy variables, if its failure names that proxy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check_without_proxy: Option<String>,
     /// The failure of a commit hook.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_hook: Option<String>,

@@ -193,9 +193,16 @@ fn show_consequences(found: &Baseline, out: &mut Out) {
         out.warning("the check also passes if the sources are broken, and each review says so");
         out.hint("it may skip its tests, or test an installed copy: change it with --check CMD");
     }
-    if found.kept_in_sandbox {
+    if let Some(check) = &found.check_without_proxy {
+        out.hint(&format!(
+            "the output names the sandbox's proxy. If the tests need no network, run `nexus repo \
+             add --check {}`",
+            quoted(check)
+        ));
+    } else if found.kept_in_sandbox {
         out.hint(
-            "it ran only in the sandbox. If it passes in a fresh clone, `nexus repo add` allows \
+            "run it in a fresh clone. If it fails there too, correct it with `nexus repo add \
+             --check CMD`. Otherwise, allow \
              more with --allow-host, --allow-path and --pass-env; with --host-checks, checks run \
              the code of agents as you",
         );

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use futures::FutureExt as _;
 use nexus_agents::Executor;
-use nexus_agents::sandbox::{Miss, Sandbox, remove_folder};
+use nexus_agents::sandbox::{Miss, PROXY_PORT, Sandbox, remove_folder};
 use nexus_contract::board::Check;
 use nexus_contract::repos::{Baseline, HiddenKind};
 use nexus_domain::{CommitId, RepoId};
@@ -21,6 +21,9 @@ use crate::text::clipped;
 
 /// The length of a hook's output that is kept.
 const HOOK_OUTPUT_CHARS_MAX: usize = 6_000;
+
+/// The start of a check that does without the sandbox's proxy.
+const NO_PROXY: &str = "unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY; ";
 
 /// The commands that are tried, and their place.
 pub(super) struct Trial<'a> {
@@ -143,6 +146,11 @@ impl Trial<'_> {
             has_failed: !found.passed() || found.failed_hook.is_some(),
         };
         found.hidden = observed.hidden();
+        // Tests of proxy settings expect to find none.
+        let names_proxy = !found.passed() && output.contains(&format!(":{PROXY_PORT}"));
+        let check =
+            self.commands.check.as_ref().filter(|it| names_proxy && !it.starts_with(NO_PROXY));
+        found.check_without_proxy = check.map(|check| format!("{NO_PROXY}{check}"));
         found.unset_variables = observed.variables();
         found.unset_variables.retain(|name| found.hidden.iter().all(|it| it.name != *name));
         if observed.has_failed && found.missing_tool.is_none() {

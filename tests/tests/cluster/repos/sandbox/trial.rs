@@ -196,3 +196,12 @@ async fn checks_npm_folder(machine: &Machine) -> PathBuf {
     .await;
     found.trim().into()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_that_expects_no_proxy_passes_after_the_printed_advice() {
+    let team = pair_with(&[]).await;
+    let desk = &team.machines[DESK];
+    let found = try_check(desk, "echo \"got $http_proxy\"; test -z \"$http_proxy\"", &[]).await;
+    assert_has(&desk.try_nexus(&["repo", "check", PROJECT]).await.stderr, "--check 'unset http");
+    output_of(desk, &text(&found["checkWithoutProxy"]), &[]).await;
+}
