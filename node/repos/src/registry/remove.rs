@@ -25,6 +25,9 @@ use crate::log::repository;
 
 /// The folder of the copies that were set aside, relative to the data folder.
 const KEPT_FOLDER: &str = "removed-repos";
+/// The wait for the removal of workspaces: 15 seconds in all.
+const WORKSPACE_POLLS: u32 = 150;
+const WORKSPACE_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(100);
 /// The note on the owner's clone.
 const REMOTE_REMOVED: &str = "the remote `nexus` was removed from your clone: if a branch tracked \
                               it, choose another upstream with `git branch --set-upstream-to`";
@@ -74,6 +77,9 @@ impl Registry {
             repository(cluster, &entry.id)?.holder(node).is_some_and(|it| !it.offers.is_empty());
         let replica = self.replicas.open(&entry.id).await?;
         let clone = self.replicas.owner_clone(&entry.id).await.ok();
+        if !has_offers && tasks.iter().all(|task| task.status.is_finished()) {
+            self.wait_for_workspaces(&replica).await;
+        }
         self.replicas.decline_copy(&entry.id)?;
         self.propose_as(by, RepoCommand::Remove { repo: entry.id.clone() }).await?;
         // Another holder may have left at the same time, and relied on this copy.
@@ -102,6 +108,20 @@ impl Registry {
         };
         let (kept_in, notes) = blocking(&self.context.jobs, clean_up).await?;
         Ok(Removed { name: entry.name, machines, kept_in, notes })
+    }
+
+    /// Gives the worker time to remove the workspaces of tasks that have just ended. It can do that
+    /// only while this machine has the repository.
+    async fn wait_for_workspaces(&self, replica: &Replica) {
+        for _ in 0..WORKSPACE_POLLS {
+            let (replica, folder) = (replica.clone(), self.context.data.join(tasks::WORKTREES));
+            let is_borrowed =
+                blocking(&self.context.jobs, move || Ok(replica.is_borrowed(&folder)));
+            if !is_borrowed.await.unwrap_or(false) {
+                return;
+            }
+            tokio::time::sleep(WORKSPACE_POLL_INTERVAL).await;
+        }
     }
 
     /// Makes sure that one of the other holders has a commit, unless this machine lacks it too.
