@@ -209,6 +209,9 @@ fn describe(state: &dyn Read, command: &Command) -> Result<Option<Description>, 
     Ok(Some(match command {
         Command::Repo(RepoCommand::Revert { task, .. }) => describe_task(state, "revert", *task)?,
         Command::Repo(RepoCommand::Purge { task }) => describe_task(state, "purge", *task)?,
+        Command::Repo(RepoCommand::RenameTarget { repo, branch: Some(branch), .. }) => {
+            ("settings", repo_name(state, repo)?, format!("branch: {branch}"))
+        }
         Command::Repo(RepoCommand::ChooseOrigin { repo, address, .. }) => {
             ("settings", repo_name(state, repo)?, format!("origin: {address}"))
         }

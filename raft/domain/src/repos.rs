@@ -7,13 +7,14 @@
 //! head and checks commits and branch names, and `truncation` makes every command fit an entry. The
 //! refs of a task are part of the task, so [`crate::tasks`] applies the commands that change them,
 //! and runs the merge queue. `targets` makes branches follow origin, `origin` records which
-//! one that is, and `alerts` lists problems.
+//! one that is, `renaming` renames a target, and `alerts` lists problems.
 
 mod alerts;
 mod containers;
 mod holders;
 mod origin;
 mod refs;
+mod renaming;
 mod targets;
 mod truncation;
 
@@ -369,6 +370,9 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
         RepoCommand::ReportOrigin { repo, address } => origin::report(context, &repo, address),
         RepoCommand::ChooseOrigin { repo, address, is_alias } => {
             origin::choose(context, &repo, address, is_alias)
+        }
+        RepoCommand::RenameTarget { repo, branch, tasks } => {
+            renaming::rename_target(context, &repo, branch, &tasks)
         }
     }
 }

@@ -54,10 +54,10 @@ pub(crate) use landing::commits::{keep_rescued, push_result};
 pub(crate) use landing::holds::release_of;
 pub(crate) use landing::pull_requests::observe_pull_request;
 pub use model::{
-    Action, Approved, Breakdown, CodeChange, Commits, Hold, LandingNotes, Outcome, PauseCause,
-    PauseChange, PeerWaits, Phase, Promise, PromiseStatus, PullRequest, PullRequestState, Remarks,
-    Schedule, Shortfall, Stage, Started, Step, StepDetail, StepKind, TRANSITIONS, Task, Transition,
-    WorkerConfig, Workflow,
+    Action, Approved, Breakdown, CodeChange, Commits, FeedbackRound, Hold, LandingNotes, Outcome,
+    PauseCause, PauseChange, PeerWaits, Phase, Promise, PromiseStatus, PullRequest,
+    PullRequestState, PullStatus, PullStep, Remarks, Schedule, Shortfall, Stage, Started, Step,
+    StepDetail, StepKind, TRANSITIONS, Task, Transition, Unposted, WorkerConfig, Workflow,
 };
 pub(crate) use model::{History, TaskTotals};
 pub use queries::briefs::{brief, comments_for_owner, comments_for_prompt, plan_notes};
@@ -69,7 +69,7 @@ pub use queries::lists::{
 pub(crate) use queries::lookup::awaits_pull_request;
 pub use queries::lookup::{
     deleted_with_key, has_task_in_progress, is_awaited_to_do, last_check, last_submission,
-    proposal, steps, subtasks, task, text,
+    proposal, step, steps, subtasks, task, text,
 };
 pub use queries::machines::worker_configs;
 pub(crate) use queries::mergers::mergers;

@@ -72,7 +72,9 @@ pub fn summary(state: &dyn Read, person: &str, now: u64) -> Result<Summary, Faul
     let Visit { at, seen } = if last.is_ongoing(now) { previous } else { last };
     let mut tasks = Vec::new();
     for (_, id) in latest.into_iter().filter(|(before, _)| *before >= seen.done) {
-        tasks.extend(TASKS.get(state, id)?.filter(|task| task.stage() == Stage::Done));
+        let is_finished =
+            |task: &Task| task.stage() == Stage::Done && !task.has_open_pull_request();
+        tasks.extend(TASKS.get(state, id)?.filter(is_finished));
     }
     Ok(Summary { since: at, work: totals.minus(seen), tasks })
 }
@@ -127,7 +129,13 @@ pub(crate) fn count(
     before: Option<&Task>,
     after: &Task,
 ) -> Result<(), Fault> {
-    let added = totals_of(after).minus(before.map(totals_of).unwrap_or_default());
+    let totals = |task: &Task| {
+        let is_open =
+            context.has(Rule::OpenPullRequestsAreUnfinished) && task.has_open_pull_request();
+        let totals = totals_of(task);
+        WorkTotals { done: if is_open { 0 } else { totals.done }, ..totals }
+    };
+    let added = totals(after).minus(before.map(totals).unwrap_or_default());
     if !context.has(Rule::WorkIsCounted) || added == WorkTotals::default() {
         return Ok(());
     }

@@ -64,6 +64,20 @@ pub(super) fn command(
                 "merged" => PullRequestNews::Merged(args.next_pos().map(commit)),
                 "closed" => PullRequestNews::Closed("its pull request was closed".into()),
                 "open" => PullRequestNews::Open(args.next_pos().map(text).map(Into::into)),
+                "status" => PullRequestNews::Status {
+                    status: tasks::PullStatus {
+                        step: tasks::PullStep::AwaitsReview,
+                        open_threads: key(args, "threads")?.unwrap_or(0),
+                        withheld: list(args, "withheld", ""),
+                    },
+                    problem: args.next_pos().map(text).map(Into::into),
+                },
+                "posted" => PullRequestNews::Posted { step: position(args, "step")? },
+                word @ ("round" | "conflict") => PullRequestNews::Round {
+                    text: words(args),
+                    keys: list(args, "keys", ""),
+                    is_counted: word == "round",
+                },
                 _ => PullRequestNews::Feedback { text: words(args), keys: list(args, "keys", "") },
             },
         },
@@ -74,6 +88,11 @@ pub(super) fn command(
             change: Change { id: "ff".into(), message: "Revert it".into() },
         },
         "task-purge" => RepoCommand::Purge { task: position(args, "task")? },
+        "rename-target" => RepoCommand::RenameTarget {
+            repo: repo(args),
+            branch: args.next_pos().map(text),
+            tasks: Vec::from_iter(key(args, "task")?.map(TaskId)),
+        },
         "keep-copy" => RepoCommand::KeepCopy { repo: repo(args) },
         _ => return Ok(None),
     }))

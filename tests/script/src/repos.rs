@@ -223,6 +223,7 @@ fn remarks(args: &mut ArgumentConsumer<'_>) -> Option<tasks::Remarks> {
     (outcome.is_some() || shortfall.is_some()).then(|| tasks::Remarks {
         outcome: outcome.unwrap_or_default(),
         shortfall,
+        has_replies: args.take_key("replies").map(|_| true),
         ..tasks::Remarks::default()
     })
 }

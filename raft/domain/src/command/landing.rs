@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::repos::{Check, Stored};
+use crate::tasks::PullStatus;
 use crate::{CommitId, Problem, RepoId, TaskId};
 
 /// The choices of a task's author about its change.
@@ -158,5 +159,35 @@ pub enum PullRequestNews {
         /// Their keys, so that each reaches the agent once.
         #[n(1)]
         keys: Vec<String>,
+    },
+    /// It is open, and has nothing new for the agent. State version 22, as are those below.
+    #[n(4)]
+    Status {
+        /// The things for which it waits.
+        #[n(0)]
+        status: PullStatus,
+        /// A problem that only a person can fix.
+        #[n(1)]
+        problem: Option<Problem>,
+    },
+    /// It has failed checks, open threads or a conflict for the agent.
+    #[n(5)]
+    Round {
+        /// A digest of those. The worker reads the whole from the forge.
+        #[n(0)]
+        text: String,
+        /// Their keys, so that each reaches the agent once.
+        #[n(1)]
+        keys: Vec<String>,
+        /// False for a mere conflict, which is no fault of the agent.
+        #[n(2)]
+        is_counted: bool,
+    },
+    /// An approved answer is on the forge.
+    #[n(6)]
+    Posted {
+        /// The number of its step in the task's history.
+        #[n(0)]
+        step: u64,
     },
 }

@@ -553,4 +553,17 @@ pub enum RepoCommand {
         #[n(2)]
         is_alias: bool,
     },
+    /// Gives the repository's own target branch another name; from a person. State version 22.
+    #[n(21)]
+    RenameTarget {
+        /// The repository's id.
+        #[n(0)]
+        repo: RepoId,
+        /// The new name; absent while further tasks have to follow.
+        #[n(1)]
+        branch: Option<String>,
+        /// At most 8 tasks that name the old branch. They then use the repository's.
+        #[n(2)]
+        tasks: Vec<TaskId>,
+    },
 }

@@ -3,11 +3,12 @@
 use super::versions::{
     FIRST_VERSION, VERSION_AGENTS, VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS,
     VERSION_HISTORY, VERSION_INVITATIONS, VERSION_NOTIFICATIONS, VERSION_OUTCOMES, VERSION_OWNERS,
-    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVISIONS,
-    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
+    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS,
+    VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
 };
 use crate::command::agents::Grantee;
 use crate::command::board::{Observation, Placement};
+use crate::command::landing::PullRequestNews;
 use crate::command::repos::{Check, Report};
 use crate::command::tasks::TaskChange;
 use crate::command::{
@@ -21,6 +22,7 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Repo(command) if command.needs_reviews_version() => VERSION_REVIEWS,
             _ if self.needs_questions_version() => VERSION_QUESTIONS,
             _ if self.needs_owners_version() => VERSION_OWNERS,
             _ if self.needs_history_version() => VERSION_HISTORY,
@@ -249,6 +251,19 @@ impl TaskCommand {
 }
 
 impl RepoCommand {
+    /// Returns whether the command needs state version 22.
+    fn needs_reviews_version(&self) -> bool {
+        use PullRequestNews::{Posted, Round, Status};
+        if let Self::Report { report: Report::Submitted(submission), .. } = self {
+            return submission.remarks.as_ref().is_some_and(|it| it.has_replies.is_some());
+        }
+        matches!(
+            self,
+            Self::RenameTarget { .. }
+                | Self::PullRequest { news: Status { .. } | Round { .. } | Posted { .. }, .. }
+        )
+    }
+
     /// Returns the state version that the command needs, unless `Command::needs` finds a newer one.
     fn needs(&self) -> u32 {
         if self.names_approvers() || self.announces_pull_request() {
@@ -301,6 +316,7 @@ impl RepoCommand {
             | Self::Purge { .. }
             | Self::ReportOrigin { .. }
             | Self::ChooseOrigin { .. }
+            | Self::RenameTarget { .. }
             | Self::KeepCopy { .. } => true,
             Self::Remove { .. }
             | Self::Attach { .. }

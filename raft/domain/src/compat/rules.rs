@@ -4,7 +4,7 @@ use super::versions::{
     VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT,
     VERSION_CONTAINERS, VERSION_HISTORY, VERSION_INVITATIONS, VERSION_NOTIFICATIONS,
     VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PLANS, VERSION_QUESTIONS,
-    VERSION_REPOSITORIES, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS,
+    VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS,
     VERSION_TEMPORARY_GRANTS,
 };
 use crate::store::{Fault, Read};
@@ -143,6 +143,11 @@ pub enum Rule {
     EndorsersHearPeople,
     /// A meeting can start an installed agent that has no profile, and waits out its outages.
     MembersNeedNoProfile,
+    /// A pull request has a status, its conflicts go to the agent, and approved answers are posted.
+    /// A turn with nothing to publish needs no approval.
+    PullRequestsAreAnswered,
+    /// A task counts as finished work only once its pull request is merged.
+    OpenPullRequestsAreUnfinished,
 }
 
 impl Rule {
@@ -212,6 +217,7 @@ impl Rule {
             | Self::UnfinishedWorkIsMarked
             | Self::EndorsersHearPeople
             | Self::MembersNeedNoProfile => VERSION_QUESTIONS,
+            Self::PullRequestsAreAnswered | Self::OpenPullRequestsAreUnfinished => VERSION_REVIEWS,
         }
     }
 

@@ -82,5 +82,9 @@ pub const VERSION_OWNERS: u32 = 20;
 /// message.
 pub const VERSION_QUESTIONS: u32 = 21;
 
+/// The state version in which pull requests have a status and get replies, and a target branch can
+/// be renamed.
+pub const VERSION_REVIEWS: u32 = 22;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_QUESTIONS;
+pub const SUPPORTED: u32 = VERSION_REVIEWS;

@@ -58,6 +58,14 @@ pub const MESSAGE_CHARS_MAX: usize = 4_000;
 pub const CHANGE_ID_BYTES_MAX: usize = 128;
 /// Rounds of feedback on a pull request that go to the agent. The next one goes to a person.
 pub const FEEDBACK_ROUNDS_MAX: u32 = 3;
+/// Turns of one pull request that publish nothing, and use no round. Further ones do.
+pub const IDLE_TURNS_MAX: u32 = 10;
+/// Approved answers that wait to be posted on one pull request.
+pub const UNPOSTED_MAX: usize = 16;
+/// Names in a pull request's status of those whose comments the agent does not get.
+pub const WITHHELD_NAMES_MAX: usize = 3;
+/// Tasks that one command moves to a renamed branch.
+pub const RENAMED_TASKS_MAX: usize = 8;
 /// Keys of feedback that a task's row keeps. The oldest are dropped.
 pub const FEEDBACK_KEYS_MAX: usize = 500;
 /// Bytes of such a key.

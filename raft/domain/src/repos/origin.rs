@@ -137,7 +137,7 @@ pub(super) fn choose(
 }
 
 /// Refuses a change of the origin unless a machine that has it trusts the sender, or none has it.
-fn check_trusted(context: &Context<'_>, repo: &Repository) -> Result<(), CommandError> {
+pub(super) fn check_trusted(context: &Context<'_>, repo: &Repository) -> Result<(), CommandError> {
     let Some(recorded) = &repo.origin else { return Ok(()) };
     let mut untrusting = None;
     for holder in permanent_holders(context.state, repo)? {

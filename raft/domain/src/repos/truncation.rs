@@ -10,8 +10,8 @@ use crate::command::RepoCommand;
 use crate::command::landing::{PullRequestNews, Verdict};
 use crate::command::repos::{Check, Pause, Report, Submission, WorkerProblem};
 use crate::limits::repos::{
-    AGENTS_MAX, COMMAND_CHARS_MAX, FEEDBACK_KEYS_MAX, MESSAGE_CHARS_MAX, NOTES_MAX,
-    REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX,
+    AGENTS_MAX, COMMAND_CHARS_MAX, FEEDBACK_KEY_BYTES_MAX, FEEDBACK_KEYS_MAX, MESSAGE_CHARS_MAX,
+    NOTES_MAX, REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX, WITHHELD_NAMES_MAX,
 };
 use crate::limits::team::{
     DIFF_BYTES_MAX, FILES_MAX, LINE_CHARS_MAX, NOTE_CHARS_MAX, OUTPUT_CHARS_MAX,
@@ -51,6 +51,7 @@ impl RepoCommand {
             | Self::KeepCopy { .. }
             | Self::ReportOrigin { .. }
             | Self::ChooseOrigin { .. }
+            | Self::RenameTarget { .. }
             | Self::Unpause { .. } => {}
         }
         self
@@ -61,11 +62,16 @@ fn cut_news(news: &mut PullRequestNews) {
     match news {
         PullRequestNews::Closed(why) => cut(why, NOTE_CHARS_MAX),
         PullRequestNews::Open(problem) => problem.iter_mut().for_each(cut_problem),
-        PullRequestNews::Feedback { text, keys } => {
+        PullRequestNews::Status { status, problem } => {
+            problem.iter_mut().for_each(cut_problem);
+            status.withheld.truncate(WITHHELD_NAMES_MAX);
+            status.withheld.iter_mut().for_each(|name| cut(name, FEEDBACK_KEY_BYTES_MAX));
+        }
+        PullRequestNews::Feedback { text, keys } | PullRequestNews::Round { text, keys, .. } => {
             cut(text, OUTPUT_CHARS_MAX);
             keys.truncate(FEEDBACK_KEYS_MAX);
         }
-        PullRequestNews::Merged(_) => {}
+        PullRequestNews::Merged(_) | PullRequestNews::Posted { .. } => {}
     }
 }
 

@@ -32,7 +32,10 @@ pub(super) fn refusal(
         refuse_approval(context, *task)
     } else if let Some((repo, ..)) = command.direct_push() {
         refuse_push(context.state, context.node, repo)
-    } else if let Command::Repo(RepoCommand::ChooseOrigin { repo, .. }) = command {
+    } else if let Command::Repo(
+        RepoCommand::ChooseOrigin { repo, .. } | RepoCommand::RenameTarget { repo, .. },
+    ) = command
+    {
         refuse_push(context.state, context.node, repo)
     } else if let Command::Repo(RepoCommand::Add(add)) = command {
         refuse_new_list(context.state, context.node, add)

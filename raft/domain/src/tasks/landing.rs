@@ -2,6 +2,7 @@
 
 pub(super) mod batches;
 pub(super) mod commits;
+pub(super) mod feedback;
 pub(super) mod holds;
 pub(super) mod pull_requests;
 pub(super) mod queue;

@@ -4,6 +4,7 @@ mod code_change;
 mod history;
 mod landing_state;
 mod plan;
+mod pull_request;
 mod remarks;
 mod schedule;
 mod stages;
@@ -14,8 +15,11 @@ mod workflow;
 
 pub use code_change::CodeChange;
 pub use history::{Commits, Step, StepDetail, StepKind};
-pub use landing_state::{Approved, Hold, LandingNotes, PullRequest, PullRequestState};
+pub use landing_state::{Approved, Hold, LandingNotes};
 pub use plan::{Breakdown, Phase};
+pub use pull_request::{
+    FeedbackRound, PullRequest, PullRequestState, PullStatus, PullStep, Unposted,
+};
 pub use remarks::{Outcome, Remarks, Shortfall};
 pub(crate) use schedule::{FAILED, IDLE};
 pub use schedule::{PauseCause, PauseChange, Schedule};

@@ -175,7 +175,8 @@ fn every_command_keeps_its_bytes() {
             + logs::v16::COMMANDS
             + logs::v17::COMMANDS
             + logs::v20::COMMANDS
-            + logs::v21::COMMANDS,
+            + logs::v21::COMMANDS
+            + logs::v22::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }

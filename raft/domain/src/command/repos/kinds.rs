@@ -11,6 +11,7 @@ impl RepoCommand {
             | Self::Remove { .. }
             | Self::Revert { .. }
             | Self::Purge { .. }
+            | Self::RenameTarget { .. }
             | Self::ChooseOrigin { .. } => Origin::Caller,
             Self::Attach { .. }
             | Self::SetAgents { .. }
@@ -55,6 +56,7 @@ impl RepoCommand {
             Self::KeepCopy { .. } => "repo_keep_copy",
             Self::ReportOrigin { .. } => "repo_report_origin",
             Self::ChooseOrigin { .. } => "repo_choose_origin",
+            Self::RenameTarget { .. } => "repo_rename_target",
         }
     }
 }

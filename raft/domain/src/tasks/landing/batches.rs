@@ -253,7 +253,7 @@ pub(crate) fn decided(
             if target.settings.land != LandMode::PullRequest {
                 return Err(other_mode(branch).into());
             }
-            let pushed = Pushed { url, number: *number, branch: source, tip };
+            let pushed = Pushed { url, number: *number, branch: source, tip, onto: head };
             pull_requests::open(context, &mut update, pushed, check.as_ref())?;
         }
     }

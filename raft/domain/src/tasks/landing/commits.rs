@@ -35,6 +35,10 @@ pub(crate) fn reopen(context: &Context<'_>, work: &mut Workflow) -> Result<(), F
         // The published result is the base of further work, so no worker applies it again.
         code.base = code.result.take().or(code.base.take());
     }
+    if context.has(Rule::PullRequestsAreAnswered) && code.has_open_pull_request() {
+        // A fix has a message of its own.
+        code.change = None;
+    }
     if code.landed.take().is_some() {
         code.result = None;
         code.change = None;

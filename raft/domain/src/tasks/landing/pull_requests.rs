@@ -9,16 +9,15 @@ use crate::command::landing::PullRequestNews;
 use crate::command::repos::{Check, Stored};
 use crate::context::{CommandError, Context};
 use crate::limits::TASK_URI_BYTES_MAX;
-use crate::limits::repos::{FEEDBACK_KEY_BYTES_MAX, FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX};
+use crate::limits::repos::FEEDBACK_ROUNDS_MAX;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
-use crate::tasks::landing::{batches, commits};
+use crate::tasks::landing::{batches, feedback};
 use crate::tasks::model::{PullRequest, PullRequestState, Stage, StepKind, Workflow};
-use crate::tasks::scheduling::scheduler;
 use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::updates::{lifecycle, notifications};
-use crate::wording::{ChangeText, RepoText};
-use crate::{Problem, TaskId, consent, repos, tally, texts};
+use crate::wording::RepoText;
+use crate::{CommitId, Problem, Rule, TaskId, repos, tally, texts};
 
 /// A pull request, and the commit that the merger has pushed to its branch.
 #[derive(Clone, Copy)]
@@ -27,6 +26,8 @@ pub(super) struct Pushed<'a> {
     pub(super) number: u64,
     pub(super) branch: &'a str,
     pub(super) tip: &'a Stored,
+    /// The commit to which the change was applied.
+    pub(super) onto: &'a CommitId,
 }
 
 /// Finishes a queued task whose change is in a pull request.
@@ -36,7 +37,7 @@ pub(super) fn open(
     pushed: Pushed<'_>,
     check: Option<&Check>,
 ) -> Result<(), CommandError> {
-    let Pushed { url, number, branch, tip } = pushed;
+    let Pushed { url, number, branch, tip, onto } = pushed;
     texts::check_line("url", url, TASK_URI_BYTES_MAX)?;
     repos::check_branch(branch)?;
     batches::check_passed(check)?;
@@ -49,7 +50,10 @@ pub(super) fn open(
         tally::count(context.state, "tasks_landed")?;
     }
     code.unrecorded_branch.take_if(|name| name.as_str() == branch);
-    let known = known.unwrap_or_default();
+    let mut known = known.unwrap_or_default();
+    if context.has(Rule::PullRequestsAreAnswered) {
+        feedback::record_push(&mut known, code.approved.as_ref(), onto, &tip.commit);
+    }
     let branch = branch.into();
     let tip = tip.clone();
     let state = PullRequestState::Open;
@@ -86,13 +90,32 @@ pub(crate) fn observe_pull_request(
             pull.state = PullRequestState::Merged;
             pull.problem = None;
             pull.seen = Vec::new();
+            (pull.status, pull.unposted) = (None, None);
             let branch = String::from(update.work.branch().unwrap_or(&own.branch));
-            let is_complete = update.work.stage == Stage::Done || is_all_proposed(&update.work);
+            let has_only_replies =
+                update.work.stage == Stage::Review && feedback::is_idle_turn(context, &update)?;
+            let is_complete = update.work.stage == Stage::Done
+                || is_all_proposed(&update.work)
+                || has_only_replies;
             batches::record(context, &mut update, &branch, commit, is_complete, None)?;
         }
         PullRequestNews::Closed(why) => close(context, &mut update, why)?,
         PullRequestNews::Open(problem) => keep_open(context, &mut update, problem.clone())?,
-        PullRequestNews::Feedback { text, keys } => feed_back(context, &mut update, text, keys)?,
+        PullRequestNews::Status { status, problem } => {
+            keep_open(context, &mut update, problem.clone())?;
+            pull(&mut update)?.status = Some(status.clone());
+        }
+        PullRequestNews::Feedback { text, keys } => {
+            feedback::begin_round(context, &mut update, text, keys, true)?;
+        }
+        PullRequestNews::Round { text, keys, is_counted } => {
+            feedback::begin_round(context, &mut update, text, keys, *is_counted)?;
+        }
+        PullRequestNews::Posted { step } => {
+            let unposted = &mut pull(&mut update)?.unposted;
+            unposted.iter_mut().for_each(|all| all.retain(|it| it.step != *step));
+            unposted.take_if(|all| all.is_empty());
+        }
     }
     if pull(&mut update)?.problem != before.problem {
         pull(&mut update)?.problem_index = Some(context.index);
@@ -103,7 +126,7 @@ pub(crate) fn observe_pull_request(
     update.save(context)
 }
 
-fn pull(update: &mut TaskUpdate) -> Result<&mut PullRequest, Rejection> {
+pub(super) fn pull(update: &mut TaskUpdate) -> Result<&mut PullRequest, Rejection> {
     let refusal = update.conflict("it has no pull request");
     code_of(update)?.pull.as_mut().ok_or(refusal)
 }
@@ -125,6 +148,7 @@ fn close(
     pull.state = PullRequestState::Closed;
     pull.problem = None;
     pull.rounds = 0;
+    pull.status = None;
     if was_open && update.work.stage != Stage::Cancelled && code_of(update)?.landed.is_none() {
         code_of(update)?.must_merge_head = true;
         notifications::notify_unassigned(context, update, why)?;
@@ -161,41 +185,4 @@ fn keep_open(
         lifecycle::finish(context, update, reason)?;
     }
     Ok(())
-}
-
-/// Reopens a task for its owner with new feedback, or else asks a person.
-fn feed_back(
-    context: &mut Context<'_>,
-    update: &mut TaskUpdate,
-    text: &str,
-    keys: &[String],
-) -> Result<(), CommandError> {
-    if keys.iter().any(|key| key.len() > FEEDBACK_KEY_BYTES_MAX) {
-        return Err(Rejection::invalid("keys", "must have at most 100 bytes each").into());
-    }
-    let seen = &pull(update)?.seen;
-    let new: Vec<String> = keys.iter().filter(|key| !seen.contains(key)).cloned().collect();
-    if new.is_empty() {
-        return Ok(());
-    }
-    if update.work.stage != Stage::Done || !update.task.has_open_pull_request() {
-        return Err(update.conflict("it takes no feedback now").into());
-    }
-    let task = update.task.id;
-    let has_landed = code_of(update)?.landed.is_some();
-    let pull = pull(update)?;
-    pull.seen.extend(new);
-    pull.seen.drain(..pull.seen.len().saturating_sub(FEEDBACK_KEYS_MAX));
-    if has_landed || pull.rounds > FEEDBACK_ROUNDS_MAX {
-        return Ok(());
-    }
-    pull.rounds = pull.rounds.saturating_add(1);
-    if pull.rounds > FEEDBACK_ROUNDS_MAX {
-        pull.problem = Some(context.render(&ChangeText::TooMuchFeedback(task)).into());
-        return Ok(update.add_step(context, StepKind::Commented, text, None)?);
-    }
-    update.add_step(context, StepKind::Reopened, text, None)?;
-    consent::record_work(context, &mut update.work, context.node);
-    commits::reopen(context, &mut update.work)?;
-    Ok(scheduler::give_back(context, update)?)
 }

@@ -5,10 +5,9 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{CodeChange, Commits, Stage, Workflow};
+use super::{CodeChange, Commits, PullRequestState, Stage, Workflow};
 use crate::command::landing::Change;
-use crate::command::repos::Stored;
-use crate::{CommitId, NodeId, Problem, TaskId};
+use crate::{CommitId, NodeId, TaskId};
 
 /// An approval, which holds for as long as the change stays the same.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -51,51 +50,6 @@ pub enum Hold {
     /// The task's agent has asked another agent or a person. State version 21.
     #[n(4)]
     Answer,
-}
-
-/// The state of a pull request.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum PullRequestState {
-    /// It waits for its merge.
-    #[default]
-    #[n(0)]
-    Open,
-    /// It was merged.
-    #[n(1)]
-    Merged,
-    /// It was closed or deleted.
-    #[n(2)]
-    Closed,
-}
-
-/// A task's pull request.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct PullRequest {
-    /// Its number on the forge.
-    #[n(0)]
-    pub number: u64,
-    /// Its branch on origin.
-    #[n(1)]
-    pub branch: String,
-    /// The commit that nexus pushed last.
-    #[n(2)]
-    pub tip: Stored,
-    /// Its state.
-    #[n(3)]
-    pub state: PullRequestState,
-    /// The number of times that feedback went to the agent since a person was last asked.
-    #[n(4)]
-    pub rounds: u32,
-    /// The keys of that feedback.
-    #[n(5)]
-    pub seen: Vec<String>,
-    /// A problem that only a person can fix.
-    #[n(6)]
-    pub problem: Option<Problem>,
-    /// The log index at which that problem last changed.
-    #[n(7)]
-    pub problem_index: Option<u64>,
 }
 
 /// The state machine's own notes on a change.

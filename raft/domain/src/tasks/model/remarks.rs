@@ -65,6 +65,9 @@ pub struct Remarks {
     /// Present if the work may be unfinished. State version 21.
     #[n(3)]
     pub shortfall: Option<Shortfall>,
+    /// True if the answer has replies for a pull request. State version 22.
+    #[n(4)]
+    pub has_replies: Option<bool>,
 }
 
 impl Workflow {

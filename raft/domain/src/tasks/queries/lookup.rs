@@ -27,6 +27,11 @@ pub fn steps(state: &dyn Read, task: TaskId) -> impl Iterator<Item = Result<Step
     tables::STEPS.rows(state, range, Direction::Reverse).map(|row| Ok(row?.1))
 }
 
+/// Returns the step of a task's history with this number, if it is still kept.
+pub fn step(state: &dyn Read, task: TaskId, number: u64) -> Result<Option<Step>, Fault> {
+    tables::STEPS.get(state, (task, number))
+}
+
 /// Returns a task's latest submission.
 pub fn last_submission(state: &dyn Read, task: TaskId) -> Result<Option<Step>, Fault> {
     steps(state, task)

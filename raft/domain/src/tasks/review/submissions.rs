@@ -6,7 +6,7 @@ use crate::context::{CommandError, Context};
 use crate::limits::repos::QUEUE_MAX;
 use crate::limits::team;
 use crate::store::Fault;
-use crate::tasks::landing::{queue, result_checks};
+use crate::tasks::landing::{feedback, queue, result_checks};
 use crate::tasks::model::{self, Approved, CodeChange, Outcome, Shortfall, Stage, Step, StepKind};
 use crate::tasks::plans::parents;
 use crate::tasks::review::first_review;
@@ -31,7 +31,9 @@ pub(crate) fn submit(
     {
         return Ok(());
     }
-    let is_shown = evidence::shows_something(evidence, context.version)
+    let is_idle = feedback::needs_no_approval(context, update)?;
+    let is_shown = is_idle
+        || evidence::shows_something(evidence, context.version)
         || update.work.code.as_ref().is_some_and(CodeChange::has_changes)
         || matches!(update.work.outcome(), Outcome::Question | Outcome::GaveUp)
         || update.work.shortfall().is_some();
@@ -63,6 +65,9 @@ pub(crate) fn submit(
     let step =
         Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, detail, ..step };
     update.push_step(context.state, &step)?;
+    if is_idle {
+        return feedback::end_idle_turn(context, update);
+    }
     if !is_shown {
         let why = context.render(&Reason::NoEvidenceThreeTimes);
         return Ok(open_review_to_people(context, update, &why)?);

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::context::{CommandError, Context};
 use crate::limits::team;
 use crate::store::Fault;
-use crate::tasks::landing::{commits, queue};
+use crate::tasks::landing::{commits, feedback, queue};
 use crate::tasks::model::{Approved, CodeChange, Outcome, Stage, StepDetail, StepKind};
 use crate::tasks::queries::lookup;
 use crate::tasks::scheduling::scheduler;
@@ -24,6 +24,9 @@ pub(crate) fn accept(
     let approval = reason(context, update, why)?;
     update.add_step(context, StepKind::Accepted, why, None)?;
     consent::record_approval(context, &mut update.work, &update.by);
+    if feedback::approve_answer(context, update)? {
+        return Ok(());
+    }
     let Some(target) = queue::target_to_land_on(context.state, update)? else {
         return Ok(lifecycle::finish(context, update, approval)?);
     };
@@ -85,7 +88,7 @@ pub(crate) fn reopen(
     commits::reopen(context, &mut update.work)?;
     if let Some(CodeChange { pull: Some(pull), .. }) = &mut update.work.code {
         pull.rounds = 0;
-        pull.problem = None;
+        (pull.problem, pull.status) = (None, None);
     }
     Ok(rework(context, update)?)
 }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::Sequence;
+use crate::Rule;
 use crate::command::landing::{
     Batch, Candidate, Change, ChangePlan, Follow, PullRequestNews, Verdict,
 };
@@ -93,6 +94,17 @@ impl Sequence {
 
     fn forge_news(&mut self) -> PullRequestNews {
         let text = String::from("it broke");
+        if Rule::PullRequestsAreAnswered.holds_in(&self.state) == Ok(true) && self.random.chance(50)
+        {
+            let (keys, is_counted) = (vec![format!("{}", self.index)], self.random.chance(70));
+            return match self.random.below(4) {
+                0 => {
+                    PullRequestNews::Status { status: tasks::PullStatus::default(), problem: None }
+                }
+                1 => PullRequestNews::Posted { step: self.random.below(20) },
+                _ => PullRequestNews::Round { text, keys, is_counted },
+            };
+        }
         match self.random.below(4) {
             0 => PullRequestNews::Merged(None),
             1 => PullRequestNews::Closed(text),

@@ -90,6 +90,9 @@ fn of_changes() -> BoxedStrategy<RepoCommand> {
             0 => RepoCommand::KeepCopy { repo },
             1 => RepoCommand::Purge { task },
             9 => RepoCommand::ReportOrigin { repo, address: text },
+            10 if note.is_none() && text.len() % 2 == 0 => {
+                RepoCommand::RenameTarget { repo, branch: Some(text), tasks: vec![task] }
+            }
             10 => RepoCommand::ChooseOrigin { repo, address: text, is_alias: note.is_some() },
             2 => RepoCommand::SetStuck { repo, branch: note, problem: Some(problem) },
             3 => RepoCommand::DropRescued { repo, branch: text },

@@ -28,6 +28,7 @@ mod v19;
 mod v2;
 pub(crate) mod v20;
 pub(crate) mod v21;
+pub(crate) mod v22;
 mod v3;
 pub(crate) mod v4;
 pub(crate) mod v5;
@@ -54,7 +55,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 33] {
+pub(crate) fn all() -> [Log; 34] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -90,5 +91,6 @@ pub(crate) fn all() -> [Log; 33] {
         Log { prefix: "v19/", entries: v19::log(), shared: 0 },
         Log { prefix: "v20/", entries: v20::log(), shared: 0 },
         Log { prefix: "v21/", entries: v21::log(), shared: 0 },
+        Log { prefix: "v22/", entries: v22::log(), shared: 0 },
     ]
 }

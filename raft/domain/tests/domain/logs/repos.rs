@@ -44,6 +44,7 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
         RepoCommand::KeepCopy { .. } => 30,
         RepoCommand::ReportOrigin { .. } => 30_000,
         RepoCommand::ChooseOrigin { .. } => 30_001,
+        RepoCommand::RenameTarget { .. } => 30_100,
         RepoCommand::Report { report, .. } => match report {
             Report::Prepared { .. } => 10,
             Report::Checkpoint(_) => 11,

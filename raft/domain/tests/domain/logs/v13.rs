@@ -46,7 +46,7 @@ fn turn((epoch, outcome): (u64, Outcome)) -> [Call; 2] {
         base: CommitId("1".repeat(40)),
         result: Stored { commit: CommitId("2".repeat(40)), copies: vec![NodeId(1)] },
         evidence: Evidence { output: "Gross or net?".into(), ..Evidence::default() },
-        remarks: Some(Remarks { outcome, warnings, refused_hosts, shortfall: None }),
+        remarks: Some(Remarks { outcome, warnings, refused_hosts, ..Remarks::default() }),
         ..Submission::default()
     };
     [Report::Submitted(Box::new(submission)), Report::FollowedUp { text: "Net.".into() }].map(

@@ -1,0 +1,83 @@
+//! A log of state version 22: rounds of feedback on a pull request, and a renamed target branch.
+
+use nexus_domain::command::board::{Evidence, Move, Plan};
+use nexus_domain::command::landing::{Change, PullRequestNews, Verdict};
+use nexus_domain::command::repos::{AddRepo, LandMode, RepoSettings, Report, Submission};
+use nexus_domain::command::{Command, RepoCommand};
+use nexus_domain::tasks::{Outcome, PullStatus, PullStep, Remarks, Stage};
+use nexus_domain::{Entry, TaskId};
+
+use super::owners::{ALPHA, ANNA, Owners, add, commit, holding, step, stored};
+use super::v17::{create, fire_timers, load, titled};
+use super::v20;
+
+/// The number of commands and reports that this state version adds.
+pub(crate) const COMMANDS: usize = 1;
+
+/// Returns the log.
+pub(crate) fn log() -> Vec<Entry> {
+    let mut owners = v20::start();
+    owners.upgrade(21);
+    owners.upgrade(22);
+    let settings = Some(RepoSettings { land: LandMode::PullRequest, ..RepoSettings::default() });
+    let repo = AddRepo { max_agents: 1, agent: "claude".into(), settings, ..holding() };
+    owners.run(ANNA, add(repo.clone()));
+    let task = create(&mut owners, Plan { project: "shop".into(), ..titled("Add the fee") });
+    submit(&mut owners, task, ["1", "2"], None);
+    publish(&mut owners, task, ["1", "2"]);
+    let status =
+        PullStatus { step: PullStep::Checking, open_threads: 1, withheld: vec!["a".into()] };
+    observe(&mut owners, task, PullRequestNews::Status { status, problem: None });
+
+    begin_round(&mut owners, task, "praise");
+    submit(&mut owners, task, ["2", "2"], None);
+    assert_eq!(load(&owners, task).stage(), Stage::Done);
+    begin_round(&mut owners, task, "thread");
+    submit(&mut owners, task, ["2", "3"], Some(true));
+    publish(&mut owners, task, ["2", "3"]);
+    let pull = load(&owners, task).work.unwrap().code.unwrap().pull.unwrap();
+    observe(
+        &mut owners,
+        task,
+        PullRequestNews::Posted { step: pull.unposted.unwrap().pop().unwrap().step },
+    );
+
+    let (repo, branch) = (repo.repo, Some("trunk".into()));
+    owners.run(ANNA, Command::Repo(RepoCommand::RenameTarget { repo, branch, tasks: vec![task] }));
+    begin_round(&mut owners, task, "question");
+    submit(&mut owners, task, ["3", "3"], Some(true));
+    owners.run(ANNA, step(task, Move::Accept));
+    begin_round(&mut owners, task, "failure");
+    owners.entries
+}
+
+fn observe(owners: &mut Owners, task: TaskId, news: PullRequestNews) {
+    owners.run(ALPHA, Command::Repo(RepoCommand::PullRequest { task, number: 7, news }));
+}
+
+fn begin_round(owners: &mut Owners, task: TaskId, key: &str) {
+    let (text, keys) = (key.into(), vec![key.into()]);
+    observe(owners, task, PullRequestNews::Round { text, keys, is_counted: true });
+}
+
+fn submit(owners: &mut Owners, task: TaskId, [base, result]: [&str; 2], replies: Option<bool>) {
+    fire_timers(owners);
+    let outcome = if base == result { Outcome::Answer } else { Outcome::Result };
+    let submission = Submission {
+        base: commit(base),
+        result: stored(result),
+        evidence: Evidence { output: "The fee is in cents.".into(), ..Evidence::default() },
+        remarks: Some(Remarks { outcome, has_replies: replies, ..Remarks::default() }),
+        change: (base != result).then(|| Change { id: "aa".into(), message: "Add it".into() }),
+        ..Submission::default()
+    };
+    owners.run(ALPHA, owners.report(task, Report::Submitted(Box::new(submission))));
+}
+
+fn publish(owners: &mut Owners, task: TaskId, [onto, result]: [&str; 2]) {
+    owners.run(ANNA, step(task, Move::Accept));
+    let (url, branch) = ("https://example.org/pull/7".into(), "nexus/task".into());
+    let verdict = Verdict::Proposed { url, number: 7, branch, tip: stored(result), check: None };
+    let (result, onto, verdict) = (commit(result), commit(onto), Box::new(verdict));
+    owners.run(ALPHA, owners.report(task, Report::Decided { task, result, onto, verdict }));
+}
