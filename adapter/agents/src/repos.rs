@@ -16,10 +16,10 @@ mod workspace;
 pub use crate::runs::command::{CommandOutput, run_command};
 pub use clone_facts::CloneFacts;
 pub use owner_clone::{OwnerClone, PushOutcome};
-pub use project_file::ProjectFile;
+pub use project_file::{ProjectFile, PullRequestRules};
 pub use replica::{
-    Changes, Garbage, Incoming, LargeFile, LoggedCommit, LoggedRefs, Replica, TaskRefs, Wanted,
-    is_object_id,
+    Changes, Garbage, Incoming, LargeFile, LoggedCommit, LoggedRefs, Replica, TaskRefs, TestMerge,
+    Wanted, is_object_id,
 };
 pub(crate) use workspace::borrowed_folder;
 pub use workspace::{

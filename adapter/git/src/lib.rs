@@ -185,7 +185,7 @@ pub enum GitError {
 #[derive(Debug, Clone)]
 pub struct Git {
     folder: PathBuf,
-    environment: Vec<(&'static str, OsString)>,
+    environment: Vec<(String, OsString)>,
     settings: Vec<(String, String)>,
     /// Filters that are defined but must not run.
     blocked_filters: BTreeSet<String>,
@@ -242,8 +242,8 @@ impl Git {
     }
 
     /// Sets an environment variable.
-    pub fn env(mut self, name: &'static str, value: impl Into<OsString>) -> Self {
-        self.environment.push((name, value.into()));
+    pub fn env(mut self, name: impl Into<String>, value: impl Into<OsString>) -> Self {
+        self.environment.push((name.into(), value.into()));
         self
     }
 

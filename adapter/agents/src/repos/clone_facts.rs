@@ -50,7 +50,8 @@ impl CloneFacts {
     ) -> Result<Self, GitError> {
         let objects = replica.shared_folder().join("objects");
         let git = owner.git().env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(&objects));
-        let origin = git.line(&["config", "--get", "remote.origin.url"])?;
+        let origin =
+            git.line(&["config", "--get", &format!("remote.{}.url", owner.origin_name()?)])?;
         let origin =
             origin.map(|it| if it.starts_with("http") { without_credentials(&it) } else { it });
         let format = "--format=%(refname) %(objectname) %(*objectname)";

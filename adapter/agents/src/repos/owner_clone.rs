@@ -1,10 +1,11 @@
 //! The user's own clone of a repository. Its configuration is trusted.
 //!
-//! nexus adds objects, the remote `nexus` and references under `refs/nexus`. It never changes the
-//! clone's files, index, branches or tags.
+//! nexus adds objects, the remote `nexus`, settings below `nexus` and references under
+//! `refs/nexus`. It never changes the clone's files, index, branches or tags.
 
 mod origin;
 mod published;
+mod remotes;
 mod settings;
 mod stamp;
 
@@ -31,6 +32,8 @@ pub struct OwnerClone {
     stamp: Option<Arc<Stamp>>,
     /// The settings at the time of the stamp, once they were needed.
     settings: Arc<OnceLock<Arc<Settings>>>,
+    /// True if fetches and pushes go to the remote of pull requests.
+    is_for_pull_requests: bool,
 }
 
 impl OwnerClone {
@@ -53,7 +56,12 @@ impl OwnerClone {
         let is_covered = !checkout.config.has_includes()
             && folder.join(".git").canonicalize().is_ok_and(|it| it == checkout.common);
         let stamp = is_covered.then(|| Arc::new(stamp));
-        Ok(Self { checkout: Arc::new(checkout), stamp, settings: Arc::default() })
+        Ok(Self {
+            checkout: Arc::new(checkout),
+            stamp,
+            settings: Arc::default(),
+            is_for_pull_requests: false,
+        })
     }
 
     /// Returns whether the clone's place and config are known to be as they were at [`Self::open`].
@@ -213,7 +221,12 @@ impl OwnerClone {
                 "the submodule's git directory is outside .git: run `git submodule absorbgitdirs`",
             ));
         }
-        Ok(Self { checkout: Arc::new(checkout), stamp: None, settings: Arc::default() })
+        Ok(Self {
+            checkout: Arc::new(checkout),
+            stamp: None,
+            settings: Arc::default(),
+            is_for_pull_requests: false,
+        })
     }
 
     pub(super) fn checkout(&self) -> &Checkout {
@@ -282,11 +295,14 @@ impl OwnerClone {
         remote: &str,
         key: &str,
     ) -> Result<Option<String>, GitError> {
-        let name = format!("remote.{remote}.{key}");
+        self.setting(&format!("remote.{remote}.{key}"))
+    }
+
+    fn setting(&self, name: &str) -> Result<Option<String>, GitError> {
         if self.is_unchanged() {
-            return Ok(self.checkout.config.get(&name).map(str::to_owned));
+            return Ok(self.checkout.config.get(name).map(str::to_owned));
         }
-        self.git().line(&["config", "--get", &name])
+        self.git().line(&["config", "--get", name])
     }
 
     fn reference(&self, name: &str) -> Result<Option<CommitId>, GitError> {

@@ -1,9 +1,11 @@
 //! `.nexus.toml`: a repository's own defaults for its target branch, setup and check.
 
 mod additions;
+mod pull_requests;
 
 use std::time::Duration;
 
+pub use pull_requests::PullRequestRules;
 use toml::de::{DeTable, DeValue};
 
 use crate::sandbox::Additions;
@@ -28,6 +30,8 @@ pub struct ProjectFile {
     pub has_serial_checks: Option<bool>,
     /// The variables and services of each sandbox.
     pub additions: Additions,
+    /// The team's conventions for pull requests.
+    pub pull_requests: PullRequestRules,
 }
 
 impl ProjectFile {
@@ -81,10 +85,11 @@ impl ProjectFile {
             }
             "env" => self.additions.variables = additions::variables(value)?,
             "services" => self.additions.services = additions::services(value)?,
+            "pull_requests" => self.pull_requests = PullRequestRules::parse(value)?,
             _ => {
                 return Err(format!(
                     "unknown key {key:?}: use branch, setup, check, check_timeout, caches, \
-                     serial_checks, env or services"
+                     serial_checks, env, services or pull_requests"
                 ));
             }
         }

@@ -24,6 +24,7 @@ mod ref_files;
 mod refs;
 mod resolution;
 mod reverts;
+mod test_merges;
 #[cfg(test)]
 mod tests;
 
@@ -44,6 +45,7 @@ use nexus_git::{Git, GitError, at, copy_output, records};
 use nexus_ids::{CommitId, RepoId};
 use nexus_rt::CancellationToken;
 pub use packs::Wanted;
+pub use test_merges::TestMerge;
 
 /// The lengths of an object id with SHA-1 and with SHA-256.
 const ID_LENGTHS: [usize; 2] = [40, 64];

@@ -18,7 +18,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A fetch that changes only the references that it names.
-const FETCH: [&str; 8] = [
+const FETCH: [&str; 7] = [
     "fetch",
     "--quiet",
     "--no-tags",
@@ -26,7 +26,6 @@ const FETCH: [&str; 8] = [
     "--no-write-fetch-head",
     "--no-recurse-submodules",
     "--refmap=",
-    "origin",
 ];
 
 /// Origin's answer to a push.
@@ -46,7 +45,7 @@ impl OwnerClone {
     /// # Errors
     /// If git cannot be run.
     pub fn has_origin(&self) -> Result<bool, GitError> {
-        Ok(self.remote_setting("origin", "url")?.is_some())
+        Ok(self.remote_setting(&self.origin_name()?, "url")?.is_some())
     }
 
     /// Fetches a branch of origin into the replica, and returns its commit; `None` if there is no
@@ -109,27 +108,29 @@ impl OwnerClone {
         let refspec = format!("{commit}:{target}");
         let expected = expected.map_or("", |expected| expected.as_str());
         let lease = format!("--force-with-lease={target}:{expected}");
+        let origin = self.origin_name()?;
         let push = [
             "push",
             &lease,
             "--porcelain",
             "--no-follow-tags",
             "--recurse-submodules=no",
-            "origin",
+            &origin,
             &refspec,
         ];
         let timeout = time_left();
         if timeout.is_zero() {
             return Err(GitError::Rejected("the push timed out before it began".to_owned()));
         }
-        let git = self.connecting().set("remote.origin.mirror", "false").timeout(timeout);
+        let git =
+            self.connecting().set(format!("remote.{origin}.mirror"), "false").timeout(timeout);
         let result = git.try_run(&push, &[], u64::MAX)?;
         let git = git.timeout(FETCH_TIMEOUT);
         if result.code == Some(0) {
             // A push URL may lead to another repository than the one that is fetched.
-            let has_push_url = self.remote_setting("origin", "pushurl")?.is_some();
+            let has_push_url = self.remote_setting(&origin, "pushurl")?.is_some();
             if has_push_url
-                && tip_on_origin(&git, &target)? == expected
+                && tip_on_origin(&git, &origin, &target)? == expected
                 && commit.as_str() != expected
             {
                 let why = "git pushed to remote.origin.pushurl, but the branch at \
@@ -149,7 +150,7 @@ impl OwnerClone {
             return Ok(PushOutcome::Moved);
         }
         // Origin reports a race that was lost during the push like any other refusal.
-        match tip_on_origin(&git, &target)?.as_str() {
+        match tip_on_origin(&git, &origin, &target)?.as_str() {
             tip if tip == commit.as_str() => return Ok(PushOutcome::Pushed),
             tip if tip != expected => return Ok(PushOutcome::Moved),
             _ if failed.is_transient() && !failed.is_disk_full() => return Err(failed),
@@ -169,7 +170,7 @@ impl OwnerClone {
     pub(crate) fn fetch_lfs(&self, objects: &Path, commit: &CommitId) -> Result<(), GitError> {
         self.origin_url()?;
         let git = self.connecting().env("GIT_ALTERNATE_OBJECT_DIRECTORIES", quoted(objects));
-        git.timeout(DOWNLOAD_TIMEOUT).run(&["lfs", "fetch", "origin", commit]).map(drop)
+        git.timeout(DOWNLOAD_TIMEOUT).run(&["lfs", "fetch", &self.origin_name()?, commit]).map(drop)
     }
 
     /// Uploads the Git LFS objects that origin needs for a commit, if it uses Git LFS.
@@ -180,17 +181,18 @@ impl OwnerClone {
         }
         // A clone that has only fetched a commit from nexus lacks its objects.
         let (git, stored) = (self.connecting(), replica.shared_folder().join("lfs"));
-        let needed = git.text(&["lfs", "push", "--dry-run", "origin", commit])?;
+        let origin = self.origin_name()?;
+        let needed = git.text(&["lfs", "push", "--dry-run", &origin, commit])?;
         for object in needed.lines().filter_map(|line| lfs_objects::path(line.split(' ').nth(1)?)) {
             lfs_objects::share(&object, &stored, &self.lfs_folder())?;
         }
-        git.run(&["lfs", "push", "origin", commit]).map(drop)
+        git.run(&["lfs", "push", &origin, commit]).map(drop)
     }
 
     fn fetch(&self, refspec: &str, timeout: Duration) -> Result<(), GitError> {
         // The reflog remembers commits that origin drops later.
         let git = self.connecting().set("core.logAllRefUpdates", "always");
-        git.timeout(timeout).run(&[&FETCH[..], &[refspec]].concat()).map(drop)
+        git.timeout(timeout).run(&[&FETCH[..], &[&self.origin_name()?, refspec]].concat()).map(drop)
     }
 
     /// Returns the URL of origin, as it is configured.
@@ -198,7 +200,7 @@ impl OwnerClone {
     /// # Errors
     /// If there is no origin.
     pub fn origin_url(&self) -> Result<String, GitError> {
-        self.remote_setting("origin", "url")?.ok_or_else(|| {
+        self.remote_setting(&self.origin_name()?, "url")?.ok_or_else(|| {
             self.refused("it has no remote named origin: add one with `git remote add origin URL`")
         })
     }
@@ -209,11 +211,12 @@ impl OwnerClone {
     /// # Errors
     /// If the config cannot be read.
     pub fn fetch_and_push_urls(&self) -> Result<Vec<String>, GitError> {
-        if self.remote_setting("origin", "pushurl")?.is_none() {
+        if self.remote_setting(&self.origin_name()?, "pushurl")?.is_none() {
             return Ok(Vec::new());
         }
-        let fetched = self.git().text(&["remote", "get-url", "origin"])?;
-        let pushed = self.git().text(&["remote", "get-url", "--push", "--all", "origin"])?;
+        let origin = self.origin_name()?;
+        let fetched = self.git().text(&["remote", "get-url", &origin])?;
+        let pushed = self.git().text(&["remote", "get-url", "--push", "--all", &origin])?;
         Ok(fetched.lines().chain(pushed.lines()).map(str::to_owned).collect())
     }
 
@@ -233,8 +236,7 @@ impl OwnerClone {
 }
 
 /// Returns the commit of a reference on origin; empty if it does not exist.
-fn tip_on_origin(git: &Git, reference: &str) -> Result<String, GitError> {
-    let (listed, suffix) =
-        (git.text(&["ls-remote", "origin", reference])?, format!("\t{reference}"));
+fn tip_on_origin(git: &Git, origin: &str, reference: &str) -> Result<String, GitError> {
+    let (listed, suffix) = (git.text(&["ls-remote", origin, reference])?, format!("\t{reference}"));
     Ok(listed.lines().find_map(|line| line.strip_suffix(&suffix)).unwrap_or_default().to_owned())
 }

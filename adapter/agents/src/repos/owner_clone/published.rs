@@ -16,7 +16,8 @@ impl OwnerClone {
     /// If git cannot be run.
     pub fn seen_on_origin(&self, branch: &str) -> Result<Vec<CommitId>, GitError> {
         let mut seen = Vec::new();
-        for name in [format!("refs/remotes/origin/{branch}"), format!("{FETCHED}/{branch}")] {
+        let tracking = format!("refs/remotes/{}/{branch}", self.origin_name()?);
+        for name in [tracking, format!("{FETCHED}/{branch}")] {
             let Some(tip) = self.reference(&name)? else { continue };
             let walk = ["rev-list", "--walk-reflogs", "--max-count=1000", &name, "--"];
             let log = self.git().line(&walk)?.unwrap_or_default();
@@ -36,7 +37,7 @@ impl OwnerClone {
         branch: &str,
         commit: &CommitId,
     ) -> Result<Option<CommitId>, GitError> {
-        let tracking = format!("refs/remotes/origin/{branch}");
+        let tracking = format!("refs/remotes/{}/{branch}", self.origin_name()?);
         Ok(self.git().line(&["merge-base", "--end-of-options", &tracking, commit])?.map(CommitId))
     }
 

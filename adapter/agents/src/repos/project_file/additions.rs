@@ -84,7 +84,7 @@ fn command(value: &DeValue<'_>) -> Option<String> {
 }
 
 /// Refuses a key such as `check` in a table, where it would leave tasks unchecked.
-fn check_place(key: &str, table: &str) -> Result<(), String> {
+pub(super) fn check_place(key: &str, table: &str) -> Result<(), String> {
     if TOP_KEYS.contains(&key) {
         return Err(format!("{key} is inside [{table}]: move it above the first table"));
     }

@@ -7,6 +7,16 @@ use super::{Replica, check_id};
 use crate::repos::OwnerClone;
 
 impl Replica {
+    /// Returns whether `head` has a commit that `git revert` has made of an earlier one.
+    ///
+    /// # Errors
+    /// If one of the commits is not here.
+    pub fn has_revert_of(&self, commit: &CommitId, head: &CommitId) -> Result<bool, GitError> {
+        let range = format!("{}..{}", check_id(commit)?, check_id(head)?);
+        let search = format!("--grep=This reverts commit {commit}");
+        Ok(!self.git().text(&["rev-list", "-1", &search, &range, "--"])?.is_empty())
+    }
+
     /// Returns a commit by the owner with the files of `commit`. It has no parent, so applying it
     /// as a change always makes a new commit, with the owner's signature.
     ///

@@ -42,6 +42,20 @@ impl Workspace {
         result: &CommitId,
         message: Option<&str>,
     ) -> Result<Merged, GitError> {
+        self.apply_merging([base, result], None, message)
+    }
+
+    /// As [`Self::apply`]. With `merged`, there is always a new commit, which has that commit as
+    /// its second parent.
+    ///
+    /// # Errors
+    /// As [`Self::apply`].
+    pub fn apply_merging(
+        &self,
+        [base, result]: [&CommitId; 2],
+        merged: Option<&CommitId>,
+        message: Option<&str>,
+    ) -> Result<Merged, GitError> {
         let _lock = self.open()?;
         let _commands = self.exclude_commands()?;
         self.check_commit(base)?;
@@ -50,7 +64,9 @@ impl Workspace {
             (self.private.required(Record::Branch)?, self.private.commit(Record::Base)?);
         self.configure(result)?;
         self.private.set_head(&branch, &onto)?;
-        let applied = self.pick_change(&onto, [base, result], message);
+        // After a crash, this would add a parent to another task's commit.
+        self.private.delete(Record::SecondParent)?;
+        let applied = self.pick_change(&onto, [base, result], merged, message);
         if let Ok(Merged::Commit(commit)) = &applied {
             self.update_content(commit)?;
             self.move_head(&branch, commit)?;
@@ -67,6 +83,7 @@ impl Workspace {
         &self,
         onto: &CommitId,
         [base, result]: [&CommitId; 2],
+        merged: Option<&CommitId>,
         message: Option<&str>,
     ) -> Result<Merged, GitError> {
         let git = self.private.git().set("rerere.enabled", "false").set("merge.renames", "true");
@@ -80,10 +97,14 @@ impl Workspace {
             let files = paths.iter().map(|path| path.to_string_lossy().into_owned()).collect();
             return if paths.is_empty() { Err(error) } else { Ok(Merged::Conflict(files)) };
         }
-        if git.text(&["write-tree"])? == git.text(&["rev-parse", "--verify", "HEAD^{tree}"])? {
+        if let Some(merged) = merged {
+            self.check_commit(merged)?;
+            self.private.write(Record::SecondParent, format!("{merged}\n").as_bytes())?;
+        } else if git.text(&["write-tree"])?
+            == git.text(&["rev-parse", "--verify", "HEAD^{tree}"])?
+        {
             return Ok(Merged::Commit(onto.clone()));
-        }
-        if base == onto && self.replica.parents(result)? == std::slice::from_ref(onto) {
+        } else if base == onto && self.replica.parents(result)? == std::slice::from_ref(onto) {
             return Ok(Merged::Commit(result.clone()));
         }
         let message = match message {

@@ -61,7 +61,8 @@ impl Workspace {
         if !matches!(executor, Executor::Host { .. }) {
             hook = self.mount_hooks(hooks, &mut executor)?.join(HOOK);
         }
-        let url = self.owner.git().line(&["remote", "get-url", "--push", "origin"])?;
+        let remote = self.owner.clone().for_pull_requests().origin_name()?;
+        let url = self.owner.git().line(&["remote", "get-url", "--push", &remote])?;
         let url = url.unwrap_or_default();
         let url = if url.starts_with("http") { without_credentials(&url) } else { url };
         let old = old.map_or_else(|| "0".repeat(commit.len()), CommitId::to_string);

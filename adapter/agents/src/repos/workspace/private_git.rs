@@ -77,6 +77,8 @@ pub(super) enum Record {
     Draft,
     /// Exists once a move to a new base has had to leave out the agent's commit messages.
     LostMessages,
+    /// The commit that git's next commit merges.
+    SecondParent,
 }
 
 impl Record {
@@ -94,6 +96,7 @@ impl Record {
             Self::Submodules => "nexus-submodules",
             Self::Draft => "nexus-draft",
             Self::LostMessages => "nexus-lost-messages",
+            Self::SecondParent => "MERGE_HEAD",
         }
     }
 }
