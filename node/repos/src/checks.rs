@@ -254,6 +254,19 @@ impl Checks {
         self.workspace(repo, slot).await?.apply(onto, change, message).boxed().await
     }
 
+    /// Like [`Self::apply`], in the queue's workspace, and as a merge of `merged`.
+    pub(crate) async fn merge(
+        &self,
+        repo: &RepoId,
+        onto: &CommitId,
+        change: &Commits,
+        merged: Option<&CommitId>,
+        message: &str,
+    ) -> Result<Merged, RepoError> {
+        let workspace = self.workspace(repo, self.queue_slot(repo).await).await?;
+        workspace.merge(onto, change, merged.cloned(), Some(message)).boxed().await
+    }
+
     /// Waits for the queue's workspace. All target branches share it.
     pub(crate) async fn queue_slot(&self, repo: &RepoId) -> Slot {
         self.pool(repo).for_queue().await

@@ -44,9 +44,12 @@ pub use environments::Environments;
 pub use error::{RepoError, blocking};
 pub use forges::Issue;
 pub use lease::hold_lease;
-pub use log::{lands_changes, on_this_machine, propose, repository, target_of, wait_for_event};
+pub use log::{
+    answers_pull_requests, lands_changes, on_this_machine, propose, repository, target_of,
+    wait_for_event,
+};
 pub use origins::Origins;
-pub use pull_requests::PullRequests;
+pub use pull_requests::{Answer, Briefing, PullRequests};
 pub use queue::MergeQueue;
 pub use registry::{AgentCheck, Registry};
 pub use replicas::{Replicas, hook_refusal};

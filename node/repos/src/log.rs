@@ -59,6 +59,11 @@ pub fn lands_changes(cluster: &Cluster) -> bool {
     has_rule(cluster, Rule::TasksLandAsChanges)
 }
 
+/// Returns whether all machines can answer pull requests, which needs state version 22.
+pub fn answers_pull_requests(cluster: &Cluster) -> bool {
+    has_rule(cluster, Rule::PullRequestsAreAnswered)
+}
+
 /// Returns whether the cluster has state version 16.
 pub(crate) fn has_consent_version(cluster: &Cluster) -> bool {
     has_rule(cluster, Rule::MachinesConsent)

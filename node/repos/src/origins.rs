@@ -32,7 +32,7 @@ pub(crate) use advance::dropped_heads;
 use advance::{Advance, Followed};
 pub(crate) use dropped::Rescue;
 use fetches::{Fetched, Fetches};
-use nexus_agents::repos::{PushOutcome, is_object_id};
+use nexus_agents::repos::{OwnerClone, PushOutcome, is_object_id};
 use nexus_domain::command::landing::Follow;
 use nexus_domain::command::repos::{LandMode, RepoCommand, Stored};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
@@ -56,6 +56,17 @@ const WORKSPACE_TIMEOUT: Duration = Duration::from_secs(10);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(150);
 /// The maximum number of attempts while the head or origin keeps moving.
 const ATTEMPTS_MAX: u32 = 4;
+
+/// The start of the keys of pull requests' branches. No branch's name has a colon.
+const PULL_PREFIX: &str = "pull:";
+
+/// A branch on a remote.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum BranchName<'a> {
+    OfOrigin(&'a str),
+    /// It is in the owner's fork, if there is one.
+    OfPullRequest(&'a str),
+}
 
 /// Follows the origins of repositories, and pushes to them.
 #[derive(Debug)]
@@ -178,7 +189,20 @@ impl Origins {
         repo: &RepoId,
         name: &str,
     ) -> Result<Option<CommitId>, RepoError> {
-        Ok(self.fetch(repo, name, FETCH_TIMEOUT).await?.tip)
+        Ok(self.fetch(repo, BranchName::OfOrigin(name), FETCH_TIMEOUT).await?.tip)
+    }
+
+    /// Like [`Self::fetch_branch`], for the branch of a pull request, which may be in a fork.
+    ///
+    /// # Errors
+    /// [`RepoError::Unavailable`] if the fetch fails.
+    #[boxed]
+    pub async fn fetch_pull_branch(
+        &self,
+        repo: &RepoId,
+        name: &str,
+    ) -> Result<Option<CommitId>, RepoError> {
+        Ok(self.fetch(repo, BranchName::OfPullRequest(name), FETCH_TIMEOUT).await?.tip)
     }
 
     /// Pushes a descendant of `expected` to a branch of origin that is still at that commit, or for
@@ -191,16 +215,16 @@ impl Origins {
         commit: &CommitId,
         expected: Option<&CommitId>,
     ) -> Result<PushOutcome, RepoError> {
+        let name = BranchName::OfOrigin(name);
         self.push_since(self.context.clock.boot_millis(), repo, name, commit, expected).await
     }
 
     /// Like [`Self::push`], with a timeout that has begun at an earlier boot time.
-    #[boxed]
     pub(crate) async fn push_since(
         &self,
         began: u64,
         repo: &RepoId,
-        name: &str,
+        name: BranchName<'_>,
         commit: &CommitId,
         expected: Option<&CommitId>,
     ) -> Result<PushOutcome, RepoError> {
@@ -213,10 +237,16 @@ impl Origins {
             return Err(RepoError::Unavailable(why));
         }
         let replica = self.replicas.open(repo).await?;
-        let owner = self.replicas.owner_clone(repo).await?;
-        let _transfer = self.branch(repo, name).begin("push");
-        let (name, commit, expected) = (name.to_owned(), commit.clone(), expected.cloned());
-        let push = move || owner.push_origin(&replica, &commit, &name, expected.as_ref(), left);
+        let (owner, branch, name) = self.remote_of(repo, name).await?;
+        let _transfer = branch.begin("push");
+        let (commit, expected) = (commit.clone(), expected.cloned());
+        let push = move || {
+            let once = || owner.push_origin(&replica, &commit, &name, expected.as_ref(), &left);
+            let first = once()?;
+            // A forge reports its own faults as a refusal.
+            let is_fault = matches!(&first, PushOutcome::Rejected(why) if is_server_error(why));
+            if is_fault { once() } else { Ok(first) }
+        };
         blocking(&self.context.jobs, push).await.map_err(|error| unavailable(&error))
     }
 
@@ -229,7 +259,9 @@ impl Origins {
     ) -> Option<(Duration, &'static str)> {
         lock(&self.branches)
             .iter()
-            .filter(|((id, name), _)| id == repo && (name == target || name.starts_with("nexus/")))
+            .filter(|((id, name), _)| {
+                id == repo && (name == target || name.starts_with(PULL_PREFIX))
+            })
             .filter_map(|(_, branch)| lock(&branch.transfers).iter().find_map(Weak::upgrade))
             .map(|transfer| (transfer.0.elapsed(), transfer.1))
             .max()
@@ -344,7 +376,7 @@ impl Origins {
     ) -> Result<Option<String>, RepoError> {
         let (branch, mut attempts) = (self.branch(repo, name), 1);
         loop {
-            let fetched = self.fetch(repo, name, timeout).await?;
+            let fetched = self.fetch(repo, BranchName::OfOrigin(name), timeout).await?;
             let mut failed_replay = branch.failed_replay.lock().await;
             let target = self.target(repo, name)?;
             let advance =
@@ -369,15 +401,15 @@ impl Origins {
     async fn fetch(
         &self,
         repo: &RepoId,
-        name: &str,
+        name: BranchName<'_>,
         timeout: Duration,
     ) -> Result<Fetched, RepoError> {
         if let Some(why) = self.compare_address(repo).await? {
             return Err(RepoError::Unavailable(why));
         }
         let replica = self.replicas.open(repo).await?.until(self.context.jobs.token());
-        let (owner, branch) = (self.replicas.owner_clone(repo).await?, self.branch(repo, name));
-        let (cluster, repo, name) = (self.context.cluster.clone(), repo.clone(), name.to_owned());
+        let (owner, branch, name) = self.remote_of(repo, name).await?;
+        let (cluster, repo) = (self.context.cluster.clone(), repo.clone());
         let began = self.context.clock.boot_millis();
         let fetch = move || {
             if !owner.has_origin()? {
@@ -398,6 +430,22 @@ impl Origins {
         let _transfer = branch.begin("fetch");
         let fetched = branch.fetches.fetch(&self.context.jobs, timeout, fetch).await;
         fetched.map_err(|error| unavailable(&error))
+    }
+
+    /// Returns the clone that reaches a branch, this machine's knowledge of it, and its name.
+    async fn remote_of(
+        &self,
+        repo: &RepoId,
+        name: BranchName<'_>,
+    ) -> Result<(OwnerClone, Arc<Branch>, String), RepoError> {
+        let owner = self.replicas.owner_clone(repo).await?;
+        Ok(match name {
+            BranchName::OfOrigin(name) => (owner, self.branch(repo, name), name.to_owned()),
+            BranchName::OfPullRequest(name) => {
+                let branch = self.branch(repo, &format!("{PULL_PREFIX}{name}"));
+                (owner.for_pull_requests(), branch, name.to_owned())
+            }
+        })
     }
 
     fn target(&self, repo: &RepoId, name: &str) -> Result<Target, RepoError> {
@@ -428,6 +476,11 @@ pub(crate) fn staying(repo: &RepoId, target: &Target) -> Follow {
 /// Returns the error for a lost race, after which origin has to be read again.
 fn moved(branch: &str) -> RepoError {
     RepoError::Conflict(format!("{branch} has changed in the meantime: try again"))
+}
+
+fn is_server_error(refusal: &str) -> bool {
+    let words = refusal.to_lowercase();
+    ["internal server error", "internal error", "internal api"].iter().any(|it| words.contains(it))
 }
 
 /// Makes an error transient: git does not tell a broken connection from a lasting failure.

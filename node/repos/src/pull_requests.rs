@@ -1,23 +1,38 @@
 //! Opens a task's pull request, and follows it until it is merged. Also reads issues for new tasks.
+//!
+//! `polling` reads each pull request with its `activity`, and `decision` chooses the next step.
+//! `briefing` gives the agent the threads and `logs`, and `answers` posts what a person has
+//! approved. The description is written once, because people add to it.
 
+mod activity;
+mod answers;
+mod briefing;
+mod decision;
+mod logs;
 mod polling;
 mod problems;
+mod reports;
 mod texts;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_domain::RepoId;
+pub use answers::Answer;
+pub use briefing::Briefing;
+use nexus_agents::repos::PullRequestRules;
 use nexus_domain::command::repos::Check;
-use nexus_domain::tasks::{PullRequest, PullRequestState, Task};
+use nexus_domain::tasks::{PullRequest, PullRequestState, Task, Workflow};
+use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
 use nexus_rt::boxed;
-use problems::{Activity, Problems};
+use problems::{Problems, Use};
 
-use crate::error::RepoError;
+use crate::checks::read_project_file;
+use crate::error::{RepoError, blocking};
 use crate::forges::{
-    Connection, Forge, ForgeError, ForgeResult, Forges, Issue, Proposal, Pull, issue_number,
+    Connection, ForgeError, ForgeResult, Forges, Issue, Proposal, Pull, issue_number,
 };
+use crate::log::target_of;
 use crate::origins::Origins;
 use crate::replicas::Replicas;
 
@@ -26,10 +41,18 @@ const NEW_BRANCH_RETRIES: u32 = 5;
 /// The delay before each of them.
 const NEW_BRANCH_DELAY: Duration = Duration::from_secs(2);
 
+/// The folders in which forges look for a template, and its names there.
+const TEMPLATE_FOLDERS: [&str; 5] = [".github/", ".gitea/", ".forgejo/", "docs/", ""];
+const TEMPLATE_NAMES: [&str; 2] = ["pull_request_template.md", "PULL_REQUEST_TEMPLATE.md"];
+const GITLAB_TEMPLATES: [&str; 2] =
+    [".gitlab/merge_request_templates/Default.md", ".gitlab/merge_request_templates/default.md"];
+const TEMPLATE_BYTES_MAX: u64 = 64 * 1024;
+
 /// The pull requests of all repositories.
 #[derive(Debug)]
 pub struct PullRequests {
     context: Context,
+    replicas: Arc<Replicas>,
     origins: Arc<Origins>,
     forges: Forges,
     problems: Problems,
@@ -48,13 +71,14 @@ impl PullRequests {
     pub fn new(context: &Context, replicas: &Arc<Replicas>, origins: &Arc<Origins>) -> Arc<Self> {
         Arc::new(Self {
             context: context.clone(),
+            replicas: Arc::clone(replicas),
             origins: Arc::clone(origins),
             forges: Forges::new(context, replicas),
             problems: Problems::new(&context.cluster),
         })
     }
 
-    /// Updates or opens the pull request of a pushed branch, and returns its number and address.
+    /// Finds or opens the pull request of a pushed branch, and returns its number and address.
     /// Any machine can repeat this after a crash.
     ///
     /// Fails with [`RepoError::Invalid`] if the forge refuses this pull request, and with
@@ -69,13 +93,23 @@ impl PullRequests {
         check: Option<&Check>,
     ) -> Result<(u64, String), RepoError> {
         let cluster = &self.context.cluster;
-        let body = cluster.read_local(|view| texts::description(view, task, message, check))?;
+        let template = self.template(repo, task).await?.map(|(_, text)| text);
+        let body =
+            cluster.read_local(|view| texts::description(view, task, message, check, template))?;
+        let is_draft = self.rules(repo, task).await?.is_draft;
         let (branch, base) = (branch.to_owned(), base.to_owned());
-        let proposal = Arc::new(Proposal { branch, base, title: texts::title(message), body });
+        let proposal = Arc::new(Proposal {
+            branch,
+            base,
+            title: texts::title(message),
+            body,
+            is_draft,
+            fork: None,
+        });
         let mut retries = 0..NEW_BRANCH_RETRIES;
         let result = loop {
             let (proposal, known) = (Arc::clone(&proposal), pull_of(task).cloned());
-            let work = move |it: &Connection| update_or_open(&*it.forge, &proposal, known);
+            let work = move |it: &Connection| find_or_open(it, &proposal, known);
             match self.forges.call(repo, work).await {
                 // Gitea processes a push in the background.
                 Err(ForgeError::Refused { status: 404, .. }) if retries.next().is_some() => {
@@ -85,7 +119,7 @@ impl PullRequests {
             }
         };
         let failure = result.as_ref().err().filter(|it| !matches!(it, ForgeError::Refused { .. }));
-        Box::pin(self.problems.record(repo, Activity::Publishing, failure)).await;
+        Box::pin(self.problems.record(repo, Use::Publishing, failure)).await;
         match result {
             Ok(Published::Open(pull)) => Ok((pull.number, pull.url)),
             Ok(Published::Ended(pull)) => {
@@ -95,6 +129,48 @@ impl PullRequests {
             Err(ForgeError::Refused { text, .. }) => Err(RepoError::Invalid(text)),
             Err(error) => Err(RepoError::Unavailable(error.to_string())),
         }
+    }
+
+    /// Returns the conventions on a task's target branch. An invalid project file has none, and
+    /// stops the queue by itself.
+    pub(crate) async fn rules(
+        &self,
+        repo: &RepoId,
+        task: &Task,
+    ) -> Result<PullRequestRules, RepoError> {
+        let (replica, head) = (self.replicas.open(repo).await?, self.head(repo, task).await?);
+        let file = blocking(&self.context.jobs, move || read_project_file(&replica, &head)).await?;
+        Ok(file.map(|file| file.pull_requests).unwrap_or_default())
+    }
+
+    /// Returns the path and the text of the pull request template on a task's target branch.
+    ///
+    /// # Errors
+    /// If the branch cannot be fetched.
+    #[boxed]
+    pub async fn template(
+        &self,
+        repo: &RepoId,
+        task: &Task,
+    ) -> Result<Option<(String, String)>, RepoError> {
+        let (replica, head) = (self.replicas.open(repo).await?, self.head(repo, task).await?);
+        let read = move || {
+            let paths =
+                TEMPLATE_FOLDERS.map(|folder| TEMPLATE_NAMES.map(|it| format!("{folder}{it}")));
+            let paths =
+                Vec::from_iter(paths.iter().flatten().map(String::as_str).chain(GITLAB_TEMPLATES));
+            let Some(path) = replica.files_in(&head, &paths)?.into_iter().next() else {
+                return Ok(None);
+            };
+            let text = replica.read_file(&head, &path, TEMPLATE_BYTES_MAX).ok().flatten();
+            Ok(text.map(|text| (path, String::from_utf8_lossy(&text).into_owned())))
+        };
+        blocking(&self.context.jobs, read).await
+    }
+
+    async fn head(&self, repo: &RepoId, task: &Task) -> Result<CommitId, RepoError> {
+        let head = target_of(&self.context.cluster, repo, branch_of(task))?.head;
+        self.replicas.fetch_stored(repo, &head).await.map(|()| head.commit)
     }
 
     /// Reads an issue for a new task. The text is quoted, and marked as untrusted.
@@ -107,7 +183,7 @@ impl PullRequests {
     pub async fn issue(&self, repo: &RepoId, url: &str) -> Result<Issue, RepoError> {
         let url = url.to_owned();
         let read = move |connection: &Connection| -> ForgeResult<Result<Issue, String>> {
-            let page = &connection.page;
+            let page = &connection.repository.page;
             let Some(number) = issue_number(page, &url) else {
                 return Ok(Err(format!(
                     "invalid issue URL {url:?}: use an issue of this repository, such as \
@@ -128,37 +204,46 @@ fn pull_of(task: &Task) -> Option<&PullRequest> {
     task.work.as_ref()?.code.as_ref()?.pull.as_ref()
 }
 
+/// Returns the target branch that a task names.
+fn branch_of(task: &Task) -> Option<&str> {
+    task.work.as_ref().and_then(Workflow::branch)
+}
+
 /// Reads a task's pull request from the forge; `None` if it was deleted.
-fn read_pull(forge: &dyn Forge, known: &PullRequest) -> ForgeResult<Option<Pull>> {
+fn read_pull(connection: &Connection, known: &PullRequest) -> ForgeResult<Option<Pull>> {
+    let forge = &connection.forge;
     // After a move to another forge, the number may belong to another pull request.
     let pull = forge.pull(known.number)?.filter(|pull| pull.branch == known.branch);
     if pull.is_none() {
         // A login that has lost its access gets "not found" too.
-        forge.check_access()?;
+        forge.repository()?;
     }
     Ok(pull)
 }
 
-fn update_or_open(
-    forge: &dyn Forge,
+fn find_or_open(
+    connection: &Connection,
     proposal: &Proposal,
     known: Option<PullRequest>,
 ) -> ForgeResult<Published> {
-    let update = |pull: &Pull| forge.update(pull, &proposal.body).map(Published::Open);
+    let (forge, proposal) =
+        (&connection.forge, &Proposal { fork: connection.fork.clone(), ..proposal.clone() });
     if let Some(known) = known.filter(|known| known.branch == proposal.branch) {
-        match read_pull(forge, &known)? {
-            Some(pull) if pull.state == PullRequestState::Open => return update(&pull),
+        match read_pull(connection, &known)? {
+            Some(pull) if pull.state == PullRequestState::Open => return Ok(Published::Open(pull)),
             pull if known.state == PullRequestState::Open => return Ok(Published::Ended(pull)),
-            Some(pull) if pull.state == PullRequestState::Closed => match update(&pull) {
-                // GitHub reopens no pull request whose branch was replaced.
-                Err(ForgeError::Refused { .. }) => {}
-                result => return result,
-            },
+            Some(pull) if pull.state == PullRequestState::Closed => {
+                match forge.reopen(&pull).map(Published::Open) {
+                    // GitHub reopens no pull request whose branch was replaced.
+                    Err(ForgeError::Refused { .. }) => {}
+                    result => return result,
+                }
+            }
             Some(_) | None => {}
         }
     }
     match forge.find(proposal)? {
-        Some(pull) => update(&pull),
+        Some(pull) => Ok(Published::Open(pull)),
         None => forge.open(proposal).map(Published::Open),
     }
 }

@@ -16,6 +16,7 @@ mod proposal;
 mod publishing;
 mod push;
 mod remove;
+mod renaming;
 mod reviewer;
 mod token_access;
 

@@ -67,7 +67,8 @@ pub(super) struct AddArgs {
     // The global --as has the id `name`, and would receive the value of a field called that.
     #[arg(long = "name", value_name = "NAME")]
     repository: Option<String>,
-    /// Merge tasks into this branch [default: `branch` in .nexus.toml, or the default branch]
+    /// Merge tasks into this branch, also after a rename [default: `branch` in .nexus.toml, or the
+    /// default branch]
     #[arg(long)]
     branch: Option<String>,
     /// Start this agent: an id such as claude, or a name from `nexus agents add` [default: an

@@ -445,6 +445,7 @@ impl OfferTasks {
         let warnings = ending.all_warnings(shortfall);
         let is_plain = outcome == Outcome::Result && warnings.is_empty();
         let remarks = (has_outcomes(cluster) && !is_plain).then(|| Remarks {
+            has_replies: None,
             outcome,
             warnings,
             shortfall: storable(cluster, shortfall),

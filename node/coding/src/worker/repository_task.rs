@@ -3,11 +3,12 @@
 //! `base` chooses the commit on which the work builds, `updates` moves the work to it before each
 //! turn, `environment` prepares the place in which the work runs, `result` submits it with
 //! `warnings`, and `submodules` stops a task that cannot succeed. `planning` has the turns of a
-//! task with a plan.
+//! task with a plan, and `pull_request` those on an open pull request.
 
 mod base;
 mod environment;
 mod planning;
+mod pull_request;
 mod result;
 mod submodules;
 mod updates;
@@ -70,6 +71,7 @@ pub(super) struct Prepared {
 }
 
 /// The commit that was made from an agent's work.
+#[derive(Clone)]
 struct Commit {
     base: CommitId,
     id: CommitId,
@@ -141,6 +143,9 @@ impl Policy for RepositoryTasks {
         paragraphs.extend(steps.run(attempt, || self.write_attachments(attempt, repo)).await?);
         paragraphs.extend(continuation(attempt, prepared));
         paragraphs.extend(update.paragraphs);
+        paragraphs.extend(
+            steps.run(attempt, || Box::pin(self.brief_on_pull_request(attempt, repo))).await?,
+        );
         paragraphs.extend(prepared.notes.iter().cloned());
 
         prepared.workspace = steps.run(attempt, || self.mount(attempt, repo)).await?;

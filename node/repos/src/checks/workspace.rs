@@ -159,9 +159,23 @@ impl CheckWorkspace {
         change: &Commits,
         message: Option<&str>,
     ) -> Result<Merged, RepoError> {
+        self.merge(onto, change, None, message).await
+    }
+
+    /// As [`Workspace::apply_merging`].
+    pub(super) async fn merge(
+        &self,
+        onto: &CommitId,
+        change: &Commits,
+        merged: Option<CommitId>,
+        message: Option<&str>,
+    ) -> Result<Merged, RepoError> {
         self.reset(onto).await?;
         let (Commits { base, result }, message) = (change.clone(), message.map(str::to_owned));
-        self.git(move |workspace| workspace.apply(&base, &result, message.as_deref())).await
+        self.git(move |workspace| {
+            workspace.apply_merging([&base, &result], merged.as_ref(), message.as_deref())
+        })
+        .await
     }
 
     /// As [`Workspace::find_pre_push`].

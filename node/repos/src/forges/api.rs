@@ -9,7 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Method;
 use serde_json::Value;
 
-use super::transport::{Response, Transport, no_response, one_line};
+use super::transport::{Download, Response, Transport, no_response, one_line};
 use super::{ForgeError, ForgeResult};
 
 /// The number of pages that are read of one list.
@@ -21,9 +21,11 @@ const PAUSE_SECONDS_MAX: u64 = 60 * 60;
 
 /// The API of one host.
 #[derive(Debug)]
-pub(super) struct Api {
+pub(crate) struct Api {
     pub(super) transport: Box<dyn Transport>,
     pub(super) host: String,
+    /// The query parameter for the size of a page.
+    pub(super) page_size: &'static str,
     pub(super) clock: Arc<dyn Clock>,
     /// The token that ends a series of requests when the node stops.
     pub(super) stop: CancellationToken,
@@ -51,6 +53,33 @@ impl Api {
         }
     }
 
+    /// Reads the repository at a path, also after it was renamed or transferred.
+    pub(super) fn get_repository(&self, path: &str) -> ForgeResult<Value> {
+        match self.get_with_login(path) {
+            Err(ForgeError::Moved) => {
+                // Only the path is taken from the redirect, so the login goes to no other host.
+                let moved = self.transport.send(Method::GET, path, None)?.headers;
+                let name = moved.get("location").and_then(|it| it.split_once("/repos/"));
+                self.get_with_login(&format!("repos/{}", name.ok_or(ForgeError::Moved)?.1))
+            }
+            result => result,
+        }
+    }
+
+    /// Runs a `GraphQL` query, and returns its response, which may have both data and errors.
+    pub(super) fn query(&self, query: &str, variables: &Value) -> ForgeResult<Value> {
+        let body = serde_json::json!({"query": query, "variables": variables});
+        let response = self.request(Method::POST, "graphql", Some(&body))?;
+        let body = response.body.as_ref().filter(|body| body["data"].is_object());
+        body.cloned().ok_or_else(|| no_response(&self.host, &cause(&response)))
+    }
+
+    /// Reads a plain text of any size; `None` if the forge does not have it.
+    pub(super) fn download(&self, path: &str) -> ForgeResult<Option<Download>> {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.transport.download(path)
+    }
+
     /// Creates or changes an object, and returns it.
     pub(super) fn write(&self, method: Method, path: &str, body: &Value) -> ForgeResult<Value> {
         Ok(self.request(method, path, Some(body))?.body.unwrap_or_default())
@@ -63,8 +92,7 @@ impl Api {
         let separator = if path.contains('?') { '&' } else { '?' };
         let mut all = Vec::new();
         for page in 1..=PAGES_MAX {
-            // Gitea's name for the size of a page is `limit`.
-            let path = format!("{path}{separator}per_page=100&limit=100&page={page}");
+            let path = format!("{path}{separator}{}=100&page={page}", self.page_size);
             let response = self.request(Method::GET, &path, None)?;
             let items = response.body.as_ref().and_then(|body| body.pointer(at)?.as_array());
             let Some(items) = items.filter(|items| !items.is_empty()) else { break };
@@ -102,8 +130,9 @@ impl Api {
             return Err(ForgeError::RateLimited(pause));
         }
         match response.status {
-            200..300 if response.body.is_some() => Ok(response),
-            200..300 => Err(self.invalid_response()),
+            200..=299 if response.body.is_some() => Ok(response),
+            200..=299 => Err(self.invalid_response()),
+            301 | 307 | 308 => Err(ForgeError::Moved),
             401 => Err(self.login_error(&format!("the login for {host} is missing or expired"))),
             408 | 500.. => Err(no_response(host, &cause(&response))),
             status => {
@@ -116,14 +145,17 @@ impl Api {
 
 /// Returns the pause that a response demands, if it reports a rate limit.
 fn rate_limit(response: &Response, now_seconds: u64) -> Option<Duration> {
-    if !matches!(response.status, 403 | 429) {
+    // GraphQL reports it with the status 200.
+    let is_in_body =
+        response.body.iter().any(|it| text(it, "/errors/0/type").starts_with("RATE_LIMIT"));
+    if !matches!(response.status, 403 | 429) && !is_in_body {
         return None;
     }
     let number = |name: &str| response.number(name).or(response.number(&format!("x-{name}")));
     let reset = number("ratelimit-reset").filter(|_| number("ratelimit-remaining") == Some(0));
     let named = number("retry-after").or(reset.map(|at| at.saturating_sub(now_seconds)));
     // Only its message tells GitHub's secondary rate limit from a missing permission.
-    let is_limited = response.status == 429 || cause(response).contains("rate limit");
+    let is_limited = response.status == 429 || is_in_body || cause(response).contains("rate limit");
     let seconds = named.or(is_limited.then_some(PAUSE_SECONDS))?;
     Some(Duration::from_secs(seconds.clamp(1, PAUSE_SECONDS_MAX)))
 }
@@ -143,6 +175,16 @@ fn cause(response: &Response) -> String {
 /// Returns the string at a JSON pointer, or an empty one.
 pub(super) fn text<'a>(value: &'a Value, at: &str) -> &'a str {
     value.pointer(at).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// Returns the strings at several JSON pointers, without the empty ones.
+pub(super) fn texts(value: &Value, pointers: &[&str]) -> Vec<String> {
+    pointers.iter().map(|at| text(value, at)).filter(|it| !it.is_empty()).map(Into::into).collect()
+}
+
+/// Returns the items of the list at a JSON pointer.
+pub(super) fn items<'a>(value: &'a Value, at: &str) -> &'a [Value] {
+    value.pointer(at).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
 /// Returns the number at a JSON pointer.

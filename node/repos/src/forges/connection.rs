@@ -3,7 +3,6 @@
 //! The clone's git settings `nexus.forge` and `nexus.forgeUrl` override what origin's URL says.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -24,15 +23,15 @@ use super::api::{Api, encoded, text};
 use super::gitea::Gitea;
 use super::github::GitHub;
 use super::gitlab::GitLab;
+use super::rest::Rest;
 use super::transport::{Http, Program, Transport, run};
-use super::{Forge, ForgeError, ForgeResult};
-use crate::error::RepoError;
+use super::{Forge, ForgeError, ForgeResult, REQUESTS_PER_POLL, Repository};
 use crate::replicas::Replicas;
 
 /// The timeout for a credential helper, which may wait for a locked keychain.
 const CREDENTIAL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The time for which `nexus repo add` waits for the forge.
-const LOGIN_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
+/// The arguments that name the version of GitHub's REST API.
+const GITHUB_VERSION: [&str; 2] = ["--header", "X-GitHub-Api-Version: 2022-11-28"];
 
 /// The settings of a clone that select its forge. They may contain a password.
 #[derive(PartialEq, Eq)]
@@ -40,6 +39,8 @@ struct Settings {
     origin: Option<String>,
     kind: Option<String>,
     url: Option<String>,
+    /// The URL of the owner's fork.
+    fork: Option<String>,
 }
 
 impl std::fmt::Debug for Settings {
@@ -49,10 +50,11 @@ impl std::fmt::Debug for Settings {
 }
 
 impl Settings {
-    fn read(clone: &Path) -> ForgeResult<Self> {
-        let git = Git::unconfined(clone);
+    fn read(clone: &OwnerClone) -> ForgeResult<Self> {
+        let git = Git::unconfined(clone.root());
         Ok(Self {
-            origin: git.line(&["remote", "get-url", "origin"])?,
+            origin: clone.url_of(&clone.origin_name()?)?,
+            fork: clone.fork_name()?.map(|name| clone.url_of(&name)).transpose()?.flatten(),
             kind: git.line(&["config", "--get", "nexus.forge"])?,
             url: git.line(&["config", "--get", "nexus.forgeUrl"])?,
         })
@@ -67,8 +69,9 @@ impl Settings {
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) forge: Box<dyn Forge>,
-    /// The address of the repository's page.
-    pub(crate) page: String,
+    pub(crate) repository: Repository,
+    /// The owner's fork, which has the branches of pull requests.
+    pub(crate) fork: Option<Repository>,
     settings: Settings,
 }
 
@@ -129,9 +132,12 @@ impl Forges {
         lock(&self.links).entry(repo.clone()).or_default().connection = None;
     }
 
-    /// Returns the number of requests for a repository since the last call of this function.
-    pub(crate) fn take_request_count(&self, repo: &RepoId) -> u32 {
-        self.link(repo).requests.swap(0, Ordering::Relaxed)
+    /// Returns the pause that makes up for a repository's requests since the last call of this
+    /// function, given the usual interval between polls.
+    pub(crate) fn take_pause(&self, repo: &RepoId, interval: Duration) -> Duration {
+        let Link { connection, requests, .. } = self.link(repo);
+        let allowed = connection.map_or(REQUESTS_PER_POLL, |it| it.forge.requests_per_poll());
+        interval * requests.swap(0, Ordering::Relaxed) / allowed
     }
 
     fn link(&self, repo: &RepoId) -> Link {
@@ -139,27 +145,7 @@ impl Forges {
     }
 }
 
-/// Checks that a clone can open pull requests, and returns a warning if not. With `is_required`, a
-/// missing login is an error instead.
-pub(crate) async fn check_login(
-    context: &Context,
-    clone: &OwnerClone,
-    is_required: bool,
-) -> Result<Option<String>, RepoError> {
-    let connector = Connector::new(context, clone.clone(), Arc::default());
-    let connect = in_thread(context, move || connector.connect(None));
-    let why = match tokio::time::timeout(LOGIN_CHECK_TIMEOUT, connect).await {
-        Ok(Ok(_)) => return Ok(None),
-        Ok(Err(ForgeError::Login(why))) if is_required => {
-            return Err(RepoError::Invalid(format!("cannot use --land pr, because {why}")));
-        }
-        Ok(Err(error)) => error.to_string(),
-        Err(_elapsed) => "origin's forge did not answer in time".to_owned(),
-    };
-    Ok(Some(format!("this machine cannot open pull requests yet: {why}")))
-}
-
-async fn in_thread<T: Send + 'static>(
+pub(super) async fn in_thread<T: Send + 'static>(
     context: &Context,
     work: impl FnOnce() -> ForgeResult<T> + Send + 'static,
 ) -> ForgeResult<T> {
@@ -168,21 +154,21 @@ async fn in_thread<T: Send + 'static>(
 }
 
 /// The inputs of a connection, which move to a blocking thread.
-struct Connector {
+pub(super) struct Connector {
     context: Context,
     runtime: Handle,
-    clone: OwnerClone,
+    pub(super) clone: OwnerClone,
     requests: Arc<AtomicU32>,
 }
 
 impl Connector {
-    fn new(context: &Context, clone: OwnerClone, requests: Arc<AtomicU32>) -> Self {
+    pub(super) fn new(context: &Context, clone: OwnerClone, requests: Arc<AtomicU32>) -> Self {
         Self { context: context.clone(), runtime: Handle::current(), clone, requests }
     }
 
     /// Connects, or returns the known connection if the clone's settings are still the same.
-    fn connect(&self, known: Option<Arc<Connection>>) -> ForgeResult<Arc<Connection>> {
-        let settings = Settings::read(self.clone.root())?;
+    pub(super) fn connect(&self, known: Option<Arc<Connection>>) -> ForgeResult<Arc<Connection>> {
+        let settings = Settings::read(&self.clone)?;
         if let Some(known) = known.filter(|known| known.settings == settings) {
             return Ok(known);
         }
@@ -193,14 +179,36 @@ impl Connector {
                     .to_owned(),
             )
         })?;
-        let forge = self.forge(&settings, &address)?;
-        Ok(Arc::new(Connection { page: forge.check_access()?, forge, settings }))
+        let mut forge = self.forge(&settings, &address)?;
+        let repository = forge.repository()?;
+        forge.adopt(&repository);
+        let fork = settings.fork.as_deref().map(|url| self.describe(&settings, url)).transpose()?;
+        Ok(Arc::new(Connection { forge, repository, fork, settings }))
+    }
+
+    /// Describes the repository of another remote, which must be on a connection's forge.
+    pub(super) fn describe_remote(&self, of: &Connection, name: &str) -> ForgeResult<Repository> {
+        self.describe(&of.settings, &self.clone.url_of(name)?.unwrap_or_default())
+    }
+
+    fn describe(&self, settings: &Settings, url: &str) -> ForgeResult<Repository> {
+        let parse = |url: &str| Address::parse(url, ssh_host);
+        let origin = settings.origin.as_deref().and_then(parse);
+        let addresses = parse(settings.url()).zip(parse(url)).filter(|(own, other)| {
+            other.host == own.host || origin.is_some_and(|origin| origin.host == other.host)
+        });
+        let (own, other) = addresses.ok_or_else(|| {
+            let why = "the fork is not on origin's forge: run `git config --unset nexus.fork`";
+            ForgeError::Unknown(why.to_owned())
+        })?;
+        self.forge(settings, &Address { path: other.path, ..own })?.repository()
     }
 
     fn forge(&self, settings: &Settings, address: &Address) -> ForgeResult<Box<dyn Forge>> {
         let api = |transport: Box<dyn Transport>| Api {
             transport,
             host: address.authority(),
+            page_size: "per_page",
             clock: Arc::clone(&self.context.clock),
             stop: self.context.jobs.token(),
             requests: Arc::clone(&self.requests),
@@ -212,18 +220,25 @@ impl Connector {
         match kind.as_str() {
             "github" => {
                 let host = address.host.clone();
-                let api = api(Box::new(Program { name: "gh", host_variable: "GH_HOST", host }));
-                Ok(Box::new(GitHub { api, path: format!("repos/{}", address.path) }))
+                let api = api(Box::new(Program {
+                    name: "gh",
+                    host_variable: "GH_HOST",
+                    host,
+                    arguments: &GITHUB_VERSION,
+                }));
+                Ok(Box::new(GitHub(Rest { api, path: format!("repos/{}", address.path) })))
             }
             "gitlab" => {
                 let (host_variable, host) = ("GITLAB_HOST", address.authority());
-                let api = api(Box::new(Program { name: "glab", host_variable, host }));
+                let api =
+                    api(Box::new(Program { name: "glab", host_variable, host, arguments: &[] }));
                 Ok(Box::new(GitLab { api, path: format!("projects/{}", encoded(&address.path)) }))
             }
             "gitea" | "forgejo" => {
                 let api = api(Box::new(self.http(address, self.login(settings, address)?)?));
+                let api = Api { page_size: "limit", ..api };
                 let path = format!("repos/{}", address.gitea_api().1);
-                Ok(Box::new(Gitea(GitHub { api, path })))
+                Ok(Box::new(Gitea(Rest { api, path })))
             }
             _ => Err(ForgeError::Unknown(format!(
                 "invalid git setting nexus.forge {kind:?}: use github, gitlab, gitea or forgejo"

@@ -1,14 +1,20 @@
 //! The REST API of Gitea and Forgejo, where it differs from that of GitHub.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::api::{encoded, id, is_set, number, text};
-use super::github::{GitHub, read_comment};
-use super::{Feedback, Forge, ForgeError, ForgeResult, Issue, Proposal, Pull};
+use super::api::{Api, encoded, id, is_set, number, text};
+use super::rest::{Rest, read_author, read_comment};
+use super::{
+    Author, CheckRun, CheckState, Comment, Discussion, Download, Forge, ForgeError, ForgeResult,
+    Issue, Place, Proposal, Pull, Repository, Thread,
+};
+
+/// The part of a status's link that shows it to be a job of Gitea Actions.
+const ACTIONS: &str = "/actions/runs/";
 
 /// A repository on Gitea or Forgejo.
 #[derive(Debug)]
-pub(super) struct Gitea(pub(super) GitHub);
+pub(super) struct Gitea(pub(super) Rest);
 
 impl Gitea {
     /// Returns whether a user is in a team that may push; `None` if such a team is hidden.
@@ -39,15 +45,16 @@ impl Gitea {
 }
 
 impl Forge for Gitea {
-    fn check_access(&self) -> ForgeResult<String> {
-        let GitHub { api, path } = &self.0;
-        let repository = api.get_with_login(path)?;
-        let page = text(&repository, "/html_url");
-        // A public repository answers without a login too.
-        if !is_set(&repository, "/permissions/push") {
-            return Err(api.login_error(&format!("there is no login with write access to {page}")));
-        }
-        Ok(page.to_owned())
+    fn repository(&self) -> ForgeResult<Repository> {
+        self.0.repository()
+    }
+
+    fn adopt(&mut self, repository: &Repository) {
+        self.0.adopt(repository);
+    }
+
+    fn api(&self) -> &Api {
+        &self.0.api
     }
 
     fn pull(&self, number: u64) -> ForgeResult<Option<Pull>> {
@@ -55,6 +62,7 @@ impl Forge for Gitea {
         Ok(Some(Pull {
             // `ref` changes when the branch is deleted.
             branch: text(&pull, "/head/label").to_owned(),
+            // Gitea calls no draft mergeable.
             has_conflict: (!is_set(&pull, "/draft")).then(|| !is_set(&pull, "/mergeable")),
             ..self.0.read_pull(&pull)?
         }))
@@ -65,43 +73,88 @@ impl Forge for Gitea {
     }
 
     fn open(&self, proposal: &Proposal) -> ForgeResult<Pull> {
-        self.0.open(proposal)
+        let mark = if proposal.is_draft { "WIP: " } else { "" };
+        self.0.open(proposal, json!({"title": format!("{mark}{}", proposal.title)}))
     }
 
-    fn update(&self, pull: &Pull, body: &str) -> ForgeResult<Pull> {
-        self.0.update(pull, body)
+    fn reopen(&self, pull: &Pull) -> ForgeResult<Pull> {
+        self.0.reopen(pull)
     }
 
-    fn feedback(&self, pull: &Pull) -> ForgeResult<Vec<Feedback>> {
-        let mut found = self.0.statuses_and_comments(pull, "/status")?;
-        let reviews = format!("pulls/{}/reviews", pull.number);
-        for review in self.0.list(&reviews, "")? {
-            match text(&review, "/state") {
-                _ if is_set(&review, "/dismissed") => continue,
-                "REQUEST_CHANGES" | "COMMENT" => found.extend(read_comment("review", &review, &[])),
-                "APPROVED" => {}
-                _ => continue,
-            }
-            if number(&review, "/comments_count") == Some(0) {
-                continue;
-            }
-            for comment in self.0.list(&format!("{reviews}/{}/comments", id(&review)), "")? {
-                if comment.get("resolver").is_none_or(Value::is_null) {
-                    let line_at = ["/position", "/original_position"];
-                    found.extend(read_comment("line", &comment, &line_at));
-                }
+    fn checks(&self, pull: &Pull) -> ForgeResult<Vec<CheckRun>> {
+        let mut checks = self.0.statuses(&pull.head, "/status")?;
+        for check in &mut checks {
+            let link = check.details.last().and_then(|it| it.split_once(ACTIONS));
+            check.log = link.map(|(_, job)| format!("{ACTIONS}{job}"));
+            // Gitea Actions report a cancelled job as a failure.
+            if check.log.is_some() && check.details.iter().any(|it| it == "Has been cancelled") {
+                check.state = CheckState::Cancelled;
             }
         }
+        Ok(checks)
+    }
+
+    fn checks_of_branch(&self, branch: &str) -> ForgeResult<Vec<CheckRun>> {
+        self.0.statuses(branch, "/status")
+    }
+
+    fn log(&self, check: &CheckRun) -> ForgeResult<Option<Download>> {
+        let Some(link) = &check.log else { return Ok(None) };
+        let jobs = self.0.list("actions/jobs?status=failure", "/jobs")?;
+        let Some(job) = jobs.iter().find(|job| text(job, "/html_url").ends_with(link)) else {
+            return Ok(None);
+        };
+        self.0.api.download(&format!("{}/actions/jobs/{}/logs", self.0.path, id(job)))
+    }
+
+    fn discussion(&self, pull: &Pull) -> ForgeResult<Discussion> {
+        let mut found = Discussion { threads: self.0.comments(pull)?, objectors: Vec::new() };
+        let (reviews, mut lines) = (format!("pulls/{}/reviews", pull.number), Vec::new());
+        for review in self.0.list(&reviews, "")? {
+            let (state, is_dismissed) = (text(&review, "/state"), is_set(&review, "/dismissed"));
+            if matches!(state, "REQUEST_CHANGES" | "COMMENT") && !is_dismissed {
+                found.threads.extend(read_comment("review", &review).map(Thread::of_comment));
+            }
+            if matches!(state, "REQUEST_CHANGES" | "APPROVED") {
+                found.add_verdict(read_author(&review), state != "APPROVED" && !is_dismissed);
+            }
+            if state != "PENDING" && number(&review, "/comments_count") != Some(0) {
+                let comments = self.0.list(&format!("{reviews}/{}/comments", id(&review)), "")?;
+                lines.extend(comments.into_iter().map(|comment| (comment, is_dismissed)));
+            }
+        }
+        lines.sort_by_key(|(comment, _)| id(comment));
+        found.threads.extend(threads(&lines));
         Ok(found)
     }
 
-    fn can_write(&self, author: &str) -> ForgeResult<Option<bool>> {
+    fn comment(&self, pull: &Pull, text: &str) -> ForgeResult<()> {
+        self.0.comment(pull, text)
+    }
+
+    /// Gitea has no call for a reply, but shows the comments on one line as one thread.
+    fn reply(&self, pull: &Pull, thread: &Thread, reply: &str) -> ForgeResult<bool> {
+        let Some(Place { file, lines: Some((_, line)), is_old_side, .. }) = &thread.place else {
+            return Ok(false);
+        };
+        let reviews = format!("pulls/{}/reviews", pull.number);
+        // A new review would publish the login's pending one.
+        if self.0.list(&reviews, "")?.iter().any(|it| text(it, "/state") == "PENDING") {
+            return Ok(false);
+        }
+        let side = if *is_old_side { "old_position" } else { "new_position" };
+        let comment = json!({"path": file, side: line, "body": reply});
+        self.0.post(&reviews, &json!({"event": "COMMENT", "comments": [comment]})).map(|_| true)
+    }
+
+    fn can_write(&self, author: &Author) -> ForgeResult<Option<bool>> {
+        let author = author.name.as_str();
         let sees_collaborators = match self.0.can_write(author) {
             // Gitea answers "read" for a person who has write access through a team.
-            Ok(Some(false)) => true,
+            Ok(false) => true,
             // Only a repository's administrators may ask for another person's permission.
             Err(ForgeError::Refused { status: 403, .. }) => false,
-            result => return result,
+            result => return result.map(Some),
         };
         let is_in_team = match self.0.list("teams", "") {
             // A user owns the repository.
@@ -120,4 +173,33 @@ impl Forge for Gitea {
     fn issue(&self, number: u64) -> ForgeResult<Option<Issue>> {
         self.0.issue(number)
     }
+}
+
+/// Joins the comments on the same line. Each comes with whether its review was dismissed.
+fn threads(lines: &[(Value, bool)]) -> Vec<Thread> {
+    let mut all: Vec<Thread> = Vec::new();
+    for (line, is_dismissed) in lines {
+        let Some(comment) = read_comment("line", line) else { continue };
+        let comment = Comment { is_dismissed: *is_dismissed, ..comment };
+        let [new, old] =
+            ["/position", "/original_position"].map(|at| number(line, at).filter(|it| *it > 0));
+        let (file, hunk) = (text(line, "/path").to_owned(), text(line, "/diff_hunk").to_owned());
+        let id = format!("{new:?} {old:?} {file}");
+        // A comment after a resolution may be about new code on that line.
+        match all.iter_mut().find(|it| it.id == id && it.is_resolved == Some(false)) {
+            Some(thread) => thread.comments.push(comment),
+            None => all.push(Thread {
+                id,
+                place: Some(Place {
+                    file,
+                    lines: new.or(old).map(|it| (it, it)),
+                    is_old_side: new.is_none(),
+                    hunk,
+                }),
+                is_resolved: Some(line.get("resolver").is_some_and(|it| !it.is_null())),
+                comments: vec![comment],
+            }),
+        }
+    }
+    all
 }

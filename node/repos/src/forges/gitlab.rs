@@ -1,11 +1,16 @@
 //! The REST API of GitLab, which calls a pull request a merge request.
 
+mod pipelines;
+
 use nexus_domain::tasks::PullRequestState;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::api::{Api, encoded, id, is_set, number, text};
-use super::{Feedback, Forge, ForgeResult, Issue, Proposal, Pull};
+use super::api::{Api, encoded, id, is_set, items, number, text, texts};
+use super::{
+    Author, CheckRun, Comment, Discussion, Download, Forge, ForgeResult, Issue, Obstacle, Place,
+    Proposal, Pull, Repository, Thread,
+};
 
 /// The access level of the role Developer, the lowest that may push.
 const DEVELOPER: u64 = 30;
@@ -14,7 +19,7 @@ const DEVELOPER: u64 = 30;
 #[derive(Debug)]
 pub(super) struct GitLab {
     pub(super) api: Api,
-    /// The project's path in the API, `projects/GROUP%2FNAME`.
+    /// The project's path in the API, `projects/GROUP%2FNAME` or `projects/ID`.
     pub(super) path: String,
 }
 
@@ -27,44 +32,67 @@ impl GitLab {
             "closed" => PullRequestState::Closed,
             _ => return Err(self.api.invalid_response()),
         };
-        let merged = ["/merge_commit_sha", "/squash_commit_sha", "/sha"];
-        let merged = merged.into_iter().map(|at| text(request, at)).find(|it| !it.is_empty());
-        let has_failed = text(request, "/head_pipeline/status") == "failed";
+        let merged = texts(request, &["/merge_commit_sha", "/squash_commit_sha", "/sha"]);
         Ok(Pull {
             number: number(request, "/iid").ok_or_else(|| self.api.invalid_response())?,
             url: text(request, "/web_url").to_owned(),
             state,
             branch: text(request, "/source_branch").to_owned(),
+            base: text(request, "/target_branch").to_owned(),
             head: text(request, "/sha").to_owned(),
-            merge_commit: merged.unwrap_or_default().to_owned(),
+            merge_commit: merged.into_iter().next().unwrap_or_default(),
             has_conflict: match text(request, "/merge_status") {
                 "unchecked" | "checking" | "cannot_be_merged_recheck" => None,
                 _ => Some(is_set(request, "/has_conflicts")),
             },
-            failed_pipeline: number(request, "/head_pipeline/id").filter(|_| has_failed),
+            obstacle: match text(request, "/detailed_merge_status") {
+                "draft_status" => Some(Obstacle::Draft),
+                "not_approved" | "requested_changes" | "discussions_not_resolved" => {
+                    Some(Obstacle::NeedsReview)
+                }
+                "need_rebase" => Some(Obstacle::Behind),
+                "" | "mergeable" | "conflict" | "checking" | "unchecked" | "preparing"
+                | "approvals_syncing" | "ci_still_running" => None,
+                _ => Some(Obstacle::Blocked),
+            },
+            revision: None,
+            pipeline: request.get("head_pipeline").filter(|it| it.is_object()).cloned(),
         })
     }
 
-    /// Describes a failed pipeline. It has no failed job if its configuration is invalid.
-    fn pipeline_failure(&self, pipeline: u64) -> ForgeResult<Feedback> {
-        let path = format!("{}/pipelines/{pipeline}/jobs?scope=failed", self.path);
-        let mut lines = Vec::new();
-        for job in self.api.list(&path, "")? {
-            if !is_set(&job, "/allow_failure") {
-                let parts = ["/name", "/failure_reason", "/web_url"].map(|at| text(&job, at));
-                lines.push(parts.join(", "));
-            }
-        }
-        let (key, name) = (format!("pipeline-{pipeline}"), format!("pipeline {pipeline}"));
-        Ok(Feedback::of_failure(key, &name, &[lines.join("\n").as_str()]))
+    fn path_of(&self, pull: &Pull) -> String {
+        format!("{}/merge_requests/{}", self.path, pull.number)
     }
 }
 
 impl Forge for GitLab {
-    fn check_access(&self) -> ForgeResult<String> {
+    fn repository(&self) -> ForgeResult<Repository> {
         // A public project answers without a login too.
-        self.api.get_with_login("user")?;
-        Ok(text(&self.api.get_with_login(&self.path)?, "/web_url").to_owned())
+        let user = self.api.get_with_login("user")?;
+        let found = self.api.get_with_login(&self.path)?;
+        let levels = ["project_access", "group_access"]
+            .map(|it| number(&found, &format!("/permissions/{it}/access_level")));
+        let is_listed = levels.into_iter().any(|level| level >= Some(DEVELOPER));
+        // Access through a shared group is in neither field.
+        let can_push = is_listed
+            || is_set(&user, "/is_admin")
+            || self.can_write(&Author { id: id(&user), ..Author::default() })? == Some(true);
+        Ok(Repository {
+            id: id(&found),
+            name: text(&found, "/path_with_namespace").to_owned(),
+            page: text(&found, "/web_url").to_owned(),
+            default_branch: text(&found, "/default_branch").to_owned(),
+            parent: texts(&found, &["/forked_from_project/path_with_namespace"]).pop(),
+            can_push: Some(can_push),
+        })
+    }
+
+    fn adopt(&mut self, repository: &Repository) {
+        self.path = format!("projects/{}", repository.id);
+    }
+
+    fn api(&self) -> &Api {
+        &self.api
     }
 
     fn pull(&self, number: u64) -> ForgeResult<Option<Pull>> {
@@ -76,43 +104,71 @@ impl Forge for GitLab {
         let branch = encoded(&proposal.branch);
         let query = format!("{}/merge_requests?state=opened&source_branch={branch}", self.path);
         let found = self.api.list(&query, "")?.into_iter().find(|request| {
+            let fork = proposal.fork.as_ref().map(|fork| fork.id);
             text(request, "/source_branch") == proposal.branch
                 && text(request, "/target_branch") == proposal.base
-                && number(request, "/source_project_id") == number(request, "/target_project_id")
+                && number(request, "/source_project_id")
+                    == fork.or(number(request, "/target_project_id"))
         });
         found.map(|request| self.read_pull(&request)).transpose()
     }
 
     fn open(&self, proposal: &Proposal) -> ForgeResult<Pull> {
-        let Proposal { branch, base, title, body } = proposal;
+        let Proposal { branch, base, title, body, is_draft, fork } = proposal;
+        let title = format!("{}{title}", if *is_draft { "Draft: " } else { "" });
+        let source = fork.as_ref().map_or(self.path.clone(), |it| format!("projects/{}", it.id));
         let request = json!({
             "source_branch": branch, "target_branch": base, "title": title, "description": body,
+            "target_project_id": self.path.trim_start_matches("projects/").parse::<u64>().ok(),
         });
-        let path = format!("{}/merge_requests", self.path);
-        self.read_pull(&self.api.write(Method::POST, &path, &request)?)
+        self.read_pull(&self.api.write(
+            Method::POST,
+            &format!("{source}/merge_requests"),
+            &request,
+        )?)
     }
 
-    fn update(&self, pull: &Pull, body: &str) -> ForgeResult<Pull> {
-        let change = if pull.state == PullRequestState::Closed {
-            json!({"description": body, "state_event": "reopen"})
-        } else {
-            json!({"description": body})
-        };
-        let path = format!("{}/merge_requests/{}", self.path, pull.number);
-        self.read_pull(&self.api.write(Method::PUT, &path, &change)?)
+    fn reopen(&self, pull: &Pull) -> ForgeResult<Pull> {
+        let change = json!({"state_event": "reopen"});
+        self.read_pull(&self.api.write(Method::PUT, &self.path_of(pull), &change)?)
     }
 
-    fn feedback(&self, pull: &Pull) -> ForgeResult<Vec<Feedback>> {
-        let failure = pull.failed_pipeline.map(|it| self.pipeline_failure(it)).transpose()?;
+    fn checks(&self, pull: &Pull) -> ForgeResult<Vec<CheckRun>> {
+        pull.pipeline.as_ref().map_or(Ok(Vec::new()), |pipeline| self.checks_of(pipeline))
+    }
+
+    fn checks_of_branch(&self, branch: &str) -> ForgeResult<Vec<CheckRun>> {
+        let query =
+            format!("{}/pipelines?ref={}&scope=finished&per_page=1", self.path, encoded(branch));
+        let latest = self.api.get(&query)?;
+        latest.as_ref().and_then(|it| it.get(0)).map_or(Ok(Vec::new()), |it| self.checks_of(it))
+    }
+
+    fn log(&self, check: &CheckRun) -> ForgeResult<Option<Download>> {
+        check.log.as_ref().map_or(Ok(None), |path| self.api.download(path))
+    }
+
+    fn discussion(&self, pull: &Pull) -> ForgeResult<Discussion> {
         // The comments of a pending review are draft notes, which are not in this list.
-        let path = format!("{}/merge_requests/{}/discussions", self.path, pull.number);
-        let threads = self.api.list(&path, "")?;
-        let notes = threads.iter().filter_map(|thread| thread.get("notes")?.as_array()).flatten();
-        Ok(failure.into_iter().chain(notes.filter_map(read_note)).collect())
+        let threads = self.api.list(&format!("{}/discussions", self.path_of(pull)), "")?;
+        Ok(Discussion {
+            threads: threads.iter().filter_map(read_thread).collect(),
+            objectors: Vec::new(),
+        })
     }
 
-    fn can_write(&self, author: &str) -> ForgeResult<Option<bool>> {
-        let member = self.api.get(&format!("{}/members/all/{author}", self.path))?;
+    fn comment(&self, pull: &Pull, text: &str) -> ForgeResult<()> {
+        let path = format!("{}/notes", self.path_of(pull));
+        self.api.write(Method::POST, &path, &json!({"body": text})).map(drop)
+    }
+
+    fn reply(&self, pull: &Pull, thread: &Thread, text: &str) -> ForgeResult<bool> {
+        let path = format!("{}/discussions/{}/notes", self.path_of(pull), encoded(&thread.id));
+        self.api.write(Method::POST, &path, &json!({"body": text})).map(|_| true)
+    }
+
+    fn can_write(&self, author: &Author) -> ForgeResult<Option<bool>> {
+        let member = self.api.get(&format!("{}/members/all/{}", self.path, author.id))?;
         Ok(Some(member.and_then(|member| number(&member, "/access_level")) >= Some(DEVELOPER)))
     }
 
@@ -125,21 +181,47 @@ impl Forge for GitLab {
     }
 }
 
-/// Converts a person's open comment. An internal note is left out, because the agent's summary is
-/// public.
-fn read_note(note: &Value) -> Option<Feedback> {
-    let name = text(note, "/author/username");
+/// Converts a discussion. Internal notes are left out, because the agent's answer is public.
+fn read_thread(thread: &Value) -> Option<Thread> {
+    let notes = items(thread, "/notes").iter();
+    let notes =
+        Vec::from_iter(notes.filter(|it| !is_set(it, "/system") && !is_set(it, "/internal")));
+    let first = notes.first()?;
+    let place = first.get("position").filter(|it| it.is_object()).map(|position| {
+        let is_old_side = number(position, "/new_line").is_none();
+        let side = if is_old_side { "old_line" } else { "new_line" };
+        let start = number(position, &format!("/line_range/start/{side}"));
+        let lines = number(position, &format!("/{side}")).map(|last| (start.unwrap_or(last), last));
+        Place {
+            file: text(position, "/new_path").to_owned(),
+            lines,
+            is_old_side,
+            hunk: String::new(),
+        }
+    });
+    Some(Thread {
+        id: text(thread, "/id").to_owned(),
+        place,
+        is_resolved: is_set(first, "/resolvable").then(|| is_set(first, "/resolved")),
+        comments: notes.into_iter().map(read_note).collect(),
+    })
+}
+
+fn read_note(note: &Value) -> Comment {
+    let name = text(note, "/author/username").to_owned();
     let is_token =
         (name.starts_with("project_") || name.starts_with("group_")) && name.contains("_bot");
-    let is_bot = is_token || name.starts_with("service_account_");
-    if is_bot || ["/system", "/resolved", "/internal"].into_iter().any(|at| is_set(note, at)) {
-        return None;
-    }
-    let line = number(note, "/position/new_line").or(number(note, "/position/old_line"));
-    Some(Feedback {
+    let is_bot = is_token || name.starts_with("service_account_") || name == "GitLabDuo";
+    let author = Author {
+        name,
+        id: number(note, "/author/id").unwrap_or_default(),
+        is_bot,
+        is_associated: false,
+    };
+    Comment {
         key: format!("note-{}", id(note)),
-        author: Some(number(note, "/author/id")?.to_string()),
-        heading: Feedback::comment_heading(name, text(note, "/position/new_path"), line),
+        author,
         text: text(note, "/body").to_owned(),
-    })
+        is_dismissed: false,
+    }
 }

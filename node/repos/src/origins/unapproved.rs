@@ -10,6 +10,7 @@ use nexus_domain::tasks::Task;
 use nexus_domain::{CommitId, RepoId};
 use nexus_rt::boxed;
 
+use super::BranchName;
 use super::advance::{Advance, Followed};
 use super::{FETCH_TIMEOUT, Origins};
 use crate::error::{RepoError, blocking};
@@ -25,7 +26,7 @@ impl Origins {
         target: &Target,
         confirmed: &[CommitId],
     ) -> Result<Vec<UnapprovedCommit>, RepoError> {
-        let fetched = self.fetch(repo, &target.branch, FETCH_TIMEOUT).await?;
+        let fetched = self.fetch(repo, BranchName::OfOrigin(&target.branch), FETCH_TIMEOUT).await?;
         let Some(tip) = fetched.tip else { return Ok(Vec::new()) };
         self.replicas.fetch_stored(repo, &target.head).await?;
         self.unapproved(repo, target, [&fetched.seen[..], &[tip], confirmed].concat()).await
@@ -43,7 +44,7 @@ impl Origins {
             return Ok(None);
         }
         self.replicas.fetch_stored(repo, &target.head).await?;
-        let fetched = self.fetch(repo, name, FETCH_TIMEOUT).await?;
+        let fetched = self.fetch(repo, BranchName::OfOrigin(name), FETCH_TIMEOUT).await?;
         Ok((fetched.has_origin && fetched.tip.is_none() && fetched.seen.is_empty())
             .then_some(target))
     }
@@ -56,8 +57,10 @@ impl Origins {
         name: &str,
         confirmed: &[CommitId],
     ) -> Result<(), RepoError> {
-        let (branch, fetched) =
-            (self.branch(repo, name), self.fetch(repo, name, FETCH_TIMEOUT).await?);
+        let (branch, fetched) = (
+            self.branch(repo, name),
+            self.fetch(repo, BranchName::OfOrigin(name), FETCH_TIMEOUT).await?,
+        );
         let _moving = branch.failed_replay.lock().await;
         let target = self.target(repo, name)?;
         let advance =

@@ -1,31 +1,52 @@
-//! Polls open pull requests on one machine, and reports their changes to the log.
+//! Polls open pull requests on one machine, and acts on their state.
 //!
 //! While a machine cannot use the forge, the next one polls too. Without an open pull request or a
 //! problem, no request is sent.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use nexus_agents::repos::is_object_id;
+use nexus_agents::repos::TestMerge;
 use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::{LandMode, RepoCommand};
-use nexus_domain::limits::repos::{FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX};
-use nexus_domain::tasks::{self, PullRequest, PullRequestState, Stage, Task, Workflow};
-use nexus_domain::{Cause, CommitId, Event, Fault, NodeId, Problem, Read, RepoId, TaskId, repos};
+use nexus_domain::tasks::{self, PullRequest, PullRequestState, Stage, Task, Unposted};
+use nexus_domain::{Event, Fault, NodeId, Problem, Read, RepoId, TaskId, repos};
 use nexus_rt::Timings;
 
-use super::problems::{Activity, online_mergers, reporter};
-use super::{PullRequests, pull_of, read_pull, texts};
-use crate::error::RepoError;
-use crate::forges::{Connection, Feedback, Forge, ForgeError, ForgeResult, Pull};
+use super::activity::Activity;
+use super::answers::Post;
+use super::decision::{Next, State, next_step};
+use super::problems::{Use, online_mergers, reporter};
+use super::{PullRequests, branch_of, pull_of, read_pull};
+use crate::error::{RepoError, blocking};
+use crate::forges::{CheckState, Connection, ForgeError, Pull};
 use crate::jobs::run_due;
-use crate::log::{has_consent_version, propose, read_confirmed, target};
+use crate::log::{propose, read_confirmed, target, target_of};
 
-/// The requests of one machine in one poll interval, on average. That is 1,800 an hour, of the
-/// 5,000 that GitHub allows a user.
-const REQUESTS_PER_INTERVAL: u32 = 15;
+/// The number of polls for which the checks of a target branch are reused to hold a failure back.
+const TARGET_POLLS: u64 = 10;
 
-/// A pull request, unless it was deleted, its new feedback, and the commenters of unknown access.
-type Observation = (Option<Pull>, Vec<Feedback>, Vec<String>);
+/// The results of one repository's earlier polls.
+#[derive(Debug, Default)]
+struct Memory {
+    /// The number of polls in a row.
+    polls: u64,
+    /// The activity of each task's pull request, with its revision.
+    activities: BTreeMap<TaskId, (String, Arc<Activity>)>,
+    /// The failing checks of each target branch, with the poll that has read them.
+    failing: BTreeMap<String, (u64, BTreeSet<String>)>,
+    /// Each task's latest problem, and the number of polls for which it has lasted.
+    problems: BTreeMap<TaskId, (Problem, u32)>,
+}
+
+/// The reason why a pull request was left as it is.
+#[derive(Debug, thiserror::Error)]
+enum Stop {
+    #[error(transparent)]
+    Forge(#[from] ForgeError),
+    #[error(transparent)]
+    Log(#[from] RepoError),
+}
 
 impl PullRequests {
     /// Polls while that is due. Never returns.
@@ -49,163 +70,265 @@ impl PullRequests {
     /// Polls a repository, or stands by, until nothing is left to follow.
     async fn follow(&self, repo: &RepoId) {
         let (cluster, interval) = (&self.context.cluster, Timings::get().forge_poll);
-        let mut conflicts = BTreeSet::new();
+        let mut memory = Memory::default();
         loop {
             // The repositories may share one login.
             let shares = u32::try_from(self.followed_repositories().len()).unwrap_or(u32::MAX);
-            let requests = self.forges.take_request_count(repo).saturating_mul(shares);
-            tokio::time::sleep(interval.max(interval * requests / REQUESTS_PER_INTERVAL)).await;
+            let pause = self.forges.take_pause(repo, interval).saturating_mul(shares);
+            tokio::time::sleep(interval.max(pause)).await;
             if !self.followed_repositories().contains(repo) {
                 return;
             }
-            if cluster.read_local(|view| is_poller(view, repo, cluster.node())).unwrap_or(false) {
-                let failure = Box::pin(self.poll(repo, &mut conflicts)).await.err();
-                self.problems.record(repo, Activity::Polling, failure.as_ref()).await;
+            let pollers = cluster.read_local(|view| pollers(view, repo)).unwrap_or_default();
+            if pollers.contains(&cluster.node()) {
+                // A former poller's last post has arrived once this one has polled twice.
+                memory.polls =
+                    if pollers.first() == Some(&cluster.node()) { memory.polls + 1 } else { 0 };
+                let failure = Box::pin(self.poll(repo, &mut memory)).await.err();
+                self.problems.record(repo, Use::Polling, failure.as_ref()).await;
+            } else {
+                memory = Memory::default();
             }
         }
     }
 
-    /// Reads each pull request once. `conflicts` has the tasks with a conflict at the last poll.
-    async fn poll(&self, repo: &RepoId, conflicts: &mut BTreeSet<TaskId>) -> ForgeResult<()> {
+    /// Reads each pull request once.
+    async fn poll(&self, repo: &RepoId, memory: &mut Memory) -> Result<(), ForgeError> {
         let cluster = &self.context.cluster;
         let followed = cluster.read_local(|view| tasks::followed_pull_requests(view, repo));
         let followed = followed.unwrap_or_default();
         if followed.is_empty()
             && target(cluster, repo).is_ok_and(|it| it.settings.land == LandMode::PullRequest)
         {
-            self.forges.call(repo, |it: &Connection| it.forge.check_access()).await?;
+            self.forges.call(repo, |it: &Connection| it.forge.repository()).await?;
         }
-        let (earlier, mut result) = (std::mem::take(conflicts), Ok(()));
-        for task in followed {
-            let Some(known) = pull_of(&task).cloned() else { continue };
-            let is_idle = task.stage() == Stage::Done;
-            let read = move |it: &Connection| observe(&*it.forge, &known, is_idle);
-            let (mut pull, feedback, unconfirmed) = match self.forges.call(repo, read).await {
-                Ok(observation) => observation,
-                // One pull request that cannot be read must not hide the others.
-                Err(error @ (ForgeError::Refused { .. } | ForgeError::Unavailable(_))) => {
-                    self.problems.record(repo, Activity::Polling, Some(&error)).await;
-                    result = Err(error);
-                    continue;
+        let is_idle =
+            |id: &TaskId| followed.iter().any(|it| it.id == *id && it.stage() == Stage::Done);
+        memory.activities.retain(|id, _| is_idle(id));
+        memory.problems.retain(|id, _| is_idle(id));
+        let numbers = Vec::from_iter(followed.iter().filter_map(pull_of).map(|it| it.number));
+        let mut pulls = self.forges.call(repo, move |it| it.forge.pulls(&numbers)).await?;
+        let mut result = Ok(());
+        for task in &followed {
+            let Some(known) = pull_of(task) else { continue };
+            let pull = pulls.remove(&known.number).filter(|pull| pull.branch == known.branch);
+            match Box::pin(self.visit(repo, task, known, pull, memory)).await {
+                Ok(()) => {}
+                Err(Stop::Log(error)) => {
+                    tracing::debug!(task = task.id.0, %error, "cannot report on the pull request");
                 }
-                Err(error) => return Err(error),
-            };
-            if let Some(pull) = pull.as_mut().filter(|pull| pull.has_conflict == Some(true)) {
-                // Gitea also reports a conflict while it is looking for one.
-                conflicts.insert(task.id);
-                pull.has_conflict = earlier.contains(&task.id).then_some(true);
-            }
-            if !unconfirmed.is_empty() {
-                // The Inbox asks for another token.
-                self.forges.disconnect(repo);
-            }
-            let observation = (pull, feedback, unconfirmed);
-            if let Err(error) = Box::pin(self.report_changes(repo, &task, observation)).await {
-                tracing::debug!(task = task.id.0, %error, "cannot report on the pull request");
+                // One pull request that cannot be read must not hide the others.
+                Err(Stop::Forge(
+                    error @ (ForgeError::Refused { .. } | ForgeError::Unavailable(_)),
+                )) => {
+                    self.problems.record(repo, Use::Polling, Some(&error)).await;
+                    result = Err(error);
+                }
+                Err(Stop::Forge(error)) => return Err(error),
             }
         }
         result
     }
 
-    /// Reports the difference between the forge and the log.
-    async fn report_changes(
+    /// Takes the next step for one task. `pull` is its pull request, if that was read already.
+    async fn visit(
         &self,
         repo: &RepoId,
         task: &Task,
-        (pull, feedback, unconfirmed): Observation,
-    ) -> Result<(), RepoError> {
-        let Some(known) = pull_of(task) else { return Ok(()) };
+        known: &PullRequest,
+        mut pull: Option<Pull>,
+        memory: &mut Memory,
+    ) -> Result<(), Stop> {
+        if pull.is_none() {
+            let known = known.clone();
+            pull = self.forges.call(repo, move |it| read_pull(it, &known)).await?;
+        }
         let state = pull.as_ref().map_or(PullRequestState::Closed, |pull| pull.state);
-        if state != PullRequestState::Open {
-            if state != known.state {
-                Box::pin(self.report_end(repo, task, pull)).await?;
+        if let Some((pull, answer)) = pull.as_ref().zip(known.unposted.iter().flatten().next()) {
+            memory.activities.remove(&task.id);
+            if memory.polls < 2 {
+                return Ok(());
             }
+            match Box::pin(self.post(repo, task, pull, answer)).await {
+                Err(Stop::Forge(ForgeError::Refused { text, .. }))
+                    if state == PullRequestState::Open =>
+                {
+                    let problem =
+                        Problem::from(format!("its approved answer cannot be posted: {text:.500}"));
+                    return Ok(self
+                        .report_status(
+                            task,
+                            known.status.clone().unwrap_or_default(),
+                            Some(problem),
+                        )
+                        .await?);
+                }
+                // The conversation of a pull request that has ended may be locked for good.
+                Err(Stop::Forge(ForgeError::Refused { .. })) => {}
+                result => return result,
+            }
+        }
+        match pull {
+            Some(pull)
+                if state == PullRequestState::Open
+                    && state == known.state
+                    && task.stage() == Stage::Done =>
+            {
+                Box::pin(self.decide(repo, task, known, &pull, memory)).await
+            }
+            _ if state == known.state => Ok(()),
+            _ if state != PullRequestState::Open => {
+                Ok(Box::pin(self.report_end(repo, task, pull)).await?)
+            }
+            // The merge queue reports a pull request that it has reopened itself.
+            _ if task.stage() == Stage::Merging => Ok(()),
+            _ => Ok(self.report(task, PullRequestNews::Open(None)).await?),
+        }
+    }
+
+    /// Posts the parts of an answer that the forge lacks, and records that it has them all.
+    async fn post(
+        &self,
+        repo: &RepoId,
+        task: &Task,
+        pull: &Pull,
+        answer: &Unposted,
+    ) -> Result<(), Stop> {
+        let cluster = &self.context.cluster;
+        let posts =
+            cluster.read_local(|view| Post::all_of(view, task, answer)).map_err(RepoError::from)?;
+        let pull = Arc::new(pull.clone());
+        let own = Arc::clone(&pull);
+        let activity =
+            Arc::new(self.forges.call(repo, move |it| Activity::read_comments(it, &own)).await?);
+        for post in posts.into_iter().filter(|post| !post.is_in(&activity)) {
+            // A machine that has slept may not know its replacement.
+            if read_confirmed(cluster, |view| pollers(view, repo)).await?.first()
+                != Some(&cluster.node())
+            {
+                return Ok(());
+            }
+            let (pull, activity) = (Arc::clone(&pull), Arc::clone(&activity));
+            self.forges.call(repo, move |it| post.send(it, &pull, &activity)).await?;
+        }
+        let news = PullRequestNews::Posted { step: answer.step };
+        Ok(propose(cluster, RepoCommand::PullRequest { task: task.id, number: pull.number, news })
+            .await?)
+    }
+
+    /// Reads the rest of an open pull request's state, and reports the step that follows from it.
+    async fn decide(
+        &self,
+        repo: &RepoId,
+        task: &Task,
+        known: &PullRequest,
+        pull: &Pull,
+        memory: &mut Memory,
+    ) -> Result<(), Stop> {
+        let target = target_of(&self.context.cluster, repo, branch_of(task))?.branch;
+        let activity = self.activity(repo, task, pull, memory).await?;
+        let failing = activity.checks.iter().filter(|it| it.state == CheckState::Failed);
+        let failing = failing.filter(|it| !known.seen.contains(&it.key)).map(|it| it.name.clone());
+        let failing_on_target = &self.failing_on(repo, &target, &failing.collect(), memory).await?;
+        let has_conflict =
+            pull.has_conflict == Some(true) && pull.base == target && self.has_rounds();
+        let conflict =
+            if has_conflict { Box::pin(self.conflict(repo, task, known)).await? } else { None };
+        let (target, conflict) = (target.as_str(), conflict.as_ref());
+        let state = State {
+            task: task.id,
+            known,
+            target,
+            pull,
+            activity: &activity,
+            failing_on_target,
+            conflict,
+        };
+        let (status, problem) = match next_step(&state) {
+            Next::Agent(work) => return Ok(self.report_work(task, &work, &activity).await?),
+            Next::Wait(status, problem) => (status, problem),
+        };
+        let earlier = memory.problems.remove(&task.id);
+        let problem = problem.and_then(|(problem, polls_min)| {
+            let polls =
+                earlier.filter(|(it, _)| *it == problem).map_or(1, |(_, it)| it.saturating_add(1));
+            memory.problems.insert(task.id, (problem.clone(), polls));
+            if polls >= polls_min { Some(problem) } else { known.problem.clone() }
+        });
+        // The last status stays while the forge finds out whether the pull request can merge.
+        let is_unknown = pull.has_conflict.is_none() && pull.obstacle.is_none();
+        if is_unknown && problem.is_none() && known.status.is_some() {
             return Ok(());
         }
-        if !feedback.is_empty() {
-            return self.report(task, texts::feedback(&feedback)).await;
-        }
-        let is_idle = task.stage() == Stage::Done;
-        let cause = known.problem.as_ref().and_then(Problem::cause);
-        // A known conflict stays until the forge says that the pull request is mergeable.
-        let had_conflict = cause == Some(Cause::PullRequestConflict);
-        let has_conflict = is_idle && pull.and_then(|it| it.has_conflict).unwrap_or(had_conflict);
-        let cluster = &self.context.cluster;
-        let ignored = texts::unconfirmed(&unconfirmed).filter(|_| has_consent_version(cluster));
-        let problem = has_conflict.then(|| texts::conflict(&known.branch)).or(ignored);
-        // Other problems come from the log, which also ends them.
-        let is_polled = had_conflict || cause == Some(Cause::UnconfirmedComments);
-        let has_changed = (known.problem.is_none() || is_polled) && known.problem != problem;
-        // The merge queue reports a pull request that it has reopened itself.
-        if (has_changed || state != known.state) && task.stage() != Stage::Merging {
-            self.report(task, PullRequestNews::Open(problem)).await?;
-        }
-        Ok(())
+        Ok(self.report_status(task, status, problem).await?)
     }
 
-    /// Reports that a task's pull request was merged, closed or deleted.
-    pub(super) async fn report_end(
+    /// Returns the checks and comments of a pull request, which are read only after a change.
+    async fn activity(
         &self,
         repo: &RepoId,
         task: &Task,
-        pull: Option<Pull>,
-    ) -> Result<(), RepoError> {
-        let news = match pull {
-            Some(pull) if pull.state == PullRequestState::Merged => {
-                // Dependent tasks start on the head, which therefore needs the merge first.
-                let target =
-                    self.origins.sync(repo, task.work.as_ref().and_then(Workflow::branch)).await?;
-                let commit = Some(CommitId(pull.merge_commit)).filter(|it| is_object_id(it));
-                let merged = commit.clone().unwrap_or(CommitId(pull.head));
-                if self.origins.has_commit(repo, &target, merged).await? {
-                    PullRequestNews::Merged(commit)
-                } else if pull_of(task).is_some_and(|known| known.state == PullRequestState::Open) {
-                    // Polling goes on, so the task lands if the branch gets the commit later.
-                    PullRequestNews::Closed(format!(
-                        "the pull request was merged, but origin's branch {} does not have it. It \
-                         may have been merged into another branch",
-                        target.branch
-                    ))
-                } else {
-                    return Ok(());
-                }
-            }
-            Some(_) => PullRequestNews::Closed("the pull request was closed unmerged".into()),
-            None => PullRequestNews::Closed("the pull request was deleted".into()),
-        };
-        self.report(task, news).await
-    }
-
-    /// Proposes an observation, unless the task has changed since the forge was asked.
-    async fn report(&self, task: &Task, news: PullRequestNews) -> Result<(), RepoError> {
-        let (cluster, id) = (&self.context.cluster, task.id);
-        let now = read_confirmed(cluster, |view| tasks::task(view, id)).await?;
-        let is_current =
-            now.is_some_and(|now| now.stage() == task.stage() && pull_of(&now) == pull_of(task));
-        let Some(known) = pull_of(task).filter(|_| is_current) else { return Ok(()) };
-        propose(cluster, RepoCommand::PullRequest { task: id, number: known.number, news }).await
-    }
-}
-
-/// Reads a pull request. Its feedback is read only if the task `is_idle`, and waits until then.
-fn observe(forge: &dyn Forge, known: &PullRequest, is_idle: bool) -> ForgeResult<Observation> {
-    let (pull, mut new) = (read_pull(forge, known)?, Vec::new());
-    // Beyond these limits, feedback would be marked as seen unread, or reach the agent twice.
-    let is_due =
-        is_idle && known.rounds <= FEEDBACK_ROUNDS_MAX && known.seen.len() < FEEDBACK_KEYS_MAX;
-    let mut writers = BTreeMap::<String, Option<bool>>::new();
-    if let Some(open) = pull.as_ref().filter(|it| is_due && it.state == PullRequestState::Open) {
-        for item in forge.feedback(open)?.into_iter().filter(|it| !known.seen.contains(&it.key)) {
-            if let Some(author) = item.author.as_ref().filter(|it| !writers.contains_key(*it)) {
-                writers.insert(author.clone(), forge.can_write(author)?);
-            }
-            if item.author.as_ref().is_none_or(|author| writers.get(author) == Some(&Some(true))) {
-                new.push(item);
-            }
+        pull: &Pull,
+        memory: &mut Memory,
+    ) -> Result<Arc<Activity>, Stop> {
+        let bots = self.rules(repo, task).await?.trusted_bots;
+        if let Some((revision, activity)) = memory.activities.get(&task.id)
+            && pull.revision.as_ref() == Some(revision)
+            && activity.trusted_bots == bots
+        {
+            return Ok(Arc::clone(activity));
         }
+        let own = pull.clone();
+        let activity =
+            Arc::new(self.forges.call(repo, move |it| Activity::read(it, &own, &bots)).await?);
+        if activity.can_write.values().any(Option::is_none) {
+            // The Inbox asks for another token.
+            self.forges.disconnect(repo);
+        } else if let Some(revision) = &pull.revision {
+            memory.activities.insert(task.id, (revision.clone(), Arc::clone(&activity)));
+        }
+        Ok(activity)
     }
-    writers.retain(|_, can_write| can_write.is_none());
-    Ok((pull, new, writers.into_keys().collect()))
+
+    /// Returns the names of the checks that fail on a branch, if that matters for `failing`.
+    async fn failing_on(
+        &self,
+        repo: &RepoId,
+        branch: &str,
+        failing: &BTreeSet<String>,
+        memory: &mut Memory,
+    ) -> Result<BTreeSet<String>, Stop> {
+        let known = memory.failing.get(branch).filter(|(poll, names)| {
+            let age = memory.polls.checked_sub(*poll).filter(|_| memory.polls > 0);
+            age == Some(0) || (age.is_some_and(|it| it < TARGET_POLLS) && failing.is_subset(names))
+        });
+        if known.is_some() || failing.is_empty() {
+            return Ok(known.map(|(_, names)| names & failing).unwrap_or_default());
+        }
+        let name = branch.to_owned();
+        let checks = self.forges.call(repo, move |it| it.forge.checks_of_branch(&name)).await?;
+        let names =
+            checks.into_iter().filter(|it| it.state == CheckState::Failed).map(|it| it.name);
+        let names = BTreeSet::from_iter(names);
+        memory.failing.insert(branch.to_owned(), (memory.polls, names.clone()));
+        Ok(names)
+    }
+
+    /// Asks git whether a pull request conflicts. Gitea also says so while it is still looking.
+    async fn conflict(
+        &self,
+        repo: &RepoId,
+        task: &Task,
+        known: &PullRequest,
+    ) -> Result<Option<TestMerge>, RepoError> {
+        let head = self.origins.sync(repo, branch_of(task)).await?.head.commit;
+        let Some(tip) = self.origins.fetch_pull_branch(repo, &known.branch).await? else {
+            return Ok(None);
+        };
+        let replica = self.replicas.open(repo).await?;
+        let merge = blocking(&self.context.jobs, move || replica.test_merge(&tip, &head)).await?;
+        Ok(merge.filter(|merge| !merge.conflicts.is_empty()))
+    }
 }
 
 /// Returns a machine's repositories that have a pull request to follow, or a forge's problem.
@@ -222,9 +345,10 @@ fn followed_repositories(state: &dyn Read, node: NodeId) -> Result<Vec<RepoId>, 
     Ok(found)
 }
 
-fn is_poller(state: &dyn Read, repo: &RepoId, node: NodeId) -> Result<bool, Fault> {
-    let Some(found) = repos::repository(state, repo)? else { return Ok(false) };
+/// Returns the machines that poll. The first one also posts, and a second one has a problem.
+fn pollers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
+    let Some(found) = repos::repository(state, repo)? else { return Ok(Vec::new()) };
     let failing = reporter(state, &found)?;
     let first = online_mergers(state, repo)?.into_iter().find(|it| Some(*it) != failing);
-    Ok([failing, first].contains(&Some(node)))
+    Ok(first.into_iter().chain(failing).collect())
 }

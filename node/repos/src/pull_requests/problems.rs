@@ -24,7 +24,7 @@ const QUIET_POLLS: u32 = 4;
 
 /// A use of the forge. One may fail while the other works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Activity {
+pub(super) enum Use {
     Publishing,
     Polling,
 }
@@ -41,7 +41,7 @@ struct Failure {
 #[derive(Debug)]
 pub(super) struct Problems {
     cluster: Cluster,
-    failures: Mutex<BTreeMap<RepoId, BTreeMap<Activity, Failure>>>,
+    failures: Mutex<BTreeMap<RepoId, BTreeMap<Use, Failure>>>,
 }
 
 impl Problems {
@@ -50,7 +50,7 @@ impl Problems {
     }
 
     /// Notes the outcome of a call, and updates the repository's problem.
-    pub(super) async fn record(&self, repo: &RepoId, of: Activity, error: Option<&ForgeError>) {
+    pub(super) async fn record(&self, repo: &RepoId, of: Use, error: Option<&ForgeError>) {
         let result = match self.change(repo, of, error) {
             Ok(Some(command)) => propose(&self.cluster, command).await,
             other => other.map(drop),
@@ -63,7 +63,7 @@ impl Problems {
     fn change(
         &self,
         repo: &RepoId,
-        activity: Activity,
+        activity: Use,
         error: Option<&ForgeError>,
     ) -> Result<Option<RepoCommand>, RepoError> {
         let (cluster, node) = (&self.cluster, self.cluster.node());
@@ -73,7 +73,7 @@ impl Problems {
         let mut failures = lock(&self.failures);
         let failures = failures.entry(repo.clone()).or_default();
         if found.targets().iter().all(|target| target.queue.is_empty()) {
-            failures.remove(&Activity::Publishing);
+            failures.remove(&Use::Publishing);
         }
         if let Some(error) = error {
             let new = Failure { since: Instant::now(), problem: None };

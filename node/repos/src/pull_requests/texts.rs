@@ -1,23 +1,18 @@
-//! The texts that cross between a task and its forge: descriptions, feedback and issues.
+//! The texts that cross between a task and its forge: descriptions, quotations and issues.
 
-use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::TASK_TITLE_CHARS_MAX;
-use nexus_domain::limits::team::{LINE_CHARS_MAX, OUTPUT_CHARS_MAX};
+use nexus_domain::limits::team::LINE_CHARS_MAX;
 use nexus_domain::tasks::{self, StepKind, Task, Workflow};
-use nexus_domain::{Cause, Fault, Problem, Read};
+use nexus_domain::{Fault, Read};
 
-use crate::forges::{Feedback, Issue};
+use crate::forges::Issue;
 use crate::text::{clipped, without_references};
 
 /// Characters of one section of a description. GitHub allows 65,536 in all.
 const SECTION_CHARS_MAX: usize = 10_000;
 /// Characters of an issue, which leaves room for the details of the task's author.
 const ISSUE_CHARS_MAX: usize = 20_000;
-/// Characters of one comment or CI failure.
-const ITEM_CHARS_MAX: usize = 3_500;
-/// Comments and CI failures in one round of feedback.
-const ITEMS_MAX: usize = 100;
 
 /// Returns the first line of a text, as a title.
 pub(super) fn title(text: &str) -> String {
@@ -31,6 +26,7 @@ pub(super) fn description(
     task: &Task,
     message: &str,
     check: Option<&Check>,
+    template: Option<String>,
 ) -> Result<String, Fault> {
     let work = task.work.clone().unwrap_or_default();
     let issue = work.change.as_ref().and_then(|change| change.issue.as_deref());
@@ -41,11 +37,8 @@ pub(super) fn description(
     let submitted = tasks::steps(state, task.id)
         .find(|step| step.as_ref().ok().is_none_or(|step| step.kind == StepKind::Submitted));
     let summary = submitted.transpose()?.and_then(|step| step.evidence).map(|it| it.output);
-    // The agent may quote the issue.
-    let safe = |text: &str| match issue {
-        Some(_) => without_references(&printable(text)),
-        None => text.to_owned(),
-    };
+    let template = template.filter(|it| !summary.iter().any(|summary| is_filled_in(it, summary)));
+    let safe = |text: &str| publishable(task, text);
     Ok(sections(&[
         ("", message.split_once('\n').map(|(_, body)| safe(body))),
         ("", number.map(|number| format!("Closes #{number}"))),
@@ -54,16 +47,35 @@ pub(super) fn description(
         ("## Check", Some(check.map_or_else(|| "The repository has no check.".into(), passed))),
         ("## Details", details),
         ("## Summary", summary.as_deref().map(safe)),
+        ("", template),
     ]))
+}
+
+/// Returns whether a summary has all headings of a template, which must have some.
+fn is_filled_in(template: &str, summary: &str) -> bool {
+    let lines = template.trim_start_matches('\u{feff}').lines();
+    let headings = Vec::from_iter(lines.filter(|it| it.starts_with('#')));
+    !headings.is_empty() && headings.iter().all(|it| summary.contains(it.trim_matches(['#', ' '])))
+}
+
+/// Prepares an agent's words for the forge. The agent may quote an untrusted issue.
+pub(super) fn publishable(task: &Task, text: &str) -> String {
+    let has_issue = task.work.iter().flat_map(|work| &work.change).any(|it| it.issue.is_some());
+    if has_issue { without_references(&printable(text)) } else { printable(text) }
+}
+
+/// Returns the sentence that names a task's approver.
+pub(super) fn approver(task: &Task) -> String {
+    let approved = task.work.as_ref().and_then(|work| work.code.as_ref()?.approved.as_ref());
+    let by = approved.map(|approved| format!(" by {}", approved.by)).unwrap_or_default();
+    let machine = approved.and_then(|approved| approved.machine.as_ref());
+    let machine = machine.map(|name| format!(" on {name}")).unwrap_or_default();
+    format!("Approved{by}{machine} in nexus as task {}.", task.id)
 }
 
 /// Names the approver, and the pull requests of the task's dependencies.
 fn approval(state: &dyn Read, task: &Task, work: &Workflow) -> Result<String, Fault> {
-    let approved = work.code.as_ref().and_then(|code| code.approved.as_ref());
-    let by = approved.map(|approved| format!(" by {}", approved.by)).unwrap_or_default();
-    let machine = approved.and_then(|approved| approved.machine.as_ref());
-    let machine = machine.map(|name| format!(" on {name}")).unwrap_or_default();
-    let mut lines = vec![format!("Approved{by}{machine} in nexus as task {}.", task.id)];
+    let mut lines = vec![approver(task)];
     for needed in tasks::needs_with_subtasks(state, work)? {
         let code = tasks::task(state, needed)?.and_then(|task| task.work?.code);
         let url = code.filter(|it| Some(&it.repo) == work.repo()).and_then(|it| it.pull_request);
@@ -93,49 +105,6 @@ fn sections(all: &[(&str, Option<String>)]) -> String {
     whole.replace("\n/", "\n\\/").trim_start().to_owned()
 }
 
-/// Returns one round of feedback. Items that do not fit wait for the next round.
-pub(super) fn feedback(items: &[Feedback]) -> PullRequestNews {
-    let start = "the pull request has new feedback. Address each item.";
-    let (mut parts, mut keys, mut chars) = (vec![start.to_owned()], Vec::new(), start.len());
-    for item in items.iter().take(ITEMS_MAX) {
-        let heading = clipped(&item.heading.replace(char::is_control, " "), LINE_CHARS_MAX);
-        let part = format!("{heading}\n{}", quoted(&item.text, ITEM_CHARS_MAX));
-        chars += part.chars().count() + 2;
-        if chars > OUTPUT_CHARS_MAX {
-            break;
-        }
-        parts.push(part);
-        keys.push(item.key.clone());
-    }
-    PullRequestNews::Feedback { text: parts.join("\n\n"), keys }
-}
-
-/// Returns the problem of a pull request that cannot be merged.
-pub(super) fn conflict(branch: &str) -> Problem {
-    let text = format!(
-        "the forge reports that it conflicts with its target branch: merge that branch into \
-         {branch}, and push the result to origin. If git finds no conflict, push an empty commit, \
-         so that the forge checks again"
-    );
-    Problem::new(Cause::PullRequestConflict, text)
-}
-
-/// Returns the problem of a pull request with commenters whose access is unknown, if it has any.
-pub(super) fn unconfirmed(authors: &[String]) -> Option<Problem> {
-    let names = match authors {
-        [] => return None,
-        [only] => format!("{only:.40}"),
-        [first, second] => format!("{first:.40} and {second:.40}"),
-        [first, others @ ..] => format!("{first:.40} and {} others", others.len()),
-    };
-    let text = format!(
-        "the agent did not get the comments of {names}, because the forge login cannot confirm \
-         their write access. Use a token of an organization owner with the scope \
-         read:organization, or pass the comments on with `nexus task reopen`"
-    );
-    Some(Problem::new(Cause::UnconfirmedComments, text))
-}
-
 /// Prepares an issue for a task. Every line is quoted, so the issue cannot end the quotation.
 pub(super) fn untrusted_issue(issue: Issue) -> Issue {
     let title = without_references(&title(&issue.title));
@@ -149,8 +118,13 @@ pub(super) fn untrusted_issue(issue: Issue) -> Issue {
     Issue { title, text, url: issue.url }
 }
 
+/// Returns a name or a heading from the forge as one short line.
+pub(super) fn one_line(text: &str) -> String {
+    clipped(&printable(text).replace(char::is_control, " "), LINE_CHARS_MAX)
+}
+
 /// Quotes each line of a text, in about `chars_max` characters.
-fn quoted(text: &str, chars_max: usize) -> String {
+pub(super) fn quoted(text: &str, chars_max: usize) -> String {
     let text = format!("> {}", printable(text).trim().replace('\n', "\n> "));
     // The cut may fall between a line break and its mark.
     clipped(&text, chars_max).replace("\n…", "\n> …")
@@ -161,7 +135,7 @@ fn printable(text: &str) -> String {
     let is_hidden = |it: char| {
         (it.is_control() && !matches!(it, '\n' | '\t'))
             || matches!(it, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-            || matches!(it, '\u{e0000}'..='\u{e007f}')
+            || matches!(it, '\u{feff}' | '\u{e0000}'..='\u{e007f}')
     };
     text.replace(is_hidden, "")
 }
@@ -190,17 +164,10 @@ mod tests {
     }
 
     #[test]
-    fn feedback_that_does_not_fit_is_not_marked_as_seen() {
-        let item = |key: u32| Feedback {
-            key: key.to_string(),
-            author: None,
-            heading: format!("job {key}"),
-            text: "x".repeat(9_000),
-        };
-        let PullRequestNews::Feedback { text, keys } = feedback(&[1, 2, 3].map(item)) else {
-            panic!("feedback is expected");
-        };
-        assert_eq!(keys, ["1", "2"]);
-        assert!(text.contains("job 2") && !text.contains("job 3"));
+    fn template_is_added_unless_the_summary_has_filled_it_in() {
+        let template = "\u{feff}## Why\r\n\r\n## Tests\r\n- [ ] added";
+        assert!(!is_filled_in(template, "I added a cart."));
+        assert!(is_filled_in(template, "## Why\nCarts.\n## Tests\n- [x] added"));
+        assert!(!is_filled_in("Describe the change.", "I added a cart."));
     }
 }

@@ -14,6 +14,7 @@ use super::chain::{Link, task_ids};
 use super::protocol::Protocol;
 use super::round::{Round, outdated};
 use crate::error::RepoError;
+use crate::origins::BranchName;
 use crate::text::clipped;
 
 impl Round<'_> {
@@ -35,7 +36,9 @@ impl Round<'_> {
         if is_logged_first {
             self.report_passed(links, &tip).await?;
         }
-        let outcome = origins.push_since(began, repo, branch, &tip.commit, Some(head)).await?;
+        let outcome = origins
+            .push_since(began, repo, BranchName::OfOrigin(branch), &tip.commit, Some(head))
+            .await?;
         match outcome {
             PushOutcome::Pushed if is_logged_first => {
                 origins.settle(repo, &self.target, &tip, true).boxed().await.map(|()| None)

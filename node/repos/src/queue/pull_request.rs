@@ -1,15 +1,17 @@
 //! The git side of `--land pr`: puts one task's change on its branch of origin.
 //!
-//! Each push adds one commit to a history that origin has, and never replaces a commit. A merger
-//! that follows a crashed one finds the change on the branch, and arrives at the same pull request.
-//! The branch is logged first, so that people are told if the task ends before that is recorded.
+//! Each push adds one commit to a history that origin has, and never replaces a commit. That
+//! commit merges the target branch if the change needs it, as the resolution of a conflict does. A
+//! merger that follows a crashed one finds the change on the branch, and arrives at the same pull
+//! request. The branch is logged first, so that people are told if the task ends before that is
+//! recorded.
 
 use futures::FutureExt as _;
-use nexus_agents::repos::{Merged, PushOutcome};
+use nexus_agents::repos::{Merged, PushOutcome, TestMerge};
 use nexus_domain::CommitId;
 use nexus_domain::command::landing::Verdict;
 use nexus_domain::command::repos::Report;
-use nexus_domain::tasks::{self, PullRequestState};
+use nexus_domain::tasks::{self, Commits, PullRequestState};
 use nexus_node_format::tasks::short_commit;
 
 use super::chain::{Entry, Link};
@@ -18,6 +20,7 @@ use super::landing::{moved, refusal};
 use super::round::{Round, outdated};
 use crate::error::RepoError;
 use crate::log::has_consent_version;
+use crate::origins::BranchName;
 
 /// A task's branch on origin.
 struct Branch {
@@ -60,7 +63,7 @@ impl Round<'_> {
         entry: Entry,
         name: String,
     ) -> Result<(), RepoError> {
-        let Some(tip) = self.queue.origins.fetch_branch(&self.job.repo, &name).await? else {
+        let Some(tip) = self.queue.origins.fetch_pull_branch(&self.job.repo, &name).await? else {
             let why = format!(
                 "origin no longer has the branch {name}, on which this change builds: restore the \
                  branch, unless its pull request was merged"
@@ -68,18 +71,70 @@ impl Round<'_> {
             let head = self.target.head.commit.clone();
             return self.decide(&entry, &head, Verdict::Refused(why.into())).await;
         };
-        let Some(link) = self.apply_or_return(&tip, entry).await? else { return Ok(()) };
+        self.queue.replicas.fetch_stored(&self.job.repo, &entry.result).await?;
+        let base = entry.base.clone();
+        let link = match self.git(move |replica| replica.as_test_merge(&base)).await? {
+            Some(merge) => self.apply_from_test_merge(&tip, entry, merge).boxed().await?,
+            None => self.apply_or_return(&tip, entry).await?,
+        };
+        let Some(link) = link else { return Ok(()) };
         self.propose(&tip, &link, Branch { name, tip: Some(tip.clone()) }).boxed().await
+    }
+
+    /// Applies a change that was made on a test merge: alone if that passes the check, and
+    /// otherwise as a merge of the target branch. Returns `None` after a verdict.
+    async fn apply_from_test_merge(
+        &mut self,
+        tip: &CommitId,
+        entry: Entry,
+        merge: TestMerge,
+    ) -> Result<Option<Link>, RepoError> {
+        let (checks, repo) = (&self.queue.checks, &self.job.repo);
+        let is_merged = checks.is_ancestor(repo, &merge.head, tip).await?;
+        if merge.conflicts.is_empty()
+            && let Merged::Commit(commit) = self.apply(tip, &entry).boxed().await?.merged
+        {
+            let link = Link { entry: entry.clone(), commit };
+            if is_merged
+                || matches!(
+                    self.search(tip, std::slice::from_ref(&link)).await?,
+                    Finding::Passed(_)
+                )
+            {
+                return Ok(Some(link));
+            }
+        }
+        // The merge must not bring back commits that the target branch has dropped since.
+        let mut applied = Merged::Conflict(merge.conflicts);
+        if checks.is_ancestor(repo, &merge.head, &self.target.head.commit).await? {
+            let change = Commits { base: merge.tip, result: entry.result.commit.clone() };
+            let message =
+                format!("Merge branch '{}'\n\n{}", self.job.branch, self.message(&entry).await?);
+            let merged = Some(&merge.head).filter(|_| !is_merged);
+            applied = checks.merge(repo, tip, &change, merged, &message).boxed().await?;
+        }
+        match applied {
+            Merged::Commit(commit) => Ok(Some(Link { entry, commit })),
+            Merged::Conflict(files) => {
+                self.decide(&entry, tip, Verdict::Conflict(files)).await.map(|()| None)
+            }
+        }
     }
 
     /// Puts a commit on the head on a branch of its own, unless one has exactly this change.
     pub(super) async fn open_pull_request(&mut self, link: Link) -> Result<(), RepoError> {
         let head = self.target.head.commit.clone();
-        let usual = format!("nexus/task-{}", link.entry.task);
+        let task = self.cluster.read_local(|view| tasks::task(view, link.entry.task))?;
+        let task = task.ok_or_else(outdated)?;
+        let rules = self.queue.pull_requests.rules(&self.job.repo, &task).await?;
+        let named = rules.branch_of(task.id.0, task.title.as_deref().unwrap_or_default());
+        // The title or the pattern may have changed since a crashed merger has pushed.
+        let usual = task.work.and_then(|work| work.code?.unrecorded_branch).unwrap_or(named);
         let unique = format!("{usual}-{}", short_commit(&link.entry.result.commit));
         let taken = format!("origin's branches {usual} and {unique} have other work: delete one");
         for name in [usual, unique] {
-            let Some(tip) = self.queue.origins.fetch_branch(&self.job.repo, &name).await? else {
+            let Some(tip) = self.queue.origins.fetch_pull_branch(&self.job.repo, &name).await?
+            else {
                 return self.propose(&head, &link, Branch { name, tip: None }).boxed().await;
             };
             if let Some(onto) = self.parent_if_only_change(&link.entry, &tip).boxed().await? {
@@ -153,7 +208,17 @@ impl Round<'_> {
         self.require_current(std::slice::from_ref(link)).await?;
         let began = queue.context.clock.boot_millis();
         self.announce(&link.entry, Some(branch.name.clone())).await?;
-        match queue.origins.push_since(began, &job.repo, &branch.name, &link.commit, old).await? {
+        match queue
+            .origins
+            .push_since(
+                began,
+                &job.repo,
+                BranchName::OfPullRequest(&branch.name),
+                &link.commit,
+                old,
+            )
+            .await?
+        {
             PushOutcome::Pushed => Ok(None),
             PushOutcome::Moved => Err(moved(&branch.name)),
             PushOutcome::Rejected(why) => {

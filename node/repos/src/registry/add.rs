@@ -20,7 +20,7 @@ use nexus_rt::boxed;
 
 use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices, proposal, publishing};
 use crate::error::{RepoError, blocking};
-use crate::forges::check_login;
+use crate::forges::fit_clone;
 use crate::log::{propose, repository};
 use crate::origins::{origin_decides, staying};
 use crate::text::git_command;
@@ -61,13 +61,14 @@ impl Registry {
         self.check_reviewer(&request).await?;
         let approvers = Box::pin(self.choose_approvers(&request)).await?;
         let _change = self.changes.lock().await;
+        let renamed = Box::pin(self.follow_renamed_branch(&request)).await?;
         let (clone, identity) = self.identify(&request).await?;
         let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
         let configs =
             cluster.read_local(|view| tasks::worker_configs(view)).map_err(errors::read_failed)?;
         let offer = configs.get(&node).and_then(|config| config.offer_in(&identity.id));
         let known = identity.known.as_ref();
-        let login = Box::pin(self.check_forge(&request, known, &clone)).await?;
+        let login = Box::pin(self.check_forge(&request, &identity, &clone)).await?;
         let (agents, container) = self.choose(&request, (known, offer), check_agent)?;
         let folder = clone.root().display().to_string();
         let holder = known.and_then(|known| known.holder_on(node));
@@ -124,7 +125,8 @@ impl Registry {
         let switched = target.filter(|before| before.settings.land != land);
         let published = switched.and_then(|before| mode_note(land, &before));
         let reset = choices::reset_note(&request, offer);
-        let notes = [moved, published, login, reset].into_iter().flatten().chain(lost);
+        let notes =
+            [renamed, moved, published, reset].into_iter().flatten().chain(login).chain(lost);
         let notes = notes.chain(unconfirmed.iter().map(publishing::withheld_note)).collect();
         let added = Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes));
         Ok(Added { updated: holder.is_some(), ..added.await? })
@@ -155,19 +157,22 @@ impl Registry {
         Ok(settings)
     }
 
-    /// Checks the login for pull requests, and returns a warning. Only an explicit `--land pr` is
-    /// refused without a login.
+    /// Fits the clone to its forge for pull requests, and returns notes. Only an explicit
+    /// `--land pr` is refused without a login.
     async fn check_forge(
         &self,
         request: &AddRequest,
-        known: Option<&Entry>,
+        identity: &Identity,
         clone: &OwnerClone,
-    ) -> Result<Option<String>, RepoError> {
-        let is_kept = known.is_some_and(|it| it.target.settings.land == LandMode::PullRequest);
-        if !request.land.map_or(is_kept, |land| land == contract::LandMode::Pr) {
-            return Ok(None);
+    ) -> Result<Vec<String>, RepoError> {
+        let is_kept =
+            identity.known.iter().any(|it| it.target.settings.land == LandMode::PullRequest);
+        if request.land.map_or(is_kept, |land| land == contract::LandMode::Pr) {
+            return fit_clone(&self.context, clone, &identity.branch, request.land.is_some()).await;
         }
-        check_login(&self.context, clone, request.land.is_some()).await
+        // In the other modes, nexus must not push to the parent of a fork.
+        let clone = clone.clone();
+        blocking(&self.context.jobs, move || clone.forget_fork()).await.map(|()| Vec::new())
     }
 
     /// Returns the answer, with advice after these notes. Advice that cannot be given is left out.
@@ -368,9 +373,10 @@ fn ignored_branch(clone: &OwnerClone, Target { branch, .. }: &Target) -> Option<
     let mut names = files.filter_map(|bytes| ProjectFile::parse(&bytes).ok()?.branch);
     let named = names.find(|named| named != branch)?;
     Some(format!(
-        "{} names the branch {named:?}, but the target branch stays {branch}: use `nexus task add \
-         --branch`, or remove the repository on every machine and add it again",
-        ProjectFile::NAME
+        "{} names the branch {named:?}, but the target branch stays {branch}: push that file, \
+         and run `nexus repo add --branch {}`",
+        ProjectFile::NAME,
+        nexus_vendors::install::quoted(&named)
     ))
 }
 
@@ -439,7 +445,7 @@ fn joining(known: &Entry, request: &AddRequest) -> Result<Identity, RepoError> {
         return conflict(format!("as {name}"), "--name");
     }
     if request.branch.as_ref().is_some_and(|given| *given != branch) {
-        let flag = "--branch and use `nexus task add --branch`";
+        let flag = "--branch and use `nexus task add --branch`, or rename the branch on origin";
         return conflict(format!("with the target branch {branch}"), flag);
     }
     Ok(Identity { id, name, branch, head: head.commit, known: Some(known.clone()) })

@@ -84,6 +84,15 @@ impl Registry {
         }
         // The worker reports the cause of an error as its problem.
         view.environment = self.describe_environment(&view).await.ok();
+        if let Some((environment, named)) =
+            view.environment.as_mut().zip(self.branch_in_file(&entry).await)
+        {
+            environment.warnings.push(format!(
+                "tasks land on {}, but .nexus.toml names {named}: run `nexus repo add --branch {}`",
+                entry.target.branch,
+                nexus_vendors::install::quoted(&named)
+            ));
+        }
         // This comes last, because the environment finds its trial by the exact command.
         if view.setup.is_some()
             && view.container.as_ref().is_some_and(|it| it.image.is_none())

@@ -1,5 +1,5 @@
 //! Chooses the commit on which a task builds: the head of its target branch with the changes of its
-//! unlanded dependencies, or the branch of its open pull request.
+//! unlanded dependencies, or the branch of its open pull request merged with that head.
 
 use nexus_agents::repos::Merged;
 use nexus_domain::tasks::{
@@ -24,9 +24,9 @@ impl RepositoryTasks {
         let work = self.assignments.reload(&attempt.assignment).ok_or(TaskError::Abandoned)?.work;
         notes.extend(Box::pin(self.follow_origin(attempt, repo)).await?);
         if let Some(pull) = Box::pin(self.continued_pull_request(attempt, repo)).await? {
-            let fetched = self.repos.origins.fetch_branch(repo, &pull.branch).await;
+            let fetched = self.repos.origins.fetch_pull_branch(repo, &pull.branch).await;
             if let Some(tip) = fetched.map_err(|error| TaskError::Transient(error.to_string()))? {
-                return Ok(tip);
+                return Box::pin(self.with_target_branch(attempt, repo, tip)).await;
             }
             self.repos.replicas.fetch_stored(repo, &pull.tip).await?;
             return Ok(pull.tip.commit);
@@ -38,6 +38,7 @@ impl RepositoryTasks {
             cluster.read_local(|view| tasks_below(view, &work, repo, &found.name, own_branch))?;
         notes.extend(gaps);
         let head = self.head(attempt, repo).await?;
+        notes.extend(Box::pin(self.reverted_dependencies(repo, &work, &head)).await?);
         let mut base = head.clone();
         for (at, task) in below.iter().enumerate() {
             let changes = Box::pin(self.unlanded_changes(repo, &head, task)).await;
@@ -118,6 +119,45 @@ impl RepositoryTasks {
             repository(cluster, repo)?.name,
             attempt.assignment.task.id,
         )))
+    }
+
+    /// Returns a note for each landed dependency whose files are again as they were before it.
+    async fn reverted_dependencies(
+        &self,
+        repo: &RepoId,
+        work: &Workflow,
+        head: &CommitId,
+    ) -> Result<Vec<String>, TaskError> {
+        let all = self.context.cluster.read_local(|view| dependencies::of(view, work))?;
+        let mut notes = Vec::new();
+        for dependency in all {
+            let code = dependency
+                .work
+                .code
+                .as_ref()
+                .filter(|code| code.repo == *repo && code.has_changes());
+            let Some(landed) = code.and_then(|code| code.landed.clone()) else { continue };
+            let (replica, head) = (self.repos.replicas.open(repo).await?, head.clone());
+            let is_undone = move || {
+                if !replica.has(&landed)? || !replica.is_ancestor(&landed, &head)? {
+                    return Ok(false);
+                }
+                let Some(before) = replica.parents(&landed)?.into_iter().next() else {
+                    return Ok(false);
+                };
+                let [own, kept] = [&landed, &head].map(|it| replica.changes(&before, it, 0));
+                let (own, kept) = (own?.files, kept?.files);
+                Ok((!own.is_empty() && own.iter().all(|file| !kept.contains(file)))
+                    || replica.has_revert_of(&landed, &head)?)
+            };
+            if blocking(&self.context.jobs, is_undone).await? {
+                notes.push(format!(
+                    "The changes of {} may be missing: the target branch has reverted them.",
+                    dependency.name()
+                ));
+            }
+        }
+        Ok(notes)
     }
 
     /// Returns the changes of a task that `head` lacks: its open pull request, then its result.

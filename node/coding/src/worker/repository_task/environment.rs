@@ -101,7 +101,9 @@ impl RepositoryTasks {
         let mut problem = Box::pin(self.run_setup(attempt, repo, &workspace)).await?;
         let mut is_target_red = false;
         let code = self.code(attempt)?;
+        // A pull request may have conflicts in the files that the setup reads.
         let has_work = code.result.is_some()
+            || code.has_open_pull_request()
             || code.checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty());
         if problem.is_some() && attempt.image().is_none() {
             // This is a transient error if the machine is at fault.

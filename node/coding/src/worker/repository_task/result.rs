@@ -9,7 +9,9 @@ use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
 use nexus_domain::tasks::{Outcome, Remarks, Shortfall};
 use nexus_domain::{CommitId, RepoId};
-use nexus_node_repos::{blocking, refused_hosts_note, without_references};
+use nexus_node_repos::{
+    Answer, answers_pull_requests, blocking, refused_hosts_note, without_references,
+};
 
 use super::{Commit, RepositoryTasks, warnings};
 use crate::worker::assignments::{has_outcomes, storable};
@@ -111,6 +113,13 @@ impl RepositoryTasks {
         };
         steps.run(attempt, || self.save(attempt, repo)).await?;
         steps.run(attempt, || self.require_whole_result(attempt, repo, &commit)).await?;
+        let commit = match steps
+            .run(attempt, || self.check_resolution(attempt, repo, &commit).boxed())
+            .await?
+        {
+            Ok(commit) => commit,
+            Err(why) => return self.refuse(attempt, &why, ending).await,
+        };
         let has_changes = commit.id != commit.base;
         let (outcome, shortfall) = match ending.judge(has_changes) {
             // The cluster is too old for a question, or its checkpoint has failed.
@@ -122,10 +131,7 @@ impl RepositoryTasks {
         if outcome == Outcome::Answer
             && let Some(why) = steps.run(attempt, || self.misplaced_work(attempt, repo)).await?
         {
-            let why = prompt::refusal_with_answer(&why, &ending.words).into();
-            let report = Report::NotCommitted { why };
-            let tokens = self.tokens_used(attempt).await;
-            return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
+            return self.refuse(attempt, &why, ending).await;
         }
         // A passed check would make partial work look finished. The merge queue checks it.
         let check = if has_changes && ending.claim != Some(Claim::Partial) {
@@ -135,6 +141,14 @@ impl RepositoryTasks {
         };
         let judged = Judged { outcome, shortfall, ending, commit, check };
         steps.run(attempt, || self.submit(attempt, repo, &judged)).await
+    }
+
+    /// Gives the task back to its agent.
+    async fn refuse(&self, attempt: &Attempt, why: &str, ending: &Ending) -> Result<(), TaskError> {
+        let report =
+            Report::NotCommitted { why: prompt::refusal_with_answer(why, &ending.words).into() };
+        let tokens = self.tokens_used(attempt).await;
+        self.steps.run(attempt, || self.report(attempt, tokens, report.clone())).await
     }
 
     /// Returns the reason to give a task back, once, if all its work is outside the commit.
@@ -166,9 +180,14 @@ impl RepositoryTasks {
         Ok(blocking(&self.context.jobs, move || workspace.choose_message(&message)).await?)
     }
 
-    /// Returns the message of the task's last result, or else its title.
+    /// Returns the message of the task's last result, or else one made from its title.
     pub(super) fn stored_message(&self, attempt: &Attempt) -> Result<String, TaskError> {
-        Ok(self.code(attempt)?.change.map_or_else(|| attempt.title().to_owned(), |it| it.message))
+        let code = self.code(attempt)?;
+        Ok(match (code.has_open_pull_request(), code.change) {
+            (_, Some(change)) => change.message,
+            (true, None) => format!("Revise \"{}\"", attempt.title()),
+            (false, None) => attempt.title().to_owned(),
+        })
     }
 
     async fn commit(&self, attempt: &Attempt, repo: &RepoId) -> Result<Committed, TaskError> {
@@ -246,8 +265,11 @@ impl RepositoryTasks {
         &self,
         attempt: &Attempt,
         repo: &RepoId,
-        base_and_commit: [&CommitId; 2],
+        [base, commit]: [&CommitId; 2],
     ) -> Result<Option<Check>, TaskError> {
+        // The markers of a test merge would make every failure that of a red base.
+        let merge = self.conflict_in(attempt, repo, base).await?;
+        let base_and_commit = [merge.as_ref().map_or(base, |merge| &merge.tip), commit];
         let (fence, branch) = (Fence::new(&self.context.clock), attempt.branch());
         let task = attempt.assignment.task.id;
         let check = Box::pin(self.repos.checks.run(repo, branch, task, base_and_commit, &fence));
@@ -351,7 +373,14 @@ impl RepositoryTasks {
             warnings.extend(warnings::of_check(check, trial.as_ref()));
         }
         let shortfall = storable(&self.context.cluster, judged.shortfall);
-        Ok(Remarks { outcome: judged.outcome, warnings, refused_hosts, shortfall })
+        let replies = Answer::parse(&judged.ending.words).reply_count();
+        let is_posted = self.code(attempt)?.has_open_pull_request()
+            && answers_pull_requests(&self.context.cluster);
+        let has_replies = (is_posted && replies > 0).then_some(true);
+        if is_posted && (replies > 0 || judged.outcome == Outcome::Result) {
+            warnings.push(warnings::POSTED_ANSWER.to_owned());
+        }
+        Ok(Remarks { outcome: judged.outcome, warnings, refused_hosts, shortfall, has_replies })
     }
 
     pub(super) async fn tokens_used(&self, attempt: &Attempt) -> Option<u64> {

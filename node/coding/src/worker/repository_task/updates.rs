@@ -87,7 +87,7 @@ impl RepositoryTasks {
         let old = code.base.as_ref().map(|base| base.commit.clone());
         let Some(old) = old.filter(|old| *old != new) else { return Ok(Vec::new()) };
         let source = match open_pull_request(code) {
-            Some(_) => "the pull request's branch",
+            Some(_) => "the pull request's branch and the target branch",
             None => "the target branch and the task's dependencies",
         };
         // The base of a reopened task is the result that it has published.

@@ -1,0 +1,196 @@
+//! The checks and comments of a pull request, and which of those comments count.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::answers::marker_in;
+use crate::forges::{Author, CheckRun, Comment, Connection, Discussion, ForgeResult, Pull, Thread};
+
+/// The number of authors whose access is looked up. Further ones count as unconfirmed.
+const AUTHORS_MAX: usize = 50;
+/// The words of which mere praise consists.
+const PRAISE: &str = "1 approved awesome cool excellent fine good great it job lgtm look looks me \
+    much nice ok okay perfect ship shipit so thank thanks this thx to ty very well work you";
+/// Bots that people command with a mention, and whose names do not say what they are.
+const COMMANDED: [&str; 9] = [
+    "bors",
+    "claude",
+    "coderabbitai",
+    "codex",
+    "copilot",
+    "cursor",
+    "greptileai",
+    "mergifyio",
+    "sourcery-ai",
+];
+/// The length of such a command. A longer comment may be meant for the agent.
+const COMMAND_WORDS_MAX: usize = 3;
+
+/// The weight of a comment's author.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// A person with write access, or a bot that the repository trusts.
+    Trusted,
+    /// The comment is an answer that nexus has posted.
+    Own,
+    Untrusted,
+    /// The login cannot tell whether the author has write access.
+    Unconfirmed,
+}
+
+/// The checks and comments of a pull request.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Activity {
+    pub(super) checks: Vec<CheckRun>,
+    pub(super) discussion: Discussion,
+    /// The write access of people, by their names.
+    pub(super) can_write: BTreeMap<String, Option<bool>>,
+    pub(super) trusted_bots: Vec<String>,
+}
+
+impl Activity {
+    pub(super) fn read(
+        connection: &Connection,
+        pull: &Pull,
+        trusted_bots: &[String],
+    ) -> ForgeResult<Self> {
+        let checks = connection.forge.checks(pull)?;
+        Ok(Self {
+            checks,
+            trusted_bots: trusted_bots.to_vec(),
+            ..Self::read_comments(connection, pull)?
+        })
+    }
+
+    /// Reads the comments alone, and trusts no bot.
+    pub(super) fn read_comments(connection: &Connection, pull: &Pull) -> ForgeResult<Self> {
+        let discussion = connection.forge.discussion(pull)?;
+        let comments = discussion.threads.iter().flat_map(|thread| &thread.comments);
+        let authors = comments.map(|it| &it.author).chain(&discussion.objectors);
+        let mut can_write = BTreeMap::new();
+        for author in authors.filter(|author| !author.is_bot) {
+            if !can_write.contains_key(&author.name) && can_write.len() < AUTHORS_MAX {
+                let has_fork = connection.fork.iter().any(|fork| fork.owner() == author.name);
+                let access =
+                    if has_fork { Some(true) } else { connection.forge.can_write(author)? };
+                can_write.insert(author.name.clone(), access);
+            }
+        }
+        Ok(Self { discussion, can_write, ..Self::default() })
+    }
+
+    pub(super) fn standing_of(&self, author: &Author) -> Standing {
+        let bare = author.name.strip_suffix("[bot]").unwrap_or(&author.name);
+        let is_named = |it: &String| {
+            [&author.name, bare].iter().any(|name| it.trim().eq_ignore_ascii_case(name))
+        };
+        match self.can_write.get(&author.name) {
+            _ if self.trusted_bots.iter().any(is_named) => Standing::Trusted,
+            _ if author.is_bot => Standing::Untrusted,
+            Some(Some(true)) => Standing::Trusted,
+            Some(Some(false)) => Standing::Untrusted,
+            Some(None) | None => Standing::Unconfirmed,
+        }
+    }
+
+    pub(super) fn standing(&self, comment: &Comment) -> Standing {
+        match self.standing_of(&comment.author) {
+            // The login of nexus may be that of a bot, but never that of a stranger.
+            Standing::Untrusted if !comment.author.is_bot => Standing::Untrusted,
+            _ if marker_in(&comment.text).is_some() => Standing::Own,
+            other @ (Standing::Trusted
+            | Standing::Own
+            | Standing::Untrusted
+            | Standing::Unconfirmed) => other,
+        }
+    }
+
+    /// Returns the comments of an unresolved thread that ask something of the agent.
+    pub(super) fn requests<'a>(&self, thread: &'a Thread) -> Vec<&'a Comment> {
+        let (mut found, mut follows_other) = (Vec::new(), false);
+        for comment in thread.comments.iter().filter(|_| thread.is_resolved != Some(true)) {
+            let standing = self.standing(comment);
+            // A bot's comment on the whole pull request is its summary.
+            let is_summary = comment.author.is_bot
+                && thread.place.is_none()
+                && !(comment.key.starts_with("review-")
+                    && self.discussion.objectors.contains(&comment.author));
+            // After another reviewer's comment, "+1" supports that comment.
+            let is_idle = (is_praise(&comment.text) && !follows_other) || is_command(&comment.text);
+            if standing == Standing::Trusted && !comment.is_dismissed && !is_summary && !is_idle {
+                found.push(comment);
+            }
+            follows_other = standing != Standing::Own;
+        }
+        found
+    }
+
+    /// Returns the authors of a standing whose comments in unresolved threads the agent does not
+    /// get, because no trusted comment follows them.
+    pub(super) fn withheld(&self, wanted: Standing) -> BTreeSet<&str> {
+        let mut names = BTreeSet::new();
+        for thread in self.discussion.threads.iter().filter(|it| it.is_resolved != Some(true)) {
+            let rest = thread
+                .comments
+                .iter()
+                .rev()
+                .take_while(|it| self.standing(it) != Standing::Trusted);
+            let is_review = |it: &&Comment| thread.place.is_some() || !it.author.is_bot;
+            let rest = rest.filter(is_review).filter(|it| self.standing(it) == wanted);
+            names.extend(rest.map(|it| it.author.name.as_str()));
+        }
+        names
+    }
+}
+
+fn is_praise(text: &str) -> bool {
+    let lower = text.to_lowercase();
+    let mut words = lower.split(|it: char| !it.is_alphanumeric()).filter(|it| !it.is_empty());
+    let is_approving =
+        |it: char| it.is_ascii_alphanumeric() || " \r\n.,!+:👍🎉🚀✅❤\u{fe0f}".contains(it);
+    lower.chars().all(is_approving)
+        && words.all(|word| PRAISE.split_whitespace().any(|it| it == word))
+}
+
+/// Returns whether a comment is a command for a bot, such as `/retest` or `@dependabot rebase`.
+fn is_command(text: &str) -> bool {
+    let words = Vec::from_iter(text.split_whitespace());
+    let first = words.first().map(|word| word.to_lowercase()).unwrap_or_default();
+    let is_name = |name: &str| {
+        !name.is_empty() && name.chars().all(|it| it.is_ascii_alphabetic() || it == '-')
+    };
+    let is_bot = |name: &str| COMMANDED.contains(&name) || name.ends_with("bot");
+    words.len() <= COMMAND_WORDS_MAX
+        && (first.strip_prefix('/').is_some_and(is_name)
+            || first.strip_prefix('@').is_some_and(is_bot))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn praise_and_commands_for_bots_ask_nothing() {
+        for text in [
+            "LGTM, thanks!",
+            "Looks good to me 👍",
+            "+1",
+            ":shipit:",
+            "/retest",
+            "@coderabbitai review",
+        ] {
+            assert!(is_praise(text) || is_command(text), "{text}");
+        }
+        for text in [
+            "LGTM, but add a test",
+            "Is this ok?",
+            "-1",
+            "👎",
+            "请修复",
+            "@anna fix it",
+            "/usr/bin is wrong",
+            "@claude please rename this function",
+        ] {
+            assert!(!is_praise(text) && !is_command(text), "{text}");
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! Decides the next step of an open pull request from its state, in the same way for all forges.
+
+use std::collections::BTreeSet;
+
+use nexus_agents::repos::TestMerge;
+use nexus_domain::limits::repos::{FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX};
+use nexus_domain::tasks::{PullRequest, PullStatus, PullStep};
+use nexus_domain::{Cause, Problem, TaskId};
+
+use super::activity::{Activity, Standing};
+use crate::forges::{CheckRun, CheckState, Obstacle, Pull, Thread};
+
+/// The polls for which a problem has to last before people are told. A forge lags behind a push.
+const SOON: u32 = 2;
+/// The same for the states that a forge also reports while it works, or before CI has started.
+const LATER: u32 = 10;
+
+/// All that is known of an open pull request whose task is idle.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct State<'a> {
+    pub(super) task: TaskId,
+    /// The log's record.
+    pub(super) known: &'a PullRequest,
+    /// The task's target branch.
+    pub(super) target: &'a str,
+    pub(super) pull: &'a Pull,
+    pub(super) activity: &'a Activity,
+    /// The names of the checks that fail on the target branch.
+    pub(super) failing_on_target: &'a BTreeSet<String>,
+    /// A merge with the target branch in which git finds conflicts.
+    pub(super) conflict: Option<&'a TestMerge>,
+}
+
+/// The things that an agent has to deal with in one turn.
+#[derive(Debug, Default)]
+pub(super) struct Work<'a> {
+    pub(super) conflict: Option<&'a TestMerge>,
+    pub(super) checks: Vec<&'a CheckRun>,
+    pub(super) threads: Vec<&'a Thread>,
+    /// The keys of those things.
+    pub(super) keys: BTreeSet<String>,
+}
+
+impl<'a> Work<'a> {
+    /// Collects the failed checks and the threads whose keys are wanted.
+    pub(super) fn of(activity: &'a Activity, is_wanted: impl Fn(&String) -> bool) -> Self {
+        let mut work = Self::default();
+        for thread in &activity.discussion.threads {
+            let keys = activity.requests(thread).into_iter().map(|it| it.key.clone());
+            let keys = Vec::from_iter(keys.filter(&is_wanted));
+            work.threads.extend((!keys.is_empty()).then_some(thread));
+            work.keys.extend(keys);
+        }
+        let failed = activity.checks.iter().filter(|it| it.state == CheckState::Failed);
+        work.checks.extend(failed.filter(|it| is_wanted(&it.key)));
+        work
+    }
+
+    /// Returns whether the turn uses up a round. A conflict is no fault of the agent.
+    pub(super) fn is_counted(&self) -> bool {
+        !self.checks.is_empty() || !self.threads.is_empty()
+    }
+}
+
+/// The next step.
+#[derive(Debug)]
+pub(super) enum Next<'a> {
+    Agent(Work<'a>),
+    /// The problem comes with the number of polls for which it has to last.
+    Wait(PullStatus, Option<(Problem, u32)>),
+}
+
+/// Decides the next step.
+pub(super) fn next_step<'a>(state: &State<'a>) -> Next<'a> {
+    let is_new = |key: &String| !state.known.seen.contains(key);
+    let mut work = Work::of(state.activity, is_new);
+    work.checks.retain(|check| !state.failing_on_target.contains(&check.name));
+    work.keys.extend(work.checks.iter().map(|check| check.key.clone()));
+    if let Some(merge) = state.conflict {
+        let key = format!("conflict-{:.12}-{:.12}", merge.tip, merge.head);
+        work.conflict = Some(merge).filter(|_| is_new(&key));
+        work.keys.extend(work.conflict.map(|_| key));
+    }
+    // Beyond these limits, feedback would be marked as seen unread, or reach the agent twice.
+    let has_room = state.known.seen.len() + work.keys.len() <= FEEDBACK_KEYS_MAX;
+    if !work.keys.is_empty() && has_room && state.known.rounds <= FEEDBACK_ROUNDS_MAX {
+        return Next::Agent(work);
+    }
+    let problem = if has_room { problem(state) } else { Some((too_much(state.task), SOON)) };
+    Next::Wait(status(state), problem)
+}
+
+fn has_check(state: &State<'_>, wanted: CheckState) -> bool {
+    state.activity.checks.iter().any(|check| check.state == wanted)
+}
+
+fn status(state: &State<'_>) -> PullStatus {
+    let State { pull, activity, .. } = state;
+    let is_red = activity
+        .checks
+        .iter()
+        .any(|it| !matches!(it.state, CheckState::Passed | CheckState::Pending));
+    let threads = activity.discussion.threads.iter().filter(|it| it.is_resolved == Some(false));
+    let open_threads = u32::try_from(threads.count()).unwrap_or(u32::MAX);
+    let step = match &pull.obstacle {
+        Some(Obstacle::Queued) => PullStep::Queued,
+        _ if is_red || pull.has_conflict == Some(true) || pull.base != state.target => {
+            PullStep::Blocked
+        }
+        Some(Obstacle::Behind | Obstacle::Dequeued(_)) => PullStep::Blocked,
+        _ if has_check(state, CheckState::Pending) => PullStep::Checking,
+        Some(Obstacle::Draft) => PullStep::Draft,
+        Some(Obstacle::NeedsReview) => PullStep::AwaitsReview,
+        _ if !activity.discussion.objectors.is_empty() => PullStep::AwaitsReview,
+        Some(Obstacle::Blocked) if open_threads > 0 => PullStep::AwaitsReview,
+        Some(Obstacle::Blocked) => PullStep::Blocked,
+        None => PullStep::AwaitsMerge,
+    };
+    let withheld = activity.withheld(Standing::Untrusted).into_iter().map(Into::into);
+    PullStatus { step, open_threads, withheld: withheld.collect() }
+}
+
+/// Returns the first reason for which a person has to act.
+fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
+    let State { pull, activity, target, task, .. } = state;
+    let soon = |text: String| Some((Problem::from(text), SOON));
+    let unconfirmed = Vec::from_iter(activity.withheld(Standing::Unconfirmed));
+    let mut objectors = activity.discussion.objectors.iter();
+    let bot = objectors.find(|it| it.is_bot && activity.standing_of(it) != Standing::Trusted);
+    if pull.base != *target {
+        soon(format!(
+            "it would be merged into {:.100} instead of {target}: change its base on the forge",
+            pull.base
+        ))
+    } else if pull.has_conflict == Some(true) {
+        Some((conflict(&state.known.branch), if state.conflict.is_some() { SOON } else { LATER }))
+    } else if !unconfirmed.is_empty() {
+        Some((unconfirmed_authors(&unconfirmed), 1))
+    } else if let Some(text) = check_problem(state) {
+        soon(text)
+    } else if let Some(bot) = bot {
+        soon(format!(
+            "the bot {:.100} requests changes: add it to trusted_bots in .nexus.toml, reply to its \
+             comments, or dismiss its review",
+            bot.name
+        ))
+    } else {
+        match pull.obstacle.as_ref()? {
+            Obstacle::Behind => soon(format!(
+                "it must contain the latest commit of {target}: update its branch on the forge"
+            )),
+            Obstacle::Dequeued(why) => soon(format!(
+                "the forge's merge queue has removed it ({why:.100}): queue it again, or pass the \
+                 failure on with `nexus task reopen {task}`"
+            )),
+            Obstacle::Blocked if status(state).step == PullStep::Blocked => Some((
+                "a rule of the forge blocks its merge: its page names the rule".into(),
+                LATER,
+            )),
+            Obstacle::Blocked | Obstacle::Draft | Obstacle::NeedsReview | Obstacle::Queued => None,
+        }
+    }
+}
+
+fn check_problem(state: &State<'_>) -> Option<String> {
+    let (target, task) = (state.target, state.task);
+    // A matrix cancels its other jobs after a failure, and a new run cancels an older one.
+    let is_replaced = has_check(state, CheckState::Failed) || has_check(state, CheckState::Pending);
+    state.activity.checks.iter().find_map(|check| {
+        let name = format!("{:.100}", check.name.replace(char::is_control, " "));
+        Some(match check.state {
+            CheckState::Pending | CheckState::Passed => return None,
+            CheckState::Failed if state.failing_on_target.contains(&check.name) => format!(
+                "the CI job {name} fails on {target} too: fix that branch, and run the job again"
+            ),
+            CheckState::Failed => format!(
+                "the CI job {name} still fails after the agent's turn: run it again, or instruct \
+                 the agent with `nexus task reopen {task}`"
+            ),
+            CheckState::RunnerFailed => {
+                format!("the runner of the CI job {name} has failed: run the job again")
+            }
+            CheckState::NeedsAction => {
+                format!("the CI job {name} waits for a person: approve or start it on the forge")
+            }
+            CheckState::Cancelled if is_replaced => return None,
+            CheckState::Cancelled => format!("the CI job {name} was cancelled: run it again"),
+        })
+    })
+}
+
+fn too_much(task: TaskId) -> Problem {
+    format!(
+        "it has more comments than nexus follows: pass new ones on with `nexus task reopen {task}`"
+    )
+    .into()
+}
+
+/// Returns the problem of a conflict that no agent resolves.
+fn conflict(branch: &str) -> Problem {
+    let text = format!(
+        "the forge reports that it conflicts with its target branch: merge that branch into \
+         {branch}, and push the result to origin. If git finds no conflict, push an empty commit, \
+         so that the forge checks again"
+    );
+    Problem::new(Cause::PullRequestConflict, text)
+}
+
+fn unconfirmed_authors(authors: &[&str]) -> Problem {
+    let names = match authors {
+        [first, second] => format!("{first:.40} and {second:.40}"),
+        [first, others @ ..] if !others.is_empty() => {
+            format!("{first:.40} and {} others", others.len())
+        }
+        only => format!("{:.40}", only.concat()),
+    };
+    let text = format!(
+        "the agent did not get the comments of {names}, because the forge login cannot confirm \
+         their write access. Use a token of an organization owner with the scope \
+         read:organization, or pass the comments on with `nexus task reopen`"
+    );
+    Problem::new(Cause::UnconfirmedComments, text)
+}
+
+#[cfg(test)]
+mod tests;
