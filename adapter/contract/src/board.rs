@@ -9,7 +9,7 @@ mod wait;
 
 pub use code::{
     Check, Code, Hold, HoldKind, Outcome, Overlap, PATH_TASKS, Placement, PullRequestState,
-    TestCounts,
+    PullRequestStatus, PullRequestStep, TestCounts,
 };
 pub use history::{Happened, Step, StepDetail, StepKind};
 pub use plan::{Plan, PlanPhase, Subtask};

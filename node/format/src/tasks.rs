@@ -5,6 +5,7 @@ use nexus_contract::board::TestCounts;
 use nexus_contract::board::{
     Check, Happened, Overlap, Participant, Placement, Situation, Stage, Step, Work,
 };
+use nexus_contract::board::{Code, PullRequestStep};
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
 use nexus_domain::command::repos;
@@ -129,6 +130,28 @@ pub fn check_text(check: &Check) -> String {
     });
     let (commit, tests) = (short_commit(&check.commit), tests.unwrap_or_default());
     format!("{outcome} on commit {commit} in {seconds}.{tenths} s{tests}{remark}")
+}
+
+/// Returns the phrases that say for what an open pull request waits.
+pub fn pull_request_phrases(code: &Code) -> Vec<String> {
+    let Some(status) = &code.pull_request_status else { return Vec::new() };
+    let step = match status.step {
+        PullRequestStep::Checking => "its checks are running",
+        PullRequestStep::Draft => "it is a draft",
+        PullRequestStep::AwaitsReview => "it waits for a review",
+        PullRequestStep::AwaitsMerge => "it waits for its merge",
+        PullRequestStep::Queued => "it is in the forge's merge queue",
+        PullRequestStep::Blocked => "it cannot merge",
+    };
+    let threads = match status.open_threads {
+        0 => None,
+        1 => Some("1 thread is unresolved".to_owned()),
+        count => Some(format!("{count} threads are unresolved")),
+    };
+    let names = status.withheld.join(", ");
+    let withheld =
+        (!names.is_empty()).then(|| format!("the agent does not get the comments of {names}"));
+    [step.to_owned()].into_iter().chain(threads).chain(withheld).collect()
 }
 
 /// Returns a warning for the reviewer if no node has checked the submitted commit.

@@ -65,6 +65,9 @@ pub struct Code {
     /// The state of that pull request. A task with an open one has the stage `done`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pull_request_state: Option<PullRequestState>,
+    /// The things for which that pull request waits, once the forge was asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pull_request_status: Option<PullRequestStatus>,
     /// A problem of that pull request that only a person can fix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pull_request_problem: Option<String>,
@@ -122,6 +125,36 @@ pub enum PullRequestState {
     Merged,
     /// It was closed or deleted.
     Closed,
+}
+
+/// The things for which an open pull request waits.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PullRequestStatus {
+    /// The step.
+    pub step: PullRequestStep,
+    /// The number of unresolved review threads.
+    pub open_threads: u32,
+    /// Up to three reviewers whose comments the agent does not get, such as an untrusted bot.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub withheld: Vec<String>,
+}
+
+/// The step at which an open pull request is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum PullRequestStep {
+    /// Its checks are running.
+    Checking,
+    /// It is a draft.
+    Draft,
+    /// It lacks a review, or a reviewer has requested changes.
+    AwaitsReview,
+    /// The forge names nothing that keeps a person from merging it.
+    AwaitsMerge,
+    /// It is in the forge's merge queue.
+    Queued,
+    /// It cannot merge.
+    Blocked,
 }
 
 /// The reason why a task waits, until it resumes by itself.

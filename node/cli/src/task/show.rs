@@ -104,6 +104,8 @@ fn note(work: &Work, situation: Situation) -> String {
     let after = (situation == Situation::Waiting && !work.depends_on.is_empty())
         .then(|| format!("after {}", work.depends_on.join(", ")));
     let problem = work.code.as_ref().and_then(|code| code.pull_request_problem.clone());
+    let phrases = work.code.as_ref().map(nexus_node_format::tasks::pull_request_phrases);
+    let problem = problem.or(phrases.filter(|it| !it.is_empty()).map(|it| it.join("; ")));
     let reviewer = work.approver.as_ref().filter(|_| work.stage == Stage::Review);
     let reviewer = reviewer.map(|who| format!("approver: {}", who.name));
     let waiting = work.waiting.as_deref().map(local_times);

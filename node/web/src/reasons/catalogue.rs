@@ -10,8 +10,9 @@
 
 use std::sync::LazyLock;
 
-const FILES: [(Group, &str); 19] = [
+const FILES: [(Group, &str); 20] = [
     (Group::Reason, include_str!("../strings/reasons/plans.txt")),
+    (Group::Reason, include_str!("../strings/reasons/pull_requests.txt")),
     (Group::Reason, include_str!("../strings/reasons/repositories.txt")),
     (Group::Reason, include_str!("../strings/reasons/tasks.txt")),
     (Group::Reason, include_str!("../strings/reasons/workers.txt")),

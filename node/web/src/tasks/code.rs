@@ -151,6 +151,9 @@ pub(crate) fn landing(stage: Stage, code: &Code) -> Markup {
         let problem = code.pull_request_problem.as_deref();
         let body = html! {
             p { (strings::pull_request_opened()) } (markdown::render(url))
+            @for phrase in nexus_node_format::tasks::pull_request_phrases(code) {
+                p { (reasons::render(&phrase)) }
+            }
             @if let Some(problem) = problem { p { (reasons::render(problem)) } }
         };
         (if problem.is_some() { Tone::Attention } else { Tone::Active }, body)

@@ -1,6 +1,9 @@
 //! Converts the commits of a task from the state's types to the contract's.
 
-use nexus_contract::board::{Check, Code, Hold, HoldKind, Outcome, Overlap, PullRequestState};
+use nexus_contract::board::{
+    Check, Code, Hold, HoldKind, Outcome, Overlap, PullRequestState, PullRequestStatus,
+    PullRequestStep,
+};
 use nexus_domain::command::repos::{Approver, Stored};
 use nexus_domain::tasks::{self, Task, Workflow};
 use nexus_domain::{Fault, Read, TaskId, repos};
@@ -79,6 +82,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
             tasks::PullRequestState::Merged => PullRequestState::Merged,
             tasks::PullRequestState::Closed => PullRequestState::Closed,
         }),
+        pull_request_status: row.pull.as_ref().and_then(|pull| pull.status.clone()).map(status),
         pull_request_problem: row
             .pull
             .as_ref()
@@ -91,6 +95,20 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
         rescued: row.rescued.iter().map(|(branch, _)| with_abandoned_branch(branch)).collect(),
         overlaps: overlaps.map(|(id, files)| Overlap { task: id.to_string(), files }).collect(),
     }))
+}
+
+fn status(
+    tasks::PullStatus { step, open_threads, withheld }: tasks::PullStatus,
+) -> PullRequestStatus {
+    let step = match step {
+        tasks::PullStep::AwaitsMerge => PullRequestStep::AwaitsMerge,
+        tasks::PullStep::Checking => PullRequestStep::Checking,
+        tasks::PullStep::Draft => PullRequestStep::Draft,
+        tasks::PullStep::AwaitsReview => PullRequestStep::AwaitsReview,
+        tasks::PullStep::Queued => PullRequestStep::Queued,
+        tasks::PullStep::Blocked => PullRequestStep::Blocked,
+    };
+    PullRequestStatus { step, open_threads, withheld }
 }
 
 /// Counts the tasks before a queued task. The queue skips held tasks, so they do not count.

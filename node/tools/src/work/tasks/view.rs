@@ -200,9 +200,12 @@ pub fn describe(task: &Task) -> String {
 
 fn describe_pull_request(task: &Task) -> String {
     let url = task.code().and_then(|code| code.pull_request.as_deref()).unwrap_or_default();
-    let problem = task.code().and_then(|code| code.pull_request_problem.as_ref());
-    let problem = problem.map(|problem| format!(" ({problem})")).unwrap_or_default();
-    format!("Task {} has an open pull request: {url}{problem}", task.id)
+    let mut phrases =
+        task.code().map(nexus_node_format::tasks::pull_request_phrases).unwrap_or_default();
+    phrases.extend(task.code().and_then(|code| code.pull_request_problem.clone()));
+    let state =
+        if phrases.is_empty() { String::new() } else { format!(" ({})", phrases.join("; ")) };
+    format!("Task {} has an open pull request: {url}{state}", task.id)
 }
 
 /// Returns whether a cancelled parent takes subtasks with it. They are cancelled shortly after it.
