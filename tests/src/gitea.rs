@@ -221,6 +221,12 @@ impl Project<'_> {
         }
     }
 
+    /// Renames the repository. The clones keep the old address.
+    pub async fn rename(&mut self, name: &str) {
+        self.gitea.call(ADMIN, &format!("PATCH {}", self.path), json!({"name": name})).await;
+        self.path = format!("repos/{ADMIN}/{name}");
+    }
+
     /// Reads an object, such as `pulls/1`.
     pub async fn get(&self, path: &str) -> Value {
         self.call(ADMIN, &format!("GET {path}"), Value::Null).await

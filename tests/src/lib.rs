@@ -18,8 +18,9 @@ pub mod containers;
 #[cfg(target_os = "linux")]
 pub mod desktop;
 pub mod disk;
-pub mod forge_server;
 pub mod gitea;
+pub mod github;
+pub mod gitlab;
 #[cfg(target_os = "linux")]
 mod logind;
 pub mod network;

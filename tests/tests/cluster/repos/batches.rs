@@ -3,14 +3,13 @@
 
 use std::time::Duration;
 
-use nexus_tests::forge_server::ForgeServer;
+use nexus_tests::github::GitHub;
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::random::env_number;
 use nexus_tests::repos::{Team, write_file, write_script};
 use nexus_tests::wait;
 use tokio::time::Instant;
 
-use super::forge_programs::serve_github;
 use super::trap::Trap;
 use super::{DESK, LAP, MINI, assert_has, assert_no_failure, head, team_with_clones};
 
@@ -189,23 +188,22 @@ async fn refusal_of_origin_or_pre_push_holds_up_only_its_task() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_branch_steps_aside_and_a_task_that_main_refused_gets_its_pull_request() {
-    let Some(server) = ForgeServer::start("gh").await else { return };
     let team = start(&[DESK]).await;
+    let Some(server) = GitHub::start(&team) else { return };
     let protected = format!("{PRE_RECEIVE}[ $name != refs/heads/main ]\n");
     write_script(&team.origin().join("hooks/pre-receive"), &protected);
     let ids = submit(&team, &["key", "cart"]).await;
     team.approve(&ids[1]).await;
     team.wait_for_stage(&ids[1], "escalated").await;
 
-    let (desk, branch) = (&team.machines[DESK], format!("nexus/task-{}", ids[1]));
+    let desk = &team.machines[DESK];
     server.install(desk, "").await;
-    serve_github(&server, &branch);
     desk.add_repository(&["--land", "pr"]).await;
     approve_as_batch(&team, &ids).await;
     team.wait_for_stage(&ids[1], "done").await;
     let refused = team.wait_for_stage(&ids[0], "escalated").await;
     assert_has(&refused.steps("escalated").concat(), "no secrets, please");
-    assert_eq!(server.requests("POST /pulls").len(), 1);
+    assert_eq!(server.count("POST /pulls").await, 1);
     let published = ["log", "--format=%s", "--branches", "^main"];
     assert_eq!(desk.git_in(&team.origin(), &published).await, "cart");
 }
@@ -286,13 +284,12 @@ async fn merge_queue_speed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn task_that_is_cancelled_during_its_push_warns_of_its_branch() {
-    let Some(server) = ForgeServer::start("gh").await else { return };
     let team = team_with_clones(&[]).await;
+    let Some(server) = GitHub::start(&team) else { return };
     let (desk, push) = (&team.machines[DESK], Trap::new(&team, "push"));
     let hook = format!("#!/bin/sh\n{}\n", push.command());
     write_script(&team.origin().join("hooks/post-receive"), &hook);
     server.install(desk, "").await;
-    serve_github(&server, "nexus/task-1");
     desk.add_repository(&["--land", "pr"]).await;
     let ids = submit(&team, &["cart"]).await;
     push.arm();

@@ -14,12 +14,16 @@ pub(super) const ADD_LINE: &str = "echo \"turn $turn\" >> cart.txt; answer='I ad
 
 /// Starts a team with clones, whose nodes poll a forge every second.
 pub(super) async fn polling_team() -> Team {
+    polling_team_with(&[]).await
+}
+
+pub(super) async fn polling_team_with(files: &[(&str, &str)]) -> Team {
     let mut setup = TeamSetup::new(Link::Loopback);
     for node in &mut setup.nodes {
         node.variables.push((Timings::SPEED_VARIABLE.into(), "1".into()));
     }
     let team = Box::pin(setup.start()).await;
-    team.create_project(&[]).await;
+    team.create_project(files).await;
     team
 }
 
@@ -53,7 +57,7 @@ async fn published_files(team: &Team, id: &str) -> Vec<String> {
 }
 
 /// Pushes a reviewer's commit to a task's branch, and returns the commit.
-async fn push_as_reviewer(team: &Team, id: &str, file: &str, content: &str) -> String {
+pub(super) async fn push_as_reviewer(team: &Team, id: &str, file: &str, content: &str) -> String {
     let (mini, branch) = (&team.machines[MINI], format!("nexus/task-{id}"));
     mini.git(&["fetch", "origin", &branch]).await;
     mini.git(&["checkout", "--detach", "FETCH_HEAD"]).await;
@@ -88,12 +92,13 @@ async fn feedback_continues_one_pull_request_until_it_closes_its_issue() {
     let theirs = push_as_reviewer(&team, &id, "note.txt", "note\n").await;
     shop.review(WORKER, pull, "PENDING", "cart.txt", "IGNORED draft").await;
     for _ in 0..5 {
-        shop.review(READER, pull, "COMMENT", "cart.txt", "IGNORED stranger").await;
+        shop.review(READER, pull, "COMMENT", "note.txt", "IGNORED stranger").await;
     }
     shop.review(ADMIN, pull, "COMMENT", "cart.txt", "Add a total").await;
     let second = team.agent.wait_for_turn(&id, 2).await;
     assert_eq!(second.session, first.session);
-    assert_has(&second.prompt, "carla commented on cart.txt:1");
+    assert_has(&second.prompt, "on cart.txt:1");
+    assert_has(&second.prompt, "carla commented:");
     assert!(!second.prompt.contains("IGNORED"), "{}", second.prompt);
     team.land(&id).await;
     assert_eq!(published_files(&team, &id).await, ["cart.txt", "note.txt", "cart.txt"]);
@@ -179,8 +184,8 @@ async fn comment_of_unconfirmed_writer_is_reported_until_the_login_can_confirm_i
     team.machines[DESK].add_repository(&["--land", "pr"]).await;
     let id = team.add_task("Add a cart", ADD_LINE, &[]).await;
     let pull = number(&team.land(&id).await);
-    shop.review(READER, pull, "COMMENT", "cart.txt", "IGNORED stranger").await;
     shop.review(ADMIN, pull, "COMMENT", "cart.txt", "Add a total").await;
+    shop.review(READER, pull, "COMMENT", "cart.txt", "IGNORED stranger").await;
     wait_for_alerts(&team, &["did not get the comments of carla, because"]).await;
     assert_eq!(team.agent.turns(&id).len(), 1);
 
@@ -210,4 +215,73 @@ async fn pull_request_that_is_merged_into_another_branch_has_not_landed() {
     mini.git(&["push", "origin", "FETCH_HEAD:main"]).await;
     assert_eq!(wait_for_state(&team, &id, "merged").await.code()["landed"], merged);
     assert_eq!(team.task(&id).await.stage(), "done");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn renamed_repository_and_branch_keep_their_tasks_and_pull_requests() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team().await;
+    let (mut shop, desk) = (gitea.host(&team).await, &team.machines[DESK]);
+    desk.add_repository(&["--land", "pr"]).await;
+    let first = team.add_task("Add a cart", ADD_CART, &[]).await;
+    let pull = number(&team.land(&first).await);
+    let second = team.add_task("Add tax", "echo tax > tax.txt", &["--branch", "main"]).await;
+    team.wait_for_stage(&second, "review").await;
+    let move_to = ["repo", "add", "shop", "--branch", "trunk"];
+    desk.git(&["push", "origin", "main:trunk"]).await;
+    assert_has(&desk.try_nexus(&move_to).await.stderr, "with the target branch main");
+    desk.git(&["push", "origin", ":trunk"]).await;
+
+    shop.call(ADMIN, "PATCH branches/main", json!({"name": "trunk"})).await;
+    shop.rename("store").await;
+    assert_has(&desk.try_nexus(&move_to).await.success().stderr, "from main to trunk");
+    let later = number(&team.land(&second).await);
+    assert_eq!(shop.get(&format!("pulls/{later}")).await["base"]["ref"], "trunk");
+    for (id, pull) in [(&first, pull), (&second, later)] {
+        let merged = shop.squash(pull).await;
+        assert_eq!(wait_for_state(&team, id, "merged").await.code()["landed"], merged);
+    }
+    wait_for_alerts(&team, &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn contributor_follows_the_parent_and_opens_a_draft_from_a_fork() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let rules = "[pull_requests]\nbranch_name = 'feature/{id}-{title}'\ndraft = true\n";
+    let template = (".github/pull_request_template.md", "## Risks\n");
+    let team = polling_team_with(&[(".nexus.toml", rules), template]).await;
+    let (shop, desk) = (gitea.host(&team).await, &team.machines[DESK]);
+    shop.call(ADMIN, "POST contents/news.txt", json!({"content": "bmV3cwo="})).await;
+    shop.call(ADMIN, &format!("PUT collaborators/{WORKER}"), json!({"permission": "read"})).await;
+    let refused = desk.try_nexus(&["repo", "add", "shop", "--land", "pr"]).await;
+    assert!(
+        !refused.status.success() && refused.stderr.contains("git remote add fork"),
+        "{refused}"
+    );
+
+    let fork = text(&shop.call(WORKER, "POST forks", json!({})).await["clone_url"]);
+    shop.call(ADMIN, "POST contents/later.txt", json!({"content": "bmV3cwo="})).await;
+    desk.git(&["remote", "rename", "origin", "upstream"]).await;
+    desk.git(&["remote", "add", "origin", &fork]).await;
+    desk.add_repository(&["--land", "pr"]).await;
+    let id = team.add_task("Add a cart", &format!("test -e later.txt && {ADD_LINE}"), &[]).await;
+    let pull = number(&team.land(&id).await);
+    assert_has(&team.agent.turns(&id)[0].prompt, template.0);
+    let opened = shop.get(&format!("pulls/{pull}")).await;
+    assert_eq!(opened["head"]["repo"]["full_name"], "anna/shop");
+    assert_eq!(
+        (&opened["head"]["label"], &opened["draft"]),
+        (&json!("feature/1-add-a-cart"), &json!(true))
+    );
+    assert_has(&text(&opened["body"]), "## Risks");
+    team.wait_for(&id, "a draft", |it| it.code()["pull_request_status"]["step"] == "draft").await;
+
+    desk.nexus(&["task", "reopen", &id, "add one more line"]).await;
+    team.land(&id).await;
+    assert_eq!(desk.git(&["ls-remote", "--heads", "upstream", "feature/*"]).await, "");
+    shop.call(ADMIN, &format!("PATCH pulls/{pull}"), json!({"title": "Add a cart"})).await;
+    shop.squash(pull).await;
+    wait_for_state(&team, &id, "merged").await;
+    let tip = desk.fetch("main").await;
+    assert_eq!(desk.git(&["show", &format!("{tip}:cart.txt")]).await, "turn 1\nturn 2");
 }

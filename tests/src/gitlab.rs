@@ -1,7 +1,7 @@
-//! A local imitation of the REST API of GitHub or GitLab, for the real `gh` and `glab`.
+//! A local imitation of the REST API of GitLab, for the real `glab`.
 //!
 //! A test sets the response of each route. The server adds the login, pages of two items, and rate
-//! limits. Its host has no address: `gh` is configured for a Unix socket, and `glab` for loopback.
+//! limits. Its host has no address, so `glab` is configured for loopback.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
 };
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 use crate::gitea::installed;
@@ -29,7 +29,6 @@ const PAGE_ITEMS: usize = 2;
 
 #[derive(Debug, Default)]
 struct State {
-    is_github: bool,
     routes: BTreeMap<String, (u16, Value)>,
     requests: Vec<(String, Value)>,
     is_login_expired: bool,
@@ -39,73 +38,62 @@ struct State {
     limited_requests: usize,
 }
 
-/// A running server. Routes look like `GET /pulls/1`, and are relative to the repository.
+/// A running server. Routes look like `GET /issues/1`, and are relative to the repository.
 #[derive(Debug)]
-pub struct ForgeServer {
-    program: &'static str,
+pub struct GitLab {
     binary: PathBuf,
     port: u16,
-    folder: tempfile::TempDir,
     state: Arc<Mutex<State>>,
     jobs: Jobs,
 }
 
-impl Drop for ForgeServer {
+impl Drop for GitLab {
     fn drop(&mut self) {
         self.jobs.token().cancel();
     }
 }
 
-impl ForgeServer {
-    /// Starts a server for `gh` or `glab`; `None` if the test is skipped.
-    pub async fn start(program: &'static str) -> Option<Self> {
-        // A socket's path has to be short.
-        let (binary, folder) = (installed(program)?, tempfile::tempdir_in("/tmp").unwrap());
-        let unix = UnixListener::bind(folder.path().join("socket")).unwrap();
+impl GitLab {
+    /// Starts a server; `None` if the test is skipped.
+    pub async fn start() -> Option<Self> {
+        let binary = installed("glab")?;
         let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = tcp.local_addr().unwrap().port();
-        let state = Arc::new(Mutex::new(State { is_github: program == "gh", ..State::default() }));
+        let state = Arc::new(Mutex::new(State::default()));
         let (jobs, shared) = (Jobs::new(), Arc::clone(&state));
         let token = jobs.token();
         jobs.spawn("forge", async move {
             loop {
                 tokio::select! {
-                    Ok((stream, _)) = unix.accept() => serve(stream, &shared).await,
                     Ok((stream, _)) = tcp.accept() => serve(stream, &shared).await,
                     () = token.cancelled() => break,
                 };
             }
         });
-        let server = Self { program, binary, port, folder, state, jobs };
-        server.set("GET ", json!({"html_url": PAGE, "web_url": PAGE, "owner": {"login": "acme"}}));
+        let server = Self { binary, port, state, jobs };
+        server.set("GET ", json!({"id": 1, "web_url": PAGE, "path_with_namespace": "acme/shop"}));
+        server.set("GET /members/all/1", json!({"access_level": 30}));
         server.set("GET /api/v4/user", json!({"id": 1, "username": "anna"}));
         Some(server)
     }
 
-    /// Installs the program on a machine, logs it in, and names the forge in the machine's clone.
-    /// The shell command `after` runs after each call of the program.
-    pub async fn install(&self, machine: &Machine, after: &str) {
-        let (socket, port) = (self.folder.path().join("socket"), self.port);
-        let gh = format!("version: \"1\"\nhttp_unix_socket: {}\n", socket.display());
-        let hosts = format!("{HOST}:\n  user: anna\n  oauth_token: {TOKEN}\n");
+    /// Installs `glab` on a machine, logs it in, and names the forge in the machine's clone.
+    pub async fn install(&self, machine: &Machine) {
+        let port = self.port;
         let glab = format!(
             "check_update: false\ntelemetry: false\nhost: {HOST}\nhosts:\n  {HOST}:\n    token: \
              {TOKEN}\n    api_protocol: http\n    api_host: 127.0.0.1:{port}\n"
         );
-        let files = [("gh/config.yml", gh), ("gh/hosts.yml", hosts), ("glab-cli/config.yml", glab)];
-        for (name, content) in files.iter().filter(|(name, _)| name.starts_with(self.program)) {
-            let path = machine.home().join(".config").join(name);
-            write_file(&path, content);
-            std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).unwrap();
-        }
+        let path = machine.home().join(".config/glab-cli/config.yml");
+        write_file(&path, &glab);
+        std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).unwrap();
         // The developer's tokens and proxies stay out.
         let script = format!(
-            "#!/bin/sh\nenv -i HOME=\"$HOME\" PATH=\"$PATH\" GH_HOST=\"$GH_HOST\" \
-             GITLAB_HOST=\"$GITLAB_HOST\" GH_NO_UPDATE_NOTIFIER=1 GH_TELEMETRY=0 DO_NOT_TRACK=1 \
-             '{}' \"$@\"\nstatus=$?\n{after}\nexit $status\n",
+            "#!/bin/sh\nexec env -i HOME=\"$HOME\" PATH=\"$PATH\" GITLAB_HOST=\"$GITLAB_HOST\" \
+             DO_NOT_TRACK=1 '{}' \"$@\"\n",
             self.binary.display()
         );
-        write_script(&machine.home().join("bin").join(self.program), &script);
+        write_script(&machine.home().join("bin").join("glab"), &script);
         machine.git(&["config", "nexus.forgeUrl", PAGE]).await;
     }
 
@@ -153,20 +141,16 @@ impl State {
         }
         if let Some(left) = self.limited_until.and_then(|it| it.checked_duration_since(now)) {
             self.limited_requests += 1;
-            let status = if self.is_github { 403 } else { 429 };
-            let mut header = format!("retry-after: {}\r\n", left.as_secs());
-            if !self.is_github {
-                // glab retries by itself, at this time.
-                let reset = (UNIX_EPOCH.elapsed().unwrap() + left).as_secs() + 1;
-                header = format!("{header}ratelimit-reset: {reset}\r\n");
-            }
-            return (status, header, json!({"message": "API rate limit exceeded"}));
+            // glab retries by itself, at this time.
+            let reset = (UNIX_EPOCH.elapsed().unwrap() + left).as_secs() + 1;
+            let header = format!("retry-after: {}\r\nratelimit-reset: {reset}\r\n", left.as_secs());
+            return (429, header, json!({"message": "API rate limit exceeded"}));
         }
         let words: Vec<_> = head.split(' ').collect();
         let (path, query) = words[1].split_once('?').unwrap_or((words[1], ""));
-        let root =
-            if self.is_github { "/api/v3/repos/acme/shop" } else { "/api/v4/projects/acme%2Fshop" };
-        let route = format!("{} {}", words[0], path.strip_prefix(root).unwrap_or(path));
+        let roots = ["/api/v4/projects/acme%2Fshop", "/api/v4/projects/1"];
+        let relative = roots.iter().find_map(|root| path.strip_prefix(root));
+        let route = format!("{} {}", words[0], relative.unwrap_or(path));
         let found = self.routes.get(&route).cloned();
         self.requests.push((route, body));
         let (status, mut body) = found.unwrap_or((404, json!({"message": "Not Found"})));
@@ -183,7 +167,7 @@ impl State {
     }
 }
 
-/// Serves one request. Both programs send a body from their standard input in chunks.
+/// Serves one request. `glab` sends a body from their standard input in chunks.
 async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &Mutex<State>) -> Option<()> {
     let (mut stream, mut head, mut body) = (BufReader::new(stream), String::new(), Vec::new());
     while stream.read_line(&mut head).await.ok()? > "\r\n".len() {}
@@ -199,9 +183,10 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &Mutex<State>
     }
     let body = serde_json::from_slice(&body).unwrap_or_default();
     let (status, headers, body) = lock(state).respond(&head, body);
-    let body = body.to_string();
+    let kind = if body.is_string() { "text/plain" } else { "application/json" };
+    let body = body.as_str().map_or_else(|| body.to_string(), str::to_owned);
     let response = format!(
-        "HTTP/1.1 {status} X\r\n{headers}content-type: application/json\r\nconnection: \
+        "HTTP/1.1 {status} X\r\n{headers}content-type: {kind}\r\nconnection: \
          close\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     );
