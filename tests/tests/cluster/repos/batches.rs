@@ -187,6 +187,28 @@ async fn refusal_of_origin_or_pre_push_holds_up_only_its_task() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn push_is_repeated_after_a_server_error_and_a_dependent_hears_of_a_revert() {
+    let team = start(&[DESK]).await;
+    let fails_once =
+        "#!/bin/sh\n[ -e failed ] || { touch failed; echo Internal Server Error; exit 1; }\n";
+    write_script(&team.origin().join("hooks/pre-receive"), fails_once);
+    let ids = submit(&team, &["cart"]).await;
+    approve_all(&team, &ids).await;
+    assert!(team.wait_for_stage(&ids[0], "done").await.steps("escalated").is_empty());
+    assert!(team.origin().join("failed").exists());
+
+    let warning = "the target branch has reverted them";
+    let before = team.add_task("before", "echo new > before", &["--after", &ids[0]]).await;
+    assert!(!team.agent.wait_for_turn(&before, 1).await.prompt.contains(warning));
+    let mini = &team.machines[MINI];
+    mini.git(&["pull", "--ff-only", "origin", "main"]).await;
+    mini.git(&["revert", "--no-edit", "HEAD"]).await;
+    mini.git(&["push", "origin", "main"]).await;
+    let after = team.add_task("after", "echo new > after", &["--after", &ids[0]]).await;
+    assert_has(&team.agent.wait_for_turn(&after, 1).await.prompt, warning);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn refused_branch_steps_aside_and_a_task_that_main_refused_gets_its_pull_request() {
     let team = start(&[DESK]).await;
     let Some(server) = GitHub::start(&team) else { return };
