@@ -108,8 +108,10 @@ impl Forge for Gitea {
     }
 
     fn discussion(&self, pull: &Pull) -> ForgeResult<Discussion> {
-        let mut found = Discussion { threads: self.0.comments(pull)?, objectors: Vec::new() };
+        let mut found = Discussion { threads: self.0.comments(pull)?, ..Discussion::default() };
         let (reviews, mut lines) = (format!("pulls/{}/reviews", pull.number), Vec::new());
+        let base = self.0.get(&format!("branches/{}", encoded(&pull.base)))?;
+        let mut missing = base.and_then(|it| number(&it, "/required_approvals")).unwrap_or(0);
         for review in self.0.list(&reviews, "")? {
             let (state, is_dismissed) = (text(&review, "/state"), is_set(&review, "/dismissed"));
             if matches!(state, "REQUEST_CHANGES" | "COMMENT") && !is_dismissed {
@@ -118,6 +120,10 @@ impl Forge for Gitea {
             if matches!(state, "REQUEST_CHANGES" | "APPROVED") {
                 found.add_verdict(read_author(&review), state != "APPROVED" && !is_dismissed);
             }
+            // Only the latest review of each reviewer is official.
+            if state == "APPROVED" && is_set(&review, "/official") && !is_dismissed {
+                missing = missing.saturating_sub(1);
+            }
             if state != "PENDING" && number(&review, "/comments_count") != Some(0) {
                 let comments = self.0.list(&format!("{reviews}/{}/comments", id(&review)), "")?;
                 lines.extend(comments.into_iter().map(|comment| (comment, is_dismissed)));
@@ -125,7 +131,7 @@ impl Forge for Gitea {
         }
         lines.sort_by_key(|(comment, _)| id(comment));
         found.threads.extend(threads(&lines));
-        Ok(found)
+        Ok(Discussion { lacks_approvals: missing > 0, ..found })
     }
 
     fn comment(&self, pull: &Pull, text: &str) -> ForgeResult<()> {

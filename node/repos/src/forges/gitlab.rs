@@ -152,6 +152,7 @@ impl Forge for GitLab {
         // The comments of a pending review are draft notes, which are not in this list.
         let threads = self.api.list(&format!("{}/discussions", self.path_of(pull)), "")?;
         Ok(Discussion {
+            lacks_approvals: false,
             threads: threads.iter().filter_map(read_thread).collect(),
             objectors: Vec::new(),
         })

@@ -161,6 +161,8 @@ pub(crate) struct Discussion {
     pub(crate) threads: Vec<Thread>,
     /// The reviewers whose latest verdict is a request for changes.
     pub(crate) objectors: Vec<Author>,
+    /// True if the base needs more approvals, on a forge that does not say so of the pull request.
+    pub(crate) lacks_approvals: bool,
 }
 
 impl Discussion {

@@ -124,6 +124,16 @@ impl Activity {
         found
     }
 
+    /// Returns a reviewer who has the last word in a thread on a line, or in a request for changes.
+    pub(super) fn unanswered(&self) -> Option<&str> {
+        self.discussion.threads.iter().find_map(|thread| {
+            let last = thread.comments.last()?;
+            let is_request = self.requests(thread).pop().is_some_and(|it| it.key == last.key);
+            let objects = self.discussion.objectors.contains(&last.author);
+            (is_request && (thread.place.is_some() || objects)).then_some(last.author.name.as_str())
+        })
+    }
+
     /// Returns the authors of a standing whose comments in unresolved threads the agent does not
     /// get, because no trusted comment follows them.
     pub(super) fn withheld(&self, wanted: Standing) -> BTreeSet<&str> {

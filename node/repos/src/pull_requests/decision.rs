@@ -29,6 +29,8 @@ pub(super) struct State<'a> {
     pub(super) failing_on_target: &'a BTreeSet<String>,
     /// A merge with the target branch in which git finds conflicts.
     pub(super) conflict: Option<&'a TestMerge>,
+    /// True if the agent's last turn has published nothing.
+    pub(super) was_idle: bool,
 }
 
 /// The things that an agent has to deal with in one turn.
@@ -112,6 +114,7 @@ fn status(state: &State<'_>) -> PullStatus {
         Some(Obstacle::Draft) => PullStep::Draft,
         Some(Obstacle::NeedsReview) => PullStep::AwaitsReview,
         _ if !activity.discussion.objectors.is_empty() => PullStep::AwaitsReview,
+        _ if activity.discussion.lacks_approvals => PullStep::AwaitsReview,
         Some(Obstacle::Blocked) if open_threads > 0 => PullStep::AwaitsReview,
         Some(Obstacle::Blocked) => PullStep::Blocked,
         None => PullStep::AwaitsMerge,
@@ -129,7 +132,8 @@ fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
     let bot = objectors.find(|it| it.is_bot && activity.standing_of(it) != Standing::Trusted);
     if pull.base != *target {
         soon(format!(
-            "it would be merged into {:.100} instead of {target}: change its base on the forge",
+            "it would be merged into {:.100} instead of {target}: change its base on the forge, or \
+             after a rename run `nexus repo add --branch` with the new name",
             pull.base
         ))
     } else if pull.has_conflict == Some(true) {
@@ -138,6 +142,11 @@ fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
         Some((unconfirmed_authors(&unconfirmed), 1))
     } else if let Some(text) = check_problem(state) {
         soon(text)
+    } else if let Some(name) = activity.unanswered().filter(|_| state.was_idle) {
+        soon(format!(
+            "the agent has published no answer to {name:.100}: answer or resolve the thread on the \
+             forge, or instruct the agent with `nexus task reopen {task}`"
+        ))
     } else if let Some(bot) = bot {
         soon(format!(
             "the bot {:.100} requests changes: add it to trusted_bots in .nexus.toml, reply to its \

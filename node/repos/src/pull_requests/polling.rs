@@ -9,7 +9,7 @@ use std::sync::Arc;
 use nexus_agents::repos::TestMerge;
 use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::{LandMode, RepoCommand};
-use nexus_domain::tasks::{self, PullRequest, PullRequestState, Stage, Task, Unposted};
+use nexus_domain::tasks::{self, PullRequest, PullRequestState, Stage, StepKind, Task, Unposted};
 use nexus_domain::{Event, Fault, NodeId, Problem, Read, RepoId, TaskId, repos};
 use nexus_rt::Timings;
 
@@ -235,7 +235,9 @@ impl PullRequests {
         let conflict =
             if has_conflict { Box::pin(self.conflict(repo, task, known)).await? } else { None };
         let (target, conflict) = (target.as_str(), conflict.as_ref());
+        let was_idle = self.context.cluster.read_local(|view| was_idle(view, task.id));
         let state = State {
+            was_idle: was_idle.map_err(RepoError::from)?,
             task: task.id,
             known,
             target,
@@ -351,4 +353,15 @@ fn pollers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
     let failing = reporter(state, &found)?;
     let first = online_mergers(state, repo)?.into_iter().find(|it| Some(*it) != failing);
     Ok(first.into_iter().chain(failing).collect())
+}
+
+/// Returns whether a done task's last submission has needed no approval.
+fn was_idle(state: &dyn Read, task: TaskId) -> Result<bool, Fault> {
+    for step in tasks::steps(state, task) {
+        let kind = step?.kind;
+        if matches!(kind, StepKind::Submitted | StepKind::Accepted) {
+            return Ok(kind == StepKind::Submitted);
+        }
+    }
+    Ok(false)
 }

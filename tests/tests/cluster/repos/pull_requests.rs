@@ -218,6 +218,28 @@ async fn pull_request_that_is_merged_into_another_branch_has_not_landed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn missing_approval_and_a_request_without_an_answer_are_shown() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team().await;
+    let (shop, desk) = (gitea.host(&team).await, &team.machines[DESK]);
+    desk.add_repository(&["--land", "pr"]).await;
+    let rule = json!({"rule_name": "main", "required_approvals": 1});
+    shop.call(ADMIN, "POST branch_protections", rule).await;
+    let id = team.add_task("Add a cart", "echo cart > cart.txt; answer='I disagree.'", &[]).await;
+    let pull = number(&team.land(&id).await);
+    let wait_for_step = async |step: &str| {
+        team.wait_for(&id, step, |task| task.code()["pull_request_status"]["step"] == step).await
+    };
+    wait_for_step("awaits_review").await;
+    let reviews = format!("POST pulls/{pull}/reviews");
+    shop.call(ADMIN, &reviews, json!({"event": "REQUEST_CHANGES", "body": "Rename it"})).await;
+    wait_for_alerts(&team, &["has published no answer"]).await;
+    shop.call(ADMIN, &reviews, json!({"event": "APPROVED"})).await;
+    wait_for_step("awaits_merge").await;
+    wait_for_alerts(&team, &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn renamed_repository_and_branch_keep_their_tasks_and_pull_requests() {
     let Some(gitea) = Gitea::start().await else { return };
     let team = polling_team().await;

@@ -377,9 +377,7 @@ impl RepositoryTasks {
         let is_posted = self.code(attempt)?.has_open_pull_request()
             && answers_pull_requests(&self.context.cluster);
         let has_replies = (is_posted && replies > 0).then_some(true);
-        if is_posted && (replies > 0 || judged.outcome == Outcome::Result) {
-            warnings.push(warnings::POSTED_ANSWER.to_owned());
-        }
+        warnings.extend(has_replies.map(|_| warnings::POSTED_ANSWER.to_owned()));
         Ok(Remarks { outcome: judged.outcome, warnings, refused_hosts, shortfall, has_replies })
     }
 

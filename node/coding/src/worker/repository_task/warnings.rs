@@ -16,9 +16,9 @@ pub(super) const UNCONFINED_CHECK: &str = "The check ran outside the sandbox, be
 /// The warning for a check that passed only when it was repeated.
 pub(super) const FLAKY_CHECK: &str =
     "The check is flaky: it failed once, and then passed on the same commit.";
-/// The warning about a turn on an open pull request.
+/// The warning about a turn that replies to reviewers.
 pub(super) const POSTED_ANSWER: &str =
-    "An approval also posts the agent's answer on the pull request.";
+    "An approval also posts the agent's replies on the pull request.";
 /// The warnings for a passed check that may have tested nothing.
 const CANNOT_FAIL: &str = "The check also passes if the sources are broken, so it may not have \
     tested this change. See `nexus repo check` on the worker.";

@@ -23,7 +23,7 @@ const RESOLVED: &str = "query($owner: String!, $name: String!, $number: Int!, $a
 
 impl GitHub {
     pub(super) fn read_discussion(&self, pull: &Pull) -> ForgeResult<Discussion> {
-        let mut found = Discussion { threads: self.0.comments(pull)?, objectors: Vec::new() };
+        let mut found = Discussion { threads: self.0.comments(pull)?, ..Discussion::default() };
         let mut is_dismissed = BTreeMap::new();
         for review in self.0.list(&format!("pulls/{}/reviews", pull.number), "")? {
             let state = text(&review, "/state");

@@ -12,6 +12,7 @@ struct Case {
     activity: Activity,
     failing_on_target: BTreeSet<String>,
     conflict: Option<TestMerge>,
+    was_idle: bool,
 }
 
 fn author(name: &str) -> Author {
@@ -27,6 +28,7 @@ impl Case {
             activity: Activity { can_write, ..Activity::default() },
             failing_on_target: BTreeSet::new(),
             conflict: None,
+            was_idle: false,
         }
     }
 
@@ -60,10 +62,12 @@ impl Case {
     }
 
     fn next(&self) -> String {
-        let Self { known, pull, activity, failing_on_target, conflict } = self;
+        let Self { known, pull, activity, failing_on_target, conflict, was_idle } = self;
         let (task, target, conflict) = (TaskId(1), "main", conflict.as_ref());
-        match next_step(&State { task, known, target, pull, activity, failing_on_target, conflict })
-        {
+        let was_idle = *was_idle;
+        let state =
+            State { task, known, target, pull, activity, failing_on_target, conflict, was_idle };
+        match next_step(&state) {
             Next::Agent(work) => {
                 let free = if work.is_counted() { "" } else { " (free)" };
                 format!("agent: {}{free}", Vec::from_iter(work.keys).join(" "))
@@ -112,6 +116,24 @@ fn own_reply_and_the_thanks_for_it_start_no_turn() {
     answered(&[("carla", "Thanks!")]).gives("AwaitsMerge []");
     answered(&[("carla", &format!("> {}\n\nNot quite", OWN.replace('\n', "\n> ")))])
         .gives("agent: line-2");
+}
+
+#[test]
+fn request_that_the_agent_has_passed_over_needs_a_person() {
+    let after_idle_turn = |comments: &[(&str, &str)]| {
+        Case::new().thread(comments).with(|it| {
+            it.known.seen.push("line-0".into());
+            it.was_idle = true;
+        })
+    };
+    let asked = || after_idle_turn(&[("carla", "Rename this")]);
+    let general = || asked().with(|it| it.activity.discussion.threads[0].place = None);
+    asked().gives("AwaitsMerge []: the agent has published no answer to carla");
+    after_idle_turn(&[("carla", "Why?"), ("carla", OWN)]).gives("AwaitsMerge []");
+    general().gives("AwaitsMerge []");
+    general()
+        .with(|it| it.activity.discussion.objectors.push(author("carla")))
+        .gives("AwaitsReview []: the agent has published no answer");
 }
 
 #[test]
