@@ -80,7 +80,7 @@ async fn measure_trial() {
     let desk = &real.team.machines[DESK];
     desk.commit("Add a source", &[("shop.js", "")]).await;
     let (setup, check) = ("sleep 3", "sleep 2; node shop.js");
-    real.add_worker(DESK, &["--setup", setup, "--check", check]).await;
+    desk.add_repository(&["--agent", "claude", "--setup", setup, "--check", check]).await;
     let mut rounds = Vec::new();
     for _ in 0..ROUNDS {
         let mut shell = Command::new("sh");
@@ -105,8 +105,13 @@ async fn measure_disk_after_20_poetry_tasks() {
     let project = "[tool.poetry]\npackage-mode = false\n[tool.poetry.dependencies]\n\
                    python = '^3.9'\nsix = '1.16.0'\n";
     desk.commit("Use Poetry", &[("pyproject.toml", project)]).await;
-    let check = "poetry run python -c 'import six'";
-    real.add_worker(DESK, &["--setup", "poetry install", "--check", check]).await;
+    // The nodes have their own PATH.
+    let path = std::env::var_os("PATH").unwrap();
+    let poetry = std::env::split_paths(&path).map(|it| it.join("poetry")).find(|it| it.exists());
+    let poetry = poetry.expect("poetry is in the PATH").display().to_string();
+    let [setup, check] =
+        ["install", "run python -c 'import six'"].map(|it| format!("{poetry} {it}"));
+    desk.add_repository(&["--agent", "claude", "--setup", &setup, "--check", &check]).await;
     for _ in 0..20 {
         let id = real.team.add_plain_task("Write", &[]).await;
         real.team.land(&id).await;
