@@ -78,8 +78,8 @@ async fn measure_task_and_command() {
 async fn measure_trial() {
     let Some(real) = start(0, 0).await else { return };
     let desk = &real.team.machines[DESK];
-    desk.commit("Add a source", &[("shop.js", "")]).await;
-    let (setup, check) = ("sleep 3", "sleep 2; node shop.js");
+    desk.commit("Add a source", &[("index.js", "")]).await;
+    let (setup, check) = ("sleep 3", "sleep 2; node .");
     desk.add_repository(&["--agent", "claude", "--setup", setup, "--check", check]).await;
     let mut rounds = Vec::new();
     for _ in 0..ROUNDS {
