@@ -61,29 +61,63 @@ impl Registry {
         self.check_reviewer(&request).await?;
         let approvers = Box::pin(self.choose_approvers(&request)).await?;
         let _change = self.changes.lock().await;
-        let renamed = Box::pin(self.follow_renamed_branch(&request)).await?;
-        let (clone, identity) = self.identify(&request).await?;
+        let is_renamed = Box::pin(self.is_renamed(&request)).await?;
+        let branch = request.branch.clone().filter(|_| !is_renamed);
+        let (clone, mut identity) =
+            self.identify(&AddRequest { branch, ..request.clone() }).await?;
+        if let Some(new) = request.branch.as_ref().filter(|_| is_renamed) {
+            identity.branch.clone_from(new);
+        }
+        // The forge's check chooses the remotes that the later steps use.
+        let owned = clone.clone();
+        let remotes = blocking(&self.context.jobs, move || owned.chosen_remotes()).await?;
+        let mut is_recorded = false;
+        let found = (clone.clone(), identity);
+        let added = self.add_found(&request, approvers, found, check_agent, &mut is_recorded).await;
+        if !is_recorded {
+            blocking(&self.context.jobs, move || clone.restore_remotes(remotes)).await?;
+        }
+        added
+    }
+
+    /// Validates the rest of a request, and then carries it out. Sets `is_recorded` once the log
+    /// has it.
+    #[boxed]
+    async fn add_found(
+        &self,
+        request: &AddRequest,
+        approvers: Option<Vec<Approver>>,
+        (clone, identity): (OwnerClone, Identity),
+        check_agent: &AgentCheck<'_>,
+        is_recorded: &mut bool,
+    ) -> Result<Added, ApiError> {
         let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
         let configs =
             cluster.read_local(|view| tasks::worker_configs(view)).map_err(errors::read_failed)?;
         let offer = configs.get(&node).and_then(|config| config.offer_in(&identity.id));
         let known = identity.known.as_ref();
-        let login = Box::pin(self.check_forge(&request, &identity, &clone)).await?;
-        let (agents, container) = self.choose(&request, (known, offer), check_agent)?;
+        let (agents, container) = self.choose(request, (known, offer), check_agent)?;
         let folder = clone.root().display().to_string();
         let holder = known.and_then(|known| known.holder_on(node));
         let local =
-            self.choose_environment(&request, (&identity.id, &clone), holder.is_none()).await?;
+            self.choose_environment(request, (&identity.id, &clone), holder.is_none()).await?;
         let moved = holder
             .filter(|holder| holder.folder != folder)
             .map(|holder| format!("nexus uses the clone in {folder} instead of {}", holder.folder));
+        self.choose_settings(request, approvers.clone(), &identity.id, known.map(|it| &it.target))?;
+        let login = Box::pin(self.check_forge(request, &identity, &clone)).await?;
 
-        let unconfirmed = self.publish_before_switch(&request, known).await?;
+        let (mut current, mut renamed) = (identity.known.clone(), None);
+        if let Some(old) = known.filter(|it| it.target.branch != identity.branch) {
+            renamed = Some(self.rename_target(request, old, &identity.branch).await?);
+            current = Some(self.current_entry(&identity.id).await?);
+        }
+        let unconfirmed = self.publish_before_switch(request, current.as_ref()).await?;
         if request.publish.is_some() && !unconfirmed.is_empty() {
-            return Ok(Added { unconfirmed, ..Added::default() });
+            return Ok(Added { unconfirmed, notes: Vec::from_iter(renamed), ..Added::default() });
         }
         let transfer = self.begin_transfer(&identity.id, &identity.name).await?;
-        let start = self.obtain_head(&request, &identity, &clone, &transfer.replica).await?;
+        let start = self.obtain_head(request, &identity, &clone, &transfer.replica).await?;
         if request.container.as_ref().is_some_and(|asked| asked.devcontainer) {
             let (replica, names) = (&transfer.replica, (&*identity.name, &*identity.branch));
             Box::pin(self.containers.check_devcontainer(replica, &start.head, names)).await?;
@@ -91,7 +125,7 @@ impl Registry {
         let remote = self.install_remote(&identity.id).await?;
         // Another machine may have changed the settings during the transfer.
         let target = repository(cluster, &identity.id).ok().and_then(|repo| repo.target);
-        let settings = self.choose_settings(&request, approvers, &identity.id, target.as_ref())?;
+        let settings = self.choose_settings(request, approvers, &identity.id, target.as_ref())?;
         let pause = configs.get(&node).and_then(|config| config.pause_of(&agents.agent));
         let add = AddRepo {
             repo: identity.id.clone(),
@@ -106,14 +140,15 @@ impl Registry {
             skips_approvals: agents.skips_approvals,
             container,
         };
-        self.save_rules(&request)?;
+        self.save_rules(request)?;
         self.environments.save(&identity.id, |_| Ok(local))?;
         self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
+        *is_recorded = true;
         // Any earlier, the worker would report the problems of the previous clone.
         self.environments.changed.notify_one();
-        self.record_origin(&request, &identity.id).await?;
+        self.record_origin(request, &identity.id).await?;
         self.record_start(&identity.id, start).await;
-        self.set_reviewer(&request, &identity.id).await?;
+        self.set_reviewer(request, &identity.id).await?;
         if let Some(pause) = pause {
             // The owner may have raised the limit. If this fails, the pause still ends on time.
             propose(cluster, RepoCommand::Unpause { agent: pause.agent.clone() }).await.ok();
@@ -124,7 +159,7 @@ impl Registry {
         let land = entry.target.settings.land;
         let switched = target.filter(|before| before.settings.land != land);
         let published = switched.and_then(|before| mode_note(land, &before));
-        let reset = choices::reset_note(&request, offer);
+        let reset = choices::reset_note(request, offer);
         let notes =
             [renamed, moved, published, reset].into_iter().flatten().chain(login).chain(lost);
         let notes = notes.chain(unconfirmed.iter().map(publishing::withheld_note)).collect();

@@ -27,13 +27,10 @@ const UNFINISHED: [Stage; 7] = [
 ];
 
 impl Registry {
-    /// Makes the requested branch the target, if it has taken the place of the old one. Returns a
-    /// note if so. Any other difference is left to the refusal of the request.
-    pub(super) async fn follow_renamed_branch(
-        &self,
-        request: &AddRequest,
-    ) -> Result<Option<String>, ApiError> {
-        let Some(new) = &request.branch else { return Ok(None) };
+    /// Returns whether the requested branch has taken the place of the target branch. Any other
+    /// difference is left to the refusal of the request.
+    pub(super) async fn is_renamed(&self, request: &AddRequest) -> Result<bool, ApiError> {
+        let Some(new) = &request.branch else { return Ok(false) };
         let folder = request.folder.clone();
         let read = move || OwnerClone::open(Path::new(&folder))?.remote_url();
         let url = blocking(&self.context.jobs, read).await.ok().flatten();
@@ -43,23 +40,27 @@ impl Registry {
         let Some(entry) =
             entry.filter(|it| it.target.branch != *new && it.holder_on(node).is_some())
         else {
-            return Ok(None);
+            return Ok(false);
         };
-        if !Box::pin(self.has_replaced(&entry, new)).await? {
-            return Ok(None);
-        }
-        let named = self.context.cluster.read_local(|view| naming_the_target(view, &entry));
+        Ok(Box::pin(self.has_replaced(&entry, new)).await?)
+    }
+
+    /// Makes another branch the target, and returns a note.
+    pub(super) async fn rename_target(
+        &self,
+        request: &AddRequest,
+        entry: &Entry,
+        new: &str,
+    ) -> Result<String, ApiError> {
+        let named = self.context.cluster.read_local(|view| naming_the_target(view, entry));
         let named = named.map_err(RepoError::from)?;
         let rename =
             |branch, tasks| RepoCommand::RenameTarget { repo: entry.id.clone(), branch, tasks };
         for tasks in named.chunks(RENAMED_TASKS_MAX) {
             self.propose_as(&request.by, rename(None, tasks.to_vec())).await?;
         }
-        self.propose_as(&request.by, rename(Some(new.clone()), Vec::new())).await?;
-        Ok(Some(format!(
-            "the repository and its tasks have moved from {} to {new}",
-            entry.target.branch
-        )))
+        self.propose_as(&request.by, rename(Some(new.to_owned()), Vec::new())).await?;
+        Ok(format!("the repository and its tasks have moved from {} to {new}", entry.target.branch))
     }
 
     /// Returns whether a branch exists, and the target branch is gone or names it in `.nexus.toml`.

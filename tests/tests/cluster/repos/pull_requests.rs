@@ -256,6 +256,8 @@ async fn renamed_repository_and_branch_keep_their_tasks_and_pull_requests() {
 
     shop.call(ADMIN, "PATCH branches/main", json!({"name": "trunk"})).await;
     shop.rename("store").await;
+    let refused = desk.try_nexus(&[&move_to[..], &["--name", "other"]].concat()).await;
+    assert_has(&refused.stderr, "already added as shop");
     assert_has(&desk.try_nexus(&move_to).await.success().stderr, "from main to trunk");
     let later = number(&team.land(&second).await);
     assert_eq!(shop.get(&format!("pulls/{later}")).await["base"]["ref"], "trunk");
@@ -285,7 +287,19 @@ async fn contributor_follows_the_parent_and_opens_a_draft_from_a_fork() {
     shop.call(ADMIN, "POST contents/later.txt", json!({"content": "bmV3cwo="})).await;
     desk.git(&["remote", "rename", "origin", "upstream"]).await;
     desk.git(&["remote", "add", "origin", &fork]).await;
+    let remotes = async || desk.try_git(&["config", "--get-regexp", "^nexus.(origin|fork)"]).await;
+    let refuse = async |land: &str| {
+        let before = remotes().await.stdout;
+        // A dev container is looked for after the forge's check.
+        let output =
+            desk.try_nexus(&["repo", "add", "shop", "--land", land, "--devcontainer"]).await;
+        assert!(!output.status.success(), "{output}");
+        assert_eq!(remotes().await.stdout, before);
+        before
+    };
+    assert_eq!(refuse("pr").await, "");
     desk.add_repository(&["--land", "pr"]).await;
+    assert_has(&refuse("merge").await, "nexus.origin upstream");
     let id = team.add_task("Add a cart", &format!("test -e later.txt && {ADD_LINE}"), &[]).await;
     let pull = number(&team.land(&id).await);
     assert_has(&team.agent.turns(&id)[0].prompt, template.0);

@@ -73,6 +73,31 @@ impl OwnerClone {
         self.git().run(&["config", "--local", ORIGIN, parent]).map(drop)
     }
 
+    /// Returns the remotes of the fork and of origin that the config names.
+    ///
+    /// # Errors
+    /// If the config cannot be read.
+    pub fn chosen_remotes(&self) -> Result<[Option<String>; 2], GitError> {
+        Ok([self.fork_name()?, self.chosen_origin()?])
+    }
+
+    /// Returns the config to a result of [`Self::chosen_remotes`].
+    ///
+    /// # Errors
+    /// If the config cannot be written.
+    pub fn restore_remotes(&self, earlier: [Option<String>; 2]) -> Result<(), GitError> {
+        if self.chosen_remotes()? == earlier {
+            return Ok(());
+        }
+        for (name, remote) in [FORK, ORIGIN].into_iter().zip(earlier) {
+            match remote {
+                Some(remote) => drop(self.git().run(&["config", "--local", name, &remote])?),
+                None => drop(self.git().line(&["config", "--local", "--unset", name])?),
+            }
+        }
+        Ok(())
+    }
+
     /// Undoes [`Self::use_fork`].
     ///
     /// # Errors
