@@ -183,9 +183,10 @@ impl FollowUps {
             // Without checkpoints, a person's edits look like those of an agent that has failed.
             None if work.repo().is_none() && work.stage != Stage::Review => return Ok(()),
             None if visits.had_shell() => {
-                let was_open = visits.has_shell();
+                let (opened_at, was_open) = (visits.shell_opened_at(), visits.has_shell());
                 if self.edits(task, &folder).await?.is_none() {
-                    if !was_open {
+                    // A short command may have come and gone during the comparison.
+                    if !was_open && visits.shell_opened_at() == opened_at {
                         visits.forget_shell();
                     }
                     return Ok(());

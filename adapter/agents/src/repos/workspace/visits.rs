@@ -5,6 +5,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 /// The prompts and the shells in one workspace.
 #[derive(Debug)]
@@ -105,6 +106,11 @@ impl Visits {
             // There may be none.
             fs::rename(&self.shell, &self.closed).ok();
         }
+    }
+
+    /// Returns the time at which the latest shell was opened.
+    pub fn shell_opened_at(&self) -> Option<SystemTime> {
+        self.shell.metadata().and_then(|it| it.modified()).ok()
     }
 
     /// Deletes the record of the prompt, and returns whether there was one.
