@@ -31,6 +31,7 @@ mod offer_task;
 mod offers;
 mod pauses;
 mod peer_questions;
+mod placeholders;
 mod plan_prompts;
 mod progress;
 mod prompt;
@@ -93,7 +94,7 @@ impl Worker {
         let assignments = Assignments::new(components);
         let settings = WorkerSettings::new(components);
         let checkpoints = Checkpoints::new(components, &assignments);
-        let folders = Folders::new(context, components.repos.folders.tasks.clone());
+        let folders = Folders::new(components);
         let follow_ups = FollowUps::new(components, &folders);
         let runner = TaskRunner::new(
             components,
@@ -111,7 +112,7 @@ impl Worker {
             cleanup: Cleanup::new(components, &settings, &folders, &checkpoints),
             pauses: Pauses::new(context, &settings),
             health: Health::new(components, &settings),
-            first_reviews: FirstReviews::new(components, router, &settings),
+            first_reviews: FirstReviews::new(components, router, &settings, &folders),
             settings,
             assignments,
             checkpoints,

@@ -58,7 +58,11 @@ impl Cleanup {
 
     /// Removes folders as their tasks finish or leave this machine.
     pub(crate) async fn run(&self) {
-        tokio::join!(Box::pin(self.remove_unneeded()), self.purges.run());
+        tokio::join!(
+            Box::pin(self.remove_unneeded()),
+            self.purges.run(),
+            self.folders.placeholders.run()
+        );
     }
 
     async fn remove_unneeded(&self) {
@@ -147,8 +151,7 @@ impl Cleanup {
             tracing::info!(task = id.0, "{} was removed. {note}", folder.display());
         }
         if let Some(parent) = folder.parent() {
-            // The parent folder stays if it contains other files.
-            std::fs::remove_dir(parent).ok();
+            self.folders.placeholders.release(parent);
         }
         Ok(())
     }

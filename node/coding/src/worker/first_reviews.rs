@@ -32,6 +32,8 @@ use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use super::assignments::{POLL_INTERVAL, RETRY_DELAY, wait_for_event};
+use super::folders::Folders;
+use super::placeholders::Placeholders;
 use super::settings::WorkerSettings;
 use crate::authors::Author;
 use crate::components::Components;
@@ -52,6 +54,7 @@ pub(super) const FOLDER_PREFIX: &str = "review-";
 pub(crate) struct FirstReviews {
     context: Context,
     runs: Runs,
+    placeholders: Arc<Placeholders>,
     repos: Arc<Repos>,
     router: Arc<Router>,
     settings: Arc<WorkerSettings>,
@@ -115,10 +118,12 @@ impl FirstReviews {
         components: &Components,
         router: &Arc<Router>,
         settings: &Arc<WorkerSettings>,
+        folders: &Folders,
     ) -> Self {
         Self {
             context: components.context.clone(),
             runs: components.runs.clone(),
+            placeholders: Arc::clone(&folders.placeholders),
             repos: Arc::clone(&components.repos),
             router: Arc::clone(router),
             settings: Arc::clone(settings),
@@ -300,13 +305,17 @@ impl FirstReviews {
 
     /// Deletes the checkouts whose names have a prefix. No agent could write there.
     async fn delete_folders(&self, prefix: String) {
-        let root = self.root();
+        let (root, placeholders) = (self.root(), Arc::clone(&self.placeholders));
         let delete = move || {
             for entry in fs::read_dir(root).into_iter().flatten().flatten() {
-                if entry.file_name().to_string_lossy().starts_with(&prefix)
-                    && let Err(error) = fs::remove_dir_all(entry.path())
-                {
-                    tracing::warn!(%error, "cannot delete {}", entry.path().display());
+                if !entry.file_name().to_string_lossy().starts_with(&prefix) {
+                    continue;
+                }
+                match fs::remove_dir_all(entry.path()) {
+                    Ok(()) => placeholders.release(&entry.path()),
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot delete {}", entry.path().display());
+                    }
                 }
             }
         };

@@ -11,17 +11,24 @@ use nexus_domain::tasks::{self, Task};
 use nexus_node_core::Context;
 use tokio::sync::OwnedMutexGuard;
 
+use super::placeholders::Placeholders;
+use crate::components::Components;
+
 /// The folders in which this machine's agents work on tasks.
 #[derive(Debug)]
 pub(crate) struct Folders {
     context: Context,
     root: PathBuf,
+    /// The removal of the folders directly below the root.
+    pub(crate) placeholders: Arc<Placeholders>,
     locks: Mutex<BTreeMap<TaskId, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 impl Folders {
-    pub(crate) fn new(context: &Context, root: PathBuf) -> Arc<Self> {
-        Arc::new(Self { context: context.clone(), root, locks: Mutex::default() })
+    pub(crate) fn new(components: &Components) -> Arc<Self> {
+        let (context, root) = (components.context.clone(), components.repos.folders.tasks.clone());
+        let placeholders = Placeholders::new(&components.runs, &root);
+        Arc::new(Self { context, root, placeholders, locks: Mutex::default() })
     }
 
     /// Waits until no earlier attempt and no removal uses a task's folder.

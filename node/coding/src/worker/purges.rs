@@ -123,17 +123,26 @@ impl Purges {
         let _folder = timeout(VACATE_TIMEOUT, vacate).await.map_err(|_elapsed| in_use())?;
         // A first reviewer deletes its own workspace when it stops.
         let review = format!("{}{}-", super::first_reviews::FOLDER_PREFIX, task.id);
-        if names_in(&self.repos.folders.tasks).iter().any(|name| name.starts_with(&review)) {
+        let root = &self.repos.folders.tasks;
+        let has_files = |name: &String| !names_in(&root.join(name)).is_empty();
+        if names_in(root).iter().any(|name| name.starts_with(&review) && has_files(name)) {
             return Err(in_use());
         }
         let aside = self.folders.aside(task);
         let mut names = names_in(aside.parent().unwrap_or(&aside));
         names.retain(|name| is_replaced_workspace(name, task.id, task.created_at));
         let mut folders: Vec<_> = names.iter().map(|name| aside.with_file_name(name)).collect();
-        folders.extend([parent, aside]);
+        let existing = Some(parent.clone()).filter(|it| it.exists());
+        folders.extend([aside, parent]);
+        let placeholders = Arc::clone(&self.folders.placeholders);
         let delete =
             |path: PathBuf| remove_folder(&path).map_err(|source| GitError::File { path, source });
-        blocking(&self.context.jobs, move || folders.into_iter().try_for_each(delete)).await
+        let delete_all = move || {
+            folders.into_iter().try_for_each(delete)?;
+            existing.inspect(|it| placeholders.release(it));
+            Ok(())
+        };
+        blocking(&self.context.jobs, delete_all).await
     }
 }
 

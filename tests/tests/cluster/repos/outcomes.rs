@@ -84,6 +84,26 @@ async fn changes_in_an_opened_workspace_are_checked_and_submitted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn folder_of_a_finished_task_stays_while_another_agent_runs() {
+    let team = Team::with_project(&[], &["--max-agents", "2"]).await;
+    let (desk, on_desk) = (&team.machines[0], ["--on", "desk"]);
+    let first = team.add_task("Add a cart", ADD_CART, &on_desk).await;
+    team.wait_for_stage(&first, "review").await;
+    let folder = desk.workspace(&first).unwrap().parent().unwrap().to_owned();
+    let script = "until test -e ~/done; do sleep 0.1; done; touch tax.txt";
+    let second = team.add_task("Add tax", script, &on_desk).await;
+    team.agent.wait_for_turn(&second, 1).await;
+    team.land(&first).await;
+    let entries = || std::fs::read_dir(&folder).map(Iterator::count).ok();
+    for expected in [Some(0), None] {
+        let is_reached =
+            async || (entries() == expected).then_some(()).ok_or(format!("{:?}", entries()));
+        wait::until("the next state of the folder", TIMEOUT, is_reached).await;
+        write_file(&desk.home().join("done"), "");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn refused_approval_names_the_open_shell_and_its_person() {
     let team = Team::with_project(&[], &[]).await;
     let id = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;
