@@ -108,10 +108,13 @@ async fn measure_disk_after_20_poetry_tasks() {
     // The nodes have their own PATH.
     let path = std::env::var_os("PATH").unwrap();
     let poetry = std::env::split_paths(&path).map(|it| it.join("poetry")).find(|it| it.exists());
-    let poetry = poetry.expect("poetry is in the PATH").display().to_string();
+    let poetry = poetry.expect("poetry is in the PATH").canonicalize().unwrap();
+    let installation = poetry.ancestors().nth(2).unwrap().display().to_string();
+    let poetry = poetry.display();
     let [setup, check] =
         ["install", "run python -c 'import six'"].map(|it| format!("{poetry} {it}"));
-    desk.add_repository(&["--agent", "claude", "--setup", &setup, "--check", &check]).await;
+    let options = ["--agent", "claude", "--allow-path", &installation];
+    desk.add_repository(&[&options[..], &["--setup", &setup, "--check", &check]].concat()).await;
     for _ in 0..20 {
         let id = real.team.add_plain_task("Write", &[]).await;
         real.team.land(&id).await;
