@@ -1,7 +1,7 @@
 //! The handle that the rest of nexus uses: open, propose, read, watch, status, shut down.
 //!
 //! `readiness` reports whether a leader has a quorum, and `lag` the slowest member's progress.
-//! `leaving` has the steps before a sleep.
+//! `leaving` has the steps before a sleep, and `trips` those before a journey.
 
 mod former_state;
 pub(crate) mod invites;
@@ -9,6 +9,7 @@ pub(crate) mod lag;
 mod leaving;
 mod readiness;
 mod streams;
+mod trips;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

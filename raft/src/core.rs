@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use nexus_domain::NodeId;
+use nexus_domain::cluster::{self, Trip};
 use nexus_rt::{Clock, Jobs, lock};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
@@ -224,6 +225,11 @@ impl Core {
     /// Returns whether this node leads, as far as it knows.
     pub(crate) fn leads(&self) -> bool {
         self.leader() == Some(self.node)
+    }
+
+    /// Returns the stage of this node's trip, if it is on one.
+    pub(crate) fn own_trip(&self) -> Option<Trip> {
+        self.state.view(|view| cluster::member(view, self.node)).ok()??.trip
     }
 
     /// Returns the applied index.

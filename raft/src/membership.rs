@@ -11,3 +11,4 @@ mod nodes;
 pub mod plan;
 pub(crate) mod runner;
 pub(crate) mod signers;
+mod trips;

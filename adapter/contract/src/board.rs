@@ -305,7 +305,7 @@ pub struct BoardInput {
     /// For edit: the description.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MESSAGE_CHARS_MAX), transform = brief)]
-    #[schemars(transform = listed_as("For edit."))]
+    #[schemars(transform = no_description)]
     pub details: Option<String>,
     /// For edit: all acceptance criteria.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -337,6 +337,11 @@ pub struct BoardInput {
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief, transform = no_description)]
     pub machine: Option<String>,
+    /// For edit: the labels that its machines must have; [] clears them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = limits::LABELS_MAX), inner(length(max = limits::LABEL_CHARS_MAX)))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub needs: Option<Vec<String>>,
     /// For edit: a name from `nexus profile list`, which decides the agent; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]

@@ -152,6 +152,10 @@ pub const OUTPUT_CHARS_MAX: u32 = 8_000;
 pub const DIFF_BYTES_MAX: u32 = 65_536;
 /// Criteria of a task.
 pub const CRITERIA_MAX: u32 = 20;
+/// Labels that a task needs.
+pub const LABELS_MAX: u32 = 16;
+/// Characters of a label.
+pub const LABEL_CHARS_MAX: u32 = 32;
 /// Dependencies of a task.
 pub const DEPENDENCIES_MAX: u32 = 16;
 /// Subtasks of one plan.

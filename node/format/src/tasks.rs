@@ -187,11 +187,11 @@ pub fn overlap_files(overlap: &Overlap) -> String {
     }
 }
 
-/// Describes the profile, agent, model and machine that a task requires.
-pub fn placement_text(Placement { agent, model, machine, profile }: &Placement) -> String {
+/// Describes the profile, agent, model, machine and labels that a task requires.
+pub fn placement_text(Placement { agent, model, machine, profile, needs }: &Placement) -> String {
     let parts = [("profile", profile), ("agent", agent), ("model", model), ("machine", machine)];
     let given = parts.iter().filter_map(|(what, name)| Some(format!("{what} {}", name.as_ref()?)));
-    given.collect::<Vec<_>>().join(", ")
+    given.chain(needs.iter().map(|label| format!("label {label}"))).collect::<Vec<_>>().join(", ")
 }
 
 /// Adds the machine that sent a step to its actor's name, because any machine can use any name.

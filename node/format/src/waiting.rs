@@ -94,6 +94,11 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
             alternatives(suggestion.as_deref(), known),
             agent_command(id, profile.as_deref(), suggestion.as_deref())
         ),
+        WorkerWait::UnknownLabel { needs } => format!(
+            "No worker for it has the labels that it needs: {}. `nexus task machines` shows the \
+             labels, and `nexus task labels LABEL` sets those of a worker.",
+            needs.join(", ")
+        ),
         WorkerWait::NoWorker { project, machine } => {
             no_worker(project.as_deref(), machine.as_deref())
         }

@@ -11,6 +11,7 @@ mod rebuild;
 mod removal;
 mod signers;
 mod temporary;
+mod trips;
 mod voters;
 
 use alloc::format;
@@ -35,6 +36,8 @@ pub(crate) use crate::cluster::removal::continue_removal;
 pub(crate) use crate::cluster::removal::removed_node;
 pub use crate::cluster::signers::{FormerAuthority, Signers, signers};
 pub use crate::cluster::temporary::{Temporary, expired_members};
+pub(crate) use crate::cluster::trips::on_absence;
+pub use crate::cluster::trips::{Trip, traveller};
 pub(crate) use crate::cluster::voters::Voters;
 pub use crate::cluster::voters::voters;
 use crate::command::{ClusterCommand, Role, Timing};
@@ -134,6 +137,9 @@ pub struct Member {
     /// True if it was admitted from state version 20 on, and so claims no other machine's owner.
     #[n(15)]
     pub needs_new_owner: Option<bool>,
+    /// Set while it keeps the only vote for a trip. State version 23.
+    #[n(16)]
+    pub trip: Option<Trip>,
 }
 
 /// Returns information about the cluster as a whole; `None` before it is founded.
@@ -227,6 +233,7 @@ pub(crate) fn run(
         }
         ClusterCommand::ClaimOwner { person } => owners::claim(context, person),
         ClusterCommand::SetOwner { node, person } => owners::set(context, *node, person),
+        ClusterCommand::SetAway { is_away } => trips::set_away(context, *is_away),
         ClusterCommand::SetTiming { timing } => set_timing(context, *timing),
         ClusterCommand::Appoint { node } => signers::appoint(context, *node),
         ClusterCommand::HoldKey { generation } => signers::record_key(context, *generation),
@@ -270,6 +277,7 @@ impl Machine<'_> {
             temporary: None,
             owner: None,
             needs_new_owner: None,
+            trip: None,
         }
     }
 }

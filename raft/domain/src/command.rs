@@ -31,6 +31,7 @@ mod subtask;
 mod system;
 pub mod tasks;
 pub mod tokens;
+pub mod workers;
 
 use alloc::borrow::Cow;
 

@@ -34,7 +34,7 @@
 //!    [`questions`] records who waits for whose answer.
 //!    [`visits`] counts the work since each person last looked at their Inbox.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
-//!    bounds, and what must always hold; `names` and `texts`: formats that families share;
+//!    bounds, and what must always hold; `names`, [`labels`] and `texts`: shared formats;
 //!    `wording`: the texts of notifications and history entries; [`problem`]: texts whose cause
 //!    code has to recognize.
 //!
@@ -102,6 +102,7 @@ pub mod events;
 #[cfg(feature = "testing")]
 pub mod invariants;
 mod keys;
+pub mod labels;
 pub mod limits;
 pub mod mail;
 pub mod meetings;
@@ -147,9 +148,9 @@ pub use compat::Rule;
 pub use compat::versions::{
     FIRST_VERSION, SUPPORTED, VERSION_AGENTS, VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES,
     VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS, VERSION_HISTORY, VERSION_INVITATIONS,
-    VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS,
-    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS,
-    VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
+    VERSION_LABELS, VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES,
+    VERSION_OWNERS, VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES,
+    VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
 };
 pub use entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 pub use event::Event;

@@ -29,6 +29,7 @@ use crate::command::RepoCommand;
 use crate::command::landing::Batch;
 pub use crate::command::repos::{Container, NetworkAccess};
 use crate::command::repos::{LandMode, RepoSettings, Stored, WorkerProblem};
+use crate::command::workers::ProjectFacts;
 use crate::consent::{self, Backlog, Mover, ProposedSettings, SharedSettings};
 use crate::context::{CommandError, Context};
 use crate::event::Event;
@@ -91,9 +92,18 @@ pub struct Repository {
     /// The addresses of its one origin. State version 20.
     #[n(10)]
     pub origin: Option<Vec<String>>,
+    /// The facts of its project file, unless they are the default. State version 23.
+    #[n(11)]
+    pub project: Option<ProjectFacts>,
 }
 
 impl Repository {
+    /// Returns the labels that its workers must have.
+    #[must_use]
+    pub fn needed_labels(&self) -> &[String] {
+        self.project.as_ref().map_or(&[], |facts| &facts.needs)
+    }
+
     /// Returns a machine's entry among the holders.
     #[must_use]
     pub fn holder(&self, node: NodeId) -> Option<&Holder> {
@@ -366,6 +376,9 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
             tasks::revert(context, task, &base, &result, change)
         }
         RepoCommand::Purge { task } => tasks::purge(context, task),
+        RepoCommand::ReportProject { repo, head, facts } => {
+            holders::report_project(context, &repo, &head, &facts)
+        }
         RepoCommand::KeepCopy { repo } => holders::keep_copy(context, &repo),
         RepoCommand::ReportOrigin { repo, address } => origin::report(context, &repo, address),
         RepoCommand::ChooseOrigin { repo, address, is_alias } => {

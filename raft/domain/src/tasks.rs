@@ -61,6 +61,7 @@ pub use model::{
 };
 pub(crate) use model::{History, TaskTotals};
 pub use queries::briefs::{brief, comments_for_owner, comments_for_prompt, plan_notes};
+pub use queries::fitness::has_labels;
 #[cfg(feature = "testing")]
 pub(crate) use queries::indexes::{index_keys, timer};
 pub use queries::lists::{
@@ -78,7 +79,7 @@ pub use queries::occurrences::overlapping_task;
 pub use queries::open_agents::{WORKTREES, is_in_project};
 #[cfg(feature = "testing")]
 pub(crate) use queries::plan_steps::next_plan_step;
-pub use queries::reviewers::{checker, first_review_machine};
+pub use queries::reviewers::{checker, first_review_machine, preview_machines};
 pub(crate) use queries::routing::Routing;
 pub use queries::schedule_lists::{
     blocked_schedules, failed_schedules, is_stalled, next_schedule, schedules, stalled_schedules,

@@ -46,6 +46,13 @@ impl Core {
             return "the cluster has not reached this node since it joined: check the network"
                 .to_owned();
         }
+        if let Some(away) = members.iter().find(|it| it.trip.is_some() && voters == [it.id]) {
+            return format!(
+                "{} has taken the vote along with `nexus away`: wait for its return, or connect \
+                 the machines with a VPN",
+                away.name
+            );
+        }
         if let ([_], [decides]) = (voters.as_slice(), others.as_slice()) {
             return format!("{decides} is not reachable: wake it or check the network");
         }

@@ -60,9 +60,9 @@ impl Core {
         up.min_by_key(|id| self.lag(*id).unwrap_or(u64::MAX))
     }
 
-    /// Hands over leadership and the sole vote, if this node has them.
+    /// Hands over leadership and the sole vote, if this node has them and is on no trip.
     pub(crate) async fn step_down(&self, timeout: Duration) {
-        if self.leads() && self.voters() == [self.node] {
+        if self.leads() && self.voters() == [self.node] && self.own_trip().is_none() {
             self.transfer_sole_vote(timeout).await;
         }
         // A transfer cannot be withdrawn, and is useless while every quorum needs this node.

@@ -5,7 +5,7 @@
 //! two more are ready; never an even number for longer than a change takes. Machines on hosts of
 //! their own are preferred. A member that has announced a sleep loses its vote until it is back, so
 //! that another machine can sleep too, unless the settings forbid leaving a single voter.
-//! Stationary machines are preferred over laptops.
+//! Stationary machines are preferred over laptops, unless one takes the only vote on a trip.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +28,8 @@ pub struct View {
     pub members: Vec<Member>,
     /// True if sleeping machines keep their votes instead of leaving a single voter.
     pub keeps_votes: bool,
+    /// The member that has asked for the only vote, because it is about to leave.
+    pub traveller: Option<NodeId>,
 }
 
 /// A member as the planner sees it.
@@ -98,7 +100,13 @@ pub fn plan(view: &View) -> Option<Step> {
     if target != *voters {
         return Some(Step::SetVoters(target));
     }
-    replace_portable(view, voters)
+    match view.traveller.filter(|_| voters.len() == 1) {
+        Some(traveller) if voters.contains(&traveller) => None,
+        Some(traveller) => find(view, traveller)
+            .filter(|member| member.caught_up && !member.asleep)
+            .map(|member| Step::SetVoters([member.id].into())),
+        None => replace_portable(view, voters),
+    }
 }
 
 /// Replaces a portable voter with a stationary machine, if both are available.

@@ -64,6 +64,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         let has_just_resumed = resumed_at.is_some_and(|at| at.elapsed() < RECONNECT_GRACE);
         core.record_member_states(has_just_resumed).await;
         core.remove_expired_members().await;
+        core.end_trip_on_return().await;
         if core.take_next_step().await.is_err() {
             tokio::time::sleep(RETRY_DELAY).await;
         }
@@ -208,6 +209,7 @@ impl Core {
         let metrics = self.raft().server_metrics();
         let membership = metrics.borrow_watched().membership_config.clone();
         let liveness = lock(&self.liveness).clone();
+        let traveller = rows.iter().find(|row| row.trip.is_some()).map(|row| row.id);
         let members = rows
             .into_iter()
             .map(|row| {
@@ -231,6 +233,7 @@ impl Core {
             learners: membership.membership().non_write_voter_ids().collect(),
             members,
             keeps_votes: self.keeps_votes,
+            traveller,
         })
     }
 

@@ -37,6 +37,7 @@ enum Say {
     /// [portable]`: what the state records.
     Member(Member),
     /// `plan`: one step, not taken.
+    Traveller(NodeId),
     Plan,
     /// `settle`: steps, taken until none is due.
     Settle,
@@ -91,6 +92,7 @@ impl TryFrom<&Command> for Say {
                 }
                 Self::Member(member)
             }
+            "traveller" => Self::Traveller(args.next_pos().ok_or("id is missing")?.parse()?),
             "plan" => Self::Plan,
             "settle" => Self::Settle,
             other => return Err(format!("no such command: {other}").into()),
@@ -105,6 +107,7 @@ impl Runner for Scene {
 
     fn run(&mut self, say: &Say, _context: &Context) -> Result<String, Box<dyn Error>> {
         match say {
+            Say::Traveller(id) => self.view.traveller = Some(*id),
             Say::Cluster { leader, voters, learners, keeps_votes } => {
                 self.view.keeps_votes = *keeps_votes;
                 self.view.leader = *leader;

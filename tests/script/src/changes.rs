@@ -10,6 +10,7 @@ use nexus_domain::command::landing::{
     Batch, Candidate, Change, ChangePlan, Follow, PullRequestNews, Verdict,
 };
 use nexus_domain::command::repos::{Report, Stored};
+use nexus_domain::command::workers::ProjectFacts;
 use nexus_domain::repos::{self, Target};
 use nexus_domain::{CommitId, MemoryStore, NodeId, TaskId, tasks};
 
@@ -92,6 +93,14 @@ pub(super) fn command(
             repo: repo(args),
             branch: args.next_pos().map(text),
             tasks: Vec::from_iter(key(args, "task")?.map(TaskId)),
+        },
+        "report-project" => RepoCommand::ReportProject {
+            repo: repo(args),
+            head: commit(args.next_pos().unwrap_or_default()),
+            facts: ProjectFacts {
+                needs: Vec::from_iter(args.take_key("labels").map(text)),
+                has_preview: false,
+            },
         },
         "keep-copy" => RepoCommand::KeepCopy { repo: repo(args) },
         _ => return Ok(None),

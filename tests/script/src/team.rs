@@ -9,6 +9,7 @@ use nexus_domain::command::board::{
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::schedules::{Repeat, ScheduleAction};
+use nexus_domain::command::workers::{Hardware, Power};
 use nexus_domain::command::{
     BoardCommand, Command, DecisionCommand, PrincipleCommand, ReminderCommand, RoomCommand,
 };
@@ -172,6 +173,15 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
         }),
         "edit" | "comment" => edit_or_comment(name, args)?,
         "day-limit" => BoardCommand::SetTokenLimit(key(args, "tokens")?),
+        "labels" => BoardCommand::SetLabels(list(args, "labels", "")),
+        "hardware" => BoardCommand::DescribeWorker(Hardware {
+            labels: list(args, "labels", ""),
+            power: match words(args).as_str() {
+                "battery" => Power::Battery,
+                "mains" => Power::Mains,
+                _ => Power::Stationary,
+            },
+        }),
         "rest" => BoardCommand::SetOverBudget(words(args) == "on"),
         _ => {
             let Some(what) = step(name, args)? else { return Ok(None) };
@@ -259,7 +269,9 @@ fn needs(args: &mut ArgumentConsumer<'_>) -> Result<Vec<TaskId>> {
 fn placement(args: &mut ArgumentConsumer<'_>) -> Option<Placement> {
     let [agent, model, machine, profile] =
         ["agent", "model", "on", "profile"].map(|name| args.take_key(name).map(text));
-    Some(Placement { agent, model, machine, profile }).filter(|placement| !placement.is_empty())
+    let needs = args.take_key("labels").map(|all| all.split(',').map(text).collect());
+    Some(Placement { agent, model, machine, profile, needs })
+        .filter(|placement| !placement.is_empty())
 }
 
 pub(super) fn evidence(args: &mut ArgumentConsumer<'_>) -> Evidence {

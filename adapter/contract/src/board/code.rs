@@ -25,6 +25,9 @@ pub struct Placement {
     /// The profile, which decides the agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<String>,
+    /// The labels that its machines must have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub needs: Vec<String>,
 }
 
 /// A task's work in a git repository. Commits are full hexadecimal ids.

@@ -55,7 +55,11 @@ impl Wait {
         let Self::Worker(cause) = self else { return false };
         matches!(
             cause,
-            NoProject { .. } | UnknownProject { .. } | UnknownMachine { .. } | UnknownAgent { .. }
+            NoProject { .. }
+                | UnknownProject { .. }
+                | UnknownMachine { .. }
+                | UnknownAgent { .. }
+                | WorkerWait::UnknownLabel { .. }
         ) || (is_confirmed && matches!(cause, NoWorker { .. }))
     }
 }
@@ -78,6 +82,8 @@ pub enum WorkerWait {
         known: Vec<String>,
         profile: Option<String>,
     },
+    /// No worker has all of these labels, which the task or its repository needs.
+    UnknownLabel { needs: Vec<String> },
     /// No machine, or not the one that the task names, starts agents for the project.
     NoWorker { project: Option<String>, machine: Option<String> },
     /// No worker has the project, so the next free open agent gets the task.

@@ -150,7 +150,7 @@ pub struct Manifest {
     /// Project ids to versions.
     #[schemars(with = "Option<BTreeMap<String, Version>>")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = brief)]
+    #[schemars(transform = brief, transform = no_description)]
     pub api_dependencies: Option<BTreeMap<String, String>>,
     /// The gateways that it works with.
     #[schemars(transform = no_description, with = "Option<ManifestText>")]
@@ -159,7 +159,7 @@ pub struct Manifest {
     /// Features to versions.
     #[serde(rename = "api_versions", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<BTreeMap<String, Version>>")]
-    #[schemars(transform = brief)]
+    #[schemars(transform = brief, transform = no_description)]
     pub api_versions: Option<BTreeMap<String, String>>,
     /// The tier of users who may use it.
     #[schemars(transform = no_description)]

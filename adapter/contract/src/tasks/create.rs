@@ -80,6 +80,11 @@ pub struct CreateTaskInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub machine: Option<String>,
+    /// The labels that its machines must have, such as `gpu`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = limits::LABELS_MAX), inner(length(max = limits::LABEL_CHARS_MAX)))]
+    #[schemars(transform = brief, transform = no_description)]
+    pub needs: Vec<String>,
     /// A name from `nexus profile list`, which decides the agent, its instructions and its image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::ID_CHARS_MAX))]
@@ -160,6 +165,7 @@ impl CreateTaskInput {
         let placement = [&self.agent, &self.model, &self.machine, &self.profile];
         named.iter().chain(&placement).any(|name| name.is_some())
             || !self.depends_on.is_empty()
+            || !self.needs.is_empty()
             || self.risk.is_some()
             || self.stack == Some(true)
             || self.max_tokens.is_some()

@@ -157,14 +157,14 @@ fn team() -> Vec<(&'static str, Value)> {
         "lease": "10m", "max_tokens": 5_000, "agent": "codex", "model": "o4", "machine": "desk",
         "profile": "critic", "branch": "release/1", "stack": true,
         "issue": "https://forge.example/team/app/issues/7", "start": true, "priority": "high",
-        "key": "lid-7",
+        "key": "lid-7", "needs": ["gpu"],
     });
     let board = json!({
         "action": "hand_in", "taskId": "7", "epoch": 2, "text": "It\nshuts.", "files": ["lid.rs"],
         "diff": "-a\n+b", "output": "3 passed", "owner": "anna", "depends_on": ["6"], "at": "2h",
         "max_tokens": 5_000, "title": "Fix the lid", "details": "It\ncreaks.", "lease": "10m",
         "criteria": ["it shuts"], "file": "lid.rs", "line": 12, "project": "app",
-        "agent": "codex", "model": "o4", "machine": "desk", "profile": "critic",
+        "agent": "codex", "model": "o4", "machine": "desk", "profile": "critic", "needs": ["gpu"],
         "priority": "high", "every": "1h", "time_zone": "UTC", "scheduled": true,
     });
     let decide = json!({

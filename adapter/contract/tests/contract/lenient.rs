@@ -118,8 +118,9 @@ fn ambiguous_values_are_refused() {
 #[test]
 fn unknown_fields_are_reported() {
     let takes = "It takes agent, approver, branch, criteria, depends_on, every, issue, key, \
-                 lease, machine, max_tokens, metadata, model, owner, plan, priority, profile, \
-                 project, risk, source_meeting_id, stack, start, text, time_zone, title, ttl.";
+                 lease, machine, max_tokens, metadata, model, needs, owner, plan, priority, \
+                 profile, project, risk, source_meeting_id, stack, start, text, time_zone, \
+                 title, ttl.";
     assert_eq!(
         note::<CreateTask>(json!({"subject": "x", "metdata": {}})).unwrap(),
         format!(

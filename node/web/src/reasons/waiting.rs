@@ -79,6 +79,11 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
             alternatives(suggestion.as_deref(), known),
             agent_command(id, profile.as_deref(), suggestion.as_deref())
         ),
+        WorkerWait::UnknownLabel { needs } => format!(
+            "没有工作机具备所需的标签：{}。`nexus task machines` 可列出标签，\
+             `nexus task labels LABEL` 可设置工作机的标签。",
+            needs.join("、")
+        ),
         WorkerWait::NoWorker { project, machine } => {
             no_worker(project.as_deref(), machine.as_deref())
         }

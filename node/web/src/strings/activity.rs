@@ -68,6 +68,8 @@ catalogue! {
     machine_offline(name) = "{name} went offline", "{name} 已离线";
     machine_online(name) = "{name} is back online", "{name} 已重新上线";
     machine_promoted(name) = "{name} began to count towards the majority", "{name} 开始计入多数";
+    machine_away(name) = "{name} asked to take the vote on a trip", "{name} 请求带着投票权外出";
+    machine_back(name) = "The trip of {name} ended", "{name} 的外出已结束";
     machine_removed(name) = "{name} was removed from the cluster", "{name} 已从集群中移除";
     machine_admits(name) = "{name} can admit other machines", "{name} 可以接纳其他机器";
     machine_asleep(name) = "{name} went to sleep or was stopped", "{name} 已休眠或停止";

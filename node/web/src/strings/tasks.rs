@@ -209,6 +209,7 @@ catalogue! {
     machine = "Machine", "机器";
     agent = "Agent", "智能体";
     model = "Model", "模型";
+    needed_labels = "Needs", "所需标签";
     profile = "Profile", "配置档";
     container = "Container", "容器";
     room = "Room", "房间";

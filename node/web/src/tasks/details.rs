@@ -329,12 +329,14 @@ fn container(state: &dyn Read, work: &Work) -> Result<Option<String>, Fault> {
 /// Renders the project, and the machine, agent and model.
 fn place(work: &Work) -> Markup {
     let required = work.placement.clone().unwrap_or_default();
+    let needs = Some(required.needs.join(", ")).filter(|labels| !labels.is_empty());
     let named = [
         (strings::target_branch(), work.branch.as_ref()),
         (strings::machine(), work.started_on.as_ref().or(required.machine.as_ref())),
         (strings::profile(), required.profile.as_ref()),
         (strings::agent(), required.agent.as_ref()),
         (strings::model(), required.model.as_ref()),
+        (strings::needed_labels(), needs.as_ref()),
     ];
     html! {
         @if let Some(project) = &work.project {

@@ -53,6 +53,9 @@ pub(super) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Rep
         events::record(context, action, Some(name), Some(detail))?;
         context.events.push(Event::Members { node: *node });
     }
+    if wanted.len() > 1 {
+        super::trips::end_all(context)?;
+    }
     tables::VOTERS.put(context.state, (), &Voters { voters: wanted.into() })?;
     Ok(Reply::Done)
 }

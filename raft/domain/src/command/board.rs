@@ -11,6 +11,7 @@ use super::landing::ChangePlan;
 use super::schedules::{Repeat, ScheduleAction};
 pub use super::subtask::Subtask;
 use super::tasks::Metadata;
+use super::workers::Hardware;
 use crate::{CommitId, Epoch, RepoId, TaskId};
 
 /// A new task for the board.
@@ -110,6 +111,9 @@ pub struct Placement {
     /// The profile, which decides the agent. State version 11.
     #[n(3)]
     pub profile: Option<String>,
+    /// The labels that the machine must have. State version 23.
+    #[n(4)]
+    pub needs: Option<Vec<String>>,
 }
 
 impl Placement {
@@ -445,6 +449,12 @@ pub enum BoardCommand {
         #[n(1)]
         what: ScheduleAction,
     },
+    /// Replaces the labels that the owner has given the calling person's node. State version 23.
+    #[n(11)]
+    SetLabels(#[n(0)] Vec<String>),
+    /// Reports a worker's hardware; from the node itself. State version 23.
+    #[n(12)]
+    DescribeWorker(#[n(0)] Hardware),
 }
 
 impl BoardCommand {
@@ -456,10 +466,13 @@ impl BoardCommand {
             | Self::Offer(_)
             | Self::ConfirmPlan { .. }
             | Self::SetTokenLimit(_)
+            | Self::SetLabels(_)
             | Self::Edit { .. }
             | Self::Start { .. }
             | Self::Comment { .. } => Origin::Caller,
-            Self::Observe { .. } | Self::SetOverBudget(_) => Origin::Member,
+            Self::Observe { .. } | Self::SetOverBudget(_) | Self::DescribeWorker(_) => {
+                Origin::Member
+            }
             Self::Schedule { what, .. } => what.origin(),
         }
     }
@@ -478,6 +491,8 @@ impl BoardCommand {
             Self::Schedule { .. } => "board_schedule",
             Self::ConfirmPlan { .. } => "board_confirm_plan",
             Self::Comment { .. } => "board_comment",
+            Self::SetLabels(_) => "board_labels",
+            Self::DescribeWorker(_) => "board_describe_worker",
         }
     }
 }

@@ -228,6 +228,14 @@ pub enum ClusterCommand {
         #[n(0)]
         node: NodeId,
     },
+    /// Begins or ends a trip of the proposing machine, on which it keeps the only vote. State
+    /// version 23.
+    #[n(17)]
+    SetAway {
+        /// True if the trip begins.
+        #[n(0)]
+        is_away: bool,
+    },
 }
 
 impl ClusterCommand {
@@ -242,6 +250,7 @@ impl ClusterCommand {
             | Self::RemoveLost { .. }
             | Self::ClaimOwner { .. }
             | Self::SetOwner { .. }
+            | Self::SetAway { .. }
             | Self::SetTiming { .. }
             | Self::HoldKey { .. }
             | Self::ReplaceAuthority { .. } => Origin::Member,
@@ -274,6 +283,7 @@ impl ClusterCommand {
             Self::ClaimOwner { .. } => "claim_owner",
             Self::SetOwner { .. } => "set_owner",
             Self::RemoveLost { .. } => "remove_lost",
+            Self::SetAway { .. } => "set_away",
         }
     }
 }

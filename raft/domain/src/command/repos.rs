@@ -566,4 +566,17 @@ pub enum RepoCommand {
         #[n(2)]
         tasks: Vec<TaskId>,
     },
+    /// Reports the project file of the repository's own target branch. State version 23.
+    #[n(22)]
+    ReportProject {
+        /// The repository's id.
+        #[n(0)]
+        repo: RepoId,
+        /// The commit that was read. The report is refused unless this is the head.
+        #[n(1)]
+        head: CommitId,
+        /// The file's contents.
+        #[n(2)]
+        facts: super::workers::ProjectFacts,
+    },
 }

@@ -2,9 +2,9 @@
 
 use super::versions::{
     FIRST_VERSION, VERSION_AGENTS, VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS,
-    VERSION_HISTORY, VERSION_INVITATIONS, VERSION_NOTIFICATIONS, VERSION_OUTCOMES, VERSION_OWNERS,
-    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS,
-    VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
+    VERSION_HISTORY, VERSION_INVITATIONS, VERSION_LABELS, VERSION_NOTIFICATIONS, VERSION_OUTCOMES,
+    VERSION_OWNERS, VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES,
+    VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
 };
 use crate::command::agents::Grantee;
 use crate::command::board::{Observation, Placement};
@@ -22,6 +22,8 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Board(command) if command.needs_labels_version() => VERSION_LABELS,
+            Self::Repo(RepoCommand::ReportProject { .. }) => VERSION_LABELS,
             Self::Repo(command) if command.needs_reviews_version() => VERSION_REVIEWS,
             _ if self.needs_questions_version() => VERSION_QUESTIONS,
             _ if self.needs_owners_version() => VERSION_OWNERS,
@@ -147,6 +149,15 @@ impl AgentCommand {
 }
 
 impl BoardCommand {
+    /// Returns whether the command needs state version 23.
+    fn needs_labels_version(&self) -> bool {
+        let has_needs = |placement: &Placement| placement.needs.is_some();
+        matches!(self, Self::SetLabels(_) | Self::DescribeWorker(_))
+            || matches!(self, Self::Create(plan) if plan.placement.iter().any(has_needs))
+            || matches!(self, Self::Edit { edit, .. } | Self::Start { edit, .. }
+                if edit.placement.iter().any(has_needs))
+    }
+
     /// Returns whether the command sets or clears a task's profile, which needs state version 11.
     fn names_profile(&self) -> bool {
         let has_profile = |placement: &Placement| placement.profile.is_some();
@@ -180,6 +191,8 @@ impl BoardCommand {
             | Self::ConfirmPlan { .. }
             | Self::Start { .. }
             | Self::SetTokenLimit(_)
+            | Self::SetLabels(_)
+            | Self::DescribeWorker(_)
             | Self::SetOverBudget(_) => false,
         }
     }
@@ -189,6 +202,7 @@ impl ClusterCommand {
     /// Returns the state version that this command needs.
     fn needs(&self) -> u32 {
         match self {
+            Self::SetAway { .. } => VERSION_LABELS,
             Self::ClaimOwner { .. } | Self::SetOwner { .. } | Self::RemoveLost { .. } => {
                 VERSION_OWNERS
             }
@@ -317,6 +331,7 @@ impl RepoCommand {
             | Self::ReportOrigin { .. }
             | Self::ChooseOrigin { .. }
             | Self::RenameTarget { .. }
+            | Self::ReportProject { .. }
             | Self::KeepCopy { .. } => true,
             Self::Remove { .. }
             | Self::Attach { .. }

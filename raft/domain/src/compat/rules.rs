@@ -2,10 +2,10 @@
 
 use super::versions::{
     VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT,
-    VERSION_CONTAINERS, VERSION_HISTORY, VERSION_INVITATIONS, VERSION_NOTIFICATIONS,
-    VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PLANS, VERSION_QUESTIONS,
-    VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS,
-    VERSION_TEMPORARY_GRANTS,
+    VERSION_CONTAINERS, VERSION_HISTORY, VERSION_INVITATIONS, VERSION_LABELS,
+    VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS,
+    VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS,
+    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
 };
 use crate::store::{Fault, Read};
 use crate::system;
@@ -148,6 +148,8 @@ pub enum Rule {
     PullRequestsAreAnswered,
     /// A task counts as finished work only once its pull request is merged.
     OpenPullRequestsAreUnfinished,
+    /// Workers report their labels and their power, and repositories what their project file needs.
+    WorkersHaveLabels,
 }
 
 impl Rule {
@@ -218,6 +220,7 @@ impl Rule {
             | Self::EndorsersHearPeople
             | Self::MembersNeedNoProfile => VERSION_QUESTIONS,
             Self::PullRequestsAreAnswered | Self::OpenPullRequestsAreUnfinished => VERSION_REVIEWS,
+            Self::WorkersHaveLabels => VERSION_LABELS,
         }
     }
 

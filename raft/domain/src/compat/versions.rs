@@ -86,5 +86,8 @@ pub const VERSION_QUESTIONS: u32 = 21;
 /// be renamed.
 pub const VERSION_REVIEWS: u32 = 22;
 
+/// The state version in which workers have labels, and a machine can take the vote along.
+pub const VERSION_LABELS: u32 = 23;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_REVIEWS;
+pub const SUPPORTED: u32 = VERSION_LABELS;

@@ -189,6 +189,9 @@ fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), Fault> {
         NodeState::Down => turns::begin_node_down(context, node)?,
         NodeState::Asleep => {}
     }
+    if now != NodeState::Up {
+        cluster::on_absence(context, node)?;
+    }
     context.events.push(Event::Members { node });
     tasks::schedule_failover(context)
 }

@@ -154,8 +154,8 @@ fn assignments(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         }
     }
     for (node, config) in tasks::worker_configs(state)? {
-        let has_cause =
-            config.tokens_a_day.is_some() || !(config.is_over_budget || config.offers.is_empty());
+        let is_empty = config.offers.is_empty() && config.added_labels.is_none();
+        let has_cause = config.tokens_a_day.is_some() || !(config.is_over_budget || is_empty);
         let is_bounded = config.offers.len() <= team::OFFERS_MAX;
         if !has_cause || !is_bounded || !tables::MEMBERS.has(state, node)? {
             found.push(format!("node {node}: should not have {config:?}"));

@@ -108,3 +108,9 @@ pub(crate) const SCHEDULE_FAILURES_MAX: usize = 3;
 pub(crate) const PAUSE_CHANGES_MAX: usize = 10;
 /// The maximum length of a schedule's expression, and of its time zone.
 pub const EXPRESSION_CHARS_MAX: usize = 200;
+
+/// The labels that an owner gives a worker, or that a task or a repository needs.
+pub const LABELS_MAX: usize = 16;
+
+/// The length of a label.
+pub const LABEL_CHARS_MAX: usize = 32;

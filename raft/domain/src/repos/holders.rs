@@ -12,6 +12,7 @@ use super::{
 };
 use crate::command::board::Offer;
 use crate::command::repos::{AddRepo, LandMode, RepoSettings, Stored, WorkerProblem};
+use crate::command::workers::ProjectFacts;
 use crate::context::{CommandError, Context};
 use crate::limits::repos::{
     CACHE_CHARS_MAX, CACHES_MAX, CHECK_SECONDS_MAX, COMMAND_CHARS_MAX, REPOS_MAX,
@@ -20,7 +21,9 @@ use crate::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX};
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
-use crate::{NodeId, RepoId, Rule, cluster, consent, events, people, tables, tasks, texts};
+use crate::{
+    CommitId, NodeId, RepoId, Rule, cluster, consent, events, labels, people, tables, tasks, texts,
+};
 
 pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
@@ -221,6 +224,26 @@ pub(super) fn keep_copy(context: &mut Context<'_>, id: &RepoId) -> Result<Reply,
     }
     update_holder(&mut repo, context.node, |it| it.is_copy = (!it.is_added).then_some(true));
     save(context, &repo)?;
+    Ok(Reply::Done)
+}
+
+/// Records the facts that a holder has read from the project file of the head.
+pub(super) fn report_project(
+    context: &mut Context<'_>,
+    id: &RepoId,
+    head: &CommitId,
+    facts: &ProjectFacts,
+) -> Result<Reply, CommandError> {
+    let facts = ProjectFacts { needs: labels::normalized("needs", &facts.needs)?, ..*facts };
+    let mut repo = existing(context.state, id)?;
+    check_holder(&repo, context.node)?;
+    if repo.target.as_ref().is_none_or(|target| target.head.commit != *head) {
+        return Err(Rejection::conflict("head: the target branch has moved").into());
+    }
+    repo.project = Some(facts).filter(|facts| *facts != ProjectFacts::default());
+    save(context, &repo)?;
+    tasks::schedule_assignment(context)?;
+    tasks::schedule_failover(context)?;
     Ok(Reply::Done)
 }
 

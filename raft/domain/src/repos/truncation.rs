@@ -52,6 +52,7 @@ impl RepoCommand {
             | Self::ReportOrigin { .. }
             | Self::ChooseOrigin { .. }
             | Self::RenameTarget { .. }
+            | Self::ReportProject { .. }
             | Self::Unpause { .. } => {}
         }
         self

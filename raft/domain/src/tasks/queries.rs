@@ -1,6 +1,7 @@
 //! Reads of the state. They change nothing, so nodes use them too.
 
 pub(super) mod briefs;
+pub(super) mod fitness;
 pub(super) mod indexes;
 pub(super) mod lists;
 pub(super) mod lookup;

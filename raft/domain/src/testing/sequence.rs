@@ -472,6 +472,9 @@ impl Sequence {
                 if expired.contains(&node) {
                     return ClusterCommand::Expire { node };
                 }
+                if self.labels().is_some() && self.random.chance(40) {
+                    return ClusterCommand::SetAway { is_away: self.random.chance(70) };
+                }
                 let person = "person:owner".into();
                 match self.random.below(8) {
                     0 => ClusterCommand::ClaimOwner { person },

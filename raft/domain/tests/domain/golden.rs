@@ -103,6 +103,7 @@ fn cluster_number(command: &ClusterCommand) -> usize {
         ClusterCommand::ClaimOwner { .. } => 5_000,
         ClusterCommand::SetOwner { .. } => 5_001,
         ClusterCommand::RemoveLost { .. } => 5_002,
+        ClusterCommand::SetAway { .. } => 5_003,
     }
 }
 
@@ -176,7 +177,8 @@ fn every_command_keeps_its_bytes() {
             + logs::v17::COMMANDS
             + logs::v20::COMMANDS
             + logs::v21::COMMANDS
-            + logs::v22::COMMANDS,
+            + logs::v22::COMMANDS
+            + logs::v23::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }

@@ -70,6 +70,7 @@ pub(crate) async fn create(
         model: input.model,
         machine: input.machine,
         profile: input.profile,
+        needs: Some(input.needs).filter(|needs| !needs.is_empty()),
     };
     let takes_default = input.project.is_none() && input.owner.is_none() && room.is_none();
     let project = if takes_default { repository_of_caller(context, call) } else { input.project };

@@ -114,6 +114,7 @@ fn placement(input: &BoardInput) -> Option<Placement> {
         model: input.model.clone(),
         machine: input.machine.clone(),
         profile: input.profile.clone(),
+        needs: input.needs.clone(),
     };
     (!placement.is_empty()).then_some(placement)
 }

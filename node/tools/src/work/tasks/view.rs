@@ -56,6 +56,7 @@ pub(super) fn work(
             model: given.model,
             machine: given.machine,
             profile: given.profile,
+            needs: given.needs.unwrap_or_default(),
         }),
         branch: change.branch,
         stack: change.is_stacked,

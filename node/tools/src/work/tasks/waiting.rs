@@ -71,6 +71,7 @@ fn convert(state: &dyn Read, work: &Workflow, waiting: Waiting) -> Result<Wait, 
             let suggestion = nearest(&name, &known);
             Worker(WorkerWait::UnknownAgent { name, suggestion, known, profile })
         }
+        Waiting::NoSuchLabel { needs } => Worker(WorkerWait::UnknownLabel { needs }),
         Waiting::Offline(nodes) => Worker(WorkerWait::Offline { machines: names(state, &nodes)? }),
         Waiting::Broken(problems) => Worker(broken_workers(state, &problems)?),
         Waiting::Busy(nodes) => Worker(WorkerWait::Busy { machines: names(state, &nodes)? }),

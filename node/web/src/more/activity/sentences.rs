@@ -253,6 +253,8 @@ fn about_machines(action: &str, name: &str) -> Option<String> {
         "invite.burn" => strings::invite_blocked(name),
         "invite.open" => strings::invite_created(name),
         "invite.withdraw" => strings::invite_revoked(name),
+        "node.away" => strings::machine_away(name),
+        "node.back" => strings::machine_back(name),
         "node.demote" => strings::machine_demoted(name),
         "node.expire" => strings::machine_expired(name),
         "node.join" => strings::machine_joined(name),

@@ -28,6 +28,7 @@ impl RepoCommand {
             | Self::DropRescued { .. }
             | Self::PullRequest { .. }
             | Self::ReportOrigin { .. }
+            | Self::ReportProject { .. }
             | Self::KeepCopy { .. } => Origin::Member,
         }
     }
@@ -57,6 +58,7 @@ impl RepoCommand {
             Self::ReportOrigin { .. } => "repo_report_origin",
             Self::ChooseOrigin { .. } => "repo_choose_origin",
             Self::RenameTarget { .. } => "repo_rename_target",
+            Self::ReportProject { .. } => "repo_report_project",
         }
     }
 }

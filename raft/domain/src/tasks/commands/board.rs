@@ -34,6 +34,8 @@ pub(crate) fn run_board(
         BoardCommand::Schedule { task, what } => schedules::run(context, *task, what),
         BoardCommand::Offer(offer) => workers::offer(context, offer),
         BoardCommand::SetTokenLimit(tokens) => workers::set_token_limit(context, *tokens),
+        BoardCommand::SetLabels(labels) => workers::set_labels(context, labels),
+        BoardCommand::DescribeWorker(hardware) => workers::describe(context, hardware),
         BoardCommand::SetOverBudget(is_over_budget) => {
             workers::set_over_budget(context, *is_over_budget)
         }

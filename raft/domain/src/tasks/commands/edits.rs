@@ -146,6 +146,7 @@ fn set_placement(
         model: part(given.model, &old.model),
         machine: part(given.machine, &old.machine),
         profile,
+        needs: given.needs.or_else(|| old.needs.clone()),
     };
     update.work.placement = settings::placement(state, Some(&wanted))?;
     let new = update.work.placement.clone().unwrap_or_default();
@@ -166,6 +167,7 @@ fn set_placement(
         ("model", new.model != old.model),
         ("machine", new.machine != old.machine),
         ("profile", new.profile != old.profile),
+        ("needs", new.needs != old.needs),
     ];
     Ok(changed_names(changes).collect())
 }

@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 use crate::RepoId;
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
+use crate::command::workers::{Hardware, Power};
 
 /// The configuration of a worker machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -27,9 +28,31 @@ pub struct WorkerConfig {
     /// The agents that the machine does not start for now, if there are any. State version 9.
     #[n(4)]
     pub pauses: Option<Vec<Pause>>,
+    /// The labels that the owner has added, if there are any. State version 23.
+    #[n(5)]
+    pub added_labels: Option<Vec<String>>,
+    /// The hardware, as the machine last reported. State version 23.
+    #[n(6)]
+    pub hardware: Option<Hardware>,
 }
 
 impl WorkerConfig {
+    /// Returns all labels.
+    pub fn labels(&self) -> impl Iterator<Item = &String> {
+        self.hardware.iter().flat_map(|it| &it.labels).chain(self.added_labels.iter().flatten())
+    }
+
+    /// Returns whether the machine has all of these labels.
+    pub fn has_labels<'a>(&self, needs: impl IntoIterator<Item = &'a String>) -> bool {
+        needs.into_iter().all(|needed| self.labels().any(|label| label == needed))
+    }
+
+    /// Returns the power source. A machine that has not reported one counts as stationary.
+    #[must_use]
+    pub fn power(&self) -> Power {
+        self.hardware.as_ref().map(|it| it.power).unwrap_or_default()
+    }
+
     /// Returns the offer for a project. A task without a project matches only if the machine has
     /// exactly one offer.
     #[must_use]

@@ -191,6 +191,12 @@ impl Workflow {
         named.unwrap_or(&offer.agent)
     }
 
+    /// Returns the labels that the task itself asks of its machines.
+    #[must_use]
+    pub fn needed_labels(&self) -> &[String] {
+        self.placement.as_ref().and_then(|it| it.needs.as_deref()).unwrap_or_default()
+    }
+
     /// Returns the name of the task's profile.
     #[must_use]
     pub fn profile(&self) -> Option<&str> {

@@ -27,6 +27,8 @@ pub(crate) enum Obstacle {
     OtherMachine,
     /// The machine does not have the agent that the task names.
     NoSuchAgent,
+    /// The machine lacks a label that the task or its repository needs.
+    NoSuchLabel,
     Offline,
     /// The machine has reported that it cannot prepare a workspace, or start the agent.
     Broken,
@@ -50,6 +52,8 @@ pub(crate) struct Machine {
     pub(crate) is_up: bool,
     /// Its problems, by the repository's id.
     problems: BTreeMap<RepoId, WorkerProblem>,
+    /// The repositories that need a label which it lacks.
+    unfit_for: Vec<RepoId>,
     /// The number of its tasks in progress.
     load: usize,
 }
@@ -72,6 +76,11 @@ impl Machine {
         let agent = work.agent_under(offer);
         if !offer.agents().any(|known| known.eq_ignore_ascii_case(agent)) {
             return Err(Obstacle::NoSuchAgent);
+        }
+        if !self.config.has_labels(work.needed_labels())
+            || repo.is_some_and(|repo| self.unfit_for.contains(repo))
+        {
+            return Err(Obstacle::NoSuchLabel);
         }
         if !self.is_up {
             return Err(Obstacle::Offline);
@@ -125,7 +134,9 @@ impl Machines {
             let problems = repos
                 .iter()
                 .filter_map(|repo| Some((repo.id.clone(), repo.holder(node)?.problem.clone()?)));
+            let unfit = repos.iter().filter(|repo| !config.has_labels(repo.needed_labels()));
             all.push(Machine {
+                unfit_for: unfit.map(|repo| repo.id.clone()).collect(),
                 node,
                 name: cluster::display_name(state, node)?,
                 config,
@@ -165,8 +176,8 @@ impl Machines {
     }
 
     /// Chooses a machine that consents to a task. In this order, it prefers one that has not failed
-    /// at the task, the `previous` one, one with the same agent, one with the checkpoint, and a low
-    /// load.
+    /// at the task, the `previous` one, one with the same agent, one with the checkpoint, a
+    /// stationary one, one that is plugged in, and a low load.
     pub(crate) fn choose(
         &self,
         state: &dyn Read,
@@ -196,6 +207,7 @@ impl Machines {
                 if is_handed_over { is_previous } else { !is_previous },
                 session_agent.is_some_and(|agent| agent != work.agent_under(offer)),
                 checkpoint.is_some_and(|checkpoint| !checkpoint.files.copies.contains(&it.node)),
+                it.config.power(),
                 it.load,
                 it.node,
             )

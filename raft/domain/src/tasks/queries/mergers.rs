@@ -10,7 +10,7 @@ use crate::repos::{self, Repository, Target};
 use crate::store::{Fault, Read};
 use crate::tasks::model::{CodeChange, Task};
 use crate::tasks::queries::indexes::Group;
-use crate::tasks::queries::routing;
+use crate::tasks::queries::{fitness, routing};
 use crate::{NodeId, Rule, TaskId, tables};
 
 /// Returns the tasks of a queue that have no hold, in order.
@@ -30,7 +30,7 @@ pub fn first_in_queue(state: &dyn Read, target: &Target) -> Result<Option<TaskId
 }
 
 /// Returns the next batch of a queue: its first 16 tasks without a hold, in order, except those
-/// that lack the consent of its merger.
+/// for which its merger lacks consent or a label.
 pub fn mergeable(state: &dyn Read, target: &Target) -> Result<Vec<Task>, Fault> {
     let batch = unheld(state, &target.queue).take(BATCH_MAX);
     let trust = Trust::load(state)?;
@@ -40,7 +40,13 @@ pub fn mergeable(state: &dyn Read, target: &Target) -> Result<Vec<Task>, Fault> 
         let task = tables::TASKS.require(state, id?)?;
         let Some(work) = &task.work else { continue };
         merger = merger.or(merger_of(work.code.as_ref()));
-        if merger.map_or(Ok(true), |node| routing::may_run(state, &trust, work, node))? {
+        let may_merge = |node| {
+            Ok::<_, Fault>(
+                routing::may_run(state, &trust, work, node)?
+                    && fitness::has_labels(state, node, work.needed_labels())?,
+            )
+        };
+        if merger.map_or(Ok(true), may_merge)? {
             found.push(task);
         }
     }

@@ -8,6 +8,7 @@ use crate::conversations::node_state;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
 use crate::tasks::model::Workflow;
+use crate::tasks::queries::fitness;
 use crate::tasks::queries::machines::{Machines, Obstacle};
 use crate::tasks::queries::routing::{self, Candidate, Gate};
 use crate::{NodeId, profiles};
@@ -29,11 +30,34 @@ pub(super) fn checkers(
     repo: &Repository,
     work: &Workflow,
 ) -> Result<Vec<NodeId>, Fault> {
+    if work.awaits_check() { result_runners(state, repo, work) } else { Ok(Vec::new()) }
+}
+
+/// Returns the machines that may show a task's result running, by the rules for a check. The
+/// task's own machine comes first.
+pub fn preview_machines(state: &dyn Read, work: &Workflow) -> Result<Vec<NodeId>, Fault> {
+    let repo = work.repo().map(|id| repos::repository(state, id)).transpose()?.flatten();
+    let Some(repo) = repo else { return Ok(Vec::new()) };
+    let all = routing::judge(state, &repo, work, &result_runners(state, &repo, work)?)?;
+    let mut nodes = Vec::from_iter(all.into_iter().filter(Candidate::consents).map(|it| it.node));
+    nodes.sort_by_key(|node| work.started.as_ref().is_none_or(|it| it.node != *node));
+    Ok(nodes)
+}
+
+/// Returns the machines that could run a task's unreviewed code now, the best one first.
+fn result_runners(
+    state: &dyn Read,
+    repo: &Repository,
+    work: &Workflow,
+) -> Result<Vec<NodeId>, Fault> {
     let mut found = Vec::new();
-    let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(found) };
-    let mut nodes = if work.is_confirmed { repos::workers(state, &repo.id)? } else { Vec::new() };
-    nodes.sort_by_key(|node| code.pushed_from != Some(*node));
-    for node in nodes.into_iter().chain(code.pushed_from) {
+    let Some(code) = &work.code else { return Ok(found) };
+    let workers = repos::workers(state, &repo.id)?;
+    let mut nodes = if work.is_confirmed { workers.clone() } else { Vec::new() };
+    nodes.extend(code.pushed_from.filter(|node| !nodes.contains(node)));
+    let mut nodes = fitness::fitting(state, nodes, work, repo)?;
+    nodes.sort_by_key(|node| (!workers.contains(node), code.pushed_from != Some(*node)));
+    for node in nodes {
         // A check needs no agent.
         let has_workspaces = repo.holder(node).is_some_and(|holder| {
             holder.is_added && holder.problem.as_ref().is_none_or(|it| it.agent.is_some())

@@ -15,7 +15,7 @@ use crate::tables::{TASK_SOURCES, TASKS};
 use crate::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::tasks::queries::machines::{Machines, Obstacle};
 use crate::tasks::queries::waiting::Waiting;
-use crate::tasks::queries::{mergers, open_agents, reviewers, whereabouts};
+use crate::tasks::queries::{fitness, mergers, open_agents, reviewers, whereabouts};
 use crate::{NodeId, TaskId, people};
 
 /// A machine that could take a task's next step, and the consent that it lacks.
@@ -137,7 +137,8 @@ pub(crate) fn mergers(
     repo: &Repository,
     work: &Workflow,
 ) -> Result<Vec<NodeId>, Fault> {
-    let all = judge(state, repo, work, &mergers::mergers(state, repo)?)?;
+    let fitting = fitness::fitting(state, mergers::mergers(state, repo)?, work, repo)?;
+    let all = judge(state, repo, work, &fitting)?;
     Ok(all.into_iter().filter(Candidate::consents).map(|it| it.node).collect())
 }
 
@@ -146,7 +147,8 @@ pub(crate) fn needs_hold(state: &dyn Read, work: &Workflow) -> Result<bool, Faul
     let is_queued = work.consent.is_some() && work.stage == Stage::Merging;
     let Some(id) = work.repo().filter(|_| is_queued) else { return Ok(false) };
     let repo = repos::repository(state, id)?.unwrap_or_default();
-    let all = judge(state, &repo, work, &mergers::mergers(state, &repo)?)?;
+    let fitting = fitness::fitting(state, mergers::mergers(state, &repo)?, work, &repo)?;
+    let all = judge(state, &repo, work, &fitting)?;
     Ok(all.iter().any(|it| it.block.is_none()) && !all.iter().any(Candidate::consents))
 }
 
@@ -223,6 +225,8 @@ impl Routing {
             let away =
                 self.machines.all.iter().filter(|it| !it.is_up && allowed.contains(&it.node));
             nodes.extend(away.filter_map(|it| it.config.offer_in(&repo.id).map(|_| it.node)));
+            let fitting = fitness::fitting(state, nodes.clone(), work, repo)?;
+            nodes.retain(|node| fitting.contains(node));
         }
         Ok(nodes.into_iter().map(|node| gate.worker(node, Some(repo))).collect())
     }

@@ -12,7 +12,7 @@ use crate::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::tasks::queries::machines::{Machine, Machines, Obstacle};
 use crate::tasks::queries::routing::{self, Gate};
 use crate::tasks::queries::{
-    lookup, mergers, occurrences, open_agents, plan_steps, reviewers, stacks, whereabouts,
+    fitness, lookup, mergers, occurrences, open_agents, plan_steps, reviewers, stacks, whereabouts,
 };
 use crate::{NodeId, TaskId, cluster, conversations, questions, repos};
 
@@ -47,6 +47,11 @@ pub enum Waiting {
     NoSuchAgent {
         /// The agents that these workers have.
         known: Vec<String>,
+    },
+    /// No worker for the project has all labels that the task needs.
+    NoSuchLabel {
+        /// The labels of the task and of its repository.
+        needs: Vec<String>,
     },
     /// The machines that could take the task are asleep or down.
     Offline(Vec<NodeId>),
@@ -127,7 +132,8 @@ pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fau
         Stage::Merging => queue(state, task.id, work)?.or(blocked),
         Stage::Review if work.awaits_check() => {
             let checker = reviewers::checker(state, work)?;
-            checker.and(blocked).or(Some(Waiting::Check(checker)))
+            let cause = if checker.is_some() { blocked } else { without_labels(state, work)? };
+            cause.or(Some(Waiting::Check(checker)))
         }
         Stage::Review if work.first_reviewer.is_some() => {
             Some(Waiting::FirstReview(reviewers::first_review_machine(state, work)?))
@@ -149,7 +155,26 @@ fn queue(state: &dyn Read, task: TaskId, work: &Workflow) -> Result<Option<Waiti
     let target = repo.target_for(work.branch()).unwrap_or_default();
     let queued = mergers::unheld(state, &target.queue).take_while(|id| *id != Ok(task));
     let ahead = queued.collect::<Result<Vec<_>, _>>()?.len();
-    Ok(Some(if ahead == 0 { Waiting::NoMerger } else { Waiting::Queue { ahead } }))
+    if ahead > 0 {
+        return Ok(Some(Waiting::Queue { ahead }));
+    }
+    Ok(Some(without_labels(state, work)?.unwrap_or(Waiting::NoMerger)))
+}
+
+/// Explains a check or a merge that waits because no worker with its labels is up.
+fn without_labels(state: &dyn Read, work: &Workflow) -> Result<Option<Waiting>, Fault> {
+    let machines = Machines::load(state)?;
+    let needs = fitness::needs(work, machines.repository(work.repo()));
+    let is_able =
+        |it: &&Machine| it.offer(work, work.repo()).is_some() && it.config.has_labels(&needs);
+    let able = Vec::from_iter(machines.all.iter().filter(is_able));
+    Ok(if needs.is_empty() || able.iter().any(|it| it.is_up) {
+        None
+    } else if able.is_empty() {
+        Some(Waiting::NoSuchLabel { needs })
+    } else {
+        Some(Waiting::Offline(able.iter().map(|it| it.node).collect()))
+    })
 }
 
 /// A machine that cannot take a task, with its offer for the task.
@@ -187,7 +212,7 @@ fn assignment(state: &dyn Read, work: &Workflow) -> Result<Option<Waiting>, Faul
     });
     let refusing: Option<Vec<Refusing<'_>>> =
         verdicts.into_iter().map(|(machine, offer, why)| Some((machine, offer, why?))).collect();
-    refusing.map_or(Ok(None), |refusing| briefest(state, work, refusing))
+    refusing.map_or(Ok(None), |refusing| briefest(state, &machines, work, refusing))
 }
 
 /// Explains a task for whose project no machine is a worker.
@@ -213,6 +238,7 @@ fn without_worker(
 /// Explains a task by the machines that are closest to taking it.
 fn briefest(
     state: &dyn Read,
+    machines: &Machines,
     work: &Workflow,
     mut refusing: Vec<Refusing<'_>>,
 ) -> Result<Option<Waiting>, Fault> {
@@ -232,6 +258,10 @@ fn briefest(
             let known: BTreeSet<&str> =
                 refusing.iter().flat_map(|(_, offer, _)| offer.agents()).collect();
             Some(Waiting::NoSuchAgent { known: known.into_iter().map(String::from).collect() })
+        }
+        Obstacle::NoSuchLabel => {
+            let repo = machines.repository(machines.repo_of(work));
+            Some(Waiting::NoSuchLabel { needs: fitness::needs(work, repo) })
         }
         Obstacle::Offline => Some(Waiting::Offline(nodes)),
         Obstacle::Broken => {

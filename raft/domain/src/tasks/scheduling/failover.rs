@@ -16,7 +16,7 @@ use crate::store::{Fault, Read};
 use crate::tables::WORKER_CONFIGS;
 use crate::tasks::model::{Stage, Started, StepKind, Workflow};
 use crate::tasks::queries::machines::Machines;
-use crate::tasks::queries::{mergers, routing, whereabouts};
+use crate::tasks::queries::{fitness, mergers, routing, whereabouts};
 use crate::tasks::updates::task_update::TaskUpdate;
 use crate::tasks::updates::{queue_order, timers};
 use crate::wording::{Absence, RepoText};
@@ -81,7 +81,11 @@ fn absence(state: &dyn Read, work: &Workflow) -> Result<Option<(NodeId, Absence)
     let absence = match node_state(state, started.node)? {
         NodeState::Asleep => Some(Absence::Asleep),
         NodeState::Down => Some(Absence::Offline),
-        NodeState::Up => config.offer_in(repo).is_none().then_some(Absence::NoWorker),
+        NodeState::Up => {
+            let needs = fitness::needs(work, repos::repository(state, repo)?.as_ref());
+            let is_worker = config.offer_in(repo).is_some() && config.has_labels(&needs);
+            (!is_worker).then_some(Absence::NoWorker)
+        }
     };
     Ok(absence.map(|absence| (started.node, absence)))
 }

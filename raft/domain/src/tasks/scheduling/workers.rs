@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
+use crate::command::workers::Hardware;
 use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::limits::repos::AGENTS_MAX;
@@ -18,7 +19,7 @@ use crate::tables::WORKER_CONFIGS;
 use crate::tasks::model::WorkerConfig;
 use crate::tasks::updates::timers;
 use crate::tasks::validation::settings;
-use crate::{NodeId, RepoId, Rule, events, people, repos, texts};
+use crate::{NodeId, RepoId, Rule, events, labels, people, repos, texts};
 
 pub(crate) fn offer(context: &mut Context<'_>, offer: &Offer) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
@@ -166,6 +167,23 @@ pub(crate) fn set_over_budget(
     )
 }
 
+/// Replaces the owner's labels. Tasks that need a removed one move to another worker.
+pub(crate) fn set_labels(
+    context: &mut Context<'_>,
+    given: &[String],
+) -> Result<Reply, CommandError> {
+    people::check_person(context)?;
+    let added_labels = Some(labels::normalized("labels", given)?).filter(|it| !it.is_empty());
+    timers::schedule_failover(context)?;
+    save(context, &WorkerConfig { added_labels, ..own_config(context)? })
+}
+
+pub(crate) fn describe(context: &mut Context<'_>, given: &Hardware) -> Result<Reply, CommandError> {
+    let hardware = Hardware { labels: labels::normalized("labels", &given.labels)?, ..*given };
+    timers::schedule_failover(context)?;
+    save(context, &WorkerConfig { hardware: Some(hardware), ..own_config(context)? })
+}
+
 /// Deletes a removed member's configuration. Its tasks of repositories fail over, and the leases of
 /// the others expire by themselves.
 pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
@@ -179,7 +197,7 @@ fn own_config(context: &Context<'_>) -> Result<WorkerConfig, Fault> {
 }
 
 fn save(context: &mut Context<'_>, config: &WorkerConfig) -> Result<Reply, CommandError> {
-    if config.offers.is_empty() && config.tokens_a_day.is_none() {
+    if config.offers.is_empty() && config.tokens_a_day.is_none() && config.added_labels.is_none() {
         WORKER_CONFIGS.delete_if_present(context.state, context.node)?;
     } else {
         WORKER_CONFIGS.put(context.state, context.node, config)?;

@@ -79,14 +79,14 @@ pub(super) fn advance(
 }
 
 /// Begins a new merge. In this order, it prefers a machine other than the current merger, the
-/// task's own machine, and one that has the result.
+/// task's own machine, one that has the result, and an earlier candidate.
 pub(crate) fn choose_merger(update: &mut TaskUpdate, candidates: &[NodeId], tick: u64) {
     let work = &mut update.work;
     let own = work.started.as_ref().map(|started| started.node);
     let Some(code) = &mut work.code else { return };
     let merger = candidates.iter().copied().min_by_key(|node| {
         let has_result = code.result.as_ref().is_some_and(|result| result.copies.contains(node));
-        (code.merger == Some(*node), own != Some(*node), !has_result, *node)
+        (code.merger == Some(*node), own != Some(*node), !has_result)
     });
     code.merger = merger;
     code.blocked = None;

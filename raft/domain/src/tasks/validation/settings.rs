@@ -53,7 +53,7 @@ pub(crate) fn placement(
     state: &dyn Read,
     given: Option<&Placement>,
 ) -> Result<Option<Placement>, CommandError> {
-    let Some(Placement { agent, model, machine, profile }) = given else { return Ok(None) };
+    let Some(Placement { agent, model, machine, profile, needs }) = given else { return Ok(None) };
     let line = |field: &str, text: &Option<String>| {
         let text = text.as_deref().map(|it| texts::trimmed_line(field, it, AGENT_NAME_CHARS_MAX));
         text.transpose().map(|text| text.map(String::from))
@@ -63,6 +63,8 @@ pub(crate) fn placement(
         model: line("model", model)?,
         machine: line("machine", machine)?,
         profile: line("profile", profile)?,
+        needs: Some(crate::labels::normalized("needs", needs.as_deref().unwrap_or_default())?)
+            .filter(|needs| !needs.is_empty()),
     };
     resolve_profile(state, &mut placement)?;
     Ok((!placement.is_empty()).then_some(placement))

@@ -121,6 +121,7 @@ impl Sequence {
             agent: self.random.chance(50).then(|| "claude".into()),
             model: None,
             profile: None,
+            needs: self.labels().filter(|_| self.random.chance(30)),
             machine: self.random.chance(50).then(|| format!("host{}", self.random.below(4))),
         };
         Command::Board(BoardCommand::Create(Box::new(Plan {

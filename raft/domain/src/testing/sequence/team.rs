@@ -192,7 +192,16 @@ impl Sequence {
         ReminderCommand::Set { to: self.maybe_teammate(), text: "tea".into(), at: self.soon() }
     }
 
+    /// Draws labels, if the cluster has them.
+    pub(super) fn labels(&mut self) -> Option<Vec<String>> {
+        let has_labels = crate::Rule::WorkersHaveLabels.holds_in(&self.state) == Ok(true);
+        has_labels.then(|| Vec::from_iter(self.random.chance(70).then(|| "gpu".into())))
+    }
+
     fn worker_command(&mut self) -> BoardCommand {
+        if let Some(labels) = self.labels().filter(|_| self.random.chance(40)) {
+            return BoardCommand::SetLabels(labels);
+        }
         match self.random.below(6) {
             0 => BoardCommand::SetTokenLimit(self.random.chance(30).then_some(1_000)),
             1 => BoardCommand::SetOverBudget(self.random.chance(30)),

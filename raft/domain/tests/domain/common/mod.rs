@@ -118,6 +118,7 @@ fn cluster() -> BoxedStrategy<ClusterCommand> {
         }),
         number().prop_map(|node| ClusterCommand::Remove { node: NodeId(node) }),
         number().prop_map(|node| ClusterCommand::RemoveLost { node: NodeId(node) }),
+        any::<bool>().prop_map(|is_away| ClusterCommand::SetAway { is_away }),
         text().prop_map(|person| ClusterCommand::ClaimOwner { person }),
         (number(), text())
             .prop_map(|(node, person)| ClusterCommand::SetOwner { node: NodeId(node), person }),

@@ -90,8 +90,15 @@ fn plan() -> BoxedStrategy<Plan> {
     let words = (text(), maybe(text()), vec(text(), 0..4), text());
     let names = (maybe(text()), maybe(text()), maybe(text()));
     let numbers = (vec(number(), 0..2), any::<bool>(), maybe(number()), maybe(number()));
-    let placement = (maybe(text()), maybe(text()), maybe(text()), maybe(text()))
-        .prop_map(|(agent, model, machine, profile)| Placement { agent, model, machine, profile });
+    let placement = (maybe(text()), maybe(text()), maybe(text()), maybe(text())).prop_map(
+        |(agent, model, machine, profile)| Placement {
+            agent,
+            model,
+            machine,
+            profile,
+            needs: None,
+        },
+    );
     (words, names, numbers, maybe(placement.boxed()))
         .prop_map(|(words, (owner, approver, room), numbers, placement)| {
             let (title, text, criteria, project) = words;
@@ -213,6 +220,7 @@ fn board() -> BoxedStrategy<BoardCommand> {
         1 => offer.prop_map(BoardCommand::Offer),
         1 => maybe(number()).prop_map(BoardCommand::SetTokenLimit),
         1 => any::<bool>().prop_map(BoardCommand::SetOverBudget),
+        1 => vec(text(), 0..20).prop_map(BoardCommand::SetLabels),
     ]
     .boxed()
 }

@@ -29,6 +29,7 @@ mod v2;
 pub(crate) mod v20;
 pub(crate) mod v21;
 pub(crate) mod v22;
+pub(crate) mod v23;
 mod v3;
 pub(crate) mod v4;
 pub(crate) mod v5;
@@ -55,7 +56,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 34] {
+pub(crate) fn all() -> [Log; 35] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -92,5 +93,6 @@ pub(crate) fn all() -> [Log; 34] {
         Log { prefix: "v20/", entries: v20::log(), shared: 0 },
         Log { prefix: "v21/", entries: v21::log(), shared: 0 },
         Log { prefix: "v22/", entries: v22::log(), shared: 0 },
+        Log { prefix: "v23/", entries: v23::log(), shared: 0 },
     ]
 }

@@ -45,6 +45,7 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
         RepoCommand::ReportOrigin { .. } => 30_000,
         RepoCommand::ChooseOrigin { .. } => 30_001,
         RepoCommand::RenameTarget { .. } => 30_100,
+        RepoCommand::ReportProject { .. } => 30_101,
         RepoCommand::Report { report, .. } => match report {
             Report::Prepared { .. } => 10,
             Report::Checkpoint(_) => 11,
@@ -221,7 +222,7 @@ fn holders() -> Vec<Call> {
 fn by_machine() -> Vec<Call> {
     let (agent, model, machine) =
         (Some("claude".into()), Some("small".into()), Some("alpha".into()));
-    let placement = Placement { agent, model, machine, profile: None };
+    let placement = Placement { agent, model, machine, profile: None, needs: None };
     let submitted = |epoch, digit, exit_code| {
         let evidence = Evidence { files: vec!["cart.rs".into()], ..Evidence::default() };
         let (base, result, check) = (commit("2"), stored(digit), Some(check(digit, exit_code)));

@@ -62,6 +62,8 @@ pub(crate) fn board(command: &BoardCommand) -> usize {
         BoardCommand::Offer(_) => 12,
         BoardCommand::SetTokenLimit(_) => 13,
         BoardCommand::SetOverBudget(_) => 14,
+        BoardCommand::SetLabels(_) => 60_000,
+        BoardCommand::DescribeWorker(_) => 60_001,
         BoardCommand::Edit { .. } => 34,
         BoardCommand::Comment { .. } => 35,
         BoardCommand::Start { .. } => 36,

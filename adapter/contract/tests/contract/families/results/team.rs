@@ -47,7 +47,10 @@ pub(super) fn work() -> Work {
         "seconds": 60, "code": code, "waiting": "desk is offline.", "branch": "main",
         "waiting_for": {"kind": "worker", "cause": "offline", "machines": ["desk"]},
         "stack": true, "issue": "https://forge.example/app/issues/2", "reverts": "5",
-        "placement": {"agent": "codex", "model": "o4", "machine": "desk", "profile": "critic"},
+        "placement": {
+            "agent": "codex", "model": "o4", "machine": "desk", "profile": "critic",
+            "needs": ["gpu"],
+        },
     });
     serde_json::from_value(work).unwrap()
 }

@@ -1,0 +1,42 @@
+//! Takes the only vote along on a trip, and gives it back.
+
+use std::time::Duration;
+
+use nexus_domain::command::ClusterCommand;
+use nexus_rt::boxed;
+
+use crate::calls::propose::ProposeError;
+use crate::cluster::Cluster;
+
+/// The interval between checks whether the vote has arrived.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+impl Cluster {
+    /// Asks for the only vote, and returns whether this node has written alone within `timeout`.
+    /// It then keeps the vote across sleeps and restarts, until it meets the other machine again.
+    ///
+    /// # Errors
+    /// If the log refuses the trip, or no quorum answers.
+    #[boxed]
+    pub async fn take_vote_along(&self, timeout: Duration) -> Result<bool, ProposeError> {
+        let (core, request) = (&self.core, ClusterCommand::SetAway { is_away: true });
+        self.act(request.clone()).await?;
+        let arrival = async {
+            while !(core.leads() && core.voters() == [core.node]) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            // This also renews a trip that the other machine has ended meanwhile.
+            self.act(request).await
+        };
+        Ok(tokio::time::timeout(timeout, arrival).await.is_ok_and(|written| written.is_ok()))
+    }
+
+    /// Ends this node's trip, so that the usual rules choose the voter again.
+    ///
+    /// # Errors
+    /// If no quorum answers.
+    #[boxed]
+    pub async fn end_trip(&self) -> Result<(), ProposeError> {
+        self.act(ClusterCommand::SetAway { is_away: false }).await
+    }
+}

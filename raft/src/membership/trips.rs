@@ -1,0 +1,34 @@
+//! The leader's part in a trip, on which a machine keeps the only vote.
+
+use nexus_domain::cluster::{self, Trip};
+use nexus_domain::command::{ClusterCommand, Role};
+use nexus_domain::{Actor, Command};
+use nexus_rt::{Timings, lock};
+
+use crate::calls::propose::Request;
+use crate::core::Core;
+
+/// The time for which the machines must be in contact before a trip ends, in units of the time
+/// after which a member counts as down. A brief contact on the way must not end it.
+const RETURN_FACTOR: u32 = 3;
+
+impl Core {
+    /// Ends this leader's trip once the other machine is steadily reachable again.
+    pub(super) async fn end_trip_on_return(&self) {
+        if self.own_trip() != Some(Trip::Begun) || self.is_leaving() {
+            return;
+        }
+        let members = self.state.view(|view| cluster::members(view)).unwrap_or_default();
+        let delay = Timings::get().down_after * RETURN_FACTOR;
+        let is_back = |member: &cluster::Member| {
+            let seen = lock(&self.liveness).get(&member.id).copied();
+            seen.is_some_and(|it| it.up && it.since.elapsed() >= delay)
+                && self.copies.keeping_up().contains(&member.id)
+        };
+        if members.iter().any(|it| it.id != self.node && it.role != Role::Learner && is_back(it)) {
+            let command = Command::Cluster(ClusterCommand::SetAway { is_away: false });
+            let ended = self.propose(Request { actor: Actor::Node, id: None, command }).await;
+            tracing::info!(has_ended = ended.is_ok(), "membership: back from a trip");
+        }
+    }
+}
