@@ -39,6 +39,9 @@ pub struct WorkerRequest {
     /// The daily token budget, after which the machine gets no more tasks; 0 for no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tokens_a_day: Option<u64>,
+    /// All labels that the owner adds to those of the system and the processor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub labels: Option<Vec<String>>,
 }
 
 impl Body for WorkerRequest {
@@ -70,6 +73,12 @@ pub struct WorkerView {
     /// The reasons why it starts no tasks of a repository, each after that repository's name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
+    /// The labels of its system and its processor, and those that its owner has added.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub labels: Vec<String>,
+    /// True if it runs on its battery, and so gets tasks last.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub on_battery: bool,
 }
 
 /// A period in which a machine does not start an agent, after a usage limit or a model's outage.

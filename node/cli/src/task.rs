@@ -18,6 +18,7 @@ mod undo;
 
 use nexus_contract::board::{Action, Board, BoardInput, Priority};
 use nexus_contract::tasks::{ListTasks, ListTasksInput};
+use nexus_contract::workers::WorkerRequest;
 use nexus_contract::{ErrorCode, Hint, limits};
 use nexus_rt::boxed;
 pub(crate) use show::warning_lines;
@@ -195,6 +196,13 @@ enum Verb {
         /// Get no new tasks after using this many tokens in a day; 0 for no limit
         tokens: u64,
     },
+    /// Set the labels of this worker, for tasks with --needs
+    #[command(alias = "label")]
+    Labels {
+        /// All labels besides those of its system and processor; "" clears them
+        #[arg(value_name = "LABEL", value_delimiter = ',')]
+        labels: Option<Vec<String>>,
+    },
     /// List or delete the files that were in no commit when their workspace was removed
     SetAside(set_aside::SetAsideArgs),
     /// List the workers: the machines that start agents for tasks
@@ -257,6 +265,9 @@ struct EditArgs {
     /// Set the machine, while no agent is running; "" clears it
     #[arg(long, value_name = "MACHINE", group = "change")]
     on: Option<String>,
+    /// Set the labels that its workers need, while no agent is running; "" clears them
+    #[arg(long, value_name = "LABEL", value_delimiter = ',', group = "change")]
+    needs: Option<Vec<String>>,
     /// Reassign it after this time without progress
     #[arg(long, value_name = "TIME", group = "change")]
     idle_timeout: Option<String>,
@@ -306,9 +317,16 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::SetAside(wanted) => return set_aside::run(&caller.local, &wanted, out),
         Verb::Add(new) => return add::run(caller, *new, out).await,
         Verb::Start(wanted) => return start::run(caller, *wanted, out).await,
-        Verb::Offer(wanted) => return offer::change(caller, Some(wanted), None, out).await,
-        Verb::Limit { tokens } => return offer::change(caller, None, Some(tokens), out).await,
-        Verb::Machines => return offer::change(caller, None, None, out).await,
+        Verb::Offer(wanted) => return offer::run(caller, wanted, out).await,
+        Verb::Limit { tokens } => {
+            let request = WorkerRequest { tokens_a_day: Some(tokens), ..WorkerRequest::default() };
+            return offer::change(caller, request, out).await;
+        }
+        Verb::Labels { labels } => {
+            let request = WorkerRequest { labels, ..WorkerRequest::default() };
+            return offer::change(caller, request, out).await;
+        }
+        Verb::Machines => return offer::change(caller, WorkerRequest::default(), out).await,
         Verb::Edit(edit) => edit_input(*edit)?,
         Verb::Comment { id, text, file, line } => {
             BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text }) }
@@ -385,6 +403,7 @@ fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
         agent: edit.agent,
         model: edit.model,
         machine: edit.on,
+        needs: edit.needs,
         lease: edit.idle_timeout,
         max_tokens: edit.max_tokens,
         ..BoardInput::default()

@@ -25,6 +25,7 @@ mod flow;
 mod folders;
 mod follow_ups;
 mod handover;
+mod hardware;
 mod health;
 mod logins;
 mod offer_task;
@@ -131,6 +132,7 @@ impl Worker {
                 Box::pin(self.pauses.end_on_time()),
                 Box::pin(self.health.report_changes()),
                 Box::pin(offers::keep_current(&self.context, &self.settings)),
+                Box::pin(hardware::keep_current(&self.context, &self.settings)),
                 Box::pin(self.settings.watch_daily_limit())
             )
         };

@@ -51,6 +51,8 @@ pub struct Context {
     pub reminder_minutes: u32,
     /// The policy for loopback calls with which the node was started.
     pub local_trust: LocalTrust,
+    /// True if this machine often sleeps or leaves.
+    pub is_portable: bool,
     /// True once a post has found this node's start in the state.
     pub(crate) has_started: Arc<AtomicBool>,
 }
@@ -159,6 +161,7 @@ impl Context {
             data: data.into(),
             reminder_minutes: config.stance_reminder_minutes,
             local_trust: config.local_trust,
+            is_portable: config.portable,
             has_started: Arc::default(),
             cluster,
             clock,

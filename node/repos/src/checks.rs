@@ -6,7 +6,8 @@
 //! `runner` finds the cause
 //! of a failure, with `faults`, `other_workers` and its `memory`, and `pauses` keeps work away from
 //! a machine that is the cause. `pool` bounds the workspaces, and `workspace` works in one of them.
-//! `red_bases` resumes tasks once a failing head passes again.
+//! `red_bases` resumes tasks once a failing head passes again. `project_facts` tells the log
+//! which workers may run the commands at all.
 
 mod baseline;
 mod commands;
@@ -17,6 +18,7 @@ mod memory;
 mod other_workers;
 mod pauses;
 mod pool;
+mod project_facts;
 mod red_bases;
 mod runner;
 mod running_trial;

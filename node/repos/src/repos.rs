@@ -115,8 +115,9 @@ impl Repos {
             jobs,
             Box::pin(consent.run()),
             Box::pin(self.pull_requests.run()),
-            Box::pin(futures::future::join3(
+            Box::pin(futures::future::join4(
                 self.checks.keep_baselines(),
+                self.checks.keep_project_facts(),
                 self.checks.end_pauses(),
                 self.checks.retry_red_bases(),
             )),

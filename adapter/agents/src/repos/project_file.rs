@@ -32,6 +32,8 @@ pub struct ProjectFile {
     pub additions: Additions,
     /// The team's conventions for pull requests.
     pub pull_requests: PullRequestRules,
+    /// The labels that workers must have.
+    pub needs: Vec<String>,
 }
 
 impl ProjectFile {
@@ -83,13 +85,17 @@ impl ProjectFile {
                 let why = "serial_checks must be true or false, without quotes";
                 self.has_serial_checks = Some(value.as_bool().ok_or(why)?);
             }
+            "needs" => {
+                let why = "needs must be a list of labels, such as [\"linux\", \"gpu\"]";
+                self.needs = patterns(value).or_else(|| Some(vec![text().ok()??])).ok_or(why)?;
+            }
             "env" => self.additions.variables = additions::variables(value)?,
             "services" => self.additions.services = additions::services(value)?,
             "pull_requests" => self.pull_requests = PullRequestRules::parse(value)?,
             _ => {
                 return Err(format!(
                     "unknown key {key:?}: use branch, setup, check, check_timeout, caches, \
-                     serial_checks, env, services or pull_requests"
+                     serial_checks, needs, env, services or pull_requests"
                 ));
             }
         }

@@ -82,6 +82,9 @@ pub(super) struct AddArgs {
     /// Run it only on this machine
     #[arg(long, value_name = "MACHINE", requires = "work")]
     on: Option<String>,
+    /// Run its agent and its checks only on workers with these labels, such as gpu or macos
+    #[arg(long, value_name = "LABEL", value_delimiter = ',', requires = "work")]
+    needs: Vec<String>,
     /// Assign it to a free member of this room, or else to a new agent on a worker
     #[arg(long, requires = "work")]
     room: Option<String>,
@@ -137,6 +140,7 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
         agent: new.agent,
         model: new.model,
         machine: new.on,
+        needs: new.needs,
         source_meeting_id: new.room,
         risk: new.high_risk.then_some(Risk::High),
         lease: new.idle_timeout,

@@ -1,4 +1,4 @@
-//! `nexus task offer`, `limit` and `machines`: the worker settings of machines.
+//! `nexus task offer`, `limit`, `labels` and `machines`: the worker settings of machines.
 
 use std::path::PathBuf;
 
@@ -36,19 +36,25 @@ pub(super) struct OfferArgs {
     full: bool,
 }
 
+/// `nexus task offer`.
+pub(super) async fn run(
+    caller: &CallerArgs,
+    OfferArgs { folder, agent, max_agents: most, full }: OfferArgs,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let folder = std::path::absolute(folder).context("cannot find the folder")?;
+    let offer = Some(Offer { folder: folder.display().to_string(), agent, most, free: full });
+    change(caller, WorkerRequest { offer, ..WorkerRequest::default() }, out).await
+}
+
 /// Applies the given settings, and shows those of all machines.
 pub(super) async fn change(
     caller: &CallerArgs,
-    wanted: Option<OfferArgs>,
-    tokens_a_day: Option<u64>,
+    request: WorkerRequest,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let is_enabling = wanted.as_ref().is_some_and(|wanted| wanted.max_agents > 0);
-    let offer = wanted.map(|OfferArgs { folder, agent, max_agents: most, full }| {
-        let folder = std::path::absolute(folder).context("cannot find the folder")?;
-        anyhow::Ok(Offer { folder: folder.display().to_string(), agent, most, free: full })
-    });
-    let request = WorkerRequest { by: caller.by(), offer: offer.transpose()?, tokens_a_day };
+    let is_enabling = request.offer.as_ref().is_some_and(|offer| offer.most > 0);
+    let request = WorkerRequest { by: caller.by(), ..request };
     let list: WorkerList = caller.local.node()?.post(PATH_WORKERS, &request).await?;
     if out.is_json() {
         out.value(&list);
@@ -65,6 +71,10 @@ pub(super) async fn change(
             out.line(&format!(
                 "{machine} starts {agent} for tasks in {folder}, up to {most} at a time{asks}."
             ));
+        }
+        if !worker.labels.is_empty() {
+            let power = if worker.on_battery { ", and runs on its battery" } else { "" };
+            out.line(&format!("{machine} has the labels {}{power}.", worker.labels.join(", ")));
         }
         for Pause { agent, until, why } in worker.pauses {
             let until = time::local_text(&until);

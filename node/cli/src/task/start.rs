@@ -34,6 +34,9 @@ pub(super) struct StartArgs {
     /// Run it only on this machine
     #[arg(long, value_name = "MACHINE")]
     on: Option<String>,
+    /// Run its agent and its checks only on workers with these labels, such as gpu or macos
+    #[arg(long, value_name = "LABEL", value_delimiter = ',')]
+    needs: Option<Vec<String>>,
     /// Set the priority: urgent, high, normal or low
     #[arg(long, value_name = "LEVEL")]
     priority: Option<Priority>,
@@ -61,6 +64,7 @@ pub(super) async fn run(
         agent: args.agent,
         model: args.model,
         machine: args.on,
+        needs: args.needs,
         priority: args.priority,
         lease: args.idle_timeout,
         max_tokens: args.max_tokens,

@@ -9,6 +9,7 @@ use nexus_contract::agents::AgentKind;
 use nexus_contract::workers::{Offer, Pause, WorkerList, WorkerRequest, WorkerView};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::repos::RepoCommand;
+use nexus_domain::command::workers::Power;
 use nexus_domain::command::{BoardCommand, board as command};
 use nexus_domain::{Command, Event, RepoId, people, repos, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
@@ -75,6 +76,8 @@ impl WorkerSettings {
         };
         let shown = all.into_iter().map(|(node, row)| WorkerView {
             machine: machines.name(node),
+            labels: row.labels().cloned().collect(),
+            on_battery: row.power() == Power::Battery,
             offers: row.offers.into_iter().map(offer).collect(),
             tokens_a_day: row.tokens_a_day,
             is_over_budget: row.is_over_budget,
@@ -110,6 +113,9 @@ impl WorkerSettings {
             let limit = BoardCommand::SetTokenLimit(Some(tokens).filter(|tokens| *tokens > 0));
             self.context.propose(&call, Command::Board(limit)).await?;
             self.check_daily_limit().await;
+        }
+        if let Some(labels) = request.labels {
+            self.context.propose(&call, Command::Board(BoardCommand::SetLabels(labels))).await?;
         }
         self.list().await
     }

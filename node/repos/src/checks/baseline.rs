@@ -1,5 +1,6 @@
 //! Tries setup and check on the target branch, so that no agent is blamed for this machine.
 
+use std::env::consts::{ARCH, OS};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -76,6 +77,7 @@ impl Checks {
         let target = target(&self.context.cluster, repo)?;
         let admission = self.gate.admit(repo, &target)?;
         let commands = self.commands_at(repo, &target).await?;
+        self.require_labels(&commands.needs)?;
         let before = self.environments.read(repo)?;
         if let Some(known) = commands.current_baseline_in(&before).filter(|_| may_reuse) {
             return Ok(known.clone());
@@ -110,6 +112,22 @@ impl Checks {
             Ok(if now == before { tried } else { now })
         })?;
         Ok(found)
+    }
+
+    /// Refuses a trial that would fail only because this machine is not meant to run the commands.
+    fn require_labels(&self, needs: &[String]) -> Result<(), RepoError> {
+        let cluster = &self.context.cluster;
+        let configs = cluster.read_local(|view| tasks::worker_configs(view))?;
+        let added = configs.get(&cluster.node()).and_then(|it| it.added_labels.clone());
+        let has = |label: &&String| {
+            [OS, ARCH].contains(&label.as_str()) || added.iter().flatten().any(|it| it == *label)
+        };
+        needs.iter().find(|label| !has(label)).map_or(Ok(()), |label| {
+            Err(RepoError::Unavailable(format!(
+                "this machine runs no task of this repository, because .nexus.toml needs the label \
+                 {label}: see `nexus task labels --help`"
+            )))
+        })
     }
 
     /// Tries setup and check in a repository's container, unless that was done before.

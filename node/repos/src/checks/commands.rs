@@ -5,9 +5,9 @@ use std::time::Duration;
 use nexus_agents::GitError;
 use nexus_agents::repos::{ProjectFile, Replica};
 use nexus_agents::sandbox::Additions;
-use nexus_domain::CommitId;
 use nexus_domain::command::repos::{Check, LandMode, RepoSettings};
 use nexus_domain::repos::Target;
+use nexus_domain::{CommitId, labels};
 
 use crate::text::git_command;
 
@@ -31,6 +31,8 @@ pub struct Commands {
     pub is_serial: bool,
     /// The variables and services of the sandbox.
     pub additions: Additions,
+    /// The labels that a machine needs to run them.
+    pub needs: Vec<String>,
 }
 
 impl Default for Commands {
@@ -42,6 +44,7 @@ impl Default for Commands {
             caches: None,
             is_serial: false,
             additions: Additions::default(),
+            needs: Vec::new(),
         }
     }
 }
@@ -77,6 +80,7 @@ impl Commands {
             caches: settings.caches.clone().or(file.caches),
             is_serial: settings.has_serial_checks.or(file.has_serial_checks).unwrap_or(false),
             additions: file.additions,
+            needs: file.needs,
         })
     }
 
@@ -112,7 +116,14 @@ pub(crate) fn read_project_file(
 ) -> Result<Result<ProjectFile, String>, GitError> {
     match replica.read_file(commit, ProjectFile::NAME, ProjectFile::BYTES_MAX) {
         Err(GitError::Rejected(why)) => Ok(Err(why)),
-        bytes => Ok(ProjectFile::parse(&bytes?.unwrap_or_default())),
+        bytes => Ok(ProjectFile::parse(&bytes?.unwrap_or_default()).and_then(with_valid_labels)),
+    }
+}
+
+fn with_valid_labels(file: ProjectFile) -> Result<ProjectFile, String> {
+    match labels::normalized("needs", &file.needs) {
+        Ok(needs) => Ok(ProjectFile { needs, ..file }),
+        Err(why) => Err(format!("invalid {}: {why}", ProjectFile::NAME)),
     }
 }
 

@@ -42,7 +42,7 @@ impl Checks {
     ) -> Option<String> {
         let (branch, head) = (target.branch.clone(), target.head.commit.clone());
         let request = &CheckRequest { repo: repo.clone(), branch, commit: head.clone(), head };
-        let workers = self.replicas.other_workers(repo).ok()?;
+        let workers = self.replicas.other_workers(repo, &commands.needs).ok()?;
         let mut answers = FuturesUnordered::from_iter(workers.iter().map(|peer| async move {
             let check = self.replicas.check_on(peer, request, commands.timeout).await.ok()??;
             check.passed().then(|| peer.name.clone())

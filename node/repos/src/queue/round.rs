@@ -65,7 +65,13 @@ impl<'a> Round<'a> {
         let timeout = commands.timeout;
         let protocol = Protocol::of(cluster);
         let can_split = protocol == Protocol::Batches && commands.check.is_some();
-        let workers = if can_split { queue.replicas.other_workers(repo)? } else { Vec::new() };
+        let mut needs = commands.needs.clone();
+        let batch = cluster.read_local(|view| nexus_domain::tasks::mergeable(view, &target))?;
+        needs.extend(
+            batch.iter().flat_map(|it| &it.work).flat_map(|it| it.needed_labels()).cloned(),
+        );
+        let workers =
+            if can_split { queue.replicas.other_workers(repo, &needs)? } else { Vec::new() };
         memory.begin_round(&target.head.commit, (target.settings.clone(), commands));
         if memory.lost_races >= LOST_RACES_MAX {
             let why = "cannot land tasks, because the branch keeps moving before the check ends. \

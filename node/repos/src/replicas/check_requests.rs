@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nexus_domain::codec::{decode_value, encode_value};
 use nexus_domain::command::repos::Check;
-use nexus_domain::{NodeId, RepoId};
+use nexus_domain::{NodeId, RepoId, tasks};
 use nexus_node_core::replica_peers::Peer;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
@@ -65,9 +65,17 @@ impl CheckRequests {
 }
 
 impl Replicas {
-    /// Returns the other workers of a repository that are up.
-    pub(crate) fn other_workers(&self, repo: &RepoId) -> Result<Vec<Peer>, RepoError> {
-        Ok(self.peers(repo, &[])?.online().into_iter().filter(|peer| peer.is_worker).collect())
+    /// Returns the other workers of a repository that are up, and have these labels.
+    pub(crate) fn other_workers(
+        &self,
+        repo: &RepoId,
+        needs: &[String],
+    ) -> Result<Vec<Peer>, RepoError> {
+        let fits = |peer: &Peer| {
+            let has = self.context.cluster.read_local(|it| tasks::has_labels(it, peer.node, needs));
+            peer.is_worker && has.unwrap_or(false)
+        };
+        Ok(self.peers(repo, &[])?.online().into_iter().filter(fits).collect())
     }
 
     /// Has another worker check a commit of this machine's replica. `timeout` is that of the setup
