@@ -14,6 +14,9 @@ use crate::schema;
 /// list.
 pub const PATH_WORKERS: &str = "/api/workshops";
 
+/// `GET` tries to keep this worker awake, and returns the reason why it cannot, or null.
+pub const PATH_SLEEP_RISK: &str = "/api/sleep-risk";
+
 /// A repository in which a machine starts agents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Offer {

@@ -19,6 +19,7 @@ use nexus_contract::hook::HookStatus;
 use nexus_contract::http::{
     ClusterView, Health, MemberState, PATH_CLUSTER, PATH_HEALTH, PATH_HOOK, PATH_PEERS, Role,
 };
+use nexus_contract::workers::PATH_SLEEP_RISK;
 use nexus_node_config::VERSION;
 use nexus_node_format::health::is_blocked_by_problem;
 use nexus_node_format::time::local_times;
@@ -71,6 +72,10 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     if is_running {
         found.extend(repos::check(&node).await);
         found.extend(logins::check(&node, args.client).await);
+        // An older node lacks the route.
+        let risk = node.get::<Option<String>>(PATH_SLEEP_RISK).await.ok().flatten();
+        let severity = Severity::Warning;
+        found.extend(risk.map(|text| Finding { severity, text, fix: None, kind: None }));
     }
     let quick = nexus_rt::QUICK_BUILD_NOTICE;
     found.extend(quick.map(|notice| Finding::good(format!("this is the {notice}"))));

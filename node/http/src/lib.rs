@@ -71,7 +71,7 @@ use nexus_contract::repos::{PATH_REPO_PROGRESS, PATH_REPOS};
 use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::tokens::PATH_TOKENS;
 use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
-use nexus_contract::workers::PATH_WORKERS;
+use nexus_contract::workers::{PATH_SLEEP_RISK, PATH_WORKERS};
 use nexus_rt::Jobs;
 use node::Node;
 use route_table::{INTERNAL, Route, Routes};
@@ -185,6 +185,7 @@ fn node_routes() -> Routes<Arc<Shared>> {
         .delete(&format!("{PATH_INVITES}/{{id}}"), invites::withdraw, INTERNAL)
         .get(PATH_WORKERS, workers::list, "List the workers")
         .post(PATH_WORKERS, workers::set, "Change this machine's worker settings")
+        .get(PATH_SLEEP_RISK, workers::sleep_risk, INTERNAL)
         .get(PATH_BACKUP, backup::get, INTERNAL)
         .delete(PATH_LAN, invites::close_lan, INTERNAL)
         .post(PATH_STOP, health::stop, INTERNAL)

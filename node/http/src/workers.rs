@@ -25,3 +25,8 @@ pub(super) async fn set(
 ) -> Result<Json<WorkerList>, ErrorResponse> {
     Ok(Json(shared.node.agents.worker.settings.update(parse_body(body)?).await?))
 }
+
+/// `GET /api/sleep-risk`.
+pub(super) async fn sleep_risk(State(shared): State<Arc<Shared>>) -> Json<Option<String>> {
+    Json(shared.node.agents.worker.settings.sleep_risk().await)
+}

@@ -89,6 +89,13 @@ impl WorkerSettings {
         Ok(WorkerList { machines: shown.collect() })
     }
 
+    /// Returns the reason why this worker could sleep during a task, if there is one.
+    #[boxed]
+    pub async fn sleep_risk(&self) -> Option<String> {
+        self.own().offers.first()?;
+        super::awake::sleep_risk(&self.context.jobs).await
+    }
+
     /// Changes this machine's worker settings.
     ///
     /// # Errors
