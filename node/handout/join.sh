@@ -1,8 +1,8 @@
 # Installs nexus on this machine, and joins the cluster that served this script.
-# Usage: sh FILE CODE [--mine]
+# Usage: NEXUS_FROM=ADDRESS:PORT sh FILE CODE [--mine]
 set -eu
 
-cluster="@NODE@" url="@URL@"
+cluster="@NODE@" url="http://${NEXUS_FROM:-}"
 
 fail() {
   echo "nexus: $*" >&2
@@ -44,7 +44,7 @@ esac
 # Fails with the reason $1, and the ways to get a binary.
 no_binary() {
   text="$1.
-Install nexus here as its README describes, then run: nexus up --join CODE${mine:+ --mine}"
+Install nexus here as its README describes, then run: nexus join CODE${mine:+ --mine}"
   [ -n "$target" ] || fail "$text"
   fail "$text
 Or get nexus-@VERSION@-$target*.tar.gz and SHA256SUMS from the release, or build them with
@@ -64,16 +64,19 @@ if [ -n "$glibc" ]; then
   oldest=$(printf '%s\n%s\n' "$glibc" "$have" | sort -V | head -n 1)
   [ "$oldest" = "$glibc" ] || fail "the binary of $cluster needs glibc $glibc, but this system has
 $have. Install a nexus package that is built for older systems, then run:
-nexus up --join CODE${mine:+ --mine}"
+nexus join CODE${mine:+ --mine}"
 fi
 
 if command -v nexus >/dev/null 2>&1; then
   runs=0
   nexus status >/dev/null 2>&1 || runs=$?
   # Exit code 4: the node is running, but no majority is reachable.
-  [ "$runs" != 0 ] && [ "$runs" != 4 ] || fail "nexus is already running on this machine. To
-join the cluster of $cluster, run nexus down, then:
-nexus up --join CODE${mine:+ --mine} @SEEDS@"
+  if [ "$runs" = 0 ] || [ "$runs" = 4 ]; then
+    nexus help join >/dev/null 2>&1 || fail "an older nexus is running on this machine. To
+join the cluster of $cluster, run nexus down, and then this command again"
+    nexus join "$code" ${mine:+--mine} @SEEDS@
+    exit
+  fi
 fi
 
 if [ "$(id -u)" = 0 ]; then to=/usr/local/bin; else to="$HOME/.local/bin"; fi
@@ -82,7 +85,7 @@ new=$(mktemp -d "$to/.nexus.XXXXXX") || fail "cannot write to $to"
 
 echo "Downloading nexus from $cluster ..." >&2
 if command -v curl >/dev/null 2>&1; then
-  curl -f --progress-bar -o "$new/program.gz" "$url/program/$hash" || broken=yes
+  curl -gf --progress-bar -o "$new/program.gz" "$url/program/$hash" || broken=yes
 else
   wget -O "$new/program.gz" "$url/program/$hash" || broken=yes
 fi
@@ -105,9 +108,9 @@ case ":$PATH:" in
   *":$to:"*) nexus=nexus ;;
   *) nexus="$to/nexus" ;;
 esac
-"$to/nexus" up --detach --join "$code" ${mine:+--mine} @SEEDS@ ||
+"$to/nexus" join "$code" ${mine:+--mine} @SEEDS@ ||
   fail "nexus is installed in $to, but the join failed. To try again:
-$nexus up --detach --join CODE${mine:+ --mine} @SEEDS@"
+$nexus join CODE${mine:+ --mine} @SEEDS@"
 
 next="start nexus at each login, connect your coding agents, and open the web UI"
 # macOS can cut a background process off from the LAN once its terminal closes, and has no setting

@@ -103,7 +103,8 @@ impl StartError {
         match self {
             Self::Folder(FolderError::Held { .. }) => Some(
                 "nexus is already running, and one node serves all your agents. Check it with \
-                 `nexus status`, stop it with `nexus down`, or use another folder with --data DIR"
+                 `nexus status`, stop it with `nexus down`, or use another folder with --data DIR. \
+                 To join another cluster, run `nexus join CODE`"
                     .to_owned(),
             ),
             Self::Port(error) => Some(error.hint()),

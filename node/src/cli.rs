@@ -57,6 +57,8 @@ enum Verb {
     Upgrade(upgrade::UpgradeArgs),
     /// Create an invite code that lets another machine join
     Invite(invite::InviteArgs),
+    /// Join a cluster with an invite code
+    Join(up::join::JoinArgs),
     /// Show the machines and the health of the cluster
     Status(status::StatusArgs),
     /// Manage the machines of the cluster
@@ -209,7 +211,7 @@ pub fn main() -> ExitCode {
     {
         return print_help("call");
     }
-    let is_long_running = matches!(cli.verb, Verb::Up(_) | Verb::Mcp(_));
+    let is_long_running = matches!(cli.verb, Verb::Up(_) | Verb::Join(_) | Verb::Mcp(_));
     if is_long_running {
         crate::allocator::release_unused_memory();
     }
@@ -260,11 +262,13 @@ fn without_blank_variables(command: Command) -> Command {
 }
 
 fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
-    let is_daemon = matches!(verb, Verb::Up(_));
+    let is_daemon = matches!(verb, Verb::Up(_) | Verb::Join(_));
     let format = if let Verb::Up(args) = &verb { args.log } else { LogFormat::Text };
     let level = if let Verb::Up(args) = &verb {
         // The log of a join would hide its outcome.
         if args.rejoining_node().is_some() { "off" } else { "info" }
+    } else if is_daemon {
+        "off"
     } else {
         "error"
     };
@@ -297,6 +301,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Restart(args) => restart::run(args, out).await,
         Verb::Upgrade(args) => upgrade::run(args, out).await,
         Verb::Invite(args) => invite::run(args, out).await,
+        Verb::Join(args) => Box::pin(up::join::run(args, out)).await,
         Verb::Status(args) => status::run(args, out).await,
         Verb::Node(args) => node::run(args, out).await,
         Verb::Open(args) => open::run(args, out).await,
@@ -382,6 +387,7 @@ impl Verb {
     fn json(&self) -> bool {
         match self {
             Self::Up(_)
+            | Self::Join(_)
             | Self::Mcp(_)
             | Self::Hook(_)
             | Self::Completions(_)

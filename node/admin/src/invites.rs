@@ -65,6 +65,7 @@ pub async fn create(
         mine: request.mine,
         expires_at: time::text(created.expires_at_millis),
         seed_command: format!("{command}{seeds}"),
+        join_command: Some(format!("nexus join {code}{mine}{seeds}")),
         line: None,
         platforms: Vec::new(),
         warnings: Vec::new(),

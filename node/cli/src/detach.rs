@@ -25,8 +25,21 @@ const FLAG: &str = "--detach";
 /// If the node cannot be started.
 #[boxed]
 pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
+    run_with(folder, std::env::args_os().skip(1).filter(|it| it != FLAG).collect(), out).await
+}
+
+/// Starts the node with other arguments than those of this process.
+///
+/// # Errors
+/// If the node cannot be started.
+#[boxed]
+pub async fn run_with(
+    folder: &Folder,
+    arguments: Vec<OsString>,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
     let path = log_file::path(folder);
-    let (mut child, mut log) = start(&path)?;
+    let (mut child, mut log) = start(&path, arguments)?;
     let mut stdout = BufReader::new(child.stdout.take().ok_or_else(|| anyhow::anyhow!("no pipe"))?);
     let jobs = Jobs::new();
     let reading = jobs.blocking("first line", move || {
@@ -58,14 +71,13 @@ pub async fn run(folder: &Folder, out: &mut Out) -> Result<Exit, Failure> {
     Ok(if status.code() == Some(2) { Exit::Usage } else { Exit::Failed })
 }
 
-/// Starts this binary without the flag. Returns the child and its log file, opened for reading.
-fn start(path: &Path) -> Result<(Child, File), Failure> {
+/// Starts this binary. Returns the child and its log file, opened for reading.
+fn start(path: &Path, arguments: Vec<OsString>) -> Result<(Child, File), Failure> {
     let cannot = |what: &'static str| move |error| anyhow::Error::new(error).context(what);
     let log = log_file::open(path).map_err(cannot("cannot write the log"))?;
     let reader = File::open(path).and_then(|mut file| file.seek(SeekFrom::End(0)).map(|_| file));
     let reader = reader.map_err(cannot("cannot read the log"))?;
     let program = std::env::current_exe().map_err(cannot("cannot find the nexus binary"))?;
-    let arguments: Vec<OsString> = std::env::args_os().skip(1).filter(|it| it != FLAG).collect();
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log);
     // Ctrl-C and closing the terminal must not reach the node.

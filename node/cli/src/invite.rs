@@ -186,14 +186,7 @@ fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
         out.note(&format!("\nThe download is available for {}.", join_names(&platforms, "and")));
     }
     out.note("\nOn a machine that has nexus:\n");
-    out.line(&format!("  {}", made.command));
-    out.note("\nIf that does not find this machine (some networks block multicast):\n");
-    out.line(&format!("  {}", made.seed_command));
-    out.note(
-        "\nIf that machine has used nexus before, add --discard, which also works while its node \
-         runs.\nIts data is kept next to its data folder.\nIn a source checkout, type `ops/up` \
-         instead of `nexus up`.",
-    );
+    out.line(&format!("  {}\n", made.join_command.as_ref().unwrap_or(&made.seed_command)));
     out.hint(&format!(
         "`nexus invite list` shows who joined, and `nexus invite revoke {}` revokes the code",
         made.id

@@ -303,6 +303,9 @@ pub struct Config {
     pub new: bool,
     /// Leaves the current cluster to join that of the invite code.
     pub discard: bool,
+    /// Set if a person waits for the join. It then leaves a cluster of one machine without
+    /// `discard`, and fails if no member answers.
+    pub is_attended: bool,
     /// Accepts a data folder that was last running on another machine.
     pub moved: bool,
     /// The machine id and the setting `hostId`. Unlike `host`, a restart never changes it.
@@ -400,6 +403,7 @@ impl Config {
             invite_files: flags.invite_files,
             new: flags.new,
             discard: flags.discard,
+            is_attended: false,
             moved: flags.moved,
             mine: flags.mine,
             flag_settings,

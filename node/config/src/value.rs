@@ -70,13 +70,19 @@ pub fn millicores(text: &str) -> Result<u32, String> {
 }
 
 /// Reads an address to serve HTTP on.
-pub(crate) fn http(text: &str) -> Result<SocketAddr, String> {
+///
+/// # Errors
+/// If it is no address with a port.
+pub fn http(text: &str) -> Result<SocketAddr, String> {
     text.parse()
         .map_err(|_not_one| "give ADDRESS:PORT in digits, such as 127.0.0.1:5688".to_owned())
 }
 
 /// Reads an address for the cluster's port.
-pub(crate) fn cluster(text: &str) -> Result<SocketAddr, String> {
+///
+/// # Errors
+/// If it is no address with a port.
+pub fn cluster(text: &str) -> Result<SocketAddr, String> {
     let address = text
         .parse()
         .map_err(|_not_one| "give ADDRESS:PORT in digits, such as 192.168.1.5:5689".to_owned())?;

@@ -2,6 +2,7 @@
 
 pub mod approval;
 pub mod attachments;
+pub mod firewall;
 pub mod health;
 pub mod inbox;
 pub mod meetings;

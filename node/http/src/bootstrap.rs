@@ -8,6 +8,7 @@
 //! command.
 
 mod catalog;
+mod pasted;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -91,8 +92,9 @@ impl BootstrapServer {
     #[boxed]
     pub async fn with_download(&self, node: &str, invite: &NewInvite) -> Option<NewInvite> {
         let addresses = invite.addresses.iter().filter_map(|address| address.parse().ok());
-        let addresses: Vec<SocketAddr> = addresses.collect();
-        let preferred = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first())?;
+        let mut addresses: Vec<SocketAddr> = addresses.collect();
+        addresses.sort_by_key(SocketAddr::is_ipv6);
+        let preferred = *addresses.first()?;
         let open = match self.open().await {
             Ok(open) => open,
             Err(error) => {
@@ -100,10 +102,9 @@ impl BootstrapServer {
                 return None;
             }
         };
-        let url = format!("http://{}", SocketAddr::new(preferred.ip(), open.port));
         let seeds: Vec<String> = addresses.iter().map(|at| format!("--seed {at}")).collect();
         let catalog = open.catalog();
-        let script = script(node, &url, &seeds.join(" "), &catalog);
+        let script = script(node, &seeds.join(" "), &catalog);
         let hash = HEXLOWER.encode(&Sha256::digest(&script));
         let name: String = hash.chars().take(8).collect();
         let mut scripts = nexus_rt::lock(&open.scripts);
@@ -112,16 +113,13 @@ impl BootstrapServer {
         }
         scripts.insert(name.clone(), script);
         let arguments = format!("{}{}", invite.code, if invite.mine { " --mine" } else { "" });
-        let no_answer = format!("{node} does not answer: has the invite expired or been revoked?");
-        // Before version 15, macOS has only `shasum`, which picks the algorithm by the hash length.
-        let check = "if command -v sha256sum; then sha256sum -c -; else shasum -c -; fi";
-        let line = Some(format!(
-            "f=$(mktemp) && (curl -fsSo $f {url}/{name} || wget -qO $f {url}/{name} || \
-             ! echo '{no_answer}' >&2) && echo \"{hash}  $f\" | {check} >/dev/null && sh $f \
-             {arguments}"
-        ));
+        let ports = [(preferred.port(), "udp"), (open.port, "tcp")];
+        let sources =
+            Vec::from_iter(addresses.iter().map(|it| SocketAddr::new(it.ip(), open.port)));
+        let line = Some(pasted::command(node, &sources, (&name, &hash), &ports, &arguments));
         let platforms = catalog.binaries.keys().cloned().collect();
-        let warnings = catalog.damaged.values().cloned().collect();
+        let mut warnings = Vec::from_iter(catalog.damaged.values().cloned());
+        warnings.extend(pasted::firewall_warning("/".as_ref(), &ports));
         Some(NewInvite { line, platforms, warnings, ..invite.clone() })
     }
 
@@ -189,8 +187,8 @@ impl BootstrapServer {
     }
 }
 
-/// Returns the script for a machine that reaches this one at `url`.
-fn script(node: &str, url: &str, seeds: &str, catalog: &Catalog) -> String {
+/// Returns the script that the pasted command runs.
+fn script(node: &str, seeds: &str, catalog: &Catalog) -> String {
     let cases = catalog.binaries.iter().map(|(system, binary)| {
         let Packed { hash, glibc, .. } = &*binary.packed;
         format!("  \"{system}\") hash=\"{hash}\" glibc=\"{glibc}\" ;;")
@@ -201,7 +199,6 @@ fn script(node: &str, url: &str, seeds: &str, catalog: &Catalog) -> String {
     SCRIPT
         .replace("@VERSION@", VERSION)
         .replace("@NODE@", node)
-        .replace("@URL@", url)
         .replace("@SEEDS@", seeds)
         .replace("@PROGRAMS@", &cases.join("\n"))
         .replace("@SYSTEMS@", &join_names(&systems, "and"))
@@ -261,7 +258,7 @@ mod tests {
         let case = format!("\"Linux riscv64\") hash=\"{}\" glibc=\"2.28\"", binary.hash);
         catalog.add("Linux riscv64".to_owned(), binary);
         catalog.damaged.insert("Darwin arm64".to_owned(), String::new());
-        let script = script("desk", "http://10.0.0.1:5689", "--seed 10.0.0.1:5689", &catalog);
+        let script = script("desk", "--seed 10.0.0.1:5689", &catalog);
         assert!(!script.contains('@'), "{script}");
         for part in [case.as_str(), "--seed 10.0.0.1:5689", "\"Darwin arm64\") damaged"] {
             assert!(script.contains(part), "{part}");

@@ -38,6 +38,8 @@ use error::open_error;
 
 /// The time to search for the inviting node before printing troubleshooting advice.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time after which a join that a person waits for fails, unless a member has answered.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(11);
 /// The delay after a failed attempt, unless a new address is found.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 /// The interval at which a join that has found nobody empties its mDNS cache. A cached record from
@@ -210,15 +212,28 @@ impl Parts<'_> {
 
     /// Joins with the code. That may never succeed, so it is given up when the node must stop.
     async fn join(&self, code: &InviteCode, out: &mut Out) -> Result<Cluster, EntryError> {
-        let joined = self.stop.run_until_cancelled(self.ask_to_join(code, out)).await;
-        joined.unwrap_or_else(|| {
-            let given_up = nexus_raft::abandon_join(self.config.folder.path());
-            let was_undone = given_up.unwrap_or_else(|error| {
-                tracing::warn!("the join could not be undone: {}", nexus_rt::error_chain(&error));
-                false
-            });
-            Err(EntryError::Stopped { was_undone })
-        })
+        let folder = self.config.folder.path();
+        let unanswered = async {
+            tokio::time::sleep(ANSWER_TIMEOUT).await;
+            // Only a request that was never sent can be undone.
+            if !self.config.is_attended || !nexus_raft::abandon_join(folder).unwrap_or(false) {
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            joined = Box::pin(self.ask_to_join(code, out)) => return joined,
+            () = unanswered => {
+                let seeds = self.config.seeds.iter().map(|given| given.seed.to_string());
+                return Err(EntryError::NoAnswer { seeds: seeds.collect() });
+            }
+            () = self.stop.cancelled() => {}
+        }
+        let was_undone = nexus_raft::abandon_join(folder).unwrap_or_else(|error| {
+            tracing::warn!("the join could not be undone: {}", nexus_rt::error_chain(&error));
+            false
+        });
+        Err(EntryError::Stopped { was_undone })
     }
 
     /// Searches for a member that knows the code, and retries until one admits this machine.
@@ -276,7 +291,7 @@ impl Parts<'_> {
                 }
             }
             let elapsed = since.elapsed();
-            if throttle.is_due(elapsed) {
+            if throttle.is_due(elapsed) && (!self.config.is_attended || elapsed > ANSWER_TIMEOUT) {
                 out.note(&self.search_progress(&seeds, elapsed));
             }
         }
@@ -349,6 +364,9 @@ impl Parts<'_> {
         let mut flags: String = seeds.map(|seed| format!(" --seed {}", seed.seed)).collect();
         flags.push_str(if self.config.no_mdns { " --no-mdns" } else { "" });
         flags.push_str(if self.config.mine { " --mine" } else { "" });
+        if self.config.is_attended {
+            return format!("nexus join {} --data '{data}'{flags} --discard", code.encode());
+        }
         format!("nexus up --data '{data}' --join {}{flags} --discard", code.encode())
     }
 
@@ -403,7 +421,7 @@ impl Parts<'_> {
             self.remember(&cluster)?;
             return Ok(Entered { cluster, lock });
         }
-        let is_lone = members <= 1 && messages == 0;
+        let is_lone = members <= 1 && (messages == 0 || self.config.is_attended);
         let id = cluster.cluster_id();
         cluster.shutdown().await;
         drop((cluster, quiet));

@@ -33,7 +33,7 @@ const GROUPS: [Group; 6] = [
     },
     Group {
         heading: "Manage machines",
-        everyday: &["up", "down", "invite", "upgrade", "logs"],
+        everyday: &["up", "down", "invite", "join", "upgrade", "logs"],
         rare: &["restart", "service", "node", "lan", "token", "secret"],
     },
     Group {
@@ -84,12 +84,11 @@ const REFERENCE: [(&str, &str); 3] = [
 ];
 
 /// Commands that people guess or know from n2n-nexus, and the advice for them.
-const GUESSES: [(&[&str], &str); 14] = [
+const GUESSES: [(&[&str], &str); 13] = [
     (&["start", "serve"], "did you mean `nexus up`?"),
     (&["stop"], "did you mean `nexus down`?"),
     (&["autostart"], "did you mean `nexus service install`?"),
     (&["init", "login"], "did you mean `nexus setup`?"),
-    (&["join"], "did you mean `nexus up --join CODE`?"),
     (&["update"], "did you mean `nexus upgrade`?"),
     (&["ui", "web", "dashboard"], "did you mean `nexus open`?"),
     (&["ls", "list", "who", "ps"], "did you mean `nexus peers`?"),

@@ -1,7 +1,7 @@
 //! `nexus up`: runs the node until it stops.
 
+pub(super) mod join;
 mod join_file;
-mod rejoin;
 
 use std::ffi::OsString;
 use std::pin::pin;
@@ -69,7 +69,7 @@ impl UpArgs {
 pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = Folder::find(args.data.as_deref())?;
     if let Some(holder) = args.rejoining_node() {
-        return rejoin::run(folder, &holder, args.flags, out).await;
+        return join::for_running_node(folder, &holder, (args.flags, false), out).await;
     }
     if args.detach {
         return detach::run(&folder, out).await;

@@ -326,6 +326,7 @@ async fn join(
     code: &InviteCode,
     seeds: &[SocketAddr],
 ) -> Result<(MemberFile, NodeIdentity), OpenError> {
+    quic::check_address(config.bind)?;
     let joining = joining_file(read_file(&config.data.join(JOINING))?, code.id());
     let before = joining.before.clone();
     let joined = ask_to_join(config, code, seeds, joining).await;

@@ -46,7 +46,7 @@ use super::frame::{Duplex, FrameReceiver, FrameSender, StreamError, check_length
 use super::{CallError, Directory, Handler, Lane, NodeId, Refusal, Transport, hello};
 use crate::identity::NodeIdentity;
 
-pub use self::join::{JoinError, join};
+pub use self::join::{JoinError, check_address, join};
 pub(crate) use self::stream::{QuicReceiver, QuicSender};
 
 /// Sent when nothing else is, so that both ends know that the other one is alive.

@@ -213,17 +213,19 @@ async fn invite_command_installs_nexus_and_joins() {
     let other = home();
     let mips = shim("uname", "$([ $1 = -m ] && echo mips || echo Linux)");
     let ended = paste(other.path(), &mips, &line).await;
-    assert!(ended.code() == 0 && ended.stdout.contains("it runs: up --detach"), "{ended}");
+    assert!(ended.code() == 0 && ended.stdout.contains("it runs: join"), "{ended}");
 
     let home = home();
     let after = "\nnexus status && nexus down && ls /usr/local/bin";
-    let ended = paste(home.path(), "", &format!("{line}{after}")).await;
+    // The first address, such as that of another network, does not answer.
+    let with_dead_address = line.replace("for a in ", "for a in '127.0.0.1:1' ");
+    let ended = paste(home.path(), "", &format!("{with_dead_address}{after}")).await;
     assert_eq!(ended.code(), 0, "{ended}");
     assert!(ended.stderr.contains("This machine has joined the cluster of desk"), "{ended}");
     assert!(ended.stdout.ends_with("nexus\nnexus-hook\n"), "{ended}");
 
     // Once the invite is used, the binary is no longer served.
-    let url = line.split(' ').find(|word| word.starts_with("http://")).unwrap().to_owned();
+    let url = format!("http://{}/", line.split('\'').nth(1).unwrap());
     wait::until("the end of the handout", TIMEOUT, async || {
         let answer = node.http().client().get(&url).send().await;
         if answer.is_err() { Ok(()) } else { Err(format!("{answer:?}")) }
@@ -231,7 +233,8 @@ async fn invite_command_installs_nexus_and_joins() {
     .await;
     let other = self::home();
     let ended = paste(other.path(), "", &line).await;
-    assert!(ended.code() != 0 && ended.stderr.contains("has the invite expired"), "{ended}");
+    assert!(ended.code() != 0 && ended.stderr.contains("desk does not answer"), "{ended}");
+    assert!(ended.stderr.contains("sudo ufw allow"), "{ended}");
 }
 
 /// Leaves only the tools of a Mac that has no `sha256sum` on the path.
@@ -272,7 +275,7 @@ async fn a_mac_gets_its_own_archive_and_verifies_it_with_shasum() {
     let line = text(&made["line"]);
 
     let ended = paste(home().path(), AS_MAC, &line).await;
-    let expected = "signed as lan.nexus.node\nit runs: up --detach";
+    let expected = "signed as lan.nexus.node\nit runs: join";
     assert!(ended.code() == 0 && ended.stdout.starts_with(expected), "{ended}");
     assert!(ended.stdout.contains("it runs: setup --yes --service --node-only"), "{ended}");
 

@@ -63,6 +63,9 @@ pub struct NewInvite {
     pub command: String,
     /// The same command with this machine's addresses, for a LAN without multicast.
     pub seed_command: String,
+    /// The command for a person, which also works while a node runs there. Older nodes lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub join_command: Option<String>,
     /// A shell command for a machine without nexus, which downloads the binary from this machine
     /// and joins the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,7 +73,8 @@ pub struct NewInvite {
     /// The platforms for which `line` has a binary, as `uname -sm` prints them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub platforms: Vec<String>,
-    /// A warning for each damaged archive, whose platform is not served.
+    /// A warning for each damaged archive, whose platform is not served, and for an active
+    /// firewall.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// This node's addresses, as `host:port`.

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use nexus_node_config::folder::REBUILD_FOLDER;
-use nexus_node_config::{FolderError, SettingsError};
+use nexus_node_config::{CLUSTER_PORT, FolderError, SettingsError};
+use nexus_node_format::firewall;
 use nexus_raft::OpenError;
 use nexus_raft::transport::quic::StartError;
 use nexus_vendors::install::quoted;
@@ -54,6 +55,8 @@ pub(crate) enum EntryError {
         was_undone: bool,
         source: OpenError,
     },
+    #[error("no machine of the cluster answered{}", at_addresses(seeds))]
+    NoAnswer { seeds: Vec<String> },
     #[error("the join was cancelled before this machine was admitted")]
     Stopped {
         /// Set if the folder was restored to its earlier state.
@@ -112,6 +115,7 @@ impl EntryError {
                      new one with `nexus invite` on a machine of the cluster ({then})"
                 ))
             }
+            Self::NoAnswer { seeds } => Some(no_answer_hint(seeds)),
             Self::Stopped { was_undone: true } => Some(UNDONE_HINT.to_owned()),
             Self::Stopped { was_undone: false } => Some(
                 "the cluster may already have admitted this machine: run the same command again to \
@@ -145,6 +149,20 @@ impl EntryError {
 
 pub(super) fn open_error(path: &Path, address: SocketAddr, source: OpenError) -> EntryError {
     EntryError::Open { path: path.to_owned(), address, source: Box::new(source) }
+}
+
+fn at_addresses(seeds: &[String]) -> String {
+    if seeds.is_empty() { " on the LAN".to_owned() } else { format!(" at {}", seeds.join(", ")) }
+}
+
+fn no_answer_hint(seeds: &[String]) -> String {
+    let port = seeds.iter().find_map(|seed| seed.rsplit_once(':')?.1.parse().ok());
+    let rules = firewall::both_rules(&[(port.unwrap_or(CLUSTER_PORT), "udp")]);
+    let seed = if seeds.is_empty() { " Then run the whole command of `nexus invite`." } else { "" };
+    format!(
+        "the invite is not used up. Check that nexus runs on the inviting machine, and allow the \
+         port in its firewall: {rules}.{seed}"
+    )
 }
 
 fn copy_hint(path: &Path) -> String {

@@ -271,9 +271,12 @@ fn invite_form() -> Markup {
     html! {
         form.stack method="post" action=(PATH) {
             p { (strings::about_invites()) }
-            div.invite-role {
-                label.check { input type="checkbox" name="voter" checked; (strings::make_voter()) }
-                p.muted.small { (strings::about_voters()) }
+            fieldset.invite-role aria-label=(strings::whose_machine()) {
+                p { b { (strings::whose_machine()) } }
+                label.check { input type="radio" name="owner" value="mine" required; (strings::mine()) }
+                p.muted.small { (strings::about_mine()) }
+                label.check { input type="radio" name="owner" value="other"; (strings::not_mine()) }
+                p.muted.small { (strings::about_not_mine()) }
             }
             div.actions.end {
                 button.primary name="do" value="invite" { (strings::create_invite()) }
@@ -294,9 +297,7 @@ fn invitation(invite: &NewInvite) -> Markup {
             p.muted.small { (strings::downloads_binary()) }
         }
         h2 { (strings::with_nexus()) }
-        (ui::command(&invite.command))
-        p.muted.small { (strings::without_multicast()) }
-        (ui::command(&invite.seed_command))
+        (ui::command(invite.join_command.as_ref().unwrap_or(&invite.seed_command)))
         p.muted.small { (strings::works_once()) " " (ui::time(&invite.expires_at)) }
     }
 }
@@ -308,8 +309,10 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     match form.get("do") {
         "invite" => {
             visit.check_may_grant()?;
-            let role = form.is_checked("voter").then_some(Role::Voter);
-            let request = InviteRequest { role, ..InviteRequest::default() };
+            let mine = form.get("owner") == "mine";
+            // The form of an older version asks about the vote instead.
+            let role = (mine || form.is_checked("voter")).then_some(Role::Voter);
+            let request = InviteRequest { role, mine, ..InviteRequest::default() };
             let made = visit.web.invite_from(visit.browser, &request).await?;
             return Ok(Outcome::Notice(invitation(&made)));
         }

@@ -111,10 +111,13 @@ catalogue! {
     about_invites = "Create an invite, then run its command on the new machine. The new machine \
         gets a copy of all shared data.",
         "创建邀请后，在新机器上运行邀请中的命令。新机器将获得全部共享数据的副本。";
-    make_voter = "Count the new machine towards the majority", "将新机器计入多数";
-    about_voters = "Saving changes needs more than half of the counted machines online. Turn this \
-        off for a machine that is often offline.",
-        "计入多数的机器须有过半在线才能保存更改。经常离线的机器请勿勾选。";
+    whose_machine = "Whose machine is it?", "这是谁的机器？";
+    mine = "Mine", "我的";
+    about_mine = "It and your other machines can use each other's agents, and so run any command \
+        as you.",
+        "它与你的其他机器可以互相使用智能体，因此能以你的身份运行任何命令。";
+    not_mine = "A colleague's", "同事的";
+    about_not_mine = "It gets no access to your agents.", "它无法访问你的智能体。";
     create_invite = "Create an invite", "创建邀请";
     temporary = "Temporary", "临时";
     reusable = "Reusable", "可重复使用";
@@ -129,8 +132,6 @@ catalogue! {
     downloads_binary = "This downloads the binary from this machine, and joins the cluster.",
         "此命令会从本机下载程序并加入集群。";
     with_nexus = "On a machine that has nexus", "在已安装 nexus 的机器上";
-    without_multicast = "If that does not find this machine (some networks block multicast):",
-        "如果找不到本机（有些网络会屏蔽组播）：";
     works_once = "It works once. Expires:", "仅可使用一次。到期时间：";
     phone_cannot_invite = "To add a machine or a phone, use a browser on this machine.",
         "如需添加机器或手机，请使用本机上的浏览器。";

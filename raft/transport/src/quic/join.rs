@@ -122,6 +122,14 @@ pub async fn join(
     result
 }
 
+/// Checks that a node could listen on an address, so that it uses up no invite in vain.
+///
+/// # Errors
+/// If the address cannot be bound.
+pub fn check_address(address: SocketAddr) -> Result<(), StartError> {
+    socket::bind(address).map(drop).map_err(|source| StartError::Bind { address, source })
+}
+
 fn endpoint(addresses: &[SocketAddr]) -> Result<Endpoint, StartError> {
     // A socket for both IP versions where there are two; for loopback alone, a local one is enough.
     let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
