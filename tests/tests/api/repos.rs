@@ -38,10 +38,10 @@ impl Machine {
         desk
     }
 
-    /// Joins a machine that has no clone.
+    /// Joins a colleague's machine, which has no clone and gets no copy.
     async fn lap(desk: &Self) -> Self {
         let mut lap = Self::new("lap");
-        lap.node.join_via(&desk.node, &["--learner"]).await;
+        lap.node.join_as_colleague(&desk.node, &["--learner"]).await;
         tokio::join!(desk.node.trust_all(), lap.node.trust_all());
         lap
     }

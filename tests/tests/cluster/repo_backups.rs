@@ -33,7 +33,8 @@ async fn assert_has_results(node: &Node, shop: &Shop, [head, result]: &[String; 
 async fn restore_brings_back_the_head_and_task_results() {
     let mut shop = Shop::new(&[]).await;
     let results = land_and_submit(&shop).await;
-    let mut other = Node::join("lap", &shop.node, &[]).await;
+    let mut other = Node::new("lap");
+    other.join_as_colleague(&shop.node, &[]).await;
     let files = ["whole.tar", "partial.tar"].map(|name| shop.home.path().join(name));
     let [whole, partial] = files.each_ref().map(|file| file.to_str().unwrap());
     let made = shop.node.nexus(&["backup", whole, "--json"]).await.success().json();

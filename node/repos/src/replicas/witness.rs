@@ -1,6 +1,7 @@
 //! Makes a witness keep copies, so that commits pass between machines that are never on together.
 //!
-//! A witness is a voter without a clone of a repository that at least two machines have added.
+//! A witness is a machine without a clone: a voter, of a repository that at least two machines have
+//! added, or any machine, of a repository that its owner has added elsewhere.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -74,12 +75,16 @@ impl Replicas {
 
 /// Returns the repositories of which a node is a witness, and not yet a holder.
 fn lacking(state: &dyn Read, node: NodeId) -> Result<Vec<RepoId>, Fault> {
-    if !cluster::voters(state)?.contains(&node) {
-        return Ok(Vec::new());
-    }
+    let is_voter = cluster::voters(state)?.contains(&node);
+    let (members, owner) = (cluster::members(state)?, cluster::owner_of(state, node)?);
+    let is_own = |id: NodeId| {
+        members.iter().any(|it| it.id == id && it.temporary.is_none() && it.owner == owner)
+    };
     let mut all = repos::all(state)?;
     all.retain(|repo| {
-        repo.holder(node).is_none() && repo.holders.iter().filter(|it| it.is_added).count() >= 2
+        let added = || repo.holders.iter().filter(|it| it.is_added);
+        let is_owners = owner.is_some() && is_own(node) && added().any(|it| is_own(it.node));
+        repo.holder(node).is_none() && (is_owners || (is_voter && added().count() >= 2))
     });
     Ok(all.into_iter().map(|repo| repo.id).collect())
 }

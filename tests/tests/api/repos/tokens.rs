@@ -45,7 +45,7 @@ async fn token_clones_and_pushes_over_the_socket_and_the_lan_and_its_result_land
     init(&desk.shop).await;
     desk.node.start(&[]).await;
     wait_upgraded(&desk.node).await;
-    lap.node.join_via(&desk.node, &["--learner"]).await;
+    lap.node.join_as_colleague(&desk.node, &["--learner"]).await;
     assert_succeeded(&desk.add(&["--max-agents", "0", "--check", "true"]).await);
     let add = ["task", "add", "Add a cart", "-c", "it works", "--project", "shop", "--as", "anna"];
     assert_succeeded(&desk.node.nexus(&add).await);
