@@ -21,10 +21,11 @@ use nexus_adapter::hook::Invocation as HookInvocation;
 use nexus_node_cli::error::Invocation;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{
-    Exit, Failure, agents, attach, backup, call, chat, completions, consent, decide, doc, doctor,
-    down, hook, inbox, install, invite, lan, mcp, meeting, move_session, node, notify, open, peers,
-    principles, profile, quota, receipts, remind, repo, report, restart, retention, room, runs,
-    search, secret, send, service, sessions, setup, status, task, token, upgrade, usage, version,
+    Exit, Failure, agents, attach, away, backup, call, chat, completions, consent, decide, doc,
+    doctor, down, hook, inbox, install, invite, lan, mcp, meeting, move_session, node, notify,
+    open, peers, principles, profile, quota, receipts, remind, repo, report, restart, retention,
+    room, runs, search, secret, send, service, sessions, setup, status, task, token, upgrade,
+    usage, version,
 };
 use nexus_rt::console;
 
@@ -59,6 +60,8 @@ enum Verb {
     Invite(invite::InviteArgs),
     /// Join a cluster with an invite code
     Join(up::join::JoinArgs),
+    /// Keep working on this machine while it is away from the other one
+    Away(away::AwayArgs),
     /// Show the machines and the health of the cluster
     Status(status::StatusArgs),
     /// Manage the machines of the cluster
@@ -302,6 +305,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Upgrade(args) => upgrade::run(args, out).await,
         Verb::Invite(args) => invite::run(args, out).await,
         Verb::Join(args) => Box::pin(up::join::run(args, out)).await,
+        Verb::Away(args) => away::run(args, out).await,
         Verb::Status(args) => status::run(args, out).await,
         Verb::Node(args) => node::run(args, out).await,
         Verb::Open(args) => open::run(args, out).await,
@@ -402,6 +406,7 @@ impl Verb {
             Self::Invite(args) => args.json,
             Self::Secret(args) => args.json,
             Self::Token(args) => args.json,
+            Self::Away(args) => args.json,
             Self::Status(args) => args.json,
             Self::Node(args) => args.json(),
             Self::Open(args) => args.json,

@@ -101,6 +101,9 @@ pub enum Caller {
     },
 }
 
+/// `POST` takes the only vote along on a trip, and `DELETE` ends the trip. Both return [`Done`].
+pub const PATH_AWAY: &str = "/api/away";
+
 /// A call of a tool.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -433,6 +436,9 @@ pub struct ClusterView {
     /// The effects on the answering machine, while writes are blocked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<OutageView>,
+    /// The machine that keeps the only vote for a trip.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub away: Option<String>,
     /// Those of the warnings that are about a member which is refused, is stuck or has other data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,

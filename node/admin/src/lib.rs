@@ -13,4 +13,5 @@ pub mod peer_requests;
 pub mod quota;
 pub mod status;
 pub mod tokens;
+pub mod trips;
 pub mod upgrade;

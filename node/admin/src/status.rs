@@ -33,6 +33,7 @@ pub async fn view(context: &Context) -> ClusterView {
         member.temporary = row.is_some_and(|row| row.temporary.is_some());
         member.owner = row.and_then(|row| Some(row.owner.as_ref()?.caller_kind().person()?.into()));
     }
+    view.away = rows.iter().find(|row| row.trip.is_some()).map(|row| row.name.clone());
     let founder = handle.read_local(|view| cluster::founder(view)).ok().flatten();
     view.founder = founder.map(|founder| founder.name);
     let signers = handle.read_local(|view| cluster::signers(view)).ok().unwrap_or_default();
@@ -120,6 +121,7 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         queued: 0,
         disk_full: None,
         outage: None,
+        away: None,
         differs: status.differs.as_ref().map(|difference| DifferenceView {
             index: difference.index,
             majority: difference.majority,

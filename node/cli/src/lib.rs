@@ -12,6 +12,7 @@ mod access_request;
 mod address;
 pub mod agents;
 pub mod attach;
+pub mod away;
 pub mod backup;
 pub mod call;
 pub mod chat;

@@ -15,6 +15,10 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     }
     let (up, offline) = voters(view);
     let missing = quorum(view).saturating_sub(up.len());
+    if let Some(away) = view.away.as_deref().filter(|away| offline == [*away] && up.is_empty()) {
+        let text = format!("Writes are blocked: {away} has taken the vote along on a trip.");
+        return (HealthLevel::Bad, text);
+    }
     if missing > 0 && !offline.is_empty() {
         let needed = match missing {
             all if all >= offline.len() => join_names(&offline, "and"),
@@ -66,6 +70,7 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     let mut fails = vec!["other changes, such as adding a task or editing a document"];
     let mut advice = vec![
         "bring the missing machines back, and waiting work resumes by itself",
+        "if they are on another network, connect them with a VPN such as Tailscale or WireGuard",
         "only if they are lost for good, see `nexus recover --help`",
     ];
     if is_blocked_by_problem(view) {
@@ -82,7 +87,12 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
             "tasks in progress, if this machine is their only worker or sandboxes them without \
              credentials",
         );
-        advice.push("afterwards, add a third machine with `nexus invite --voter`");
+        if view.away.is_none() && !is_blocked_by_problem(view) {
+            advice.push(
+                "next time, run `nexus away` before this machine leaves. If the other one has \
+                 failed instead, a third machine would help: `nexus invite --voter`",
+            );
+        }
     } else {
         works.push("tasks in progress, if this machine is their only worker");
     }
@@ -111,6 +121,12 @@ pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
     let is_in_doubt = view.stale == Some(true) || !view.problems.is_empty();
     if view.members.len() < 2 || is_in_doubt || up.len() < quorum(view) {
         return None;
+    }
+    if let Some(away) = &view.away {
+        return Some(format!(
+            "{away} keeps the vote for a trip, also while it sleeps. To end that, run `nexus away \
+             --cancel` on {away}."
+        ));
     }
     let is_copy =
         |member: &&MemberView| member.role == Role::Learner && member.state == MemberState::Up;
@@ -250,6 +266,7 @@ mod tests {
             problems: Vec::new(),
             conflicts: Vec::new(),
             outage: None,
+            away: None,
             warnings: Vec::new(),
         }
     }

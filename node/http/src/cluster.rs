@@ -11,7 +11,7 @@ use nexus_contract::ApiError;
 use nexus_contract::colleagues::OwnerRequest;
 use nexus_contract::http::{ClusterView, DigestView, Done};
 use nexus_node_admin::members::{self, Removal};
-use nexus_node_admin::status;
+use nexus_node_admin::{status, trips};
 
 use crate::Shared;
 use crate::query::{self, Query};
@@ -94,6 +94,20 @@ pub(super) async fn set_owner(
     let name = crate::respond::path_segment(name, "machine name")?;
     let request: OwnerRequest = crate::respond::parse_body(body)?;
     Ok(Json(members::set_owner(&shared.node.context, &name, &request.owner).await?))
+}
+
+/// `POST /api/away`.
+pub(super) async fn begin_trip(
+    State(shared): State<Arc<Shared>>,
+) -> Result<Json<Done>, ErrorResponse> {
+    Ok(Json(trips::begin(&shared.node.cluster).await?))
+}
+
+/// `DELETE /api/away`.
+pub(super) async fn end_trip(
+    State(shared): State<Arc<Shared>>,
+) -> Result<Json<Done>, ErrorResponse> {
+    Ok(Json(trips::end(&shared.node.cluster).await?))
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ const GROUPS: [Group; 6] = [
     Group {
         heading: "Manage machines",
         everyday: &["up", "down", "invite", "join", "upgrade", "logs"],
-        rare: &["restart", "service", "node", "lan", "token", "secret"],
+        rare: &["away", "restart", "service", "node", "lan", "token", "secret"],
     },
     Group {
         heading: "Manage data",

@@ -120,6 +120,7 @@ mod tests {
     /// Returns the findings on `desk` for these clocks and this offset of the cluster's time.
     fn found(clocks: &[(&str, Option<i64>)], time_ahead_millis: u64) -> Vec<Finding> {
         check(&ClusterView {
+            away: None,
             cluster: String::new(),
             node: "desk".to_owned(),
             leader: None,

@@ -182,6 +182,7 @@ mod tests {
         let quorum = voters().count() / 2 + 1;
         let up = voters().filter(|(_, _, state)| *state == Up).count();
         let mut view = ClusterView {
+            away: None,
             cluster: "c1".to_owned(),
             node: "desk".to_owned(),
             leader: Some("desk".to_owned()),

@@ -134,8 +134,9 @@ fn outage(cluster: &ClusterView, has_outbox: bool) -> Markup {
             h2 { (strings::outage_advice()) }
             ul {
                 li { (strings::outage_wake()) }
+                li { (strings::outage_vpn()) }
                 li { (strings::outage_recover()) " " code { "nexus recover --help" } }
-                @if is_pair { li { (strings::outage_third()) } }
+                @if is_pair && cluster.away.is_none() { li { (ui::sentence(strings::outage_trip())) } }
             }
         }
     }
@@ -165,6 +166,8 @@ fn tolerance(cluster: &ClusterView) -> String {
     let has_successor = online().any(|it| it.role == Role::Learner && !it.never_votes);
     if cluster.members.len() < 2 {
         strings::add_two_machines().to_owned()
+    } else if let Some(away) = &cluster.away {
+        strings::keeps_the_vote(ui::isolated(away))
     } else if cluster.tolerance > 0 {
         strings::can_go_offline(cluster.tolerance)
     } else if needed.len() == 1 && has_successor {

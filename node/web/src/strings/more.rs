@@ -75,8 +75,14 @@ catalogue! {
     outage_wake = "Start or wake the missing machines. Waiting work resumes by itself.",
         "请启动或唤醒离线的机器。等待中的工作会自动继续。";
     outage_recover = "Only if they are lost for good, see:", "仅当这些机器永久丢失时，请参阅：";
-    outage_third = "Afterwards, add a third machine, so that any one can go offline.",
-        "恢复后请添加第三台机器，这样任意一台都可以离线。";
+    outage_vpn = "If they are on another network, connect them with a VPN such as Tailscale or \
+        WireGuard.",
+        "如果它们在其他网络中，请用 Tailscale 或 WireGuard 等 VPN 连接。";
+    outage_trip = "Next time, run `nexus away` before this machine leaves. If the other one has \
+        failed instead, a third machine would help.",
+        "下次请在本机离开前运行 `nexus away`。如果是另一台机器发生故障，添加第三台机器会有帮助。";
+    keeps_the_vote(name) = "{name} keeps the vote for a trip, also while it sleeps.",
+        "{name} 因外出而保留投票权，休眠时也不交出。";
     add_two_machines = "Add two more machines, so that any one can go offline.",
         "再添加两台机器，任意一台离线都不会中断工作。";
     can_go_offline(count) = "{count} machine can go offline without interrupting work.",
