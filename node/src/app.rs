@@ -242,6 +242,7 @@ impl App {
         jobs.spawn("presence", Arc::clone(&node.presence).run(jobs.clone(), jobs.token()));
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
         jobs.spawn("outbox", posting::send_queued(node.context.clone(), jobs.token()));
+        jobs.spawn("queued actions", posting::send_actions(node.context.clone(), jobs.token()));
         jobs.spawn("rights", Arc::clone(&node.agents.grant_enforcer).run(jobs.token()));
         jobs.spawn("own machines", Arc::clone(&node.agents.own_machines).run(jobs.token()));
         // The worker stops before the runs do, so it does not treat them as stopped by a person.

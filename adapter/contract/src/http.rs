@@ -158,6 +158,11 @@ pub struct ToolCall {
     /// is executed then; the messages that the caller fetched last are delivered again.
     #[serde(default, skip_serializing_if = "is_false")]
     pub undelivered: bool,
+    /// True if a new task, a comment, a reply, or an approval with an `epoch` may wait on this
+    /// machine while no majority is reachable. The result then has only `status`, `message` and
+    /// `queuedAction`.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub queue: bool,
 }
 
 /// The body of a request. It is checked against its own schema, so that errors name the field and

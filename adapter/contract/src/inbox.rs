@@ -7,6 +7,7 @@ use crate::board::Outcome;
 use crate::consent::ConsentRequest;
 use crate::decisions::Decision;
 use crate::meetings::Meeting;
+use crate::outbox::QueuedAction;
 use crate::rights::AccessRequestView;
 use crate::tasks::Task;
 
@@ -44,6 +45,9 @@ pub struct Pending {
     /// The machines that are refused, are stuck or have other data, each with the fix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cluster_problems: Vec<String>,
+    /// The changes that were queued on this machine, and no longer fitted on its return.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused_actions: Vec<QueuedAction>,
     /// The problems of repositories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repository_alerts: Vec<RepositoryAlert>,
@@ -219,6 +223,9 @@ pub struct Item {
     /// For an escalation: true if it is about the machines' data.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_cluster: bool,
+    /// For an escalation: true if it is about a queued change that was not applied.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_refused_action: bool,
     /// For an escalation: true if it is about the repository `from`.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_repository: bool,
@@ -243,6 +250,7 @@ pub enum Headline {
     NeedsApproval,
     HasQuestion,
     MachinesDiffer,
+    ActionWasRefused,
     WorkerCannotStartTasks,
     RepositoryNeedsAttention,
     ScheduleIsPaused,
@@ -272,6 +280,7 @@ impl Item {
             ItemKind::Approval => Headline::NeedsApproval,
             ItemKind::Question => Headline::HasQuestion,
             ItemKind::Escalation if self.is_cluster => Headline::MachinesDiffer,
+            ItemKind::Escalation if self.is_refused_action => Headline::ActionWasRefused,
             ItemKind::Escalation if self.is_worker => Headline::WorkerCannotStartTasks,
             ItemKind::Escalation if self.is_repository => Headline::RepositoryNeedsAttention,
             ItemKind::Escalation if self.is_paused => Headline::ScheduleIsPaused,

@@ -77,6 +77,7 @@ pub mod meetings;
 pub mod moving;
 pub mod newer_agents;
 pub mod notifications;
+pub mod outbox;
 pub mod principles;
 pub mod profiles;
 pub mod projects;

@@ -9,6 +9,7 @@ pub mod invites;
 pub mod lan;
 mod local_network;
 pub mod members;
+pub mod outbox;
 pub mod peer_requests;
 pub mod quota;
 pub mod status;

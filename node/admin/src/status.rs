@@ -48,6 +48,11 @@ pub async fn view(context: &Context) -> ClusterView {
         view.queued = u32::try_from(count).unwrap_or(u32::MAX);
         view.warnings.push(queued_warning(count, since, status.stale));
     }
+    if let (count @ 1.., _) = context.actions.counts() {
+        view.warnings.push(format!(
+            "changes that are queued on this machine: {count}. `nexus inbox` lists them"
+        ));
+    }
     if let Err(error) = nexus_rt::disk::check_space(&context.data, 0) {
         view.disk_full = Some(true);
         view.warnings.push(format!(

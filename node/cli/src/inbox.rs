@@ -3,8 +3,10 @@
 use nexus_adapter::environment::has_agent_token;
 use nexus_contract::board::{Action, NextStep, Situation};
 use nexus_contract::decisions::State;
+use nexus_contract::http::Done;
 use nexus_contract::inbox::{Failover, Item, PATH_INBOX, Pending, Summary};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
+use nexus_contract::outbox::PATH_OUTBOX;
 use nexus_contract::rights::Access;
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
@@ -19,11 +21,14 @@ use serde_json::json;
 use crate::meeting::lookup::short_id;
 use crate::out::Out;
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, LocalArgs, agents, call, consent, percent_encoded};
+use crate::{Exit, Failure, LocalArgs, agents, call, consent, outbox, percent_encoded};
 
 /// Arguments of `nexus inbox`.
 #[derive(Debug, clap::Args)]
 pub struct InboxArgs {
+    /// Discard a change that is queued on this machine, or that was not applied
+    #[arg(long, value_name = "NUMBER")]
+    discard: Option<u64>,
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
@@ -39,6 +44,15 @@ pub struct InboxArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if let Some(id) = args.discard {
+        let done: Done = args.local.node()?.delete(&format!("{PATH_OUTBOX}/{id}")).await?;
+        if out.is_json() {
+            out.value(&done);
+        } else {
+            out.line(&done.message);
+        }
+        return Ok(Exit::Done);
+    }
     // First, so that a failure here leaves the messages unread.
     let pending = pending(&args, out).await?;
     let input = ReadInput { count: limits::MAIL_MAX, ..ReadInput::default() };
@@ -58,6 +72,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         if !entries.is_empty() {
             show_pending(&entries, &pending.tasks, out);
         }
+        outbox::show_waiting(&args.local, out).await;
         if pending.more_tasks {
             out.warning(
                 "there are too many open tasks for the Inbox, so more of them may need you: \
@@ -162,6 +177,7 @@ fn show_pending(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) 
                 out.hint("it resumes by itself once that is fixed");
             }
             Subject::Cluster(problem) => out.line(&format!("{}: {problem}", inbox::headline(item))),
+            Subject::Action(action) => outbox::show_refused(action, out),
             Subject::Repository(alert) => {
                 out.line(&format!("{}:", inbox::headline(item)));
                 alert.text.lines().for_each(|line| out.line(&format!("  {line}")));

@@ -39,6 +39,7 @@ pub mod node;
 pub mod notify;
 pub mod open;
 pub mod out;
+mod outbox;
 pub mod pause;
 pub mod peers;
 pub mod person;
@@ -158,6 +159,9 @@ pub enum Failure {
     Usage(String),
     /// Something on this machine failed.
     Failed(anyhow::Error),
+    /// The change waits in the outbox, which ends the command early but is no error. This is the
+    /// call's result.
+    Queued(serde_json::Map<String, serde_json::Value>),
 }
 
 impl From<ApiError> for Failure {
@@ -246,6 +250,13 @@ impl From<Exit> for ExitCode {
 /// Prints a failure, and returns its exit code.
 pub fn report(failure: Failure, invocation: &Invocation, out: &mut Out) -> Exit {
     let (exit, error) = match failure {
+        Failure::Queued(result) => {
+            match result.get("message").and_then(|it| it.as_str()).filter(|_| !out.is_json()) {
+                Some(message) => out.line(message),
+                None => out.value(&result),
+            }
+            return Exit::Done;
+        }
         Failure::Refused(error) => (Exit::of(error.code), *error),
         Failure::Usage(text) => (Exit::Usage, ApiError::new(ErrorCode::BadRequest, text)),
         Failure::Failed(error) => {

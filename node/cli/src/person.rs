@@ -8,6 +8,7 @@ use nexus_contract::Tool;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
 use nexus_contract::meetings::{Invite, StartMeeting};
+use nexus_contract::outbox::QUEUED_FIELD;
 use nexus_node_config::{owner, value};
 use serde_json::{Map, Value};
 
@@ -25,6 +26,9 @@ pub struct PersonArgs {
     /// Act as this person [default: the owner of this machine]
     #[arg(long = "as", value_name = "NAME", value_parser = value::person)]
     name: Option<String>,
+    /// True if a change to a task may wait in the outbox.
+    #[arg(skip)]
+    pub(crate) may_queue: bool,
 }
 
 impl PersonArgs {
@@ -67,6 +71,7 @@ impl PersonArgs {
                 .contains(&T::NAME)
                 .then(call::current_folder)
                 .flatten(),
+            queue: self.may_queue,
             ..ToolCall::default()
         };
         let (node, mut retries) = (local.node()?, 0..RATE_LIMIT_RETRIES);
@@ -79,6 +84,9 @@ impl PersonArgs {
             };
             tokio::time::sleep(Duration::from_secs(seconds)).await;
         };
+        if result.contains_key(QUEUED_FIELD) {
+            return Err(Failure::Queued(result));
+        }
         let output = serde_json::from_value(Value::Object(result.clone())).map_err(unreadable)?;
         Ok((output, result))
     }

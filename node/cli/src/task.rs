@@ -24,6 +24,7 @@ use nexus_rt::boxed;
 pub(crate) use show::warning_lines;
 
 use crate::out::Out;
+use crate::outbox::{self, QueueArgs};
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
@@ -100,6 +101,8 @@ enum Verb {
         /// Name the line in that file
         #[arg(long, value_name = "N", requires = "file")]
         line: Option<u64>,
+        #[command(flatten)]
+        queue: QueueArgs,
     },
     /// Let one or more tasks start, or confirm a plan. Required for high-risk tasks, and before a
     /// worker runs a task that an agent created
@@ -135,6 +138,8 @@ enum Verb {
         id: String,
         /// The changes that you want; required unless the submission has comments
         text: Vec<String>,
+        #[command(flatten)]
+        queue: QueueArgs,
     },
     /// Reassign or retry a task
     #[command(alias = "assign")]
@@ -288,13 +293,45 @@ struct EditArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let caller = &args.caller;
+    let TaskArgs { verb, mut caller } = args;
+    let verb = verb.unwrap_or(Verb::List { all: false, scheduled: false });
+    let (queue, is_list) = (verb.queue(), matches!(verb, Verb::List { .. }));
+    caller.person.may_queue = queue.is_some_and(|queue| queue.is_on(out));
+    let could_queue = queue.is_some() && !caller.person.may_queue && !out.is_json();
+    match Box::pin(dispatch(&caller, verb, out)).await {
+        Err(Failure::Refused(error))
+            if could_queue && error.code == ErrorCode::NoQuorum && error.hint().is_none() =>
+        {
+            Err(error.with_hint(Hint::text("add --queue to apply it on return")).into())
+        }
+        Ok(exit) if is_list => {
+            outbox::show_waiting(&caller.local, out).await;
+            Ok(exit)
+        }
+        ended => ended,
+    }
+}
+
+impl Verb {
+    /// Returns the option of a command whose change can wait in the outbox.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the node queues only these")]
+    fn queue(&self) -> Option<QueueArgs> {
+        match self {
+            Self::Add(args) => Some(args.queue),
+            Self::Approve(args) => Some(args.queue),
+            Self::Comment { queue, .. } | Self::RequestChanges { queue, .. } => Some(*queue),
+            _ => None,
+        }
+    }
+}
+
+async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
     let of = |action, id: String| BoardInput { action, task_id: Some(id), ..BoardInput::default() };
     let with_comment = |action, task: TaskRef| BoardInput {
         text: Some(task.text.join(" ")),
         ..of(action, task.id)
     };
-    let input = match args.verb.unwrap_or(Verb::List { all: false, scheduled: false }) {
+    let input = match verb {
         Verb::List { scheduled: true, .. } => return schedules::list(caller, out).await,
         Verb::List { all: false, .. } => {
             return caller.call::<Board>(&BoardInput::default(), out, show::board).await;
@@ -328,13 +365,15 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         Verb::Machines => return offer::change(caller, WorkerRequest::default(), out).await,
         Verb::Edit(edit) => edit_input(*edit)?,
-        Verb::Comment { id, text, file, line } => {
+        Verb::Comment { id, text, file, line, queue: _ } => {
             BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text }) }
         }
         Verb::Confirm(tasks) => return plan::confirm(caller, tasks, out).await,
         Verb::Claim(task) => with_comment(Action::Claim, task),
         Verb::Release(task) => with_comment(Action::Release, task),
-        Verb::RequestChanges { id, text } => with_comment(Action::Return, TaskRef { id, text }),
+        Verb::RequestChanges { id, text, queue: _ } => {
+            with_comment(Action::Return, TaskRef { id, text })
+        }
         Verb::Decline(task) => with_comment(Action::Decline, task),
         Verb::Pause { id } => of(Action::Pause, id),
         Verb::Resume { id } => of(Action::Resume, id),

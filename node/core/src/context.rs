@@ -3,6 +3,8 @@
 //! A write goes to the log under the caller's request id, and returns once it is committed. A read
 //! is linearizable, or is marked as stale.
 
+mod queueing;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -23,7 +25,7 @@ use tokio::time::Instant;
 use crate::agent_tokens::LocalTokens;
 use crate::caller::{Caller, CallerState};
 use crate::errors::{self, WriteError};
-use crate::outbox::Outbox;
+use crate::outbox::{Actions, Outbox};
 use crate::presence::Presence;
 use crate::recent_callers::RecentCallers;
 
@@ -43,6 +45,8 @@ pub struct Context {
     pub presence: Arc<Presence>,
     /// The messages that are queued until there is a quorum.
     pub outbox: Outbox,
+    /// The changes to tasks that are queued until then.
+    pub actions: Actions,
     /// Recent writes and processes of each caller.
     pub recent: Arc<RecentCallers>,
     /// The tokens of this node's runs, and the state of its listeners for agent tokens.
@@ -74,6 +78,8 @@ pub struct Call<'a> {
     pub last_tick: u64,
     /// Set if the call was made with an agent token.
     pub has_agent_token: bool,
+    /// Set if a change to a task may wait in the outbox. That needs a request id.
+    pub may_queue: bool,
 }
 
 impl Call<'_> {
@@ -87,6 +93,7 @@ impl Call<'_> {
             bytes_max: None,
             last_tick: u64::MAX,
             has_agent_token: false,
+            may_queue: false,
         }
     }
 
@@ -156,6 +163,7 @@ impl Context {
         Self {
             presence: Arc::new(Presence::open(cluster.clone(), Arc::clone(&clock), data)),
             outbox: Outbox::open(data, jobs.clone(), config.outbox),
+            actions: Actions::open(data, jobs.clone()),
             recent: Arc::default(),
             tokens: Arc::new(LocalTokens::open(data)),
             data: data.into(),
@@ -175,6 +183,17 @@ impl Context {
     /// If the log refuses the command, or no quorum answers.
     #[boxed]
     pub async fn propose(
+        &self,
+        call: &Call<'_>,
+        command: Command,
+    ) -> Result<Committed, WriteError> {
+        if call.may_queue && self.outbox.is_on() {
+            return Box::pin(self.propose_or_queue(call, command)).await;
+        }
+        self.propose_now(call, command).await
+    }
+
+    async fn propose_now(
         &self,
         call: &Call<'_>,
         command: Command,

@@ -6,11 +6,13 @@
 //!
 //! # Rationale (decision 86)
 //!
-//! A message is still useful an hour later, when a task or document may be someone else's. So only
-//! messages go to the sender's outbox. They are sent in order, under their original request ids,
-//! and `apply` refuses them after 24 hours. The recipient is resolved when the message is queued,
+//! A message is still useful an hour later, when a task or document may be someone else's. So other
+//! changes are queued only on request, and only a few kinds (`actions`). Messages are sent in
+//! order, under their original request ids, and `apply` refuses them after 24 hours.
+//! The recipient is resolved when the message is queued,
 //! because a name can pass to another agent.
 
+mod actions;
 mod local;
 mod message;
 
@@ -19,6 +21,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+pub(crate) use actions::StoredAction;
+pub use actions::{Actions, count_actions};
 pub use local::{LocalDelivery, LocalRead};
 pub use message::{Address, End, GeneratedId, Post, QueuedMessage, Sender};
 use nexus_node_config::folder::{FolderError, file_error, replace_file};
@@ -48,7 +52,7 @@ const ENDED_MAX: usize = if cfg!(test) { 4 } else { 10_000 };
 #[derive(Debug, thiserror::Error)]
 pub enum OutboxError {
     /// The outbox is full.
-    #[error("{QUEUED_MAX} messages are already queued on this machine")]
+    #[error("{QUEUED_MAX} messages or changes are already queued on this machine")]
     Full,
     /// The message cannot be saved.
     #[error(transparent)]

@@ -1,9 +1,9 @@
 //! Sends messages, or queues them in this machine's outbox while there is no quorum.
 //!
-//! Only messages are queued, because they are still useful later. They keep their order and their
-//! request id, so each arrives once. Only the log decides whether a tried message has expired
-//! (decision 107).
+//! Messages keep their order and their request id, so each arrives once. Only the log decides
+//! whether a tried message has expired (decision 107). `actions` sends queued changes to tasks.
 
+mod actions;
 mod local_reads;
 mod recipients;
 
@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+pub use actions::send_actions;
 use nexus_contract::chat::Category;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::cluster::member;

@@ -67,7 +67,7 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     }
     let mut works = vec!["reading this machine's copy of the data"];
     let mut waits = vec!["all other work on tasks, such as starting or merging one"];
-    let mut fails = vec!["other changes, such as adding a task or editing a document"];
+    let mut fails = vec!["other changes, such as starting a to-do or editing a document"];
     let mut advice = vec![
         "bring the missing machines back, and waiting work resumes by itself",
         "if they are on another network, connect them with a VPN such as Tailscale or WireGuard",
@@ -79,8 +79,9 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     if has_outbox {
         works.push("direct messages between agents and people on this machine");
         waits.push("messages to rooms and to other machines, for up to 24 hours");
+        waits.push("new tasks, comments, replies, and approvals with --commit, for any time");
     } else {
-        fails.insert(0, "sending messages, because the setting `outbox` is off");
+        fails.insert(0, "sending messages and adding tasks, because the setting `outbox` is off");
     }
     if view.members.len() == 2 {
         works.push(

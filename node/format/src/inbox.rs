@@ -10,6 +10,7 @@ use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
 use nexus_contract::inbox::{Headline, Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
 use nexus_contract::meetings::Meeting;
+use nexus_contract::outbox::QueuedAction;
 use nexus_contract::rights::AccessRequestView;
 use nexus_contract::tasks::Task;
 use nexus_rt::terminal::plain;
@@ -46,6 +47,8 @@ pub enum Subject<'a> {
     Repository(&'a RepositoryAlert),
     /// A machine that is refused, is stuck or has other data.
     Cluster(&'a str),
+    /// A queued change that was not applied.
+    Action(&'a QueuedAction),
 }
 
 /// Returns the items that wait for `person`, worst first.
@@ -65,6 +68,7 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
         add_alert(&mut all, alert);
     }
     all.extend(pending.cluster_problems.iter().map(|it| (cluster_item(it), Subject::Cluster(it))));
+    all.extend(pending.refused_actions.iter().map(|it| (action_item(it), Subject::Action(it))));
     all.extend(pending.consent_requests.iter().map(|it| (consent_item(it), Subject::Consent(it))));
     all.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
     all
@@ -128,6 +132,7 @@ pub fn headline(item: &Item) -> String {
         Headline::NeedsApproval => format!("{from} needs approval"),
         Headline::HasQuestion => format!("{from} has a question"),
         Headline::MachinesDiffer => "The machines have different data".to_owned(),
+        Headline::ActionWasRefused => "A queued change was not applied".to_owned(),
         Headline::WorkerCannotStartTasks => format!("{from} cannot start tasks"),
         Headline::RepositoryNeedsAttention => format!("Repository {from} needs attention"),
         Headline::ScheduleIsPaused | Headline::ScheduleMissedTime => {
@@ -173,6 +178,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         may_be_unfinished: false,
         is_worker: false,
         is_cluster: false,
+        is_refused_action: false,
         is_repository: false,
         is_plan: false,
         is_schedule: false,
@@ -333,6 +339,12 @@ fn cluster_item(problem: &str) -> Item {
     let words = problem.split([' ', ',']).filter(|word| word.parse::<u64>().is_err());
     let key = key("cluster", &hash(&words.collect::<String>()));
     Item { is_cluster: true, ..item(ItemKind::Escalation, key, problem) }
+}
+
+fn action_item(action: &QueuedAction) -> Item {
+    let key = key("action", &hash(&format!("{} {}", action.id, action.queued_at)));
+    let base = item(ItemKind::Escalation, key, &crate::outbox::summary(action));
+    Item { is_refused_action: true, at: action.queued_at.clone(), ..base }
 }
 
 /// Returns the item of an alert. Its key ignores the text, which may differ with each retry.

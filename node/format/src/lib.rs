@@ -7,6 +7,7 @@ pub mod health;
 pub mod inbox;
 pub mod meetings;
 pub mod names;
+pub mod outbox;
 pub mod plans;
 pub mod schedules;
 pub mod tasks;

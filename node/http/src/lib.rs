@@ -21,6 +21,7 @@ mod invites;
 mod limit;
 mod mcp;
 pub mod node;
+mod outbox;
 mod profiles;
 pub mod query;
 mod quota;
@@ -68,6 +69,7 @@ use nexus_contract::http::{
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::CALL_BYTES_MAX;
 use nexus_contract::maintenance::PATH_RETENTION;
+use nexus_contract::outbox::PATH_OUTBOX;
 use nexus_contract::repos::{PATH_REPO_PROGRESS, PATH_REPOS};
 use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::tokens::PATH_TOKENS;
@@ -150,6 +152,8 @@ fn api_routes() -> Routes<Arc<Shared>> {
             search::get,
             "Search tasks, chat, documents, projects and sessions (`words`, `in`, `limit`)",
         )
+        .get(PATH_OUTBOX, outbox::list, "List the changes that are queued on this machine")
+        .delete(&format!("{PATH_OUTBOX}/{{id}}"), outbox::discard, "Discard a queued change")
         .merge(node_routes())
         .merge(content_routes())
         .merge(coding::routes())

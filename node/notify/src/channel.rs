@@ -297,6 +297,7 @@ fn own_items(state: &dyn Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault>
             | Subject::Draft(_)
             | Subject::Repository(_)
             | Subject::Cluster(_)
+            | Subject::Action(_)
             | Subject::Worker(_) => false,
         };
         if is_own {

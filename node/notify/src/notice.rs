@@ -147,6 +147,7 @@ pub(crate) mod tests {
         Item {
             is_worker: false,
             is_cluster: false,
+            is_refused_action: false,
             may_be_unfinished: false,
             is_repository: false,
             is_plan: false,

@@ -23,10 +23,11 @@ pub(super) async fn carry_over(
     out: &mut Out,
 ) {
     let left = outbox::read_messages(aside);
-    if left.is_empty() {
+    let actions = outbox::count_actions(aside);
+    if left.is_empty() && actions == 0 {
         return;
     }
-    let count = left.iter().filter(|message| message.is_queued()).count();
+    let count = left.iter().filter(|message| message.is_queued()).count() + actions;
     if continues(cluster, before).await {
         // Finished messages are copied too: their senders may not have been notified yet.
         match outbox::copy(aside, data) {

@@ -19,6 +19,7 @@ use nexus_contract::meetings::{
     ArchiveMeeting, EndMeeting, Invite, JoinMeeting, LeaveMeeting, ListMeetings, ReopenMeeting,
     Stance, StartMeeting,
 };
+use nexus_contract::outbox::QUEUED_FIELD;
 use nexus_contract::principles::Principles;
 use nexus_contract::projects::{
     GetGlobalTopology, GetProject, HostDeleteProject, RenameProject, SearchProjects,
@@ -31,14 +32,14 @@ use nexus_contract::search::Search;
 use nexus_contract::tasks::{CancelTask, CreateTask, GetTask, ListTasks, UpdateTask};
 use nexus_contract::tool::Tool;
 use nexus_contract::validate::{self, Checked};
-use nexus_contract::{ApiError, catalog, ids};
+use nexus_contract::{ApiError, ErrorCode, catalog, ids};
 use nexus_node_coding::{Agents, ClusterSearch, CodingTool, Replies, Worker};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, with_note};
 use nexus_node_repos::PullRequests;
 use nexus_rt::boxed;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::content::{assets, documents, projects, search};
 use crate::messaging::{chat, conversations, mail, maintenance, meetings, receipts, rooms};
@@ -101,13 +102,17 @@ impl Tools {
         let caller = caller::resolve(&request, node, presence).map_err(invalid)?;
         let caller =
             if catalog::depends_on_caller(spec.name) { caller } else { caller.or_instance() };
-        let request_id = request.request_id.as_deref();
+        let may_queue = request.queue && bearer.is_none();
+        let new_id = || format!("queue-{:032x}", u128::from_le_bytes(nexus_rt::unique_bytes()));
+        let request_id = request.request_id.or_else(|| may_queue.then(new_id));
+        let request_id = request_id.as_deref();
         let id_is_optional = request.request_id_is_optional;
         let bytes_max = request.result_bytes_max.and_then(|max| usize::try_from(max).ok());
         let call = Call {
             request_id,
             id_is_optional,
             bytes_max,
+            may_queue,
             has_agent_token: bearer.is_some(),
             ..Call::new(spec.name, caller)
         };
@@ -122,6 +127,9 @@ impl Tools {
         nexus_rt::secrets::redact_json(&mut args);
         meetings::short_ids::expand_arguments(&self.context, &mut args).await;
         let result = run(self, &call, args).await;
+        if let Some(queued) = result.as_ref().err().and_then(|_| self.queued_result(&call)) {
+            return queued;
+        }
         let result = result.map_err(|error| names.suggest(&self.context, &call, error));
         // After the call, which may have registered its caller. A refused call is activity too.
         if let Some(caller) = call.known_caller() {
@@ -132,6 +140,19 @@ impl Tools {
             );
         }
         result.map(|result| pagination::part(spec, result, offset, bytes_max))
+    }
+
+    /// Returns the result of a call that has failed because its change went to the outbox.
+    fn queued_result(&self, call: &Call<'_>) -> Option<ToolResult> {
+        let caller = call.known_caller().filter(|_| call.may_queue)?;
+        let action = self.context.actions.find(&caller.id, call.request_id?)?;
+        if let Some(why) = action.refusal {
+            return Some(Err(ApiError::new(ErrorCode::Conflict, why)));
+        }
+        let message = nexus_node_format::outbox::queued_text(&action);
+        let fields = [("status", json!("queued-local")), ("message", json!(message))];
+        let fields = fields.into_iter().chain([(QUEUED_FIELD, json!(action))]);
+        Some(Ok(fields.map(|(name, value)| (name.to_owned(), value)).collect()))
     }
 
     /// Records that the messages in a call's result did not reach their reader.

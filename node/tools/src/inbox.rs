@@ -56,7 +56,13 @@ impl Inbox {
         );
         let (work, (mut messages, _marks)) = (work?, messages?);
         messages.retain(|message| message.is_unread() && !message.has_card());
+        let mut refused_actions = context.actions.list();
+        // An agent's refused change is for any person on its machine.
+        refused_actions.retain(|it| {
+            it.refusal.is_some() && (it.by == person || !it.by.caller_kind().is_person())
+        });
         let pending = Pending {
+            refused_actions,
             approvals: approver.pending_approvals(person)?,
             cluster_problems: problems::describe(&status),
             access_requests: approver.access_requests(),
@@ -163,6 +169,7 @@ fn load_times(
             | Subject::Task(_)
             | Subject::Repository(_)
             | Subject::Cluster(_)
+            | Subject::Action(_)
             | Subject::Worker(_) => None,
         };
         if let Some(at) = at {

@@ -28,7 +28,7 @@ use crate::strings::tasks::plans;
 use crate::ui::{self, Load, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
-use crate::{chat, markdown, more, reasons, tasks};
+use crate::{chat, markdown, more, outbox, reasons, tasks};
 
 /// The number of rows that come with their contents. The others load them when they are opened.
 const LOADED_MAX: usize = 20;
@@ -120,6 +120,9 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         "consent_decline" => consent::answer(visit, form, Answer::Decline).await?,
         "approve_tasks" => Box::pin(batch::approve(visit, form, board::Action::Accept)).await?,
         "start_tasks" => Box::pin(batch::approve(visit, form, board::Action::Confirm)).await?,
+        outbox::DISCARD => {
+            nexus_node_admin::outbox::discard(&visit.node().context, form.get("id")).await?;
+        }
         "read" => read_upto(visit, form).await?,
         action => return Err(pages::unknown_action(action)),
     }
@@ -133,6 +136,7 @@ pub(crate) fn headline(item: &Item) -> String {
         Headline::NeedsApproval => strings::approval(from),
         Headline::HasQuestion => strings::question(from),
         Headline::MachinesDiffer => strings::cluster_problem().to_owned(),
+        Headline::ActionWasRefused => strings::action_refused().to_owned(),
         Headline::WorkerCannotStartTasks => strings::worker_paused(from),
         Headline::RepositoryNeedsAttention => strings::repository_alert(from),
         Headline::ScheduleIsPaused => plans::schedule_headline().to_owned(),
@@ -185,6 +189,7 @@ fn title(item: &Item, content: &Content<'_>) -> String {
         Content::Pending(Subject::Worker(worker)) => one_line(&reasons::plain(&worker.why)),
         Content::Pending(Subject::Repository(alert)) => one_line(&reasons::plain(&alert.text)),
         Content::Pending(Subject::Cluster(problem)) => one_line(&reasons::plain(problem)),
+        Content::Pending(Subject::Action(action)) => outbox::summary(action),
         Content::Pending(_) => item.title.clone(),
         Content::Message(message, _) => one_line(&reasons::message(message).unwrap_or_default()),
     }
@@ -199,6 +204,7 @@ fn style(headline: Headline) -> (icondata_core::Icon, Tone) {
             (lucide::LuCircleHelp, Tone::Attention)
         }
         Headline::MachinesDiffer
+        | Headline::ActionWasRefused
         | Headline::WorkerCannotStartTasks
         | Headline::RepositoryNeedsAttention
         | Headline::ScheduleIsPaused
@@ -242,7 +248,9 @@ fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Mark
             | Subject::Repository(_),
         )
         | Content::Message(..) => true,
-        Content::Pending(Subject::Consent(_) | Subject::Draft(_) | Subject::Task(_)) => false,
+        Content::Pending(
+            Subject::Action(_) | Subject::Consent(_) | Subject::Draft(_) | Subject::Task(_),
+        ) => false,
     };
     let reason = if let Content::Pending(Subject::Task(task)) = content {
         tasks::detail(task).filter(|_| item.kind == ItemKind::Escalation)
@@ -307,6 +315,7 @@ async fn contents(
         Content::Pending(Subject::Task(task)) => tasks::inbox_actions(visit, task),
         Content::Pending(Subject::Vote(vote)) => chat::vote_form(visit, vote),
         Content::Pending(Subject::Cluster(problem)) => html! { p { (reasons::render(problem)) } },
+        Content::Pending(Subject::Action(action)) => outbox::refused(action),
         Content::Pending(Subject::Worker(worker)) => html! {
             p { (ui::sentence(&reasons::plain(&worker.why))) }
             p.muted.small { (strings::worker_resumes()) }

@@ -159,6 +159,7 @@ fn warnings(visit: &Visit<'_>) -> Markup {
                 }))
             }
         }
+        (crate::outbox::waiting(visit))
         @if let Some(as_of) = visit.stale() {
             // An unknown time is given in words.
             @let time = ui::time(&crate::reasons::plain(&as_of));

@@ -26,6 +26,7 @@ mod markdown;
 mod more;
 mod navigation;
 mod notifications;
+mod outbox;
 mod pages;
 mod phone_hosts;
 mod phone_server;
@@ -223,6 +224,9 @@ async fn submit(
         }
         Ok(Outcome::Notice(notice)) => (StatusCode::OK, notice),
         Ok(Outcome::Page(view)) => return layout::page(&visit, *view, None).await.into_response(),
+        Err(_) if visit.is_queued.load(std::sync::atomic::Ordering::Relaxed) => {
+            (StatusCode::OK, maud::html! { p { (strings::inbox::queued()) } })
+        }
         Err(error) => {
             let field = visit.invalid_field.get().map(String::as_str).or_else(|| error.field());
             let notice = error::render(&error, &address);

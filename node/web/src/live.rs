@@ -94,6 +94,8 @@ struct LocalStatus {
     leader: Option<NodeId>,
     members: Vec<(NodeId, MemberState)>,
     queued_messages: usize,
+    /// The number of queued changes that wait, and of those that were refused.
+    actions: (usize, usize),
     access_requests: usize,
     /// The number of the last direct message or mention that the person has read.
     read_upto: Option<u64>,
@@ -320,6 +322,7 @@ impl LocalStatus {
             leader: status.leader,
             members: status.members.iter().map(|member| (member.id, member.state)).collect(),
             queued_messages: posting::queued_count(&node.context),
+            actions: node.context.actions.counts(),
             access_requests: node.agents.approver.access_requests().len(),
             read_upto: next.ok().map(|next| next.again.after),
             read_locally: local.iter().filter(|message| message.was_read()).count(),

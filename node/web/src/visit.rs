@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use maud::{Markup, html};
 use nexus_contract::http::ToolCall;
 use nexus_contract::inbox::Item;
+use nexus_contract::outbox::QUEUED_FIELD;
 use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Tool};
 use nexus_domain::Read;
@@ -45,6 +46,8 @@ pub(crate) struct Visit<'a> {
     is_incomplete: AtomicBool,
     /// The name of the form's field that an error is about, if the error names it otherwise.
     pub(crate) invalid_field: OnceLock<String>,
+    /// Set if the form's change went to the outbox, which ends its handler with an error.
+    pub(crate) is_queued: AtomicBool,
     inbox: OnceCell<Inbox>,
 }
 
@@ -61,6 +64,7 @@ impl<'a> Visit<'a> {
             shown_items: Mutex::default(),
             is_incomplete: AtomicBool::new(false),
             invalid_field: OnceLock::new(),
+            is_queued: AtomicBool::new(false),
             inbox: OnceCell::new(),
         }
     }
@@ -194,15 +198,37 @@ impl<'a> Visit<'a> {
         request: Option<String>,
         input: &T::Input,
     ) -> Result<T::Output, ApiError> {
-        let call = ToolCall {
+        output::<T>(Box::pin(self.node().tools.call(self.tool_call::<T>(request, input)?)).await?)
+    }
+
+    /// Like [`Self::call`], for a form's only change, which may wait in the outbox.
+    pub(crate) async fn call_or_queue<T: Tool>(
+        &self,
+        request: Option<String>,
+        input: &T::Input,
+    ) -> Result<T::Output, ApiError> {
+        let call = ToolCall { queue: true, ..self.tool_call::<T>(request, input)? };
+        let result = Box::pin(self.node().tools.call(call)).await?;
+        if result.contains_key(QUEUED_FIELD) {
+            self.is_queued.store(true, Ordering::Relaxed);
+            return Err(ApiError::new(ErrorCode::NoQuorum, "the change is queued on this machine"));
+        }
+        output::<T>(result)
+    }
+
+    fn tool_call<T: Tool>(
+        &self,
+        request: Option<String>,
+        input: &T::Input,
+    ) -> Result<ToolCall, ApiError> {
+        Ok(ToolCall {
             tool: T::NAME.to_owned(),
             args: json(input)?,
             conversation: Some(self.person.to_owned()),
             request_id: request,
             request_id_is_optional: true,
             ..ToolCall::default()
-        };
-        output::<T>(Box::pin(self.node().tools.call(call)).await?)
+        })
     }
 }
 

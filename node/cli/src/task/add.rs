@@ -9,6 +9,7 @@ use nexus_node_format::schedules::local_zone;
 
 use super::{attachments, offered, project, show, text_or_stdin};
 use crate::out::Out;
+use crate::outbox::QueueArgs;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
@@ -97,6 +98,8 @@ pub(super) struct AddArgs {
     /// Stop and ask a person after this many tokens
     #[arg(long, value_name = "N", requires = "work")]
     max_tokens: Option<u64>,
+    #[command(flatten)]
+    pub(super) queue: QueueArgs,
 }
 
 fn target_branch(name: &str) -> Result<String, String> {

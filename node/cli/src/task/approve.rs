@@ -18,6 +18,7 @@ use serde_json::Value;
 
 use super::{TaskRef, show};
 use crate::out::Out;
+use crate::outbox::QueueArgs;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, call, prompt};
 
@@ -42,6 +43,8 @@ pub(super) struct ApproveArgs {
     /// Wait until each task is merged or has a pull request; fail if one comes back
     #[arg(long)]
     wait: bool,
+    #[command(flatten)]
+    pub(super) queue: QueueArgs,
 }
 
 fn commit_prefix(text: &str) -> Result<String, String> {
@@ -67,7 +70,7 @@ pub(super) async fn run(
     args: ApproveArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let ApproveArgs { task, commit, wait } = args;
+    let ApproveArgs { task, commit, wait, queue: _ } = args;
     let tasks = task.each();
     if commit.is_some() && tasks.len() > 1 {
         return Err(Failure::Usage("--commit names one task's commit: give one id".to_owned()));
@@ -117,6 +120,9 @@ pub(super) async fn run(
                 out.error(&format!("task {id} was not approved: {}", error.describe(|_| None)));
                 refusal = refusal.or(Some(error));
             }
+            Err(Failure::Refused(error)) if error.code == ErrorCode::NoQuorum => {
+                return Err(with_queueing_hint(caller, &id, *error).await.into());
+            }
             Err(failure) => return Err(failure),
         }
     }
@@ -129,6 +135,16 @@ pub(super) async fn run(
         Some(error) => Ok(Exit::of(error.code)),
         None => Ok(if are_done { exit } else { Exit::Failed }),
     }
+}
+
+/// Adds the command that queues an approval of the commit that this machine knows.
+async fn with_queueing_hint(caller: &CallerArgs, id: &str, error: ApiError) -> ApiError {
+    let task = get(caller, id).await.ok().filter(|task| task.stage() == Stage::Review);
+    let Some(commit) = task.as_ref().and_then(|task| task.code()?.commit.as_deref()) else {
+        return error;
+    };
+    let command = format!("nexus task approve {id} --commit {} --queue", short_commit(commit));
+    error.with_hint(Hint::text(format!("to approve this commit on return, run `{command}`")))
 }
 
 /// Returns whether a task is already in the merge queue, with this commit if one is given.

@@ -49,8 +49,8 @@ pub(super) const KEYS: &[&str] = &[
     // Daily backups to keep in `backups/`; 0 disables them. All but the newest take at most 1 GiB.
     // Default: `7`.
     "backups",
-    // Queue messages on this machine while no majority of the machines is reachable, instead of
-    // failing. Default: `true`.
+    // Queue messages and changes to tasks on this machine while no majority of the machines is
+    // reachable, instead of failing. Default: `true`.
     "outbox",
     // Mark this machine as one that often sleeps or leaves, so that it votes only if no other can.
     // Default: true if it has a battery.

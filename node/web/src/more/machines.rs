@@ -129,14 +129,19 @@ fn outage(cluster: &ClusterView, has_outbox: bool) -> Markup {
             h2 { (strings::outage_waits()) }
             ul {
                 li { (strings::outage_other_tasks()) }
-                @if has_outbox { li { (strings::outage_other_messages()) } }
+                @if has_outbox {
+                    li { (strings::outage_other_messages()) }
+                    li { (strings::outage_actions()) }
+                }
             }
             h2 { (strings::outage_advice()) }
             ul {
                 li { (strings::outage_wake()) }
                 li { (strings::outage_vpn()) }
                 li { (strings::outage_recover()) " " code { "nexus recover --help" } }
-                @if is_pair && cluster.away.is_none() { li { (ui::sentence(strings::outage_trip())) } }
+                @if is_pair && cluster.away.is_none() {
+                    li { (ui::sentence(strings::outage_trip())) }
+                }
             }
         }
     }
@@ -276,7 +281,9 @@ fn invite_form() -> Markup {
             p { (strings::about_invites()) }
             fieldset.invite-role aria-label=(strings::whose_machine()) {
                 p { b { (strings::whose_machine()) } }
-                label.check { input type="radio" name="owner" value="mine" required; (strings::mine()) }
+                label.check {
+                    input type="radio" name="owner" value="mine" required; (strings::mine())
+                }
                 p.muted.small { (strings::about_mine()) }
                 label.check { input type="radio" name="owner" value="other"; (strings::not_mine()) }
                 p.muted.small { (strings::about_not_mine()) }

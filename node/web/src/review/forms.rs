@@ -227,7 +227,7 @@ async fn call(visit: &Visit<'_>, form: &Form, id: &str, input: BoardInput) -> Re
     let incomplete = || ApiError::new(ErrorCode::BadRequest, strings::form_incomplete());
     let epoch: u64 = form.number("epoch")?.ok_or_else(incomplete)?;
     let input = BoardInput { task_id: Some(id.to_owned()), epoch: Some(epoch), ..input };
-    let error = match visit.call::<Board>(form.request_id("move"), &input).await {
+    let error = match visit.call_or_queue::<Board>(form.request_id("move"), &input).await {
         Ok(_) => return Ok(()),
         Err(error) if error.code == ErrorCode::Conflict => error,
         Err(error) => return Err(error),

@@ -17,6 +17,18 @@ catalogue! {
     may_be_unfinished = "A task may be unfinished", "有任务可能未完成";
     gave_up(name) = "{name} gave up", "{name} 已放弃";
     worker_paused(name) = "{name} cannot start tasks", "{name} 无法开始任务";
+    action_refused = "A queued change was not applied", "排队的更改未能生效";
+    queued = "Queued. It is applied once a majority of the machines is reachable.",
+        "已排队。多数机器可连接后即会生效。";
+    queued_count(count) = "{count} change waits on this machine",
+        "{count} changes wait on this machine", "本机有 {count} 项更改在等待";
+    queued_add = "Add a task", "添加任务";
+    queued_comment(task) = "Comment on task {task}", "评论任务 {task}";
+    queued_reply(task) = "Reply to task {task}", "回复任务 {task}";
+    queued_approval(commit, task) = "Approve commit {commit} of task {task}",
+        "批准任务 {task} 的提交 {commit}";
+    discard_action = "Discard", "丢弃";
+    discard_question = "Discard this change and its text?", "丢弃此更改及其文本？";
     cluster_problem = "The machines have different data", "各机器的数据不一致";
     worker_resumes = "It resumes by itself once this is fixed.", "问题解决后会自动恢复。";
     repository_alert(name) = "Repository {name} needs attention", "仓库 {name} 需要处理";

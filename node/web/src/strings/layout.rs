@@ -19,11 +19,12 @@ catalogue! {
     sections = "Sections", "导航";
     skip = "Skip to the content", "跳到正文";
     on_machine(machine) = "on {machine}", "位于 {machine}";
-    read_only = "Changes cannot be saved right now.", "目前无法保存更改。";
+    read_only = "Changes cannot reach the cluster right now.", "更改目前无法提交到集群。";
     outage_details = "Details", "详情";
     outage_link = "See what still works, and what to do", "查看哪些功能仍可用，以及如何处理";
-    outage_messages = "Direct messages on this machine still arrive. Other messages are queued.",
-        "本机上的私信仍可送达。其他消息会排队，稍后发送。";
+    outage_messages = "Direct messages on this machine still arrive. Other messages, new tasks, \
+        comments and reviews are queued.",
+        "本机上的私信仍可送达。其他消息、新任务、评论和评审会排队，稍后发送。";
     stale = "This page may be out of date. Last update:", "此页面可能已过时。上次更新：";
     disconnected = "Not connected. Reconnecting…", "连接已断开，正在重连…";
 

@@ -69,7 +69,7 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
         machine: placed("machine"),
         ..BoardInput::default()
     };
-    visit.call::<Board>(form.request_id("move"), &input).await.map(drop)
+    visit.call_or_queue::<Board>(form.request_id("move"), &input).await.map(drop)
 }
 
 /// Returns whether an edit has the title and description, which that of a confirmed plan lacks.

@@ -127,7 +127,7 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     if let Some(name) = form.optional("assignee") {
         input.assign_to(&name);
     }
-    let created = visit.call::<CreateTask>(form.request_id("create"), &input).await?;
+    let created = visit.call_or_queue::<CreateTask>(form.request_id("create"), &input).await?;
     Ok(Outcome::Redirect(if mode == "plan" || input.every.is_some() {
         path(&created.task_id)
     } else {

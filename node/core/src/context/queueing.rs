@@ -1,0 +1,115 @@
+//! Queues a change to a task while no majority is reachable, if its caller has asked for that.
+//!
+//! The log forgets a request id after a day, and an absence may last for weeks. So a command is
+//! proposed only right after a quorum has answered, and almost every queued one was never tried.
+
+use std::time::Duration;
+
+use data_encoding::BASE64;
+use nexus_contract::outbox::{ActionKind, QueuedAction};
+use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::board::Move;
+use nexus_domain::command::{BoardCommand, TaskCommand};
+use nexus_domain::tasks::{self, Workflow};
+use nexus_domain::{Command, TaskId, codec};
+use nexus_node_format::time;
+use nexus_raft::Committed;
+
+use super::{Call, Context};
+use crate::errors::WriteError;
+use crate::outbox::StoredAction;
+
+/// The time to wait for a quorum: that of an election, or less if this node is known to lack one.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(4);
+const OUTAGE_TIMEOUT: Duration = Duration::from_millis(500);
+/// The ticks for which an attempt may be repeated: half of the time that the log keeps its id.
+const RETRY_TICKS: u64 = nexus_domain::limits::CLIENT_ID_TICKS / 2;
+
+impl Context {
+    /// Returns the deadline for an action that is tried for the first time now.
+    pub(crate) fn action_deadline(&self) -> u64 {
+        self.cluster.tick().saturating_add(RETRY_TICKS)
+    }
+
+    /// Proposes a command, or queues it and fails. The caller finds it in [`Context::actions`].
+    pub(super) async fn propose_or_queue(
+        &self,
+        call: &Call<'_>,
+        mut command: Command,
+    ) -> Result<Committed, WriteError> {
+        let (Some((kind, text)), Some(request_id)) = (self.describe(&command), call.request_id)
+        else {
+            return self.propose_now(call, command).await;
+        };
+        let by = call.require_caller()?.id.clone();
+        let queued = || ApiError::new(ErrorCode::NoQuorum, "the change is queued on this machine");
+        if self.actions.find(&by, request_id).is_some() {
+            return Err(queued().into());
+        }
+        let mut last_tick = None;
+        let is_cut_off = self.cluster.unavailable_reason().is_some();
+        let timeout = if is_cut_off { OUTAGE_TIMEOUT } else { QUORUM_TIMEOUT };
+        // Earlier actions go first.
+        if self.actions.next().is_none() && self.cluster.ready(timeout).await {
+            let call = Call { last_tick: self.action_deadline(), ..call.clone() };
+            match self.propose_now(&call, command.clone()).await {
+                Err(error) if error.code() == ErrorCode::NoQuorum => {}
+                Err(error) if error.code() == ErrorCode::UnknownOutcome => {
+                    last_tick = Some(call.last_tick);
+                }
+                outcome => return outcome,
+            }
+        }
+        if let Command::Board(BoardCommand::Move { task, epoch: epoch @ None, .. }) = &mut command
+            && last_tick.is_none()
+        {
+            // A reply is meant for the submission that this machine knows.
+            *epoch = self.work_of(*task).map(|work| work.epoch);
+        }
+        let queued_at = time::text(self.clock.wall_millis());
+        let action = StoredAction {
+            shown: QueuedAction { id: 0, by, kind, text, queued_at, refusal: None },
+            request_id: request_id.to_owned(),
+            command: BASE64.encode(&codec::encode_value(&command)),
+            last_tick,
+        };
+        let Err(error) = self.actions.add(action).await else { return Err(queued().into()) };
+        let code =
+            if last_tick.is_some() { ErrorCode::UnknownOutcome } else { ErrorCode::NoQuorum };
+        let why = nexus_rt::error_chain(&error);
+        let text = format!("no majority is reachable, and the change cannot be queued: {why}");
+        Err(ApiError::new(code, text).into())
+    }
+
+    pub(crate) fn work_of(&self, task: TaskId) -> Option<Workflow> {
+        self.cluster.read_local(|view| tasks::task(view, task)).ok()??.work
+    }
+
+    /// Returns the kind and the text of a command that may be queued.
+    fn describe(&self, command: &Command) -> Option<(ActionKind, String)> {
+        let joined = |parts: Vec<&String>| Vec::from_iter(parts.into_iter().cloned()).join("\n");
+        if let Command::Task(TaskCommand::Create { title, text, .. }) = command {
+            return Some((ActionKind::Add, joined(title.iter().chain(text).collect())));
+        }
+        let Command::Board(command) = command else { return None };
+        if let BoardCommand::Create(plan) = command {
+            let parts = [&plan.title].into_iter().chain(&plan.text).chain(&plan.criteria);
+            return Some((ActionKind::Add, joined(parts.collect())));
+        }
+        if let BoardCommand::Comment { task, comment, .. } = command {
+            let line = comment.line.map(|line| format!(":{line}")).unwrap_or_default();
+            let place = comment.file.as_ref().map(|file| format!("{file}{line}: "));
+            let text = place.unwrap_or_default() + &comment.text;
+            return Some((ActionKind::Comment { task: task.to_string() }, text));
+        }
+        let BoardCommand::Move { task, epoch, text, what } = command else { return None };
+        if *what == Move::Return {
+            return Some((ActionKind::Reply { task: task.to_string() }, text.clone()));
+        }
+        // Another commit can be submitted only in a later epoch.
+        let work =
+            self.work_of(*task).filter(|it| *what == Move::Accept && Some(it.epoch) == *epoch);
+        let commit = work?.code?.result?.commit.0;
+        Some((ActionKind::Approve { task: task.to_string(), commit }, text.clone()))
+    }
+}
