@@ -30,7 +30,7 @@ pub use additions::{Additions, Readiness, SERVICE_LOGS, Service};
 pub use downloads::Downloads;
 pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
-pub use instance::{probe, remove_folder};
+pub use instance::{ServerPort, probe, remove_folder};
 pub use layout::node_folders;
 pub use misses::Miss;
 use nexus_contract::repos::WorkerRules;

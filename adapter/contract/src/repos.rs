@@ -310,6 +310,46 @@ pub struct Reverted {
     pub files: Vec<String>,
 }
 
+/// A task's result, running for a reviewer on the machine that answers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Preview {
+    /// The task's id.
+    pub task: String,
+    /// The commit that runs.
+    pub commit: String,
+    /// The machine that runs it.
+    pub machine: String,
+    /// Its address, which works only on the machine that answers.
+    pub url: String,
+    /// Its state.
+    pub state: PreviewState,
+    /// While it starts, the command that runs. Once it has stopped, the reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
+    /// The port inside the sandbox, once it is ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
+}
+
+impl Preview {
+    /// Returns whether it runs this commit, or is about to.
+    pub fn shows(&self, commit: &str) -> bool {
+        self.commit == commit && self.state != PreviewState::Stopped
+    }
+}
+
+/// The state of a [`Preview`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PreviewState {
+    /// Its server does not listen yet.
+    Starting,
+    /// Its server has accepted a connection.
+    Ready,
+    /// It has ended.
+    Stopped,
+}
+
 /// The result of purging a task. Each machine then erases its copies in the background.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -9,6 +9,7 @@ mod offered;
 mod open;
 mod plan;
 mod plan_summary;
+mod preview;
 pub(crate) mod project;
 mod schedules;
 pub(crate) mod set_aside;
@@ -190,6 +191,8 @@ enum Verb {
     Cancel(TaskRef),
     /// Reopen a finished task
     Reopen(TaskRef),
+    /// Run a task's result in its sandbox, and open it in this machine's browser
+    Preview(preview::PreviewArgs),
     /// Undo a task that has landed, through the merge queue
     Revert(undo::RevertArgs),
     /// Cancel a task that has not landed, and erase its work on all machines
@@ -348,6 +351,7 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
         }
         Verb::Show { id, .. } => return show::task(caller, &of(Action::Show, id), out).await,
         Verb::Approve(approval) => return approve::run(caller, approval, out).await,
+        Verb::Preview(wanted) => return preview::run(caller, wanted, out).await,
         Verb::Revert(wanted) => return undo::revert(caller, wanted, out).await,
         Verb::Purge(wanted) => return undo::purge(caller, wanted, out).await,
         Verb::Open(wanted) => return open::run(caller, wanted, out).await,

@@ -34,7 +34,7 @@ pub use settings::SettingsError;
 /// The default HTTP address.
 pub(crate) const HTTP_DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5688);
 /// The default UDP port of the cluster.
-pub(crate) const CLUSTER_PORT: u16 = nexus_discovery::seeds::DEFAULT_PORT;
+pub const CLUSTER_PORT: u16 = nexus_discovery::seeds::DEFAULT_PORT;
 /// The default number of calls per second for each caller, as in n2n-nexus.
 const RATE_DEFAULT: u32 = 20;
 /// The default burst of calls for each caller, as in n2n-nexus.

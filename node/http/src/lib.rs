@@ -22,6 +22,7 @@ mod limit;
 mod mcp;
 pub mod node;
 mod outbox;
+mod previews;
 mod profiles;
 pub mod query;
 mod quota;
@@ -256,6 +257,13 @@ fn repo_routes() -> Routes<Arc<Shared>> {
         .post(&format!("{PATH_REPOS}/{{name}}/wait-for-origin"), repos::wait_for_origin, INTERNAL)
         .post(&format!("{PATH_REPOS}/{{name}}/push"), repos::push, INTERNAL)
         .post(&format!("{PATH_REPOS}/{{name}}/clone"), repos::prepare_clone, INTERNAL)
+        .post(
+            &format!("{PATH_TASKS}/{{id}}/preview"),
+            previews::start,
+            "Run a task's result, and serve it on this machine's loopback",
+        )
+        .get(&format!("{PATH_TASKS}/{{id}}/preview"), previews::get, "Get the state of a preview")
+        .delete(&format!("{PATH_TASKS}/{{id}}/preview"), previews::stop, "Stop a preview")
         .post(
             &format!("{PATH_TASKS}/{{id}}/revert"),
             task_undo::revert,

@@ -7,7 +7,7 @@
 //! of a failure, with `faults`, `other_workers` and its `memory`, and `pauses` keeps work away from
 //! a machine that is the cause. `pool` bounds the workspaces, and `workspace` works in one of them.
 //! `red_bases` resumes tasks once a failing head passes again. `project_facts` tells the log
-//! which workers may run the commands at all.
+//! which workers may run the commands at all. `preview` starts a result's server.
 
 mod baseline;
 mod commands;
@@ -18,6 +18,7 @@ mod memory;
 mod other_workers;
 mod pauses;
 mod pool;
+mod preview;
 mod project_facts;
 mod red_bases;
 mod runner;
@@ -47,6 +48,7 @@ use nexus_rt::{boxed, lock};
 use pauses::Pause;
 use pool::Pool;
 pub(crate) use pool::Slot;
+pub(crate) use preview::{PreviewJob, PreviewStep};
 use runner::{Mode, Runner};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use workspace::CheckWorkspace;

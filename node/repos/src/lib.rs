@@ -7,7 +7,7 @@
 //! between machines and makes the replicas follow the log.
 //!
 //! Layers: repos → backups, `consent_reports`, queue, registry → `pull_requests` →
-//! origins → forges → reviews → checks → `consent_gate` → environments →
+//! origins → forges → previews, reviews → checks → `consent_gate` → environments →
 //! containers → consent, jobs, landed, lease, replicas → log →
 //! compat, error, text, fixture, `workspace_folders`.
 
@@ -28,6 +28,7 @@ mod landed;
 mod lease;
 mod log;
 mod origins;
+mod previews;
 mod pull_requests;
 mod queue;
 mod registry;
@@ -49,6 +50,7 @@ pub use log::{
     wait_for_event,
 };
 pub use origins::Origins;
+pub use previews::Previews;
 pub use pull_requests::{Answer, Briefing, PullRequests};
 pub use queue::MergeQueue;
 pub use registry::{AgentCheck, Registry};

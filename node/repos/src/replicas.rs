@@ -22,10 +22,11 @@ mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use channel::{BlockingChannel, Channel, Pacer, WORK_TIMEOUT};
+pub(crate) use channel::Channel;
+use channel::{BlockingChannel, Pacer, WORK_TIMEOUT};
 use check_requests::CheckRequests;
 pub(crate) use check_requests::IncomingCheck;
 use failures::{OFFLINE, all_failed};
@@ -37,9 +38,10 @@ use nexus_node_core::replica_peers::{Peer, Peers};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::{boxed, lock};
 pub(crate) use plan::logged_code;
-pub(crate) use protocol::CheckRequest;
 use protocol::Request;
+pub(crate) use protocol::{CheckRequest, PreviewRequest};
 use serde::Serialize;
+pub(crate) use server::PreviewHandler;
 use server::Server;
 use tokio::sync::{Mutex as AsyncMutex, Notify, OwnedMutexGuard, RwLock, Semaphore};
 pub use withheld::hook_refusal;
@@ -74,6 +76,7 @@ pub struct Replicas {
     /// Held while a replica is repacked.
     maintenance: AsyncMutex<()>,
     check_requests: CheckRequests,
+    pub(crate) previews: OnceLock<Weak<dyn PreviewHandler>>,
     /// Wakes the job that deletes relay copies.
     has_relayed: Notify,
 }
@@ -107,6 +110,7 @@ impl Replicas {
             clones: Mutex::default(),
             maintenance: AsyncMutex::default(),
             check_requests: CheckRequests::new(),
+            previews: OnceLock::new(),
             has_relayed: Notify::new(),
         });
         context.cluster.set_stream_handler(Arc::new(Server(Arc::downgrade(&replicas))));
@@ -276,7 +280,7 @@ impl Replicas {
         Err(all_failed(&action, &asked.iter().zip(errors).collect::<Vec<_>>()))
     }
 
-    fn peers(&self, repo: &RepoId, first: &[NodeId]) -> Result<Peers, RepoError> {
+    pub(crate) fn peers(&self, repo: &RepoId, first: &[NodeId]) -> Result<Peers, RepoError> {
         let (cluster, unresponsive) = (&self.context.cluster, lock(&self.unresponsive).clone());
         let own = cluster.node();
         Ok(cluster.read_local(|view| Peers::read(view, repo, own, first, &unresponsive))?)
@@ -309,7 +313,7 @@ impl Replicas {
     }
 
     /// Opens a stream to a machine, and sends the request.
-    async fn connect(
+    pub(crate) async fn connect(
         &self,
         peer: &Peer,
         request: &(impl Serialize + Sync),

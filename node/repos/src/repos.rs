@@ -20,8 +20,8 @@ use crate::consent_reports::ConsentReports;
 use crate::registry::check_person;
 use crate::reviews::ReviewChecks;
 use crate::{
-    Checks, Containers, Environments, MergeQueue, Origins, PullRequests, Registry, Replicas,
-    WorkspaceFolders,
+    Checks, Containers, Environments, MergeQueue, Origins, Previews, PullRequests, Registry,
+    Replicas, WorkspaceFolders,
 };
 
 /// The command's name in errors.
@@ -42,6 +42,8 @@ pub struct Repos {
     pub folders: WorkspaceFolders,
     /// Runs a repository's setup and check commands.
     pub checks: Arc<Checks>,
+    /// Shows results running.
+    pub previews: Arc<Previews>,
     /// Follows each repository's origin, and pushes to it.
     pub origins: Arc<Origins>,
     /// Opens and follows pull requests, and reads issues.
@@ -62,6 +64,7 @@ impl Repos {
         let folders = WorkspaceFolders::prepare(&context.data, &homes.user);
         let gate = ConsentGate::new(&context.cluster, &containers, &environments);
         let checks = Checks::new(context, &replicas, &containers, &environments, &gate, &folders);
+        let previews = Previews::new(context, &replicas, &checks);
         let origins = Origins::new(context, &replicas, &checks);
         let pull_requests = PullRequests::new(context, &replicas, &origins);
         let queue = MergeQueue::new(context, &replicas, &checks, &origins, &pull_requests);
@@ -74,6 +77,7 @@ impl Repos {
             gate,
             folders,
             checks,
+            previews,
             origins,
             pull_requests,
             queue,

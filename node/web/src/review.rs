@@ -5,6 +5,7 @@
 //! `summary` and `files` render the page, from `headers`, `lines`, `spans` and `comments`, and
 //! `forms` has the comments and the verdict. `embedded` renders a diff without a task.
 //! `earlier` places the comments of the last review, and `context` loads the lines between hunks.
+//! `preview` shows the result running.
 
 mod cache;
 mod comments;
@@ -18,6 +19,7 @@ mod headers;
 mod lines;
 mod page;
 mod parse;
+mod preview;
 mod spans;
 mod summary;
 
@@ -156,11 +158,12 @@ fn too_slow() -> ApiError {
     ApiError::busy(strings::diff_too_slow(LOAD_TIMEOUT.as_secs()))
 }
 
-/// Adds a comment, or gives the verdict.
+/// Adds a comment, starts a preview, or gives the verdict.
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<Outcome, ApiError> {
     match form.get("do") {
         "accept" => decide(visit, form, id, Action::Accept).await?,
         "return" => decide(visit, form, id, Action::Return).await?,
+        "preview" => Box::pin(preview::start(visit, id)).await?,
         "comment" => {
             let page = Page::load(visit, id).await?;
             let index = Box::pin(forms::add_comment(visit, form, &page)).await?;

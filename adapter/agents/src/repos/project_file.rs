@@ -34,6 +34,19 @@ pub struct ProjectFile {
     pub pull_requests: PullRequestRules,
     /// The labels that workers must have.
     pub needs: Vec<String>,
+    /// The server that shows a result to its reviewer.
+    pub preview: PreviewSettings,
+}
+
+/// The keys of a preview.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PreviewSettings {
+    /// The command that starts the server.
+    pub command: Option<String>,
+    /// The port to show, if the command opens several.
+    pub port: Option<u16>,
+    /// The time in which the server has to listen.
+    pub timeout: Option<Duration>,
 }
 
 impl ProjectFile {
@@ -89,13 +102,23 @@ impl ProjectFile {
                 let why = "needs must be a list of labels, such as [\"linux\", \"gpu\"]";
                 self.needs = patterns(value).or_else(|| Some(vec![text().ok()??])).ok_or(why)?;
             }
+            "preview" => self.preview.command = text()?,
+            "preview_port" => {
+                let why = "preview_port must be a number from 1 to 65535, without quotes";
+                self.preview.port = Some(port(value).ok_or(why)?);
+            }
+            "preview_timeout" => {
+                let why = "preview_timeout is not a duration: use a value such as 90 or \"10m\"";
+                self.preview.timeout = Some(timeout(value).ok_or(why)?);
+            }
             "env" => self.additions.variables = additions::variables(value)?,
             "services" => self.additions.services = additions::services(value)?,
             "pull_requests" => self.pull_requests = PullRequestRules::parse(value)?,
             _ => {
                 return Err(format!(
                     "unknown key {key:?}: use branch, setup, check, check_timeout, caches, \
-                     serial_checks, needs, env, services or pull_requests"
+                     serial_checks, needs, preview, preview_port, preview_timeout, env, services \
+                     or pull_requests"
                 ));
             }
         }
@@ -108,6 +131,11 @@ fn patterns(value: &DeValue<'_>) -> Option<Vec<String>> {
     let is_pattern = |text: &&str| !text.trim().is_empty() && !text.contains(char::is_control);
     let texts = value.as_array()?.iter().map(|item| item.get_ref().as_str());
     texts.map(|text| text.filter(is_pattern).map(str::to_owned)).collect()
+}
+
+fn port(value: &DeValue<'_>) -> Option<u16> {
+    let number = value.as_integer()?;
+    u16::from_str_radix(number.as_str(), number.radix()).ok().filter(|port| *port > 0)
 }
 
 /// Parses a number of seconds, or a string with a unit.
@@ -157,6 +185,11 @@ mod tests {
             ("caches = 'target'", "caches must be a list"),
             ("caches = ['target', 1]", "caches must be a list"),
             ("serial_checks = 'yes'", "must be true or false"),
+            ("preview = true", "preview must be a string"),
+            ("preview_port = 0", "from 1 to 65535"),
+            ("preview_port = 65536", "from 1 to 65535"),
+            ("preview_port = '80'", "without quotes"),
+            ("preview_timeout = 'soon'", "not a duration"),
             ("check_timeout = 0", "not a duration"),
             ("check_timeout = -1", "not a duration"),
             ("check_timeout = 'soon'", "not a duration"),

@@ -1,4 +1,4 @@
-//! Runs a repository's `setup` or `check` command, with a timeout and bounded output.
+//! Runs a repository's `setup`, `check` or `preview` command, with bounded output.
 //!
 //! The command runs code that an agent wrote, and every machine can read its output. So it gets
 //! only the secrets that the owner passes, its output is redacted, and none of its processes
@@ -10,8 +10,8 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use nexus_rt::boxed;
 use nexus_rt::secrets::Redactor;
+use nexus_rt::{CancellationToken, boxed};
 use process_wrap::tokio::{CommandWrap, ProcessSession};
 use rustix::process::Pid;
 use tokio::io::AsyncReadExt as _;
@@ -23,6 +23,7 @@ use super::process::guard;
 use super::process_tree::ProcessTree;
 use crate::containers::{explain_exit, privilege_hint};
 use crate::executor::{Executor, Started};
+use crate::sandbox::{self, Sandbox, ServerPort};
 
 /// Time between `SIGTERM` and `SIGKILL`.
 const KILL_GRACE: Duration = Duration::from_secs(2);
@@ -70,22 +71,65 @@ pub async fn run_command(
     if let Some(fence) = fence {
         fence.opened().await;
     }
+    let (place, limit) = (executor.clone().start()?, Limit::Timeout(timeout, fence));
+    run_in(place, command, folder, executor.redactor(), output_chars_max, limit).await
+}
+
+/// Like [`run_command`], for a server in a sandbox. It runs until `stop` is cancelled, which counts
+/// as its timeout. `on_start` gets the way to its port.
+///
+/// # Errors
+/// As [`run_command`].
+#[boxed]
+pub async fn run_server(
+    command: &str,
+    folder: &Path,
+    sandbox: Sandbox,
+    output_chars_max: usize,
+    on_start: &(dyn Fn(ServerPort) + Sync),
+    stop: &CancellationToken,
+) -> io::Result<CommandOutput> {
+    let instance = sandbox::Instance::create(&sandbox, None)?;
+    on_start(instance.server_port());
+    let (place, redactor) =
+        (Started::Sandbox(instance), Executor::Sandbox(Box::new(sandbox)).redactor());
+    run_in(place, command, folder, redactor, output_chars_max, Limit::Stop(stop)).await
+}
+
+/// The event that ends a command which does not exit.
+#[derive(Clone, Copy)]
+enum Limit<'a> {
+    Timeout(Duration, Option<&'a Fence>),
+    Stop(&'a CancellationToken),
+}
+
+async fn run_in(
+    place: Started,
+    command: &str,
+    folder: &Path,
+    redactor: Redactor,
+    output_chars_max: usize,
+    limit: Limit<'_>,
+) -> io::Result<CommandOutput> {
     let mark = format!("command_{:x}", u128::from_le_bytes(nexus_rt::unique_bytes()));
-    let place = executor.clone().start()?;
     let mut shell =
         Command::from(place.command(&mark, &folder.canonicalize()?, "/bin/sh".as_ref()));
     let has_engine = matches!(place, Started::Container(_));
+    let is_sandboxed = matches!(place, Started::Sandbox(_));
+    // Vite and other servers for development exit at the end of their input.
+    shell.stdin(if matches!(limit, Limit::Stop(_)) { Stdio::piped() } else { Stdio::null() });
     shell.stderr(if has_engine { Stdio::piped() } else { Stdio::null() });
     shell.args(shell_arguments(command));
-    shell.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
+    shell.stdout(Stdio::piped()).kill_on_drop(true);
     let started = Instant::now();
     // In a session of its own, the command cannot prompt on the node's terminal.
     let mut child = CommandWrap::from(shell).wrap(ProcessSession).spawn()?.into_inner();
+    let _input = child.stdin().take();
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     let _guard = group.and_then(guard);
     let mut cleanup = KillOnDrop { tree: ProcessTree { run: &mark, group }, is_needed: true };
     let mut pipe = child.stdout().take().ok_or_else(|| io::Error::other("it has no output"))?;
-    let mut excerpt = Excerpt::new(output_chars_max, executor.redactor());
+    let mut excerpt = Excerpt::new(output_chars_max, redactor);
     let status = {
         let reading = async {
             excerpt.read(&mut pipe).await;
@@ -94,7 +138,7 @@ pub async fn run_command(
         tokio::select! {
             biased;
             status = child.wait() => Some(status?),
-            () = Box::pin(supervise(&cleanup.tree, timeout, fence)) => None,
+            () = Box::pin(supervise(&cleanup.tree, limit)) => None,
             () = reading => None,
         }
     };
@@ -115,7 +159,7 @@ pub async fn run_command(
     }
     if has_engine && exit_code != Some(0) {
         excerpt.explain_container_failure(exit_code, &errors);
-    } else if matches!(executor, Executor::Sandbox(_)) && exit_code == Some(KILLED) {
+    } else if is_sandboxed && exit_code == Some(KILLED) {
         excerpt.push(b"\nnexus: the command was killed, most likely because memory ran out\n");
     }
     Ok(CommandOutput {
@@ -146,9 +190,13 @@ async fn engine_errors(pipe: Option<ChildStderr>) -> String {
     String::from_utf8_lossy(&errors).into_owned()
 }
 
-/// Enforces the fence of a command, and returns at its timeout.
-async fn supervise(tree: &ProcessTree<'_>, timeout: Duration, fence: Option<&Fence>) {
-    let Some(fence) = fence else { return sleep(timeout).await };
+/// Enforces the fence of a command, and returns at its limit.
+async fn supervise(tree: &ProcessTree<'_>, limit: Limit<'_>) {
+    let (timeout, fence) = match limit {
+        Limit::Stop(stop) => return stop.cancelled().await,
+        Limit::Timeout(timeout, None) => return sleep(timeout).await,
+        Limit::Timeout(timeout, Some(fence)) => (timeout, fence),
+    };
     tokio::select! {
         biased;
         never = fence.enforce(tree) => match never {},

@@ -2,9 +2,10 @@
 //!
 //! The `supervisor` runs on the host, with the `proxy`. The `server` starts `services` and commands
 //! inside, and its `client` hands it a command and three standard streams. Both sides `watch` for
-//! what commands miss.
+//! what commands miss. `ports` finds the server of a preview.
 
 mod client;
+mod ports;
 mod proxy;
 mod server;
 mod services;

@@ -12,7 +12,7 @@ use nexus_git::preserve::is_folder;
 use nexus_rt::{platform, secrets};
 use nexus_vendors::driver::task_sandbox::{AGENT_FILES, PROXY_SOCKET};
 use nexus_vendors::driver::{SandboxNeeds, TaskSandbox};
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
 use super::helper::{ARGUMENT, VERSION};
@@ -21,7 +21,7 @@ use super::layout::Layout;
 use super::packages::Settings;
 use super::plan::{
     FAILURE_FILE, HELPER, INSIDE, Inside, PLAN_FILE, PROXY_FILE, Plan, SERVER_FILE, SERVER_SOCKET,
-    TO_SERVICE,
+    TO_COMMAND, TO_SERVICE,
 };
 use super::{Sandbox, toolchains};
 use crate::containers::RUN_FOLDER;
@@ -203,6 +203,10 @@ impl Instance {
         stream.write_all(&[TO_SERVICE]).await.map(|()| stream)
     }
 
+    pub(crate) fn server_port(&self) -> ServerPort {
+        ServerPort(self.folder.join(SERVER_FILE))
+    }
+
     /// Returns the error, if the sandbox could not start or has died.
     pub(crate) fn failure(&self) -> Option<String> {
         fs::read_to_string(self.folder.join(FAILURE_FILE)).ok()
@@ -213,6 +217,27 @@ impl Drop for Instance {
     fn drop(&mut self) {
         if let Err(error) = remove_folder(&self.folder) {
             tracing::warn!(%error, "cannot delete {}", self.folder.display());
+        }
+    }
+}
+
+/// The way from the host to a server that a sandbox's command has started.
+#[derive(Debug, Clone)]
+pub struct ServerPort(PathBuf);
+
+impl ServerPort {
+    /// Connects to this port, or else to any that the command has opened, and returns its number.
+    /// The proxy and the services are out of reach.
+    ///
+    /// # Errors
+    /// If the command does not listen there, or the sandbox is not running.
+    pub async fn connect(&self, port: Option<u16>) -> io::Result<(UnixStream, u16)> {
+        let mut stream = connect(&self.0).await?;
+        let [high, low] = port.unwrap_or(0).to_be_bytes();
+        stream.write_all(&[TO_COMMAND, high, low]).await?;
+        match stream.read_u16().await? {
+            0 => Err(io::ErrorKind::ConnectionRefused.into()),
+            port => Ok((stream, port)),
         }
     }
 }

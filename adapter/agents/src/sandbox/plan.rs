@@ -23,6 +23,9 @@ pub(super) const SERVER_SOCKET: &str = "/nexus/server";
 pub const PROXY_PORT: u16 = 61_128;
 /// The first byte of a connection to the server that continues to the driver's service.
 pub(super) const TO_SERVICE: u8 = b'S';
+/// The first byte of one that continues to a port that the command has opened. The client then
+/// names that port in two bytes, or 0 for any. The server answers with the port, or with 0.
+pub(super) const TO_COMMAND: u8 = b'C';
 
 /// The instructions of the supervisor.
 #[derive(Debug, Default, Serialize, Deserialize)]

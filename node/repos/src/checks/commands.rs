@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nexus_agents::GitError;
-use nexus_agents::repos::{ProjectFile, Replica};
+use nexus_agents::repos::{PreviewSettings, ProjectFile, Replica};
 use nexus_agents::sandbox::Additions;
 use nexus_domain::command::repos::{Check, LandMode, RepoSettings};
 use nexus_domain::repos::Target;
@@ -33,6 +33,8 @@ pub struct Commands {
     pub additions: Additions,
     /// The labels that a machine needs to run them.
     pub needs: Vec<String>,
+    /// The server that shows a result to its reviewer.
+    pub preview: PreviewSettings,
 }
 
 impl Default for Commands {
@@ -45,6 +47,7 @@ impl Default for Commands {
             is_serial: false,
             additions: Additions::default(),
             needs: Vec::new(),
+            preview: PreviewSettings::default(),
         }
     }
 }
@@ -81,6 +84,7 @@ impl Commands {
             is_serial: settings.has_serial_checks.or(file.has_serial_checks).unwrap_or(false),
             additions: file.additions,
             needs: file.needs,
+            preview: file.preview,
         })
     }
 

@@ -1,4 +1,4 @@
-//! The check workspaces of one repository: one for the merge queue, and a few for tasks.
+//! The check workspaces of one repository: one for the merge queue, a few for tasks and previews.
 //!
 //! Unreviewed code never runs in the queue's workspace, so it cannot leave files in that build
 //! cache, and a long check of a task delays a merge only if one of the two has to run alone.
@@ -7,14 +7,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use futures::future::select_all;
+use futures::future::{join, select_all};
 use nexus_domain::TaskId;
-use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore, watch};
 
 use super::running_trial::RunningTrial;
 
 /// The maximum number of tasks of one repository that a machine checks at once.
 const TASK_SLOTS: usize = 2;
+/// The maximum number of previews of one repository that a machine runs at once.
+pub(super) const PREVIEW_SLOTS: usize = 2;
 /// The name of the workspace of trials.
 pub(super) const BASELINE: &str = "baseline";
 /// The number of turns: more than there are workspaces. A command that runs alone takes all.
@@ -50,6 +52,9 @@ pub(super) struct Pool {
     queue: Arc<Mutex<PathBuf>>,
     baseline: Arc<Mutex<PathBuf>>,
     tasks: [Arc<Mutex<PathBuf>>; TASK_SLOTS],
+    previews: [Arc<Mutex<PathBuf>>; PREVIEW_SLOTS],
+    /// Tells previews, which would not end by themselves, to give up their slots.
+    evictions: watch::Sender<()>,
     turns: Arc<Semaphore>,
     installs_artifacts: AtomicBool,
     pub(super) trial: Arc<RunningTrial>,
@@ -64,6 +69,8 @@ impl Pool {
             queue: folder("queue"),
             baseline: folder(BASELINE),
             tasks,
+            previews: std::array::from_fn(|number| folder(&format!("preview-{number}"))),
+            evictions: watch::Sender::new(()),
             turns,
             installs_artifacts: false.into(),
             trial: Arc::default(),
@@ -96,11 +103,22 @@ impl Pool {
         select_all(waits).await.0
     }
 
-    /// Waits until no slot is in use, and takes them all.
+    /// Returns a free slot, and the signal after which its holder has to drop it.
+    pub(super) fn for_preview(&self) -> Option<(Slot, watch::Receiver<()>)> {
+        let evicted = self.evictions.subscribe();
+        let folder = self.previews.iter().find_map(|it| Arc::clone(it).try_lock_owned().ok())?;
+        Some((Slot { folder: Arc::new(folder), tasks: Vec::new() }, evicted))
+    }
+
+    /// Waits until no slot is in use, and takes them all. Previews are stopped.
     pub(super) async fn all(&self) -> Vec<Slot> {
         let mut slots = vec![self.for_queue().await];
         for folder in self.tasks.iter().chain([&self.baseline]) {
             slots.push(take(folder).await);
+        }
+        for folder in &self.previews {
+            // The wait begins first, so no new preview gets the slot.
+            slots.push(join(take(folder), async { self.evictions.send_replace(()) }).await.0);
         }
         slots
     }
@@ -136,6 +154,20 @@ mod tests {
         drop(slot);
         assert!(pool.for_queue().now_or_never().is_none());
         drop(in_thread);
-        assert_eq!(pool.all().await.len(), TASK_SLOTS + 2);
+        assert_eq!(pool.all().await.len(), TASK_SLOTS + PREVIEW_SLOTS + 2);
+    }
+
+    #[tokio::test]
+    async fn previews_are_limited_and_give_way() {
+        let pool = Pool::new("pool".into());
+        let ((slot, mut evicted), second) = (pool.for_preview().unwrap(), pool.for_preview());
+        assert!(second.is_some() && pool.for_preview().is_none());
+        drop(second);
+        let preview = async {
+            evicted.changed().await.unwrap();
+            drop(slot);
+        };
+        let (_slots, ()) = join(pool.all(), preview).await;
+        assert!(pool.for_preview().is_none());
     }
 }

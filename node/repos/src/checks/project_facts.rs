@@ -51,8 +51,10 @@ impl Checks {
             self.replicas.fetch_stored(&repo.id, head).await?;
             let (replica, commit) = (self.replicas.open(&repo.id).await?, head.commit.clone());
             let file = blocking(&self.context.jobs, move || read_project_file(&replica, &commit));
-            let facts =
-                file.await?.ok().map(|it| ProjectFacts { needs: it.needs, has_preview: false });
+            let facts = file.await?.ok().map(|it| ProjectFacts {
+                needs: it.needs,
+                has_preview: it.preview.command.is_some(),
+            });
             read.insert(repo.id.clone(), (head.commit.clone(), facts));
         }
         let facts = read.get(&repo.id).and_then(|(_, facts)| facts.clone());

@@ -199,6 +199,17 @@ impl CheckWorkspace {
         .await
     }
 
+    /// Returns the executor with this workspace, and with the project's variables and services.
+    pub(super) async fn mounted(&self, commands: &Commands) -> Result<Executor, RepoError> {
+        let executor = self.executor.clone();
+        let mut executor = self.git(move |workspace| workspace.mount(executor)).await?;
+        if let Executor::Sandbox(sandbox) = &mut executor {
+            sandbox.additions.clone_from(&commands.additions);
+            sandbox.requires_services = true;
+        }
+        Ok(executor)
+    }
+
     /// Runs the setup and then the check on a checkout, and returns the last command that ran.
     pub(super) async fn check(
         &self,
@@ -207,12 +218,7 @@ impl CheckWorkspace {
         commands: &Commands,
         fence: Option<&Fence>,
     ) -> Result<Check, RepoError> {
-        let executor = self.executor.clone();
-        let mut executor = self.git(move |workspace| workspace.mount(executor)).await?;
-        if let Executor::Sandbox(sandbox) = &mut executor {
-            sandbox.additions.clone_from(&commands.additions);
-            sandbox.requires_services = true;
-        }
+        let executor = self.mounted(commands).await?;
         let for_setup = executor.clone().for_setup();
         self.workspace.clear_network_log();
         let setup_failed = if commands.check.is_some() { SETUP_FAILED } else { "" };

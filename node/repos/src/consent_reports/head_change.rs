@@ -79,7 +79,12 @@ fn changed_commands(
         |commit: &CommitId| read_project_file(replica, commit).map(Result::unwrap_or_default);
     let (old, new) = (old.map(read).transpose()?.unwrap_or_default(), read(new)?);
     let mut lines = Vec::new();
-    for (key, old, new) in [("setup", old.setup, new.setup), ("check", old.check, new.check)] {
+    let commands = [
+        ("setup", old.setup, new.setup),
+        ("check", old.check, new.check),
+        ("preview", old.preview.command, new.preview.command),
+    ];
+    for (key, old, new) in commands {
         if old != new {
             let old = shown(old.as_deref().unwrap_or("(none)"), ENTRY_CHARS_MAX);
             let new = shown(new.as_deref().unwrap_or("(none)"), CONTENT_CHARS_MAX);

@@ -3,6 +3,8 @@
 //! A frame's first byte tells its kind. Data ends with a frame of its own, so a stream that closes
 //! early is never taken for complete. QUIC's flow control makes a sender wait for its receiver.
 
+mod splice;
+
 use std::io::{self, BufWriter, Read, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -54,6 +56,15 @@ struct Failure {
 pub(super) struct Pacer(Mutex<Option<Instant>>);
 
 impl Pacer {
+    /// Waits until this many bytes may be sent.
+    async fn wait(&self, bytes: usize) {
+        let now = Instant::now();
+        let start = self.reserve(bytes, now);
+        if start > now {
+            tokio::time::sleep_until(start).await;
+        }
+    }
+
     /// Returns the time at which this many bytes may be sent.
     fn reserve(&self, bytes: usize, now: Instant) -> Instant {
         let earliest = now.checked_sub(BURST).unwrap_or(now);
@@ -66,7 +77,7 @@ impl Pacer {
 
 /// One end of a stream.
 #[derive(Debug)]
-pub(super) struct Channel {
+pub(crate) struct Channel {
     stream: Duplex,
     pacer: Arc<Pacer>,
 }
@@ -76,7 +87,7 @@ impl Channel {
         Self { stream, pacer }
     }
 
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &mut self,
         message: &(impl Serialize + Sync),
     ) -> Result<(), RepoError> {
@@ -84,7 +95,7 @@ impl Channel {
         self.send_frame(MESSAGE, &body, STALL_TIMEOUT).await
     }
 
-    pub(super) async fn receive<T: DeserializeOwned>(
+    pub(crate) async fn receive<T: DeserializeOwned>(
         &mut self,
         limit: Duration,
     ) -> Result<T, RepoError> {
@@ -107,23 +118,19 @@ impl Channel {
     }
 
     /// Waits until the other side, which has nothing more to send, drops the stream.
-    pub(super) async fn closed(&mut self) {
+    pub(crate) async fn closed(&mut self) {
         self.stream.receiver.recv().await;
     }
 
     /// Tells the other side why the transfer ends, if it still listens.
-    pub(super) async fn fail(&mut self, error: &RepoError) {
+    pub(crate) async fn fail(&mut self, error: &RepoError) {
         let failure = Failure { text: error.to_string(), is_transient: error.is_transient() };
         let body = serde_json::to_vec(&failure).unwrap_or_default();
         self.send_frame(FAILURE, &body, FAILURE_TIMEOUT).await.ok();
     }
 
     async fn send_data(&mut self, piece: &[u8], limit: Duration) -> Result<(), RepoError> {
-        let now = Instant::now();
-        let start = self.pacer.reserve(piece.len(), now);
-        if start > now {
-            tokio::time::sleep_until(start).await;
-        }
+        self.pacer.wait(piece.len()).await;
         self.send_frame(DATA, piece, limit).await
     }
 

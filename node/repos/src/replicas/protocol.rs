@@ -13,7 +13,7 @@ use std::io;
 
 use nexus_agents::GitError;
 use nexus_agents::repos::{LargeFile, Replica, Wanted};
-use nexus_domain::{CommitId, RepoId};
+use nexus_domain::{CommitId, RepoId, TaskId};
 use serde::{Deserialize, Serialize};
 
 use super::channel::{BlockingChannel, STALL_TIMEOUT, WORK_TIMEOUT};
@@ -28,6 +28,17 @@ const LARGE_FILES_MAX: usize = 1_000;
 pub(super) enum Opening {
     Transfer(Request),
     Check(CheckRequest),
+    Preview(PreviewRequest),
+}
+
+/// A request of a reviewer's machine, which chooses the key. State version 23.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum PreviewRequest {
+    /// Asks that a task's result run for as long as this stream lives.
+    StartPreview { key: String, task: TaskId, commit: CommitId },
+    /// Asks for a connection to that server. The answer is an empty message, and then its data.
+    ConnectToPreview { key: String },
 }
 
 /// A request that another worker check a commit: any for a merger, and the head for other workers.

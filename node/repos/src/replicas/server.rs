@@ -12,7 +12,7 @@ use nexus_raft::transport::Duplex;
 use tokio::sync::{OwnedMutexGuard, OwnedRwLockReadGuard, OwnedSemaphorePermit, Semaphore};
 
 use super::channel::{BlockingChannel, Channel, STALL_TIMEOUT, WORK_TIMEOUT};
-use super::protocol::{self, Opening, Request};
+use super::protocol::{self, Opening, PreviewRequest, Request};
 use super::{Replicas, access};
 use crate::error::RepoError;
 use crate::log::read_confirmed;
@@ -36,6 +36,16 @@ impl StreamHandler for Server {
             }
         })
     }
+}
+
+/// The component that takes the streams of previews.
+pub(crate) trait PreviewHandler: Send + Sync {
+    fn answer(
+        &self,
+        from: NodeId,
+        request: PreviewRequest,
+        channel: Channel,
+    ) -> BoxFuture<'_, Result<(), RepoError>>;
 }
 
 /// A request that may be served now.
@@ -64,6 +74,10 @@ impl Replicas {
             Ok(Opening::Check(request)) => {
                 return self.check_requests.answer(from, request, channel).await;
             }
+            Ok(Opening::Preview(request)) => match self.previews.get().and_then(Weak::upgrade) {
+                Some(previews) => return previews.answer(from, request, channel).await,
+                None => Err(RepoError::Unavailable("it has not started yet".to_owned())),
+            },
             Err(error) => Err(error),
         };
         match admitted {

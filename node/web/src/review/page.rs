@@ -10,7 +10,7 @@ use nexus_node_tools::work::tasks::reviews::{self, Changes, Review};
 
 use super::diff::{Diff, File};
 use super::earlier::{self, EarlierComment};
-use super::{PAGE_PATIENCE, cache};
+use super::{PAGE_PATIENCE, cache, preview};
 use crate::address::{Address, query_link};
 use crate::tasks;
 use crate::visit::Visit;
@@ -36,6 +36,7 @@ pub(super) struct Page {
     pub(super) is_since: bool,
     /// True if the review is a part of the task's page.
     pub(super) is_embedded: bool,
+    pub(super) preview: Option<preview::Offer>,
 }
 
 /// The diff of a page.
@@ -79,6 +80,7 @@ impl Page {
             is_split: address.get("layout") == Some("split"),
             is_since: address.get("since").is_some() && has_earlier,
             is_embedded: false,
+            preview: preview::offer(visit, &review)?,
             review,
             address,
         })

@@ -7,7 +7,7 @@ use nexus_node_format::tasks::{short_commit, step_author};
 use nexus_node_tools::work::tasks::reviews::{Changes, Review};
 
 use super::page::{Page, SUBMISSION};
-use super::{comments, earlier};
+use super::{comments, earlier, preview};
 use crate::strings::tasks::review as strings;
 use crate::ui::{self, Tone, lucide};
 use crate::{markdown, tasks};
@@ -39,6 +39,7 @@ pub(super) fn toolbar(page: &Page) -> Markup {
         @if let Some(check) = review.shown.check.as_ref().filter(|_| !page.is_embedded) {
             (tasks::code::check_chip(check.passed))
         }
+        (preview::render(page))
         @if review.shown.changes.is_some() {
             div.push.desktop-only #review-layouts {
                 (ui::tabs(strings::layout(), if page.is_split { "split" } else { "" }, &layouts))

@@ -19,10 +19,11 @@ use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, recvmsg};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::client::Request;
+use super::ports::EarlierPorts;
 use super::services::{Failure, Services};
 use super::watch::Paths;
 use super::{NOT_FOUND, exit_code, join, pause, proxy, read_confined, serve_each};
-use crate::sandbox::plan::{Inside, PROXY_PORT, TO_SERVICE};
+use crate::sandbox::plan::{Inside, PROXY_PORT, TO_COMMAND, TO_SERVICE};
 
 /// The number of pauses for which the driver's service may be starting: half a minute.
 const SERVICE_WAITS_MAX: u32 = 3_000;
@@ -37,6 +38,8 @@ struct Server {
     /// The project's services, once they are ready or have failed. Commands wait for that.
     services: OnceLock<Mutex<Services>>,
     paths: Paths,
+    /// Set when the first command starts.
+    earlier_ports: OnceLock<EarlierPorts>,
 }
 
 impl Server {
@@ -70,7 +73,8 @@ pub(super) fn run() -> io::Result<u8> {
     });
     let service = service.transpose()?;
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let server = Arc::new(Server { inside, services: OnceLock::new(), paths });
+    let (services, earlier_ports) = (OnceLock::new(), OnceLock::new());
+    let server = Arc::new(Server { inside, services, paths, earlier_ports });
     let shared = Arc::clone(&server);
     serve_each(move || listener.accept(), move |(client, _)| serve(client, &shared));
     server.services.get_or_init(|| Mutex::new(Services::start(&server.inside)));
@@ -114,6 +118,9 @@ fn serve(client: UnixStream, server: &Server) -> io::Result<()> {
         server.services.wait();
         return connect_to_service().map(|service| join(client, service));
     }
+    if kind == [TO_COMMAND] {
+        return join_command(client, server);
+    }
     let Some(RecvAncillaryMessage::ScmRights(streams)) = control.drain().next() else {
         return Ok(());
     };
@@ -121,6 +128,19 @@ fn serve(client: UnixStream, server: &Server) -> io::Result<()> {
     let mut line = String::new();
     BufReader::new(&client).read_line(&mut line)?;
     run_command(&client, server, serde_json::from_str(&line)?, streams)
+}
+
+/// Leads a connection to a port that the command has opened.
+fn join_command(mut client: UnixStream, server: &Server) -> io::Result<()> {
+    let mut wanted = [0; 2];
+    client.read_exact(&mut wanted)?;
+    let earlier = server.earlier_ports.get();
+    let Some((inside, port)) = earlier.and_then(|it| it.connect_to_new(u16::from_be_bytes(wanted)))
+    else {
+        return client.write_all(&[0; 2]);
+    };
+    client.write_all(&port.to_be_bytes())?;
+    inside.set_nodelay(true).map(|()| join(client, inside))
 }
 
 fn connect_to_service() -> io::Result<TcpStream> {
@@ -147,6 +167,7 @@ fn run_command(
         server.paths.report_missing();
         return client.write_all(&[code]);
     }
+    server.earlier_ports.get_or_init(EarlierPorts::read);
     let mut command = Command::new(program);
     command.envs(&server.inside.variables);
     command.args(arguments).current_dir(&request.folder).envs(request.variables).process_group(0);

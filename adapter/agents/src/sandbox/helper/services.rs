@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpStream};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -10,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use nexus_rt::{Clock as _, SystemClock};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::{FAILED, NOT_FOUND, exit_code, pause};
+use super::{FAILED, NOT_FOUND, exit_code, pause, ports};
 use crate::sandbox::plan::Inside;
 use crate::sandbox::{Readiness, SERVICE_LOGS, Service};
 
@@ -86,7 +85,7 @@ impl Services {
         };
         while self.failure().is_none() && !is_late() {
             let is_ready = match &service.ready {
-                Readiness::Port(port) => accepts(*port),
+                Readiness::Port(port) => ports::connect(*port).is_some(),
                 Readiness::Command(script) => passes(shell(script)?, &is_late)?,
             };
             if is_ready {
@@ -96,11 +95,6 @@ impl Services {
         }
         Ok(false)
     }
-}
-
-fn accepts(port: u16) -> bool {
-    let loopback = [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()];
-    loopback.into_iter().any(|address| TcpStream::connect((address, port)).is_ok())
 }
 
 fn passes(mut probe: Child, is_late: &dyn Fn() -> bool) -> io::Result<bool> {

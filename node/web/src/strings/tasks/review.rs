@@ -15,6 +15,10 @@ catalogue! {
     follow_up = "Follow-up", "后续工作";
     line_was = "The line was:", "该行原为：";
     removed_line_of(file, number) = "{file}, removed line {number}", "{file}，已删除的第 {number} 行";
+    start_preview = "Start preview", "启动预览";
+    open_preview(machine) = "Open preview (runs on {machine})", "打开预览（在 {machine} 上运行）";
+    no_preview_on_phone = "A preview opens only in a browser on this machine.",
+        "预览只能在本机的浏览器中打开。";
     viewed = "Viewed", "已查看";
     expand(count) = "Expand {count} unchanged line", "Expand {count} unchanged lines",
         "展开 {count} 行未更改的内容";
