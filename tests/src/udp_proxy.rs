@@ -5,7 +5,8 @@
 //! clients can always reach their node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{SocketAddr, UdpSocket as StdUdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket as StdUdpSocket};
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use nexus_rt::Jobs;
@@ -17,12 +18,16 @@ use crate::process::Setup;
 /// The receive buffer size, which fits any UDP packet.
 const PACKET_BYTES_MAX: usize = 64 * 1024;
 
+/// The ports of the nodes. They are below those that the system gives to sockets with port 0.
+const NODE_PORTS: Range<u16> = 20_000..30_000;
+
 /// The proxy for all nodes of a cluster.
 #[derive(Debug)]
 pub struct UdpProxy {
     addresses: Vec<Addresses>,
     blocked: Arc<Mutex<BTreeSet<[usize; 2]>>>,
     jobs: Jobs,
+    _claims: Vec<TcpListener>,
 }
 
 /// The address that a node listens on, and the proxy address that it advertises.
@@ -41,14 +46,15 @@ impl UdpProxy {
         let free = || StdUdpSocket::bind("127.0.0.1:0").expect("a port is free");
         let address = |socket: &StdUdpSocket| socket.local_addr().expect("it is bound");
         let fronts: Vec<StdUdpSocket> = (0..nodes).map(|_| free()).collect();
-        // Bound together, so that the ports differ. The nodes take them when they start.
-        let reserved: Vec<StdUdpSocket> = (0..nodes).map(|_| free()).collect();
-        let addresses = fronts.iter().zip(&reserved);
-        let addresses: Vec<Addresses> = addresses
-            .map(|(front, place)| Addresses { node: address(place), advertised: address(front) })
-            .collect();
-        drop(reserved);
-        let proxy = Self { addresses, blocked: Arc::default(), jobs: Jobs::new() };
+        // The peers of an ended test may still send to its ports for a moment.
+        let ports = NODE_PORTS.cycle().skip(std::process::id() as usize * 7 % NODE_PORTS.len());
+        let ports = ports.take(NODE_PORTS.len());
+        let (places, _claims): (Vec<_>, Vec<_>) = ports.filter_map(claim).take(nodes).unzip();
+        assert_eq!(places.len(), nodes, "no port is free");
+        let addresses = fronts.iter().zip(places);
+        let addresses =
+            addresses.map(|(front, node)| Addresses { node, advertised: address(front) }).collect();
+        let proxy = Self { addresses, blocked: Arc::default(), jobs: Jobs::new(), _claims };
         for (index, front) in fronts.into_iter().enumerate() {
             front.set_nonblocking(true).expect("a socket can be so");
             let front = UdpSocket::from_std(front).expect("there is a runtime");
@@ -89,6 +95,14 @@ impl UdpProxy {
     pub fn heal(&self) {
         self.blocked.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
+}
+
+/// Claims a free UDP port for a node that starts later. The TCP listener on the same number keeps
+/// the proxies of other tests from choosing it.
+fn claim(port: u16) -> Option<(SocketAddr, TcpListener)> {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    let listener = TcpListener::bind(address).ok()?;
+    StdUdpSocket::bind(address).ok().map(|_| (address, listener))
 }
 
 /// Listens on one node's advertised address.
