@@ -31,6 +31,7 @@ mod forks;
 mod handover;
 mod heal;
 mod invariants;
+mod journeys;
 mod machine;
 mod run;
 mod scenario;

@@ -14,7 +14,7 @@ use crate::scenario::Scenario;
 use crate::trace::Trace;
 use crate::workload::{Node, Violation};
 use crate::world::World;
-use crate::{faults, forks, heal};
+use crate::{faults, forks, heal, journeys};
 
 /// The time in which a cluster without faults must be founded, and then admit its machines.
 const FORMING_MILLIS_MAX: u64 = 30_000;
@@ -28,6 +28,9 @@ pub(crate) fn world_of(seed: u64, bug: Option<KnownBug>, trace: Trace, folder: P
     } else {
         // No kept seed has these remainders, and a further draw would change their runs.
         scenario.has_plans = seed % 8 < 2 && !scenario.has_tasks;
+        if seed % 8 == 7 {
+            scenario.add_journeys();
+        }
     }
     trace.event(format_args!("{scenario:?}"));
     World::new(scenario, random, trace, folder)
@@ -37,6 +40,9 @@ pub(crate) fn world_of(seed: u64, bug: Option<KnownBug>, trace: Trace, folder: P
 pub(crate) async fn run(director: &Director) -> Result<(), Violation> {
     form_cluster(director).await?;
     let scenario = director.world().scenario.clone();
+    if scenario.has_journeys {
+        journeys::travel(director).await?;
+    }
     for _ in 0..scenario.fault_count {
         // A fault that follows at once meets the cluster while it reacts to the previous one.
         let longest = if director.chance(0.3) { 100 } else { scenario.fault_pause_millis_max };

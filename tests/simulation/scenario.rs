@@ -40,6 +40,8 @@ pub(crate) struct Scenario {
     pub(crate) has_outbox: bool,
     pub(crate) has_tasks: bool,
     pub(crate) has_plans: bool,
+    /// True if one of two machines travels before the faults begin, and people queue actions.
+    pub(crate) has_journeys: bool,
 }
 
 impl Scenario {
@@ -69,6 +71,7 @@ impl Scenario {
             has_outbox: random.random_bool(0.3),
             has_tasks: random.random_bool(0.3),
             has_plans: false,
+            has_journeys: false,
         }
     }
 
@@ -79,6 +82,13 @@ impl Scenario {
             1 => LandMode::Push,
             _ => LandMode::PullRequest,
         }
+    }
+
+    /// Narrows the scenario to a laptop and a desktop.
+    pub(crate) fn add_journeys(&mut self) {
+        (self.machines, self.keeps_votes, self.has_journeys) = (2, false, true);
+        // Its checks would expect the queued to-dos to be finished.
+        self.has_tasks = false;
     }
 
     /// Narrows the scenario to the faults under which a known bug shows.

@@ -7,6 +7,7 @@
 //! | `NEXUS_PROVE_SEED` | Run one seed and print its trace. `RUST_LOG` selects the nodes' logs. |
 //! | `NEXUS_PROVE_FIRST` | The first seed of the search; 1 by default. |
 //! | `NEXUS_PROVE_SEEDS` | The number of seeds. |
+//! | `NEXUS_PROVE_STEP` | The distance between two seeds; 1 by default. |
 //! | `NEXUS_PROVE_SECONDS` | The time after which no further seed begins. |
 //! | `NEXUS_PROVE_BUG` | The name of a known bug to put back, such as `answer-before-sync`. |
 
@@ -41,7 +42,7 @@ const PROGRESS_SEEDS: u64 = 250;
 /// The number of seeds from which a search must have raised every required counter.
 const COVERAGE_SEEDS_MIN: u64 = 200;
 /// The events without which a search proves little.
-const REQUIRED_COUNTERS: [&str; 22] = [
+const REQUIRED_COUNTERS: [&str; 26] = [
     "writes",
     "reads",
     "stale reads",
@@ -55,6 +56,10 @@ const REQUIRED_COUNTERS: [&str; 22] = [
     "second copies",
     "writes beside sleepers",
     "writes after a cut handover",
+    "trips with the vote",
+    "trips cut at the start",
+    "trips without the vote",
+    "actions queued",
     "removals",
     "batch passed",
     "colleague pushed",
@@ -129,7 +134,8 @@ fn search() {
     let (count, seconds) = (number("NEXUS_PROVE_SEEDS"), number("NEXUS_PROVE_SECONDS"));
     let limit = seconds.or(count.is_none().then_some(60)).map(Duration::from_secs);
     let first = number("NEXUS_PROVE_FIRST").unwrap_or(1);
-    let seeds = Mutex::new(first..first.saturating_add(count.unwrap_or(u64::MAX)));
+    let step = number("NEXUS_PROVE_STEP").unwrap_or(1);
+    let seeds = Mutex::new((0..count.unwrap_or(u64::MAX)).map(|number| first + number * step));
     let (begun, totals) = (Instant::now(), Mutex::new(Totals::default()));
     let next_seed = || {
         let failures_max = if bug.is_some() { 1 } else { FAILURES_MAX };
@@ -152,7 +158,8 @@ fn search() {
     let seconds = begun.elapsed().as_secs();
     println!("{seeds} seeds from {first} in {seconds} s, {} failed", failures.len());
     assert!(failures.is_empty(), "{}", failures[0]);
-    for name in REQUIRED_COUNTERS.iter().filter(|_| bug.is_none() && seeds >= COVERAGE_SEEDS_MIN) {
+    let covers_all = bug.is_none() && step == 1 && seeds >= COVERAGE_SEEDS_MIN;
+    for name in REQUIRED_COUNTERS.iter().filter(|_| covers_all) {
         assert!(counters.contains_key(*name), "no seed has reached {name:?}");
     }
 }

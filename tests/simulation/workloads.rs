@@ -3,6 +3,7 @@
 //! `clients` always runs: linearizability, acknowledged writes and stale reads. The others run in
 //! some scenarios.
 
+mod actions;
 mod clients;
 mod host;
 mod outbox;
@@ -27,6 +28,9 @@ pub(crate) fn of(scenario: &Scenario) -> Vec<Box<dyn Workload>> {
     }
     if scenario.has_plans {
         workloads.push(Box::new(plans::Plans::default()));
+    }
+    if scenario.has_journeys {
+        workloads.push(Box::new(actions::QueuedActions::default()));
     }
     workloads
 }

@@ -40,6 +40,8 @@ pub(crate) struct World {
     pub(crate) is_healing: bool,
     /// True once folders are copied, which ends the workloads and the invariants of the log.
     pub(crate) is_forking: bool,
+    /// True once the journeys of a scenario are over.
+    pub(crate) has_travelled: bool,
     /// The time that was skipped during long sleeps.
     pub(crate) skipped_millis: u64,
     folder: PathBuf,
@@ -66,6 +68,7 @@ impl World {
             invariants: Invariants::default(),
             is_healing: false,
             is_forking: false,
+            has_travelled: false,
             skipped_millis: 0,
             folder,
         };
