@@ -146,8 +146,11 @@ printf '{"machine":"%s","session":"%s","turn":%s,"pid":%s,"folder":"%s","input":
 emit "\"type\":\"system\",\"subtype\":\"init\",\"model\":\"$model\",\"permissionMode\":\"$mode\""
 
 answer="Done. All tests pass."
+# A sandbox hides the test's folder, so the project then has the script.
+scripts=$shared/scripts
+[ -d "$scripts" ] || scripts=$folder/.scripts
 # shellcheck disable=SC1090 # The test writes the script.
-. "$shared/scripts/${title#"[untrusted issue title] "}"
+. "$scripts/${title#"[untrusted issue title] "}"
 
 case "$answer" in *Outcome:* | *'?') ;; *) answer=$answer$ending ;; esac
 words="[{\"type\":\"text\",\"text\":\"$answer\"}]"

@@ -2,7 +2,10 @@
 
 mod input;
 
+use std::fs::File;
 use std::net::TcpStream;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -12,6 +15,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 use tungstenite::{Message, WebSocket};
 
+use crate::process::Node;
 use crate::random::env_number;
 use crate::{command, wait};
 
@@ -69,8 +73,9 @@ pub struct Tab {
 #[derive(Debug)]
 pub struct Browser {
     _child: Running,
+    _relay: Option<Running>,
     _folder: TempDir,
-    socket: WebSocket<TcpStream>,
+    socket: WebSocket<File>,
     current: Tab,
     /// The commands that configure each new tab.
     settings: Vec<(&'static str, Value)>,
@@ -88,18 +93,39 @@ impl Browser {
     /// # Panics
     /// When it does not start.
     pub async fn start() -> Result<Self, String> {
+        Self::start_beside(None).await
+    }
+
+    /// Starts Chromium in the network namespace of a node, or else in the test's.
+    ///
+    /// # Errors
+    /// If Chromium is missing.
+    pub async fn start_beside(node: Option<&Node>) -> Result<Self, String> {
+        let command_of = |program: &str| {
+            node.map_or_else(|| Command::new(program), |it| it.command_of(program.as_ref(), &[]))
+        };
         let folder = tempfile::tempdir_in(command::scratch()).expect("a folder can be made");
         let start = |program| {
-            let mut command = Command::new(program);
+            let mut command = command_of(program);
             command.args(ARGUMENTS).arg(format!("--user-data-dir={}", folder.path().display()));
             command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok()
         };
         let child = ["chromium", "chromium-browser", "google-chrome"].into_iter().find_map(start);
         let child = Running(child.ok_or("Chromium is missing (package chromium)")?);
-        let socket = connect(&folder.path().join("DevToolsActivePort")).await;
+        let (port, path) = debugger_address(&folder.path().join("DevToolsActivePort")).await;
+        // A socket in the file system crosses the border of a network namespace.
+        let file = folder.path().join("debugger");
+        let mut relay = command_of("python3");
+        relay.arg(command::clients().join("forward.py")).arg(format!("debugger={port}"));
+        let relay = node.map(|_| {
+            let relay = relay.current_dir(folder.path()).stdout(Stdio::null()).spawn();
+            Running(relay.expect("Python starts"))
+        });
+        let socket = connect(&port, &path, relay.as_ref().map(|_| file.as_path())).await;
         let domains = ["Page.enable", "Runtime.enable", "Log.enable"];
         let mut browser = Self {
             _child: child,
+            _relay: relay,
             _folder: folder,
             socket,
             current: Tab::default(),
@@ -401,15 +427,27 @@ fn is_refused_link(entry: &Value) -> bool {
 }
 
 /// Connects to the browser once it has written its debugging port to `file`.
-async fn connect(file: &Path) -> WebSocket<TcpStream> {
-    let place = wait::until("Chromium", TIMEOUT, async || {
+async fn debugger_address(file: &Path) -> (String, String) {
+    wait::until("Chromium", TIMEOUT, async || {
         let text = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
         let (port, path) = text.trim().split_once('\n').ok_or("half a file")?;
         Ok::<_, String>((port.to_owned(), path.to_owned()))
-    });
-    let (port, path) = place.await;
-    let stream = TcpStream::connect(format!("127.0.0.1:{port}")).expect("Chromium listens");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("a limit can be set");
+    })
+    .await
+}
+
+/// Connects to the debugger, directly or through a relay's socket.
+async fn connect(port: &str, path: &str, relay: Option<&Path>) -> WebSocket<File> {
+    let stream = match relay {
+        Some(file) => {
+            let stream =
+                wait::until("the relay", TIMEOUT, async || UnixStream::connect(file)).await;
+            stream.set_read_timeout(Some(TIMEOUT)).map(|()| OwnedFd::from(stream))
+        }
+        None => TcpStream::connect(format!("127.0.0.1:{port}"))
+            .and_then(|stream| stream.set_read_timeout(Some(TIMEOUT)).map(|()| stream.into())),
+    };
+    let stream = File::from(stream.expect("Chromium listens"));
     let url = format!("ws://127.0.0.1:{port}{path}");
     tungstenite::client(url, stream).expect("Chromium answers").0
 }

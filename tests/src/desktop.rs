@@ -1,4 +1,4 @@
-//! A private session bus with a fake notification service.
+//! A private session bus with a fake notification service, and GNOME's session manager.
 #![expect(clippy::disallowed_types, reason = "zbus makes a map of interfaces")]
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -15,6 +15,7 @@ use crate::process::TIMEOUT;
 use crate::wait;
 
 const PATH: &str = "/org/freedesktop/Notifications";
+const INHIBIT_SUSPEND: u32 = 4;
 
 /// The titles and bodies of the notifications. The id of each is its position, from 1.
 type Shown = Arc<Mutex<Vec<(String, String)>>>;
@@ -49,13 +50,35 @@ impl Service {
     -> zbus::Result<()>;
 }
 
-/// A desktop that records its notifications.
+/// The bus names of the programs that have inhibited a suspend.
+type Inhibitors = Arc<Mutex<Vec<String>>>;
+
+struct SessionManager(Inhibitors);
+
+#[zbus::interface(name = "org.gnome.SessionManager")]
+impl SessionManager {
+    fn inhibit(
+        &self,
+        #[zbus(header)] header: zbus::message::Header<'_>,
+        _program: &str,
+        _window: u32,
+        _reason: &str,
+        flags: u32,
+    ) -> u32 {
+        let sender = header.sender().filter(|_| flags & INHIBIT_SUSPEND != 0);
+        self.0.lock().unwrap().extend(sender.map(ToString::to_string));
+        1
+    }
+}
+
+/// A desktop that records its notifications and inhibitors.
 #[derive(Debug)]
 pub struct Desktop {
     daemon: Child,
     address: String,
     connection: zbus::Connection,
     shown: Shown,
+    inhibitors: Inhibitors,
 }
 
 impl Drop for Desktop {
@@ -73,8 +96,12 @@ impl Desktop {
         let builder = zbus::connection::Builder::address(address.as_str());
         let builder = builder.name("org.freedesktop.Notifications");
         let builder = builder.serve_at(PATH, Service(Arc::clone(&shown)));
+        let inhibitors = Inhibitors::default();
+        let manager = SessionManager(Arc::clone(&inhibitors));
+        let builder = builder.name("org.gnome.SessionManager");
+        let builder = builder.serve_at("/org/gnome/SessionManager", manager);
         let connection = builder.build().await.unwrap();
-        Some(Self { daemon, address, connection, shown })
+        Some(Self { daemon, address, connection, shown, inhibitors })
     }
 
     /// Returns the environment variables that make a node use this desktop.
@@ -91,6 +118,24 @@ impl Desktop {
             if shown.len() >= count { Ok(shown) } else { Err(format!("{shown:?}")) }
         })
         .await
+    }
+
+    /// Returns whether a suspend is inhibited. As in GNOME, that ends with the caller's connection.
+    pub async fn stays_awake(&self) -> bool {
+        let (bus, names) = (Some("org.freedesktop.DBus"), self.inhibitors.lock().unwrap().clone());
+        for name in names {
+            let asked = self.connection.call_method(
+                bus,
+                "/org/freedesktop/DBus",
+                bus,
+                "NameHasOwner",
+                &name,
+            );
+            if asked.await.unwrap().body().deserialize::<bool>().unwrap() {
+                return true;
+            }
+        }
+        false
     }
 
     /// Clicks a notification, by its position from 1.

@@ -128,6 +128,26 @@ impl TeamSetup {
         self.into_team([desk, lap])
     }
 
+    /// Starts the desk and a portable lap, which may both vote, and trust each other.
+    pub async fn start_with_laptop(mut self) -> Team {
+        self.nodes[1].settings["portable"] = true.into();
+        let [mut desk, mut lap, _] = self.create_nodes();
+        desk.start(&[]).await;
+        desk.trust_all().await;
+        lap.join_via(&desk, &["--voter"]).await;
+        lap.trust_all().await;
+        self.into_team([desk, lap])
+    }
+
+    /// Starts the desk and a portable lap, each in a cluster of its own.
+    pub async fn start_apart(mut self) -> Team {
+        self.nodes[1].settings["portable"] = true.into();
+        let [mut desk, mut lap, _] = self.create_nodes();
+        tokio::join!(desk.start(&[]), lap.start(&[]));
+        wait_upgraded(&desk).await;
+        self.into_team([desk, lap])
+    }
+
     /// Starts three voters, of which some may run an earlier release.
     pub async fn start_mixed(self) -> Team {
         let nodes = Box::pin(start_voters(self.create_nodes())).await;

@@ -25,13 +25,16 @@ mod merger;
 mod offers;
 mod ordinary_day;
 mod outcomes;
+mod placement;
 mod plans;
+mod previews;
 mod profiles;
 mod pull_requests;
 mod sandbox;
 mod shared_origin;
 mod transfers;
 mod trap;
+mod travel;
 mod workspaces;
 
 use nexus_tests::process::text;
