@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use super::{Repository, RescuedHead, Target, all, landing_machines, origin, tasks_of, workers};
 use crate::limits::team::SCAN_MAX;
 use crate::store::{Fault, Read};
-use crate::tasks::{self, Hold, Routing, Stage};
+use crate::tasks::{self, Hold, Routing, Stage, Waiting};
 use crate::{Cause, Epoch, Problem, RepoId, TaskId, cluster, consent};
 
 /// A problem of a repository.
@@ -64,6 +64,7 @@ pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
         let disagreement = origin::disagreement(state, repo)?;
         found.extend(disagreement.map(|text| Alert::warning(repo, "origins", text)));
         found.extend(declined_changes(state, repo)?);
+        found.extend(missing_labels(state, repo)?);
         found.extend(red_bases(state, repo)?);
         found.extend(refusals(state, repo)?);
         let key = format!("forge:{}", repo.forge_problem_index.unwrap_or(0));
@@ -137,6 +138,30 @@ fn no_merger(state: &dyn Read, repo: &Repository, target: &Target) -> Result<Opt
     let work = tasks::task(state, first)?.and_then(|task| task.work);
     let epoch = work.filter(|_| problems.is_empty()).map_or(0, |work| work.epoch.0);
     Ok(Some(Alert::stuck(repo, &format!("merger:{branch}:{first}:{epoch}"), text)))
+}
+
+/// Returns one alert for each result that no worker may check or merge, for lack of a label.
+fn missing_labels(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
+    let mut found = Vec::new();
+    let stages = [Stage::Review, Stage::Merging];
+    for task in stages.into_iter().flat_map(|it| tasks::in_stage(state, it).take(SCAN_MAX)) {
+        let task = task?;
+        let has_needs = task.work.as_ref().is_some_and(|work| {
+            work.repo() == Some(&repo.id)
+                && !(work.needed_labels().is_empty() && repo.needed_labels().is_empty())
+        });
+        if has_needs && let Some(Waiting::NoSuchLabel { needs }) = tasks::waiting_for(state, &task)?
+        {
+            let (id, labels) = (task.id, needs.join(", "));
+            let text = format!(
+                "no worker has the labels to check or merge task {id}: {labels}. Add them with \
+                 `nexus task labels` on a worker"
+            );
+            let alert = Alert::stuck(repo, &format!("labels:{id}"), text);
+            found.push(Alert { task: Some(id), ..alert });
+        }
+    }
+    Ok(found)
 }
 
 /// Returns one alert for each declined head or change of settings that stops a task.
