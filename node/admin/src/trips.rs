@@ -39,11 +39,16 @@ pub async fn begin(handle: &Cluster) -> Result<Done, ApiError> {
 #[boxed]
 pub async fn end(handle: &Cluster) -> Result<Done, ApiError> {
     let away = handle.read_local(|view| cluster::traveller(view)).map_err(errors::read_failed)?;
-    if let Some(other) = away.filter(|member| member.id != handle.node()) {
+    if let Some(other) = away.as_ref().filter(|member| member.id != handle.node()) {
         let text = format!("only {0} can give the vote back: run this command on {0}", other.name);
         return Err(ApiError::new(ErrorCode::Conflict, text));
     }
+    let was_away = away.is_some();
     let ended = handle.end_trip().await;
     ended.map_err(|error| errors::admin_write_failed("away", error, HOW_TO_CHECK))?;
-    Ok(Done::new("This machine is on no trip, so it hands the vote over as usual."))
+    Ok(Done::new(if was_away {
+        "Ended the trip. Whenever the machines are connected, the vote moves as usual."
+    } else {
+        "This machine was on no trip."
+    }))
 }

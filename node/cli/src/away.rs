@@ -1,11 +1,16 @@
 //! `nexus away`: lets one of two machines work alone on a trip.
 
+use std::time::Duration;
+
 use nexus_contract::http::{Done, PATH_AWAY};
 use nexus_rt::boxed;
 use serde_json::json;
 
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated};
+
+/// Longer than the node's own waits, so that its account of a failure arrives.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const AFTER_HELP: &str = "\
 In a cluster of two, only the machine with the vote can write alone. Run this on a laptop before it
@@ -32,7 +37,7 @@ pub struct AwayArgs {
 /// If the node is unreachable, or the vote cannot move.
 #[boxed]
 pub async fn run(args: AwayArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let node = args.local.node()?;
+    let node = args.local.node()?.with_timeout(TIMEOUT);
     let done: Result<Done, _> = if args.cancel {
         node.delete(PATH_AWAY).await
     } else {
