@@ -62,6 +62,10 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.value(&result);
         return Ok(Exit::Done);
     }
+    // Without a majority, the messages stay unread, and another run would show the same ones.
+    if result.get("stale").is_some_and(|stale| stale == true) {
+        read.remaining = 0;
+    }
     if let Some(pending) = &pending {
         read.messages.retain(|message| !pending.review_notifications.contains(&message.message_id));
         let entries = inbox::entries(pending, &args.person.id(&args.local));

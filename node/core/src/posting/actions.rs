@@ -127,5 +127,6 @@ fn explain(context: &Context, command: &Command, rejection: Rejection) -> String
     {
         return format!("task {task} has changed since this machine last saw it: review it again");
     }
-    errors::explain_missing(WriteError::new("task", ProposeError::Rejected(rejection))).to_string()
+    let failed = WriteError::new("task", ProposeError::Rejected(rejection));
+    errors::explain_missing(failed).describe(|_| None)
 }
