@@ -22,7 +22,9 @@ use host::{Host, Phase};
 use link::{Control, Link};
 use nexus_contract::repos::{Preview, PreviewState};
 use nexus_contract::{ApiError, Listing};
-use nexus_domain::{CommitId, RepoId, Rule, TaskId, tasks};
+use nexus_domain::command::presence::NodeState;
+use nexus_domain::{CommitId, Fault, Read, RepoId, Rule, TaskId, conversations, repos, tasks};
+use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors};
 use nexus_rt::{CancellationToken, boxed, lock};
 use tokio::net::TcpListener;
@@ -149,19 +151,40 @@ impl Previews {
                 Err(error) => refusals.push((link.machine, error.to_string())),
             }
         }
+        if refusals.is_empty() {
+            refusals = cluster.read_local(|view| unable_workers(view, repo, work))?;
+        }
         Err(RepoError::Conflict(match refusals.as_slice() {
-            [] => format!(
-                "no worker can run task {task} now: it needs one that is up, has the task's \
-                 labels, and has consented to it; see `nexus task machines` and `nexus consent`"
-            ),
+            [] => "its repository has no worker: run `nexus repo add` in a clone".to_owned(),
             [(_, first), rest @ ..] if !rest.is_empty() && rest.iter().all(|it| it.1 == *first) => {
-                first.clone()
+                format!("on each worker, {first}")
             }
             all => {
                 Vec::from_iter(all.iter().map(|(name, why)| format!("on {name}, {why}"))).join("; ")
             }
         }))
     }
+}
+
+/// Returns each worker's name, with the reason why the log does not let it run a result.
+fn unable_workers(
+    state: &dyn Read,
+    repo: &RepoId,
+    work: &tasks::Workflow,
+) -> Result<Vec<(String, String)>, Fault> {
+    let (machines, row) = (Machines::load(state)?, repos::repository(state, repo)?);
+    let needs = [work.needed_labels(), row.unwrap_or_default().needed_labels()].concat();
+    let describe = |node| {
+        let why = if !tasks::has_labels(state, node, &needs)? {
+            format!("a label is missing: the task needs {}", needs.join(", "))
+        } else if conversations::node_state(state, node)? != NodeState::Up {
+            "the node is offline or asleep".to_owned()
+        } else {
+            "the task lacks consent, or the worker is paused: run `nexus inbox` there".to_owned()
+        };
+        Ok((machines.name(node), why))
+    };
+    repos::workers(state, repo)?.into_iter().map(describe).collect()
 }
 
 impl Opened {

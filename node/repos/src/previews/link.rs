@@ -97,7 +97,10 @@ impl Link {
         request: &PreviewRequest,
         limit: Duration,
     ) -> Result<Box<Channel>, RepoError> {
-        let mut channel = self.host.replicas.connect(peer, request).await?;
+        let mut channel = self.host.replicas.connect(peer, request).await.map_err(|error| {
+            tracing::debug!(%error, "cannot reach a preview's worker");
+            RepoError::Unavailable("the node does not answer: wake it, or check the network".into())
+        })?;
         channel.receive::<()>(limit).await.map(|()| Box::new(channel))
     }
 }

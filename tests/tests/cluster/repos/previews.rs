@@ -136,6 +136,13 @@ async fn preview_that_cannot_be_shown_says_why() {
     }
     desk.add_repository(&["--sandbox=false"]).await;
     assert_has(&try_preview(lap, &id).await.stderr, "needs the Linux sandbox");
+    desk.commit("Need a GPU", &[(".nexus.toml", "preview = 'true'\nneeds = ['gpu']")]).await;
+    desk.git(&["push", "nexus", "main"]).await;
+    wait::until("the refusal for the label", TIMEOUT, async || {
+        let why = try_preview(lap, &id).await.stderr;
+        if why.contains("on desk, a label is missing") { Ok(()) } else { Err(why) }
+    })
+    .await;
     lap.nexus(&["task", "add", "Only a to-do"]).await;
     assert_has(&try_preview(lap, "2").await.stderr, "has no result");
 }
