@@ -1,6 +1,6 @@
 //! Trips: in a cluster of two, a machine that leaves takes the only vote along. State version 23.
 //!
-//! The state only records the wish. The leader's planner moves the vote by an ordinary change of
+//! The state only records the request. The planner moves the vote by an ordinary change of
 //! Raft's membership, so there is never more than one log.
 
 use alloc::format;
