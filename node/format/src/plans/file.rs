@@ -25,6 +25,8 @@ enum Line<'a> {
     After(&'a str),
     Criterion(&'a str),
     Text(&'a str),
+    /// A dependency without its colon, or else text.
+    Unclear,
 }
 
 impl<'a> Line<'a> {
@@ -32,17 +34,51 @@ impl<'a> Line<'a> {
         if let Some(text) = line.strip_prefix('\\') {
             return Self::Text(text);
         }
-        let Some((key, value)) = line.split_once([':', '：']) else { return Self::Text(line) };
-        let (key, value) = (key.trim(), value.trim());
+        let Some((key, value)) = line.split_once([':', '：']) else {
+            return if lacks_colon(line) { Self::Unclear } else { Self::Text(line) };
+        };
+        // The closing marks of `**After:** 1` follow the colon.
+        let closing = ["**", "__"].into_iter().find(|it| key.matches(it).count() == 1);
+        let value = closing.and_then(|it| value.strip_prefix(it)).unwrap_or(value).trim();
+        let key = without_markdown(key);
         let (name, label) = key.split_at(key.trim_end_matches(char::is_numeric).len());
-        match name.trim_end().to_lowercase().as_str() {
+        match name.trim_end_matches([' ', '#']).to_lowercase().as_str() {
             "subtask" => Self::Title { label, title: value },
-            "repository" if label.is_empty() => Self::Repository(value),
-            "after" if label.is_empty() => Self::After(value),
-            "criterion" | "criteria" if !value.is_empty() => Self::Criterion(value),
+            "repository" | "repo" | "project" if label.is_empty() => Self::Repository(value),
+            "after" | "depends on" | "dependencies" | "blocked by" if label.is_empty() => {
+                Self::After(value)
+            }
+            "criterion" | "criteria" | "acceptance criterion" | "acceptance criteria"
+                if !value.is_empty() =>
+            {
+                Self::Criterion(value)
+            }
             _ => Self::Text(line),
         }
     }
+}
+
+/// Removes the marks of a list item, a heading and emphasis. One `#` begins a comment, and stays.
+fn without_markdown(key: &str) -> &str {
+    let key = key.trim_start();
+    let key = if key.starts_with("##") { key.trim_start_matches('#') } else { key };
+    let numbered = key.trim_start_matches(|it: char| it.is_ascii_digit()).strip_prefix(['.', ')']);
+    numbered.unwrap_or(key).trim_matches(|it: char| it.is_whitespace() || "-*+•_`".contains(it))
+}
+
+/// Returns the labels in a list such as `1, #2 and subtask 3`.
+fn listed_labels(list: &str) -> impl Iterator<Item = &str> {
+    let words = list.split([',', '，', '、', ';', ' ']).map(|it| it.trim_matches(['#', '.', '*']));
+    let fillers = ["", "and", "subtask", "subtasks", "none", "-"];
+    words.filter(move |word| !fillers.iter().any(|it| word.eq_ignore_ascii_case(it)))
+}
+
+/// Returns whether a line of a description is a dependency that lacks its colon, as in `After 1`.
+fn lacks_colon(text: &str) -> bool {
+    let line = without_markdown(text).to_lowercase();
+    let list = ["after ", "depends on "].into_iter().find_map(|it| line.strip_prefix(it));
+    let labels: Vec<_> = listed_labels(list.unwrap_or_default()).collect();
+    !labels.is_empty() && labels.iter().all(|it| it.chars().all(char::is_numeric))
 }
 
 /// Writes subtasks in the form that [`parse`] reads.
@@ -101,15 +137,24 @@ pub fn parse(file: &str) -> Result<Vec<Subtask>, String> {
         match (line, subtasks.last_mut()) {
             (Line::Text(text), None) if text.trim().is_empty() || text.starts_with('#') => {}
             (_, None) => return Err(format!("line {number}: expected \"Subtask 1: TITLE\"")),
+            (Line::Unclear, Some(_)) => {
+                return Err(format!(
+                    "line {number}: write a dependency as \"After: 1\", or begin the line with a \
+                     backslash if it is text"
+                ));
+            }
             (Line::Title { title, .. }, Some(last)) => last.title = title.to_owned(),
             (Line::Repository(name), Some(last)) => last.project = name.to_owned(),
             (Line::Criterion(text), Some(last)) => last.criteria.push(text.to_owned()),
             (Line::Text(text), Some(last)) => last.text.extend([text, "\n"]),
             (Line::After(list), Some(last)) => {
-                for wanted in list.split([',', '，', ' ']).filter(|it| !it.is_empty()) {
+                for wanted in listed_labels(list) {
                     let found = labels.iter().zip(1..).find(|(label, _)| **label == wanted);
                     let (_, position) = found.ok_or_else(|| {
-                        format!("line {number}: there is no subtask {wanted}: remove it from After")
+                        format!(
+                            "line {number}: there is no subtask {wanted}: remove it from After, \
+                             or begin the line with a backslash if it is text"
+                        )
                     })?;
                     last.after.push(position);
                 }
@@ -138,11 +183,32 @@ mod tests {
     }
 
     #[test]
+    fn fields_are_read_with_the_marks_of_markdown() {
+        let expected = "Subtask 1: A\n\nSubtask 2: B\nAfter: 1\n";
+        for after in [
+            "- After: 1",
+            "  * after: #1",
+            "**After:** 1",
+            "- **After**: subtask 1.",
+            "1. Depends on: 1",
+            "After: 1\nAfter: none",
+        ] {
+            let file = format!("## Subtask 1: A\n- Subtask #2: B\n{after}");
+            assert_eq!(render(&parse(&file).unwrap()), expected, "{after}");
+        }
+        let file = "Subtask 1: A\n- Repo: blog\n- Criterion: **all** pass\nAfter 2 days, retry";
+        let read = "Subtask 1: A\nRepository: blog\nCriterion: **all** pass\nAfter 2 days, retry\n";
+        assert_eq!(render(&parse(file).unwrap()), read);
+    }
+
+    #[test]
     fn errors_name_their_line() {
         for (file, error) in [
             ("\nAdd a cart", "line 2: expected"),
             ("Subtask 1: A\nSubtask 1: B", "line 2: subtask 1 exists twice"),
             ("Subtask 2: B\nAfter: 1", "line 2: there is no subtask 1"),
+            ("Subtask 1: A\nSubtask 2: B\n- After 1", "line 3: write a dependency as"),
+            ("Subtask 1: A\n- After: the deploy", "line 2: there is no subtask the"),
             ("Subtask 1: A\nSubtask 2:", "line 2: the subtask has no title"),
             (&"Subtask: A\n".repeat(500), "line 51: a plan has at most 50 subtasks"),
         ] {
@@ -154,7 +220,9 @@ mod tests {
         #![proptest_config(Config { rng_seed: RngSeed::Fixed(46), ..Config::default() })]
 
         #[test]
-        fn any_description_round_trips(text in r"([^\r]|\n|\n\\|\n#|\nSubtask 1:|\nAfter:){0,20}") {
+        fn any_description_round_trips(
+            text in r"([^\r]|\n|\n\\|\n#|\nSubtask 1:|\n(- )?After(:| 1)){0,20}"
+        ) {
             parse(&text).ok();
             let subtask = Subtask {
                 title: "api: add coupons".to_owned(),
