@@ -9,7 +9,7 @@ use nexus_domain::command::board::TimeSpec;
 pub const FILLERS: [&str; 3] = ["in", "at", "on"];
 
 /// The time of day for a day that is given without one.
-const DEFAULT_CLOCK: &str = "9:00";
+pub const DEFAULT_CLOCK: &str = "9:00";
 
 /// Returns whether `rest` seems to continue the time `given` with an invalid time of day, as in
 /// `tomorrow` and `at 5 call the bank`. The default time of day would then be a surprise.

@@ -19,6 +19,8 @@ const INTERVAL_MILLIS_MAX: u64 = 366 * 86_400_000;
 /// The days of the week, in the order of their numbers in cron.
 const DAYS: [&str; 7] =
     ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"];
+/// The time of `nightly`.
+const NIGHT_CLOCK: &str = "2:00";
 /// The advice for an expression of no known form.
 const FORMS: &str = "use an interval such as 1h, days and a time such as \"mon-fri 9:00\", or a \
                      cron expression with five fields such as \"0 9 * * 1-5\"";
@@ -43,6 +45,7 @@ impl Recurrence {
         let words = lower.split_whitespace().filter(|word| !["every", "at", "on"].contains(word));
         let words: Vec<_> = words.collect();
         let text = words.join(" ");
+        let text = if ["hour", "hourly"].contains(&text.as_str()) { "1h".to_owned() } else { text };
         if let Some(millis) = when::millis(&text) {
             if !(INTERVAL_MILLIS_MIN..=INTERVAL_MILLIS_MAX).contains(&millis) {
                 return Err(invalid("use an interval from 1m to 366d"));
@@ -91,12 +94,18 @@ pub(crate) fn time_zone(name: &str) -> Result<TimeZone, String> {
     })
 }
 
-/// Converts optional days and a time, such as `mon-fri 9:00`, to a cron pattern.
+/// Converts days, a time or both, such as `mon-fri 9:00`, to a cron pattern.
 fn weekly_pattern(text: &str) -> Option<String> {
-    let (days, clock) = text.split_at(text.find(|letter: char| letter.is_ascii_digit())?);
+    let (days, clock) = match text.find(|letter: char| letter.is_ascii_digit()) {
+        Some(at) => text.split_at(at),
+        None if text.is_empty() => return None,
+        None if ["night", "nightly"].contains(&text) => (text, NIGHT_CLOCK),
+        None => (text, when::DEFAULT_CLOCK),
+    };
     let time = when::time_of_day(clock).filter(|time| time.second() == 0)?;
     let days = match days.trim() {
-        "" | "day" | "daily" => "sun-sat",
+        "" | "day" | "daily" | "night" | "nightly" => "sun-sat",
+        "week" | "weekly" => "mon",
         "weekday" | "weekdays" => "mon-fri",
         "weekend" | "weekends" => "sat-sun",
         days => days,
@@ -151,6 +160,8 @@ mod tests {
             ("mon-fri 9:00", "04T08:00 05T08:00 06T08:00"),
             ("0 9 * * 1-5", "04T08:00 05T08:00 06T08:00"),
             ("daily 9:00", "02T08:00 03T08:00 04T08:00"),
+            ("Daily", "02T08:00 03T08:00 04T08:00"),
+            ("every night", "02T01:00 03T01:00 04T01:00"),
             ("sat-mon 9:00", "02T08:00 03T08:00 04T08:00"),
             (" Every Monday, Fri at 3pm\r\n", "01T14:00 04T14:00 08T14:00"),
             ("@daily", "01T23:00 02T23:00 03T23:00"),
