@@ -201,7 +201,7 @@ enum Verb {
     Offer(offer::OfferArgs),
     /// Set this machine's daily token budget for tasks
     Limit {
-        /// Get no new tasks after using this many tokens in a day; 0 for no limit
+        /// Get no new tasks after using this many tokens in 24 hours, such as 2M; 0 for no limit
         tokens: u64,
     },
     /// Set the labels of this worker, for tasks with --needs

@@ -25,6 +25,7 @@ use crate::sessions::store::SessionStore;
 /// Maximum number of rows per machine. The cheapest agents are merged into one further row.
 const CONVERSATIONS_MAX: usize = 200;
 const OVERFLOW_ROW_NAME: &str = "others";
+const DAY_MILLIS: u64 = 86_400_000;
 
 /// Counts the tokens and time of this machine's agents.
 #[derive(Debug)]
@@ -89,6 +90,17 @@ impl Usage {
         // This fails only during shutdown.
         let rows = self.local_rows(Grouping::Machine, 1).await.unwrap_or_default();
         total_cost(rows.iter().map(|row| row.cost)).tokens().unwrap_or(0)
+    }
+
+    /// Returns this machine's tokens of the last 24 hours. A budget for each date would let one
+    /// night spend two.
+    pub(crate) async fn tokens_in_last_day(&self) -> u64 {
+        let from = self.context.clock.wall_millis().saturating_sub(DAY_MILLIS);
+        let periods = self.arrivals.remote_periods();
+        // This fails only during shutdown.
+        let spent = self.store.read(move |all, _| all.answers_since(from, &periods)).await;
+        let answers = spent.iter().flatten().flat_map(|(_, answers)| answers);
+        total_cost(answers.map(|answer| answer.cost)).tokens().unwrap_or(0)
     }
 
     /// Returns the cost of tasks from the log, without querying other machines.

@@ -122,8 +122,8 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
             )
         }
         WorkerWait::DailyLimit { machines } => format!(
-            "The daily token limit is reached on {}: wait until tomorrow, or raise it there with \
-             `nexus task limit`.",
+            "The daily token limit is reached on {}: it counts the last 24 hours, so wait, or \
+             raise it there with `nexus task limit`.",
             joined(machines, "and")
         ),
         WorkerWait::AssigneeLimit => format!(

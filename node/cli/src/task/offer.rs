@@ -84,8 +84,8 @@ pub(super) async fn change(
             out.line(&format!("{machine} has paused {problem}"));
         }
         if let Some(most) = worker.tokens_a_day {
-            let today = if worker.is_over_budget { " Today's budget is used up." } else { "" };
-            out.line(&format!("{machine} has a budget of {most} tokens a day.{today}"));
+            let state = if worker.is_over_budget { " It is used up." } else { "" };
+            out.line(&format!("{machine} has a budget of {most} tokens a day.{state}"));
         }
     }
     if is_enabling {

@@ -215,7 +215,7 @@ impl WorkerSettings {
         else {
             return;
         };
-        let is_used_up = self.usage.tokens_today().await >= most;
+        let is_used_up = self.usage.tokens_in_last_day().await >= most;
         if is_used_up != is_over_budget {
             // The next check retries a failed write.
             propose(&self.context.cluster, BoardCommand::SetOverBudget(is_used_up)).await.ok();

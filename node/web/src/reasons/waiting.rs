@@ -105,7 +105,8 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
             format!("将于 {until} 开始，届时 {machine} 上的 {agent} 结束暂停（{error}）。{fix}")
         }
         WorkerWait::DailyLimit { machines } => format!(
-            "{} 已达到每日 token 上限：请等到明天，或在该机器上用 `nexus task limit` 提高上限。",
+            "{} 已达到每日 token 上限（按最近 24 小时计）：请等待，或在该机器上用 \
+             `nexus task limit` 提高上限。",
             machines.join("、")
         ),
         WorkerWait::AssigneeLimit => format!(
