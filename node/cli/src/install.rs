@@ -112,6 +112,7 @@ fn show_kept(folder: &Folder, out: &mut Out) {
     for (label, paths, advice) in [
         ("service", service::installed_files(), " (remove with `nexus service uninstall`)"),
         ("data", vec![folder.path().to_owned()], " (includes backups and unmerged work)"),
+        ("data", folder.former_data(), " (from before a join, restore or recovery)"),
         ("script", vec![crate::sleep_script::PATH.into()], " (remove with `sudo rm`)"),
         ("log", logs, ""),
         ("binary", binaries.unwrap_or_default(), ""),

@@ -321,6 +321,19 @@ impl Folder {
         Ok(aside)
     }
 
+    /// Returns the folders beside this one to which a join, restore or recovery has moved data.
+    #[must_use]
+    pub fn former_data(&self) -> Vec<PathBuf> {
+        let name = self.0.file_name().unwrap_or_default().to_string_lossy();
+        let prefix = format!("{name}.{ASIDE_PREFIX}");
+        let beside = self.0.parent().and_then(|parent| std::fs::read_dir(parent).ok());
+        let entries = beside.into_iter().flatten().flatten();
+        let former = entries.filter(|it| it.file_name().to_string_lossy().starts_with(&prefix));
+        let mut paths: Vec<_> = former.map(|entry| entry.path()).collect();
+        paths.sort();
+        paths
+    }
+
     /// Moves the folder's contents into a new subfolder, and returns its path.
     pub(crate) fn move_into_subfolder(&self, name: &str) -> std::io::Result<PathBuf> {
         let aside = self.0.join(name);

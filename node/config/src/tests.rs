@@ -237,6 +237,7 @@ fn set_aside_keeps_data_and_copies_settings_and_token() {
     std::fs::write(folder.path().join("member"), "x").unwrap();
     let aside = folder.set_aside("join", "now").unwrap();
     assert_eq!(aside.file_name().unwrap(), "data.before-join-now");
+    assert_eq!(folder.former_data(), std::slice::from_ref(&aside));
     assert!(aside.join("member").exists() && !folder.path().join("member").exists());
     assert_eq!(folder.token().unwrap(), token);
     assert!(folder.settings().exists());
