@@ -65,6 +65,19 @@ pub(crate) struct Local {
     /// True if that trial failed while the head had no consent to run outside the sandbox.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) trial_lacked_consent: bool,
+    /// The agent that this machine ran until `--max-agents 0`. The log has it only for workers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) idle_agent: Option<IdleAgent>,
+}
+
+/// The choices of `--agent` and `--full` on a machine that starts no agents for now.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct IdleAgent {
+    pub(crate) agent: String,
+    pub(crate) full: bool,
+    /// True if `full` was chosen for containers, where it gives no access to this machine.
+    pub(crate) in_container: bool,
 }
 
 impl Local {
@@ -306,6 +319,7 @@ impl Environments {
             trial_additions: old.trial_additions.clone(),
             container: old.container.clone(),
             trial_lacked_consent: old.trial_lacked_consent,
+            idle_agent: old.idle_agent.clone(),
         };
         Ok(if new == old { new } else { Local { baseline: None, ..new } })
     }

@@ -19,6 +19,7 @@ use nexus_raft::ProposeError;
 use nexus_rt::boxed;
 
 use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices, proposal, publishing};
+use crate::environments::Local;
 use crate::error::{RepoError, blocking};
 use crate::forges::fit_clone;
 use crate::log::{propose, repository};
@@ -96,7 +97,8 @@ impl Registry {
             cluster.read_local(|view| tasks::worker_configs(view)).map_err(errors::read_failed)?;
         let offer = configs.get(&node).and_then(|config| config.offer_in(&identity.id));
         let known = identity.known.as_ref();
-        let (agents, container) = self.choose(request, (known, offer), check_agent)?;
+        let idle = self.environments.read(&identity.id).ok().and_then(|local| local.idle_agent);
+        let (agents, container) = self.choose(request, (known, offer), idle, check_agent)?;
         let folder = clone.root().display().to_string();
         let holder = known.and_then(|known| known.holder_on(node));
         let local =
@@ -141,7 +143,7 @@ impl Registry {
             container,
         };
         self.save_rules(request)?;
-        self.environments.save(&identity.id, |_| Ok(local))?;
+        self.environments.save(&identity.id, |_| Ok(Local { idle_agent: agents.idle, ..local }))?;
         self.propose_as(&request.by, RepoCommand::Add(Box::new(add))).await?;
         *is_recorded = true;
         // Any earlier, the worker would report the problems of the previous clone.
@@ -159,9 +161,7 @@ impl Registry {
         let land = entry.target.settings.land;
         let switched = target.filter(|before| before.settings.land != land);
         let published = switched.and_then(|before| mode_note(land, &before));
-        let reset = choices::reset_note(request, offer);
-        let notes =
-            [renamed, moved, published, reset].into_iter().flatten().chain(login).chain(lost);
+        let notes = [renamed, moved, published].into_iter().flatten().chain(login).chain(lost);
         let notes = notes.chain(unconfirmed.iter().map(publishing::withheld_note)).collect();
         let added = Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes));
         Ok(Added { updated: holder.is_some(), ..added.await? })

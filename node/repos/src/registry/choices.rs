@@ -6,6 +6,8 @@ use nexus_contract::{ApiError, Hint, Reason};
 use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::{Approver, LandMode, RepoSettings};
 
+use crate::environments::IdleAgent;
+
 /// Checks that this machine can start an agent, with or without full access, and returns the other
 /// agents that it can start.
 type UsableCheck<'a> = dyn Fn(&str, bool) -> Result<Vec<String>, ApiError> + Sync + 'a;
@@ -17,6 +19,8 @@ pub(super) struct Agents {
     pub(super) others: Vec<String>,
     pub(super) count_max: u32,
     pub(super) skips_approvals: bool,
+    /// The choices to keep, if there are no agents.
+    pub(super) idle: Option<IdleAgent>,
 }
 
 /// Chooses the agents. A holder without an offer has chosen to run none.
@@ -35,7 +39,8 @@ pub(super) fn agents(
     let skips_approvals = request.full.unwrap_or(offer.is_some_and(|offer| offer.skips_approvals));
     let checked = |agent: &str| {
         let others = check(agent, skips_approvals)?;
-        Ok::<_, ApiError>(Agents { agent: agent.to_owned(), others, count_max, skips_approvals })
+        let agent = agent.to_owned();
+        Ok::<_, ApiError>(Agents { agent, others, count_max, skips_approvals, idle: None })
     };
     if let Some(agent) = request.agent.as_ref().or(offer.map(|offer| &offer.agent)) {
         return checked(agent);
@@ -48,16 +53,40 @@ pub(super) fn agents(
     })
 }
 
-/// Returns a warning if `--max-agents 0` discards flags, which are stored in the offer.
-pub(super) fn reset_note(request: &AddRequest, offer: Option<&Offer>) -> Option<String> {
-    let Offer { agent, max_agents, skips_approvals, .. } = offer?;
-    let full = if *skips_approvals { " --full" } else { "" };
-    (request.max_agents == Some(0)).then(|| {
-        format!(
-            "--max-agents 0 also resets --agent and --full: to resume as before, run `nexus repo \
-             add --max-agents {max_agents} --agent {agent}{full}`"
-        )
-    })
+/// Fills in the choices that `--max-agents 0` has kept, for a request that starts agents again.
+pub(super) fn resumed(
+    mut request: AddRequest,
+    idle: Option<&IdleAgent>,
+    has_container: bool,
+) -> AddRequest {
+    let starts = request.agent.is_some() || request.full == Some(true);
+    if let Some(idle) = idle.filter(|_| request.max_agents.map_or(starts, |count| count > 0)) {
+        request.agent.get_or_insert_with(|| idle.agent.clone());
+        request.full.get_or_insert(idle.full && (has_container || !idle.in_container));
+    }
+    request
+}
+
+/// Returns the choices to keep for a machine that starts no agents after this request.
+pub(super) fn kept(
+    request: &AddRequest,
+    offer: Option<&Offer>,
+    before: Option<IdleAgent>,
+    [had_container, has_container]: [bool; 2],
+) -> Option<IdleAgent> {
+    let of_offer = offer.map(|offer| IdleAgent {
+        agent: offer.agent.clone(),
+        full: offer.skips_approvals,
+        in_container: had_container,
+    });
+    let mut idle = of_offer.or(before)?;
+    if let Some(agent) = &request.agent {
+        idle.agent.clone_from(agent);
+    }
+    if let Some(full) = request.full {
+        (idle.full, idle.in_container) = (full, has_container);
+    }
+    Some(idle)
 }
 
 /// Returns the new shared settings, or `None` if the request changes none.
@@ -125,10 +154,17 @@ mod tests {
         let request = AddRequest::default();
         assert_eq!(chosen(&request, Some(&offer), true), ("codex".into(), 3, true));
         assert_eq!(chosen(&request, None, true).1, 0);
-        assert_eq!(reset_note(&request, Some(&offer)), None);
         let stopped = AddRequest { max_agents: Some(0), ..AddRequest::default() };
-        let note = reset_note(&stopped, Some(&offer)).unwrap();
-        assert!(note.ends_with("--max-agents 3 --agent codex --full`"), "{note}");
+        let again = AddRequest { max_agents: Some(2), ..AddRequest::default() };
+        let idle = kept(&stopped, Some(&offer), None, [false; 2]);
+        let resume = |request: &AddRequest, idle: Option<&IdleAgent>| {
+            chosen(&resumed(request.clone(), idle, false), None, true)
+        };
+        assert_eq!(resume(&request, idle.as_ref()).1, 0);
+        assert_eq!(resume(&again, idle.as_ref()), ("codex".into(), 2, true));
+        // --full in a container must not become access to the machine.
+        let contained = kept(&stopped, Some(&offer), None, [true; 2]);
+        assert_eq!(resume(&again, contained.as_ref()), ("codex".into(), 2, false));
         let careful = AddRequest { full: Some(false), ..AddRequest::default() };
         assert_eq!(chosen(&careful, Some(&offer), true), ("codex".into(), 3, false));
         let named = AddRequest { agent: Some("codex".into()), ..request };

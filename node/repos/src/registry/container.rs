@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 
 use super::choices::{self, Agents};
 use super::{Entry, Registry};
+use crate::environments::IdleAgent;
 
 /// Checks that this machine can start an agent, and returns the other agents that it can start. The
 /// flags say whether the agent has full access, and whether it comes from a container's image.
@@ -28,6 +29,7 @@ impl Registry {
         &self,
         request: &AddRequest,
         (known, offer): (Option<&Entry>, Option<&Offer>),
+        idle: Option<IdleAgent>,
         check_agent: &AgentCheck<'_>,
     ) -> Result<(Agents, Option<ContainerChoice>), ApiError> {
         let holder = known.and_then(|known| known.holder_on(self.context.cluster.node()));
@@ -46,8 +48,13 @@ impl Registry {
             ));
         }
         let full = full.or(wants_sandbox.then_some(false));
+        let idle = idle.filter(|_| holder.is_some() && offer.is_none());
         let request = AddRequest { full, ..request.clone() };
+        let request = choices::resumed(request, idle.as_ref(), has_container);
         let mut agents = choices::agents(&request, offer, holder.is_some(), &check)?;
+        if agents.count_max == 0 {
+            agents.idle = choices::kept(&request, offer, idle, [had_container, has_container]);
+        }
         if has_container {
             // The worker reports them once it has looked into the image.
             agents.others = offer.and_then(|offer| offer.other_agents.clone()).unwrap_or_default();
