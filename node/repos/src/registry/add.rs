@@ -535,6 +535,7 @@ fn compare_branch(
     } else if replica.has(&tip)? && replica.is_ancestor(&tip, head)? {
         format!("your {branch} is behind the cluster's: update it with {pull}")
     } else {
+        let pull = git_command("pull --no-rebase", branch);
         format!("your {branch} and the cluster's have diverged: run {pull}, and then {push}")
     }))
 }

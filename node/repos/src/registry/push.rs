@@ -273,7 +273,7 @@ impl Registry {
 }
 
 fn has_moved(branch: &str) -> String {
-    let pull = git_command("pull", branch);
+    let pull = git_command("pull --no-rebase", branch);
     format!("{branch} has moved in the meantime: run {pull}, and push again")
 }
 
@@ -343,7 +343,8 @@ mod tests {
     #[test]
     fn refusals_of_the_log_become_sentences() {
         let moved = "head: has moved to 2222222; fetch main and try again";
-        let expected = "main has moved in the meantime: run `git pull nexus main`, and push again";
+        let expected =
+            "main has moved in the meantime: run `git pull --no-rebase nexus main`, and push again";
         assert_eq!(reworded(moved, &Update::Head(&target("main"), "a".into())), expected);
         let update = Update::Task(TaskId(4), "a".into());
         assert_eq!(reworded("task 4: is done", &update), "task 4 is done");

@@ -132,7 +132,8 @@ pub(crate) fn criteria(criteria: &[String]) -> Markup {
 /// Renders the place of an approved commit: in the queue, on the target, or on its own branch.
 pub(crate) fn landing(stage: Stage, code: &Code) -> Markup {
     let (Some(target), Some(branch)) = (&code.target, &code.branch) else { return html! {} };
-    let pull = format!("git pull nexus {}", quoted(target));
+    // Without the flag, git refuses to pull into a branch that has commits of its own.
+    let pull = format!("git pull --no-rebase nexus {}", quoted(target));
     let target = ui::isolated(target);
     let (tone, body) = if let Some(position) = code.queue_position {
         let text = if code.land == Some(LandMode::Pr) {

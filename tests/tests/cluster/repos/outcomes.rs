@@ -275,7 +275,7 @@ async fn images_from_the_page_reach_an_agent_on_another_machine() {
     viewer.pull().await;
     assert_eq!(viewer.read("first.gif").unwrap(), "GIF89a layout");
     assert_has(&viewer.read("both.txt").unwrap(), "GIF89a colour");
-    assert_has(&session.get(&format!("/tasks/{id}")).await.1, "git pull nexus main");
+    assert_has(&session.get(&format!("/tasks/{id}")).await.1, "git pull --no-rebase nexus main");
 }
 
 #[tokio::test(flavor = "multi_thread")]
