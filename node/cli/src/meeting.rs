@@ -84,7 +84,7 @@ enum Verb {
         #[command(flatten)]
         meeting: MeetingRef,
         /// Work in this repository [default: that of this clone; without one, add a to-do]
-        #[arg(long, value_name = "NAME")]
+        #[arg(long, visible_alias = "repo", value_name = "NAME")]
         project: Option<String>,
     },
     /// Join a meeting

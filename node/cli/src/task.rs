@@ -21,6 +21,7 @@ use nexus_contract::board::{Action, Board, BoardInput, Priority};
 use nexus_contract::tasks::{ListTasks, ListTasksInput};
 use nexus_contract::workers::WorkerRequest;
 use nexus_contract::{ErrorCode, Hint, limits};
+use nexus_node_config::value;
 use nexus_rt::boxed;
 pub(crate) use show::warning_lines;
 
@@ -58,6 +59,7 @@ pub struct TaskArgs {
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
     /// List open and recently finished tasks
+    #[command(alias = "ls")]
     List {
         /// List the newest tasks of all stages, including failed and cancelled ones
         #[arg(long)]
@@ -72,6 +74,7 @@ enum Verb {
     /// Give one or more to-dos to agents, or run a schedule now
     Start(Box<start::StartArgs>),
     /// Show a task, with its result and history
+    #[command(aliases = ["view", "status"])]
     Show {
         /// The task's id
         id: String,
@@ -143,7 +146,7 @@ enum Verb {
         queue: QueueArgs,
     },
     /// Reassign or retry a task
-    #[command(alias = "assign")]
+    #[command(aliases = ["assign", "retry"])]
     Reassign {
         /// The task's id
         id: String,
@@ -154,7 +157,7 @@ enum Verb {
         #[arg(long, value_name = "TEXT")]
         comment: Option<String>,
         /// Set a new token budget
-        #[arg(long, value_name = "N")]
+        #[arg(long, value_name = "N", value_parser = value::tokens)]
         max_tokens: Option<u64>,
     },
     /// Set the dependencies of a task
@@ -202,6 +205,7 @@ enum Verb {
     /// Set this machine's daily token budget for tasks
     Limit {
         /// Get no new tasks after using this many tokens in 24 hours, such as 2M; 0 for no limit
+        #[arg(value_parser = value::tokens)]
         tokens: u64,
     },
     /// Set the labels of this worker, for tasks with --needs
@@ -259,7 +263,7 @@ struct EditArgs {
     #[arg(long, value_name = "LEVEL", group = "change")]
     priority: Option<Priority>,
     /// Set the project, until work begins; "" clears it
-    #[arg(long, value_name = "NAME", group = "change")]
+    #[arg(long, visible_alias = "repo", value_name = "NAME", group = "change")]
     project: Option<String>,
     /// Set the profile, while no agent is running; "" clears it
     #[arg(long, value_name = "NAME", group = "change")]
@@ -279,8 +283,8 @@ struct EditArgs {
     /// Reassign it after this time without progress
     #[arg(long, value_name = "TIME", group = "change")]
     idle_timeout: Option<String>,
-    /// Stop and ask a person after this many tokens
-    #[arg(long, value_name = "N", group = "change")]
+    /// Stop and ask a person after this many tokens, such as 200k
+    #[arg(long, value_name = "N", group = "change", value_parser = value::tokens)]
     max_tokens: Option<u64>,
     /// Set the times of a schedule: 1h, "mon-fri 9:00" or a cron expression
     #[arg(long, value_name = "WHEN", group = "change")]

@@ -353,3 +353,15 @@ fn saved_flag_settings_have_the_effect_of_the_flags() {
     };
     assert_eq!(effect(Config::load(folder, Flags::default()).unwrap()), effect(before));
 }
+
+#[test]
+fn tokens_are_read_with_units_and_separators() {
+    for (text, count) in
+        [("0", 0), ("200k", 200_000), ("1.5M", 1_500_000), ("200,000", 200_000), ("2_000", 2_000)]
+    {
+        assert_eq!(value::tokens(text), Ok(count), "{text}");
+    }
+    for text in ["", "k", "1,5M", "200.000", "1.2345k", "-1", "2g", "99999999999999999999k"] {
+        value::tokens(text).expect_err(text);
+    }
+}

@@ -17,6 +17,25 @@ pub fn whole_number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_not_one| "give a whole number, 0 or more".to_owned())
 }
 
+/// Parses a number of tokens, such as `200000`, `200,000`, `200k` or `1.5M`.
+///
+/// # Errors
+/// A message that says which values are valid.
+pub fn tokens(text: &str) -> Result<u64, String> {
+    let text = text.trim().to_ascii_lowercase();
+    let (number, zeros) = match text.strip_suffix(['k', 'm']) {
+        Some(number) => (number, if text.ends_with('k') { 3 } else { 6 }),
+        None => (text.as_str(), 0),
+    };
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    // The comma of `1,5M` is a decimal one, and must not make it fifteen million.
+    let is_grouped = whole.split([',', '_']).skip(1).all(|group| group.len() == 3);
+    let whole = whole.replace([',', '_'], "");
+    let is_valid = is_grouped && !whole.is_empty() && fraction.len() <= zeros;
+    let parsed = format!("{whole}{fraction:0<zeros$}").parse().ok().filter(|_| is_valid);
+    parsed.ok_or_else(|| "give a number of tokens, such as 200000, 200k or 1.5M".to_owned())
+}
+
 /// Parses a non-negative count.
 ///
 /// # Errors

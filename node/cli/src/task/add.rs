@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use nexus_contract::ApiError;
 use nexus_contract::board::{Priority, Risk};
 use nexus_contract::tasks::{CreateTask, CreateTaskInput};
+use nexus_node_config::value;
 use nexus_node_format::schedules::local_zone;
 
 use super::{attachments, offered, project, show, text_or_stdin};
@@ -69,7 +70,7 @@ pub(super) struct AddArgs {
     #[arg(long, requires = "work", value_parser = target_branch)]
     branch: Option<String>,
     /// Work in this repository, or in a folder of this name [default: the repository of this clone]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, visible_alias = "repo", value_name = "NAME")]
     project: Option<String>,
     /// Start the agent of this profile for it, with its model, instructions and image
     #[arg(long, value_name = "NAME", requires = "work", conflicts_with = "agent")]
@@ -95,8 +96,8 @@ pub(super) struct AddArgs {
     /// Reassign it after this time without progress [default: 30m]
     #[arg(long, alias = "lease", value_name = "TIME", requires = "work")]
     idle_timeout: Option<String>,
-    /// Stop and ask a person after this many tokens
-    #[arg(long, value_name = "N", requires = "work")]
+    /// Stop and ask a person after this many tokens, such as 200k
+    #[arg(long, value_name = "N", requires = "work", value_parser = value::tokens)]
     max_tokens: Option<u64>,
     #[command(flatten)]
     pub(super) queue: QueueArgs,

@@ -2,6 +2,7 @@
 
 use nexus_contract::board::{Action, BoardInput, Priority};
 use nexus_contract::tasks::{GetTask, GetTaskInput};
+use nexus_node_config::value;
 
 use super::{change, project};
 use crate::out::Out;
@@ -20,7 +21,7 @@ pub(super) struct StartArgs {
     #[arg(long, value_name = "NAME")]
     assignee: Option<String>,
     /// Work in this repository [default: the to-do's, or else the repository of this clone]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, visible_alias = "repo", value_name = "NAME")]
     project: Option<String>,
     /// Start the agent of this profile for it, with its model, instructions and image
     #[arg(long, value_name = "NAME", conflicts_with = "agent")]
@@ -43,8 +44,8 @@ pub(super) struct StartArgs {
     /// Reassign it after this time without progress
     #[arg(long, value_name = "TIME")]
     idle_timeout: Option<String>,
-    /// Stop and ask a person after this many tokens
-    #[arg(long, value_name = "N")]
+    /// Stop and ask a person after this many tokens, such as 200k
+    #[arg(long, value_name = "N", value_parser = value::tokens)]
     max_tokens: Option<u64>,
 }
 
