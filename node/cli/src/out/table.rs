@@ -1,13 +1,18 @@
 //! Fits tables to the width of the terminal.
 //!
-//! Each row takes one line. The widest columns are shortened first. If that is not enough, columns
-//! are hidden from the right. Ids and names are always shown in full, because users type them.
+//! Each row takes one line. The widest columns are shortened first, and minor ones give way to
+//! them. If that is not enough, columns are hidden from the right. Ids and names are always shown
+//! in full, because users type them.
 
 use comfy_table::{ColumnConstraint, Table, Width, presets};
 use nexus_rt::terminal::plain;
 
 /// Headings of the columns that are always shown in full. So is the first column of every table.
 const KEY_HEADINGS: [&str; 6] = ["ID", "NAME", "AGENT", "MACHINE", "SESSION", "RUN"];
+/// The minor columns of the list of tasks, the least important first.
+const MINOR_HEADINGS: [&str; 2] = ["TOKENS", "ASSIGNEE"];
+/// The width below which a task's title is shortened only after those columns are hidden.
+const TITLE_WIDTH_MIN: u16 = 30;
 /// The width below which a shortened cell is not worth showing.
 const SHORTENED_WIDTH_MIN: u16 = 12;
 /// The spaces around a cell.
@@ -44,6 +49,13 @@ pub(super) fn fit<'a>(table: &mut Table, header: &[&'a str], width: u16) -> Vec<
         shown.map(|column| usize::from(column.padded_width(limit))).sum::<usize>()
             <= usize::from(width)
     };
+    for heading in MINOR_HEADINGS.into_iter().filter(|_| header.contains(&"STAGE")) {
+        if !fits(&columns, TITLE_WIDTH_MIN)
+            && let Some(minor) = columns.iter_mut().find(|column| column.heading == heading)
+        {
+            minor.is_hidden = true;
+        }
+    }
     while !fits(&columns, SHORTENED_WIDTH_MIN) {
         let last = columns.iter_mut().rfind(|column| !column.is_key && !column.is_hidden);
         let Some(last) = last else { break };
@@ -120,6 +132,16 @@ mod tests {
     fn widest_column_is_shortened_first() {
         let (row, _) = fitted("Add a cart with coupons that expire", 71);
         assert_eq!(row, "0123456789-0123456789  idle   Add a cart with cou…  /srv/shop/backend");
+    }
+
+    #[test]
+    fn titles_of_tasks_take_the_place_of_minor_columns() {
+        let header = ["ID", "STAGE", "TASK", "ASSIGNEE", "TOKENS", "NOTE"];
+        let title = "Add a cart with coupons too";
+        let row = ["12", "in progress", title, "task-12 on desk", "19220", &"waits ".repeat(20)];
+        let mut table = new(&header, vec![row.map(str::to_owned).into()]);
+        assert_eq!(fit(&mut table, &header, 80), ["ASSIGNEE", "TOKENS"]);
+        assert!(table.to_string().contains(title), "{table}");
     }
 
     #[test]
