@@ -248,6 +248,7 @@ pub fn step_text(step: &Step) -> String {
         Happened::Replied => "replied",
         Happened::ResumedWork => "resumed the work",
         Happened::Approved => "approved",
+        Happened::FinishedWithoutReview => "finished it without a review",
         Happened::CouldNotMerge => "could not merge it",
         Happened::Escalated => "asked a person",
         Happened::Cancelled => "cancelled",

@@ -279,6 +279,7 @@ fn action_of(command: &Command) -> &'static str {
         "token_revoke" => "revoke agent tokens",
         "notification_add" | "notification_remove" => "add or remove webhooks",
         "board_start" => "start a task",
+        "board_edit_comment" => "change a comment",
         "board_schedule" => "pause or resume a schedule",
         "set_quota" => "change the quota",
         "retention_set" => "change retention",

@@ -60,7 +60,9 @@ pub use model::{
     StepDetail, StepKind, TRANSITIONS, Task, Transition, Unposted, WorkerConfig, Workflow,
 };
 pub(crate) use model::{History, TaskTotals};
-pub use queries::briefs::{brief, comments_for_owner, comments_for_prompt, plan_notes};
+pub use queries::briefs::{
+    brief, comments_for_owner, comments_for_prompt, pending_comments, plan_notes,
+};
 pub use queries::fitness::has_labels;
 #[cfg(feature = "testing")]
 pub(crate) use queries::indexes::{index_keys, timer};

@@ -93,6 +93,7 @@ pub enum StepKind {
     Reviewed,
     Waited,
     Heard,
+    Finished,
     Paused,
     Resumed,
     /// An action from a newer version.
@@ -126,6 +127,7 @@ pub enum Happened<'a> {
     Replied,
     ResumedWork,
     Approved,
+    FinishedWithoutReview,
     Queued,
     CouldNotMerge,
     /// The target branch, followed by the commit.
@@ -178,6 +180,7 @@ impl Step {
             StepKind::Submitted => Happened::Submitted,
             StepKind::Returned => Happened::RequestedChanges,
             StepKind::Accepted => Happened::Approved,
+            StepKind::Finished => Happened::FinishedWithoutReview,
             StepKind::Escalated => Happened::Escalated,
             StepKind::Cancelled => Happened::Cancelled,
             StepKind::Reopened => Happened::Reopened,

@@ -287,6 +287,7 @@ catalogue! {
     step_conflicted = "could not merge it", "未能合并";
     step_landed = "merged it", "完成了合并";
     step_published = "published it", "发布了改动";
+    step_finished = "finished it without a review", "未经评审完成了任务";
     step_waited = "waited for an answer", "等待回答";
     step_messaged_agent = "wrote to the agent", "给智能体发了消息";
     step_rescued = "rescued unsaved work", "找回了未保存的改动";

@@ -137,6 +137,7 @@ fn describe(step: &Step) -> (String, Text) {
         Happened::Submitted => (strings::step_submitted(), Written),
         Happened::RequestedChanges => (strings::step_returned(), Written),
         Happened::Approved => (strings::step_approved(), Written),
+        Happened::FinishedWithoutReview => (strings::step_finished(), Included),
         Happened::Cancelled => (strings::step_cancelled(), Written),
         Happened::Reopened => (strings::step_reopened(), Written),
         Happened::Commented => (strings::step_commented(), Written),

@@ -455,6 +455,19 @@ pub enum BoardCommand {
     /// Reports a worker's hardware; from the node itself. State version 23.
     #[n(12)]
     DescribeWorker(#[n(0)] Hardware),
+    /// Edits or deletes the caller's pending comment on a review. State version 24.
+    #[n(13)]
+    EditComment {
+        /// The task's number.
+        #[n(0)]
+        task: TaskId,
+        /// The number of the comment's step in the task's history.
+        #[n(1)]
+        step: u64,
+        /// The new text; `None` deletes the comment.
+        #[n(2)]
+        text: Option<String>,
+    },
 }
 
 impl BoardCommand {
@@ -469,6 +482,7 @@ impl BoardCommand {
             | Self::SetLabels(_)
             | Self::Edit { .. }
             | Self::Start { .. }
+            | Self::EditComment { .. }
             | Self::Comment { .. } => Origin::Caller,
             Self::Observe { .. } | Self::SetOverBudget(_) | Self::DescribeWorker(_) => {
                 Origin::Member
@@ -491,6 +505,7 @@ impl BoardCommand {
             Self::Schedule { .. } => "board_schedule",
             Self::ConfirmPlan { .. } => "board_confirm_plan",
             Self::Comment { .. } => "board_comment",
+            Self::EditComment { .. } => "board_edit_comment",
             Self::SetLabels(_) => "board_labels",
             Self::DescribeWorker(_) => "board_describe_worker",
         }

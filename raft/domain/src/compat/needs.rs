@@ -2,9 +2,10 @@
 
 use super::versions::{
     FIRST_VERSION, VERSION_AGENTS, VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS,
-    VERSION_HISTORY, VERSION_INVITATIONS, VERSION_LABELS, VERSION_NOTIFICATIONS, VERSION_OUTCOMES,
-    VERSION_OWNERS, VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES,
-    VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
+    VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS, VERSION_NOTIFICATIONS,
+    VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS,
+    VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS,
+    VERSION_TEMPORARY_GRANTS,
 };
 use crate::command::agents::Grantee;
 use crate::command::board::{Observation, Placement};
@@ -22,6 +23,7 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Board(BoardCommand::EditComment { .. }) => VERSION_IDLE_RUNS,
             Self::Board(command) if command.needs_labels_version() => VERSION_LABELS,
             Self::Repo(RepoCommand::ReportProject { .. }) => VERSION_LABELS,
             Self::Repo(command) if command.needs_reviews_version() => VERSION_REVIEWS,
@@ -193,6 +195,7 @@ impl BoardCommand {
             | Self::SetTokenLimit(_)
             | Self::SetLabels(_)
             | Self::DescribeWorker(_)
+            | Self::EditComment { .. }
             | Self::SetOverBudget(_) => false,
         }
     }

@@ -2,7 +2,7 @@
 
 use super::versions::{
     VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT,
-    VERSION_CONTAINERS, VERSION_HISTORY, VERSION_INVITATIONS, VERSION_LABELS,
+    VERSION_CONTAINERS, VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS,
     VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS,
     VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS,
     VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
@@ -150,6 +150,10 @@ pub enum Rule {
     OpenPullRequestsAreUnfinished,
     /// Workers report their labels and their power, and repositories what their project file needs.
     WorkersHaveLabels,
+    /// A schedule's task whose agent finds nothing to change is done without a review.
+    IdleRunsNeedNoReview,
+    /// A person's comment on a file in review waits for the verdict, and can change until then.
+    ReviewCommentsArePending,
 }
 
 impl Rule {
@@ -221,6 +225,7 @@ impl Rule {
             | Self::MembersNeedNoProfile => VERSION_QUESTIONS,
             Self::PullRequestsAreAnswered | Self::OpenPullRequestsAreUnfinished => VERSION_REVIEWS,
             Self::WorkersHaveLabels => VERSION_LABELS,
+            Self::IdleRunsNeedNoReview | Self::ReviewCommentsArePending => VERSION_IDLE_RUNS,
         }
     }
 

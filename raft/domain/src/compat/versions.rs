@@ -89,5 +89,9 @@ pub const VERSION_REVIEWS: u32 = 22;
 /// The state version in which workers have labels, and a machine can take the vote along.
 pub const VERSION_LABELS: u32 = 23;
 
+/// The state version in which a scheduled run with nothing to do needs no review, and the comments
+/// of a review can be edited until they are sent.
+pub const VERSION_IDLE_RUNS: u32 = 24;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_LABELS;
+pub const SUPPORTED: u32 = VERSION_IDLE_RUNS;

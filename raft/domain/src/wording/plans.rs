@@ -1,4 +1,4 @@
-//! The reasons and history entries of plans. State version 17.
+//! The reasons and history entries of plans and schedules, from state version 17 on.
 
 use alloc::format;
 use alloc::string::String;
@@ -31,4 +31,8 @@ pub(crate) fn finished(done: u32, total: u32) -> String {
 
 pub(crate) fn subtask_purged(subtask: TaskId) -> String {
     format!("its subtask {subtask} was purged")
+}
+
+pub(crate) fn nothing_to_do() -> String {
+    "This scheduled run changed no files, so it is done. Nobody has reviewed its answer.".into()
 }

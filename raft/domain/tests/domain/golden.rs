@@ -178,7 +178,8 @@ fn every_command_keeps_its_bytes() {
             + logs::v20::COMMANDS
             + logs::v21::COMMANDS
             + logs::v22::COMMANDS
-            + logs::v23::COMMANDS,
+            + logs::v23::COMMANDS
+            + logs::v24::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }

@@ -52,6 +52,8 @@ fn line(state: &dyn Read, step: &Step) -> Result<Option<String>, Fault> {
         | StepKind::Queued
         | StepKind::Conflicted
         | StepKind::Landed
+        | StepKind::Finished
+        | StepKind::Deleted
         | StepKind::Rescued => return Ok(None),
     };
     let summary = step.evidence.as_ref().map(|it| &it.output).filter(|it| !it.is_empty());

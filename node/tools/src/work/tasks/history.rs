@@ -21,6 +21,9 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
     let mut last = None;
     for step in tasks::steps(state, task) {
         let step = step?;
+        if step.kind == tasks::StepKind::Deleted {
+            continue;
+        }
         let mut text = full_text(&step);
         if step.kind == tasks::StepKind::Rescued {
             text = with_abandoned_branch(&text);
@@ -33,7 +36,7 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
             by: participant(state, &by)?,
             machine,
             did: step_kind(kind),
-            detail: detail.map(step_detail),
+            detail: detail.and_then(step_detail),
             text,
             quote,
             file,
@@ -91,8 +94,8 @@ fn add_pauses(state: &dyn Read, task: tasks::Task, steps: &mut Vec<Step>) -> Res
     Ok(())
 }
 
-fn step_detail(detail: tasks::StepDetail) -> StepDetail {
-    match detail {
+fn step_detail(detail: tasks::StepDetail) -> Option<StepDetail> {
+    Some(match detail {
         tasks::StepDetail::Answer => StepDetail::Answer,
         tasks::StepDetail::Question => StepDetail::Question,
         tasks::StepDetail::GaveUp => StepDetail::GaveUp,
@@ -101,7 +104,8 @@ fn step_detail(detail: tasks::StepDetail) -> StepDetail {
         tasks::StepDetail::HookRefusal => StepDetail::HookRefusal,
         tasks::StepDetail::Plan => StepDetail::Plan,
         tasks::StepDetail::CombinedAnswer => StepDetail::CombinedAnswer,
-    }
+        tasks::StepDetail::Pending => return None,
+    })
 }
 
 fn step_kind(kind: tasks::StepKind) -> StepKind {
@@ -118,7 +122,7 @@ fn step_kind(kind: tasks::StepKind) -> StepKind {
         tasks::StepKind::Reopened => StepKind::Reopened,
         tasks::StepKind::Promised => StepKind::Promised,
         tasks::StepKind::Edited => StepKind::Edited,
-        tasks::StepKind::Commented => StepKind::Commented,
+        tasks::StepKind::Commented | tasks::StepKind::Deleted => StepKind::Commented,
         tasks::StepKind::Prepared => StepKind::Prepared,
         tasks::StepKind::CheckFailed => StepKind::CheckFailed,
         tasks::StepKind::Interrupted => StepKind::Interrupted,
@@ -129,5 +133,6 @@ fn step_kind(kind: tasks::StepKind) -> StepKind {
         tasks::StepKind::Reviewed => StepKind::Reviewed,
         tasks::StepKind::Waited => StepKind::Waited,
         tasks::StepKind::Heard => StepKind::Heard,
+        tasks::StepKind::Finished => StepKind::Finished,
     }
 }

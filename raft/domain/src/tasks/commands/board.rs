@@ -25,6 +25,9 @@ pub(crate) fn run_board(
         BoardCommand::Comment { task, epoch, comment } => {
             edits::comment(context, *task, *epoch, comment)
         }
+        BoardCommand::EditComment { task, step, text } => {
+            edits::edit_comment(context, *task, *step, text.as_deref())
+        }
         BoardCommand::Start { task, owner, edit } => {
             todos::start(context, *task, owner.as_deref(), edit)
         }

@@ -11,13 +11,13 @@ use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Read;
 use crate::tasks::model::Hold;
-use crate::tasks::model::{Stage, Step, StepKind};
+use crate::tasks::model::{Stage, Step, StepDetail, StepKind};
 use crate::tasks::queries::{briefs, lookup, priorities};
 use crate::tasks::schedules;
 use crate::tasks::updates::task_update::{self, TaskUpdate};
 use crate::tasks::updates::{lifecycle, notifications, rows, timers};
 use crate::tasks::validation::settings;
-use crate::{Epoch, Rule, TaskId, consent, conversations, people, texts};
+use crate::{Epoch, Rule, TaskId, consent, conversations, people, tables, texts};
 
 /// Changes the given fields. If they already have these values, nothing is recorded.
 pub(super) fn edit(
@@ -227,7 +227,12 @@ pub(super) fn comment(
     conversations::mark_active(context)?;
     let text = comment.text.trim_matches(texts::is_blank);
     let step = update.step(context, StepKind::Commented, text)?;
-    let step = Step { file: comment.file.clone(), line: comment.line, ..step };
+    let is_pending = context.has(Rule::ReviewCommentsArePending)
+        && update.is_by_person()
+        && update.work.stage == Stage::Review
+        && comment.file.is_some();
+    let detail = is_pending.then_some(StepDetail::Pending);
+    let step = Step { file: comment.file.clone(), line: comment.line, detail, ..step };
     update.push_step(context.state, &step)?;
     consent::record_instructions(context, &mut update.work)?;
     if context.has(Rule::CommentsGetATurn)
@@ -243,7 +248,10 @@ pub(super) fn comment(
             timers::schedule_release(context)?;
         }
     }
-    notifications::notify_commented(context, &update, &step)?;
+    // A message could not be taken back. The brief of a change request has the comment.
+    if !is_pending {
+        notifications::notify_commented(context, &update, &step)?;
+    }
     let mut open = lookup::subtasks(context.state, &update.work)?;
     open.retain(|it| {
         update.is_by_person() && !it.status.is_finished() && it.stage() != Stage::Merging
@@ -253,4 +261,34 @@ pub(super) fn comment(
         self::comment(context, subtask.id, None, comment)?;
     }
     Ok(reply)
+}
+
+/// Replaces the text of the caller's pending comment. Without a text, deletes the comment.
+pub(super) fn edit_comment(
+    context: &mut Context<'_>,
+    task: TaskId,
+    number: u64,
+    text: Option<&str>,
+) -> Result<Reply, CommandError> {
+    if let Some(text) = text {
+        settings::check_comment(&Comment { text: text.into(), file: None, line: None })?;
+    }
+    let mut update = TaskUpdate::load(context, task)?;
+    let pending = briefs::pending_comments(context.state, task, &update.work)?;
+    let Some((_, old)) = pending.into_iter().find(|(found, _)| *found == number) else {
+        let what = "the comment was sent or deleted, or its review has ended; add a new comment";
+        return Err(Rejection::conflict(what).into());
+    };
+    if old.by != update.by {
+        return Err(Rejection::forbidden("caller: only its author may change a comment").into());
+    }
+    conversations::mark_active(context)?;
+    let machine = update.machine(context)?;
+    let step = match text {
+        Some(text) => Step { text: text.trim_matches(texts::is_blank).into(), machine, ..old },
+        None => Step { at: old.at, ..update.step(context, StepKind::Deleted, "")? },
+    };
+    tables::STEPS.put(context.state, (task, number), &step)?;
+    consent::record_instructions(context, &mut update.work)?;
+    update.save(context)
 }

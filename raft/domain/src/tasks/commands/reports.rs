@@ -11,7 +11,7 @@ use crate::tasks::queries::whereabouts;
 use crate::tasks::review::submissions;
 use crate::tasks::scheduling::{failover, peer_waits};
 use crate::tasks::updates::task_update::{self, TaskUpdate, code_of};
-use crate::tasks::updates::{lifecycle, timers};
+use crate::tasks::updates::{lifecycle, notifications, timers};
 use crate::tasks::validation::settings;
 use crate::wording::RepoText;
 use crate::{Epoch, RepoId, Rule, TaskId, consent, repos};
@@ -138,6 +138,7 @@ fn follow_up(
     if !is_here || (update.work.repo().is_none() && !has_worktree) {
         return Err(update.conflict("its workspace is not on this machine").into());
     }
+    notifications::send_pending_comments(context, update)?;
     update.add_detailed_step(context, StepKind::Returned, Some(StepDetail::FollowUp), text)?;
     update.work.check_failures = None;
     update.work.withdraw_approval();

@@ -85,6 +85,9 @@ pub enum StepDetail {
     /// The submission is a parent's combined answer.
     #[n(7)]
     CombinedAnswer,
+    /// The comment was not sent when it was written, and waits for the verdict. State version 24.
+    #[n(8)]
+    Pending,
 }
 
 /// The two commits whose difference was submitted.
@@ -171,6 +174,12 @@ pub enum StepKind {
     /// That wait has ended with a message.
     #[n(47)]
     Heard,
+    /// The task was done without a review. State version 24, as is the next.
+    #[n(48)]
+    Finished,
+    /// A comment was deleted. Its empty step keeps the numbers of the others.
+    #[n(49)]
+    Deleted,
 }
 
 impl StepKind {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::limits::team;
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Step, StepKind, Task, Workflow};
+use crate::tasks::model::{Stage, Step, StepDetail, StepKind, Task, Workflow};
 use crate::tasks::queries::lookup;
 use crate::wording::{self, Brief};
 use crate::{Rule, TaskId, people, system, texts};
@@ -36,20 +36,45 @@ pub(crate) fn comments_with_notes(
     list_comments(state, task, plan_notes(state, work)?)
 }
 
-/// Returns how many more comments a task takes before its next submission.
+/// Returns how many more comments a task takes before its next submission. Deleted ones count,
+/// because their steps could push the submission out of the history.
 pub(crate) fn comments_left(state: &dyn Read, task: TaskId) -> Result<usize, Fault> {
-    Ok(team::COMMENTS_MAX.saturating_sub(recent_comments(state, task)?.steps.len()))
+    let comments = recent_comments(state, task)?;
+    Ok(team::COMMENTS_MAX.saturating_sub(comments.steps.len()).saturating_sub(comments.deleted))
+}
+
+/// Returns the comments that wait for the verdict on a task in review, oldest first, each with the
+/// number of its step.
+pub fn pending_comments(
+    state: &dyn Read,
+    task: TaskId,
+    work: &Workflow,
+) -> Result<Vec<(u64, Step)>, Fault> {
+    let mut pending = Vec::new();
+    for (number, step) in (0..=work.steps).rev().zip(lookup::steps(state, task)) {
+        let step = step?;
+        if work.stage != Stage::Review || step.kind == StepKind::Submitted {
+            break;
+        }
+        if step.detail == Some(StepDetail::Pending) {
+            pending.push((number, step));
+        }
+    }
+    pending.reverse();
+    Ok(pending)
 }
 
 /// The comments since a task's latest submission, or all if it has none.
 struct RecentComments {
     /// The comments, oldest first.
     steps: Vec<Step>,
+    /// The number of further comments that were deleted.
+    deleted: usize,
     follow_submission: bool,
 }
 
 fn recent_comments(state: &dyn Read, task: TaskId) -> Result<RecentComments, Fault> {
-    let mut comments = RecentComments { steps: Vec::new(), follow_submission: false };
+    let mut comments = RecentComments { steps: Vec::new(), deleted: 0, follow_submission: false };
     for step in lookup::steps(state, task) {
         let step = step?;
         if step.kind == StepKind::Submitted {
@@ -58,6 +83,8 @@ fn recent_comments(state: &dyn Read, task: TaskId) -> Result<RecentComments, Fau
         }
         if step.kind == StepKind::Commented {
             comments.steps.push(step);
+        } else if step.kind == StepKind::Deleted {
+            comments.deleted = comments.deleted.saturating_add(1);
         }
     }
     comments.steps.reverse();

@@ -9,12 +9,13 @@ use crate::store::Fault;
 use crate::tasks::landing::{feedback, queue, result_checks};
 use crate::tasks::model::{self, Approved, CodeChange, Outcome, Shortfall, Stage, Step, StepKind};
 use crate::tasks::plans::parents;
+use crate::tasks::queries::lookup;
 use crate::tasks::review::first_review;
-use crate::tasks::updates::notifications;
 use crate::tasks::updates::task_update::{TaskUpdate, code_of};
+use crate::tasks::updates::{lifecycle, notifications};
 use crate::tasks::validation::evidence;
 use crate::wording::{ChangeText, Reason};
-use crate::{CallerId as _, Rule, people, questions, tally, tokens};
+use crate::{CallerId as _, Rule, chat, people, questions, tally, tokens, wording};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -72,6 +73,11 @@ pub(crate) fn submit(
         let why = context.render(&Reason::NoEvidenceThreeTimes);
         return Ok(open_review_to_people(context, update, &why)?);
     }
+    if is_idle_run(context, update)? {
+        update.by = chat::CLUSTER.into();
+        update.add_step(context, StepKind::Finished, "", None)?;
+        return Ok(lifecycle::finish(context, update, wording::plans::nothing_to_do())?);
+    }
     if update.work.outcome() == Outcome::Result
         && update.work.shortfall() != Some(Shortfall::Partial)
         && update.work.breakdown.is_none()
@@ -80,6 +86,40 @@ pub(crate) fn submit(
         return Ok(());
     }
     Ok(ask_approver(context, update, text, evidence, check)?)
+}
+
+/// Returns whether the agent of a schedule's task has found nothing to do, and no person has had a
+/// say in that task. Such a person would wait for the answer.
+fn is_idle_run(context: &Context<'_>, update: &TaskUpdate) -> Result<bool, Fault> {
+    let TaskUpdate { task, work, .. } = update;
+    let Some(code) = &work.code else { return Ok(false) };
+    // With a refused host, the agent may have been unable to look.
+    let is_plain_answer = code.remarks.as_ref().is_some_and(|it| {
+        it.outcome == Outcome::Answer
+            && it.shortfall.is_none()
+            && it.warnings.is_empty()
+            && it.refused_hosts.is_empty()
+    });
+    let is_candidate = context.has(Rule::IdleRunsNeedNoReview)
+        && task.scheduled_by.is_some()
+        && work.started.is_some()
+        && is_plain_answer
+        && !code.has_changes()
+        && !code.has_open_pull_request()
+        // A longer history has lost its first steps.
+        && work.steps <= team::STEPS_MAX;
+    if !is_candidate {
+        return Ok(false);
+    }
+    for step in lookup::steps(context.state, task.id) {
+        let step = step?;
+        // Steps from before the task are copies of the schedule's comments.
+        let is_own = step.at >= task.created_at;
+        if is_own && (people::is_person(&step.by) || step.kind.is_rejection()) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Asks the approver, or else the author, to review the caller's submission.

@@ -9,10 +9,10 @@ use crate::limits::team;
 use crate::store::Fault;
 use crate::tasks::landing::{commits, feedback, queue};
 use crate::tasks::model::{Approved, CodeChange, Outcome, Stage, StepDetail, StepKind};
-use crate::tasks::queries::lookup;
+use crate::tasks::queries::{briefs, lookup};
 use crate::tasks::scheduling::scheduler;
-use crate::tasks::updates::lifecycle;
 use crate::tasks::updates::task_update::{TaskUpdate, code_of};
+use crate::tasks::updates::{lifecycle, notifications};
 use crate::wording::{Approval, Reason, RepoText};
 use crate::{Rule, consent, people, tally};
 
@@ -74,6 +74,12 @@ pub(crate) fn request_changes(
     update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), CommandError> {
+    // The brief of an open agent is a message, which may be too short for all comments.
+    let comments = briefs::comments_with_notes(context.state, update.task.id, &update.work)?;
+    let is_cut = comments.is_some_and(|it| it.chars().count() > team::COMMENTS_CHARS_MAX);
+    if is_cut && update.work.started.is_none() {
+        notifications::send_pending_comments(context, update)?;
+    }
     let detail = (update.work.outcome() != Outcome::Result).then_some(StepDetail::Reply);
     update.add_detailed_step(context, StepKind::Returned, detail, why)?;
     Ok(rework(context, update)?)

@@ -80,6 +80,8 @@ fn action_of_step(kind: StepKind) -> Option<&'static str> {
         | StepKind::Reviewed
         | StepKind::Waited
         | StepKind::Heard
+        | StepKind::Finished
+        | StepKind::Deleted
         | StepKind::Rescued => return None,
     })
 }

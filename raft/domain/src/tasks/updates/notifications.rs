@@ -138,6 +138,19 @@ pub(crate) fn notify_commented(
     send(context, update, to, TaskNews::Commented { by: &by, comment })
 }
 
+/// Sends the pending comments one by one, to an owner that gets no brief with all of them.
+pub(crate) fn send_pending_comments(
+    context: &mut Context<'_>,
+    update: &TaskUpdate,
+) -> Result<(), Fault> {
+    let Some(to) = &update.work.owner else { return Ok(()) };
+    for (_, comment) in briefs::pending_comments(context.state, update.task.id, &update.work)? {
+        let by = people::name_of(context.state, &comment.by)?;
+        send(context, update, to, TaskNews::Commented { by: &by, comment: &comment })?;
+    }
+    Ok(())
+}
+
 /// Tells the task's author that it needs a person's attention. The web UI shows this to every
 /// person.
 pub(crate) fn notify_escalated(

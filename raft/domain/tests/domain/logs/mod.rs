@@ -30,6 +30,7 @@ pub(crate) mod v20;
 pub(crate) mod v21;
 pub(crate) mod v22;
 pub(crate) mod v23;
+pub(crate) mod v24;
 mod v3;
 pub(crate) mod v4;
 pub(crate) mod v5;
@@ -56,7 +57,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 35] {
+pub(crate) fn all() -> [Log; 36] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -94,5 +95,6 @@ pub(crate) fn all() -> [Log; 35] {
         Log { prefix: "v21/", entries: v21::log(), shared: 0 },
         Log { prefix: "v22/", entries: v22::log(), shared: 0 },
         Log { prefix: "v23/", entries: v23::log(), shared: 0 },
+        Log { prefix: "v24/", entries: v24::log(), shared: 0 },
     ]
 }

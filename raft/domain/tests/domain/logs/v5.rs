@@ -64,6 +64,7 @@ pub(crate) fn board(command: &BoardCommand) -> usize {
         BoardCommand::SetOverBudget(_) => 14,
         BoardCommand::SetLabels(_) => 60_000,
         BoardCommand::DescribeWorker(_) => 60_001,
+        BoardCommand::EditComment { .. } => 60_002,
         BoardCommand::Edit { .. } => 34,
         BoardCommand::Comment { .. } => 35,
         BoardCommand::Start { .. } => 36,
