@@ -20,6 +20,11 @@ pub(super) const COMBINING: &str = "All subtasks have ended. Write the final ans
     This folder is read-only, and has the target branch, so it lacks changes that were not merged \
     or belong to another repository. Do not propose another plan or ask a question.";
 
+/// The paragraph that lets the planner of a schedule's task end without a plan.
+pub(super) const SCHEDULED: &str = "This task runs on a schedule. If no work is needed this time, \
+    propose no subtasks, begin your answer with the English words \"Nothing to do\", and say what \
+    you checked. End with the outcome \"done\".";
+
 const EXAMPLE: &str = r#"```json
 {"subtasks": [
   {"title": "One line", "text": "What to do, and where", "criteria": ["A fact to verify"]},

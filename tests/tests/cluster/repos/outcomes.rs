@@ -173,6 +173,21 @@ async fn follow_up_that_a_restart_cuts_off_is_resumed_beside_an_open_shell() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn scheduled_runs_with_nothing_to_do_need_no_review() {
+    let team = Team::with_project(&[], &[]).await;
+    let desk = &team.machines[0];
+    let script = r"answer='Nothing to do: all 12 packages are current.\nOutcome: done'";
+    let plain = ["--on", "desk", "--every", "7d"].as_slice();
+    let planned = ["--on", "desk", "--every", "7d", "--plan"].as_slice();
+    for (title, flags, run) in [("Tidy", plain, "2"), ("Update", planned, "4")] {
+        let schedule = team.add_task(title, script, flags).await;
+        desk.nexus(&["task", "start", &schedule]).await;
+        let done = team.wait_for_stage(run, "done").await;
+        assert_has(&done.0.to_string(), "Nobody has reviewed its answer");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn prompt_waits_for_the_other_task_of_its_schedule() {
     let team = Team::with_project(&[], &[]).await;
     let desk = &team.machines[0];

@@ -4,11 +4,11 @@
 
 use nexus_agents::repos::{Visits, Workspace};
 use nexus_contract::agents::Run;
-use nexus_domain::RepoId;
 use nexus_domain::command::board::Observation;
 use nexus_domain::limits::team;
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::tasks::{self, Outcome, Phase};
+use nexus_domain::{RepoId, Rule};
 use nexus_node_format::plans::proposal::{self, Proposal};
 use nexus_node_repos::{RepoError, blocking, target_of};
 use nexus_rt::boxed;
@@ -27,8 +27,8 @@ const FILE_LIST_CHARS_MAX: usize = 1_000_000;
 /// The end of a planning turn.
 enum PlanEnding {
     Plan(Proposal),
-    /// A question, or a reason for giving up.
-    Unfinished(Outcome),
+    /// A question, a reason for giving up, or the answer that a scheduled run needs no work.
+    Words(Outcome),
     /// An answer without a valid plan, with the cause.
     Invalid(String),
 }
@@ -49,7 +49,7 @@ impl RepositoryTasks {
             vec![plan_prompts::COMBINING.to_owned()]
         } else {
             let others = self.describe_other_repositories(repo, &prepared.workspace).await?;
-            std::iter::once(plan_prompts::planning()).chain(others).collect()
+            self.planning_paragraphs(attempt)?.into_iter().chain(others).collect()
         };
         if prepared.is_resumed {
             paragraphs.extend(Box::pin(self.update_base(attempt, repo)).await?.paragraphs);
@@ -58,6 +58,18 @@ impl RepositoryTasks {
         paragraphs.extend(prepared.summary.clone());
         paragraphs.extend(prepared.notes.iter().cloned());
         Ok(paragraphs)
+    }
+
+    /// Returns whether an attempt may end without a plan, because a schedule has created its task.
+    fn may_be_idle(&self, attempt: &Attempt) -> Result<bool, TaskError> {
+        let cluster = &self.context.cluster;
+        let has_rule = cluster.read_local(|view| Rule::IdleRunsNeedNoReview.holds_in(view))?;
+        Ok(has_rule && attempt.assignment.task.scheduled_by.is_some())
+    }
+
+    fn planning_paragraphs(&self, attempt: &Attempt) -> Result<Vec<String>, TaskError> {
+        let scheduled = self.may_be_idle(attempt)?.then(|| plan_prompts::SCHEDULED.to_owned());
+        Ok(std::iter::once(plan_prompts::planning()).chain(scheduled).collect())
     }
 
     /// Returns the paragraph that names the other repositories, if there are any.
@@ -126,7 +138,7 @@ impl RepositoryTasks {
                     Box::pin(self.assignments.finish(&attempt.assignment, tokens, proposed)).await;
                     return Ok(());
                 }
-                PlanEnding::Unfinished(outcome) => {
+                PlanEnding::Words(outcome) => {
                     let ending = Ending::of(&run);
                     return Box::pin(self.submit_words(attempt, repo, outcome, &ending)).await;
                 }
@@ -148,7 +160,7 @@ impl RepositoryTasks {
     fn read_ending(&self, attempt: &Attempt, run: &Run) -> Result<PlanEnding, TaskError> {
         let ending = Ending::of(run);
         if let (outcome @ (Outcome::Question | Outcome::GaveUp), _) = ending.judge(true) {
-            return Ok(PlanEnding::Unfinished(outcome));
+            return Ok(PlanEnding::Words(outcome));
         }
         let typed = run.ending.as_ref().and_then(|typed| typed.get("subtasks"));
         let parsed = match typed.filter(|list| list.as_array().is_some_and(|it| !it.is_empty())) {
@@ -156,10 +168,14 @@ impl RepositoryTasks {
                 .map(|plan| plan.map(|plan| Proposal { comment: ending.words.clone(), ..plan })),
             None => proposal::parse(&ending.words),
         };
+        let is_empty = |plan: &Option<Proposal>| plan.iter().all(|it| it.subtasks.is_empty());
+        if parsed.as_ref().is_ok_and(is_empty) && is_idle(&ending) && self.may_be_idle(attempt)? {
+            return Ok(PlanEnding::Words(Outcome::Answer));
+        }
         let plan = match parsed {
             Ok(Some(plan)) => plan,
             Ok(None) if ending.ends_with_question() => {
-                return Ok(PlanEnding::Unfinished(Outcome::Question));
+                return Ok(PlanEnding::Words(Outcome::Question));
             }
             Ok(None) => {
                 return Ok(PlanEnding::Invalid("the final message has no plan in JSON".into()));
@@ -183,7 +199,8 @@ impl RepositoryTasks {
         let attempt = &self.agents.reload(attempt)?;
         let request =
             format!("nexus rejected your plan: {why}\nFix that, and send all of it again.");
-        let paragraphs = [plan_prompts::planning(), request];
+        let mut paragraphs = self.planning_paragraphs(attempt)?;
+        paragraphs.push(request);
         let start = self.agents.start(attempt, &attempt.folder, attempt.session(), &paragraphs);
         let run = Box::pin(start).await?;
         Box::pin(self.follow_run(attempt, attempt.repo()?, workspace, &run)).await
@@ -202,5 +219,32 @@ impl RepositoryTasks {
         let words = prompt::shortened(&ending.words, team::OUTPUT_CHARS_MAX);
         let ending = Ending { words, ..ending.clone() };
         Box::pin(self.submit_words(attempt, attempt.repo()?, Outcome::Answer, &ending)).await
+    }
+}
+
+/// Returns whether a planner says that no work is needed. A missing plan alone does not say so: the
+/// agent may have described one in prose.
+fn is_idle(ending: &Ending) -> bool {
+    let words = ending.words.trim_start_matches(|letter: char| !letter.is_alphanumeric());
+    ending.claim == Some(Claim::Done)
+        && words.to_lowercase().starts_with("nothing to do")
+        && !ending.ends_with_question()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn planner_is_idle_only_if_it_says_so_and_is_done() {
+        for (text, expected) in [
+            ("**Nothing to do**: all 12 packages are current.\nOutcome: done", true),
+            ("First update serde, and then tokio.\nOutcome: done", false),
+            ("Nothing to do in the part that I read.\nOutcome: partial", false),
+            ("Nothing to do, or should I check the tools too?\nOutcome: done", false),
+            ("Nothing to do.", false),
+        ] {
+            assert_eq!(is_idle(&Ending::of_text(text)), expected, "{text}");
+        }
     }
 }
