@@ -2,6 +2,7 @@
 // Without this script, a line's number leads to a page with the same form.
 import { all, closest } from "./dom.js";
 import { discardNamedDrafts, restoreDrafts, waitingNames } from "./drafts.js";
+import { typedFields } from "./morph.js";
 
 const VERDICT_FORMS = "#request-changes form, #approve form";
 
@@ -91,6 +92,7 @@ function openEditor(link) {
 /** @param {HTMLElement} box */
 function focusEditor(box) {
   box.closest("[data-file]")?.querySelector("details")?.setAttribute("open", "");
+  if (box instanceof HTMLDetailsElement) box.open = true;
   box.querySelector("textarea")?.focus();
 }
 
@@ -113,10 +115,12 @@ function confirmVerdict(event) {
   const form = closest(event, event.submitter?.matches("[name=effect][value^='return:']") ? "form" : VERDICT_FORMS);
   const question = all("template[data-unsent]")[0]?.dataset.unsent;
   if (!form || !question) return;
-  const unsent = all(".review-editor").find(hasText);
+  const edited = all(".review-comment-edit").filter((it) => typedFields(it).length > 0);
+  const unsent = all(".review-editor").find(hasText) ?? edited[0];
   if ((!unsent && waitingNames().length === 0) || confirm(question)) {
     discardNamedDrafts();
     closeEditors(() => true);
+    for (const edit of edited) edit.querySelector("form")?.reset();
     return;
   }
   event.preventDefault();
@@ -146,6 +150,11 @@ function onClick(event) {
     closeEditors((box) => box === closest(event, "[data-keep]"));
   } else if (closest(event, ".diff-line") && !closest(event, ".diff-note")) {
     selectLine(closest(event, ".diff-line"));
+  }
+  const edit = closest(event, ".review-comment-edit:not([open])");
+  if (edit) {
+    event.preventDefault();
+    focusEditor(edit);
   }
   const file = closest(event, ".review-tree a[href^='#']")?.getAttribute("href");
   if (file) document.querySelector(`${file} > details`)?.setAttribute("open", "");
@@ -177,6 +186,7 @@ export function startReview() {
   // A form is reset once it was sent.
   document.addEventListener("reset", (event) => {
     closeEditors((box) => box === closest(event, "[data-keep]"));
+    closest(event, ".review-comment-edit")?.removeAttribute("open");
   });
   document.addEventListener("scroll", markCurrentFile, { passive: true });
   restoreEditors();

@@ -89,6 +89,34 @@ async fn comments_appear_at_their_lines_and_go_to_the_agent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn author_edits_and_deletes_comments_until_they_are_sent() {
+    let (node, anna) = in_review().await;
+    let bob = sign_in(&node, "bob").await;
+    for line in ["-5", "5"] {
+        assert_eq!(post(&anna, FIRST, &comment("cart.py", line)).await.0, 303, "{line}");
+    }
+    // Steps 1 and 2 are the assignment and the submission.
+    page_with(&anna, FIRST, &["id=\"edit-comment-3\"", "id=\"edit-comment-4\""]).await;
+    assert!(!bob.get(FIRST).await.1.contains("delete-comment"));
+    let edit = |text| [("do", "edit-comment"), ("step", "3"), ("line", "-5"), ("text", text)];
+    let delete = [("do", "delete-comment"), ("step", "4")];
+    assert_refused(post(&bob, FIRST, &delete).await, 409, "its author may change");
+    assert_refused(post(&anna, FIRST, &edit(" ")).await, 400, "give the text of the comment");
+    assert_eq!(post(&anna, FIRST, &edit("keep the old line")).await.0, 303);
+    assert_eq!(post(&anna, FIRST, &delete).await.0, 303);
+    let page = page_with(&anna, FIRST, &["keep the old line", "id=\"edit-comment-3\""]).await;
+    assert!(!page.contains("<strong>this</strong>") && !page.contains("edit-comment-4"), "{page}");
+
+    assert_eq!(post(&anna, FIRST, &[("do", "return"), ("epoch", "1")]).await.0, 303);
+    assert!(!anna.get(FIRST).await.1.contains("delete-comment"));
+    assert_refused(post(&anna, FIRST, &edit("late")).await, 409, "was sent or deleted");
+    let caller = nexus_tests::api::codex("owner");
+    let mail = nexus_tests::api::call(&node, &caller, "read", json!({})).await.to_string();
+    assert!(mail.contains("cart.py: Removed line 5: keep the old line"), "{mail}");
+    assert!(!mail.contains("**this**"), "{mail}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn replaced_submission_stays_on_its_page_and_takes_no_verdict() {
     let (node, anna) = in_review().await;
     let opened = anna.request(Method::GET, "/tasks/1/review").send().await.unwrap();

@@ -158,12 +158,13 @@ fn too_slow() -> ApiError {
     ApiError::busy(strings::diff_too_slow(LOAD_TIMEOUT.as_secs()))
 }
 
-/// Adds a comment, starts a preview, or gives the verdict.
+/// Adds or changes a comment, starts a preview, or gives the verdict.
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<Outcome, ApiError> {
     match form.get("do") {
         "accept" => decide(visit, form, id, Action::Accept).await?,
         "return" => decide(visit, form, id, Action::Return).await?,
         "preview" => Box::pin(preview::start(visit, id)).await?,
+        "edit-comment" | "delete-comment" => forms::edit_comment(visit, form, id).await?,
         "comment" => {
             let page = Page::load(visit, id).await?;
             let index = Box::pin(forms::add_comment(visit, form, &page)).await?;

@@ -80,14 +80,14 @@ impl fmt::Display for Anchor {
     }
 }
 
-/// Renders a comment below its line.
-pub(super) fn in_place(comment: &Step) -> Markup {
-    render(comment, None, &html! {})
+/// Renders a comment below its line, with `actions` below its text.
+pub(super) fn in_place(comment: &Step, actions: &Markup) -> Markup {
+    render(comment, None, &html! {}, actions)
 }
 
 /// Renders a comment away from its line, with the place that it is about.
-pub(super) fn with_place(comment: &Step) -> Markup {
-    render(comment, place(comment).as_deref(), &html! {})
+pub(super) fn with_place(comment: &Step, actions: &Markup) -> Markup {
+    render(comment, place(comment).as_deref(), &html! {}, actions)
 }
 
 /// Returns the file and the line that a comment is about.
@@ -100,8 +100,13 @@ pub(super) fn place(comment: &Step) -> Option<String> {
     })
 }
 
-/// Renders a comment, with `preface` above its text.
-pub(super) fn render(comment: &Step, place: Option<&str>, preface: &Markup) -> Markup {
+/// Renders a comment, with `preface` above its text and `actions` below it.
+pub(super) fn render(
+    comment: &Step,
+    place: Option<&str>,
+    preface: &Markup,
+    actions: &Markup,
+) -> Markup {
     let is_general = comment.file.is_none();
     let text = if is_general { comment.text.as_str() } else { Anchor::of_comment(comment).1 };
     html! {
@@ -113,6 +118,7 @@ pub(super) fn render(comment: &Step, place: Option<&str>, preface: &Markup) -> M
             }
             (preface)
             (tasks::images::with_attachments(&reasons::if_generated(text)))
+            (actions)
         }
     }
 }

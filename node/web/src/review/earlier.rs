@@ -73,7 +73,7 @@ fn render(step: &Step, label: &str, place: Option<&str>, quote: Option<&str>) ->
             }
         }
     };
-    comments::render(step, place, &preface)
+    comments::render(step, place, &preface, &html! {})
 }
 
 /// Places the comments on files. `reviewed` is the diff on which they were written.

@@ -1,6 +1,7 @@
 //! The files of a review: the first ones in full, and placeholders that load the others.
 
 use maud::{Markup, html};
+use nexus_contract::board::Step;
 
 use super::comments::{self, Anchor};
 use super::diff::{Chunk, File, Status};
@@ -105,9 +106,13 @@ fn notices(page: &Page, selection: &Selection, entries: &[Entry<'_>]) -> Markup 
                 (ui::callout(Tone::Attention, &html! { (text) " " (download(page)) }))
             }
             @for comment in earlier { (comment.with_place()) }
-            @for comment in elsewhere { (comments::with_place(comment)) }
+            @for comment in elsewhere { (with_place(page, comment)) }
         }
     }
+}
+
+fn with_place(page: &Page, comment: &Step) -> Markup {
+    comments::with_place(comment, &forms::comment_actions(page, comment))
 }
 
 /// Renders the link to the raw diff, which exists only for the latest result.
@@ -191,7 +196,7 @@ fn section(
                 @if is_cut { p.diff-message { (download(page)) } }
                 div.review-file-notes id={ "file-" (index) "-notes" } {
                     @for comment in earlier { div.diff-note { (comment.with_place()) } }
-                    @for comment in on_file { div.diff-note { (comments::with_place(comment)) } }
+                    @for comment in on_file { div.diff-note { (with_place(page, comment)) } }
                 }
                 @for (number, chunk) in chunks.into_iter().enumerate() {
                     div id={ "file-" (index) "-" (number) } { (chunk) }
@@ -236,7 +241,11 @@ fn placeholder(
     });
     let earlier = selection.earlier_on(entry.index).filter(|it| it.anchor != Anchor::File);
     // A part is loaded again when its URL changes.
-    let version = format!("{}.{}", u8::from(page.is_open), comments.len() + earlier.count());
+    let mut version = format!("{}.{}", u8::from(page.is_open), comments.len() + earlier.count());
+    if !comments.is_empty() {
+        // An edit leaves the number of comments as it is.
+        version += &format!(".{}", page.review.task.updated_at);
+    }
     let (file, part) = (entry.index.to_string(), number.to_string());
     let url = page.review_url(&[("file", &file), ("chunk", &part), ("version", &version)]);
     let label = strings::show_lines(lines.len());
@@ -254,7 +263,9 @@ pub(super) fn has_base_numbers(page: &Page, selection: &Selection) -> bool {
 
 fn options(page: &Page, selection: &Selection, file: (usize, &File), chunk: usize) -> Options {
     let notes = page.comments_on(file.1).into_iter();
-    let notes = notes.map(|it| (Anchor::of_comment(it).0, comments::in_place(it)));
+    let notes = notes.map(|it| {
+        (Anchor::of_comment(it).0, comments::in_place(it, &forms::comment_actions(page, it)))
+    });
     let earlier = selection.earlier_on(file.0).map(|it| (it.anchor, it.in_place()));
     Options {
         is_split: page.is_split,

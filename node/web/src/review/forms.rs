@@ -4,7 +4,7 @@
 //! a new epoch, so the log refuses a comment or a verdict on one that has been replaced.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Action, Board, BoardInput, Stage};
+use nexus_contract::board::{Action, Board, BoardInput, Stage, Step};
 use nexus_contract::repos::LandMode;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_format::names::shown_name;
@@ -41,6 +41,36 @@ pub(super) fn comment(page: &Page, file: &File, anchor: Anchor) -> Markup {
             div.actions.end {
                 a.button href=(page.url(&[])) data-cancel { (words::cancel()) }
                 button.primary name="do" value="comment" { (strings::add_comment()) }
+            }
+        }
+    }
+}
+
+/// Renders Edit and Delete for a comment that the person can still change.
+pub(super) fn comment_actions(page: &Page, comment: &Step) -> Markup {
+    let Some((step, _)) = page.editable.iter().find(|(_, it)| it == comment) else {
+        return html! {};
+    };
+    let (anchor, text) = Anchor::of_comment(comment);
+    let fields = html! { (hidden_fields(page)) (ui::hidden("step", &step.to_string())) };
+    html! {
+        div.review-comment-actions {
+            details.review-comment-edit id={ "edit-comment-" (step) } {
+                summary.button.quiet.small { (strings::edit_comment()) }
+                form.stack method="post" action=(page.review_url(&[])) {
+                    (fields)
+                    (ui::hidden("line", &anchor.to_string()))
+                    (ui::text_field("text", &lines::comment_label(anchor), text, true))
+                    div.actions.end {
+                        button type="reset" { (words::cancel()) }
+                        button.primary name="do" value="edit-comment" { (words::save()) }
+                    }
+                }
+            }
+            form method="post" action=(page.review_url(&[])) {
+                (fields)
+                button.quiet.small name="do" value="delete-comment"
+                    data-confirm=(strings::confirm_deletion()) { (strings::delete_comment()) }
             }
         }
     }
@@ -208,6 +238,16 @@ pub(super) async fn add_comment(
     };
     call(visit, form, id, input).await?;
     Ok(index)
+}
+
+/// Gives one of the person's pending comments the form's text, or deletes it.
+pub(super) async fn edit_comment(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
+    let incomplete = || ApiError::new(ErrorCode::BadRequest, strings::form_incomplete());
+    let step: u64 = form.number("step")?.ok_or_else(incomplete)?;
+    let anchor = Anchor::parse(form.get("line")).ok_or_else(incomplete)?;
+    let text = (form.get("do") == "edit-comment").then(|| anchor.stored(form.get("text")).1);
+    let (context, request) = (&visit.node().context, form.request_id("edit"));
+    reviews::edit_comment(context, visit.person, request.as_deref(), id, step, text).await
 }
 
 /// Approves a submission, or requests changes.

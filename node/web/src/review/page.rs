@@ -27,6 +27,8 @@ pub(super) struct Page {
     pub(super) is_open: bool,
     /// True if the person may give that verdict.
     pub(super) may_decide: bool,
+    /// The person's comments that can still be changed, each with the number of its step.
+    pub(super) editable: Vec<(u64, Step)>,
     /// The reason why the person cannot approve the open submission.
     pub(super) refusal: Option<ApiError>,
     /// True if the person has made the open submission.
@@ -70,10 +72,14 @@ impl Page {
         } else {
             None
         };
-        let owner = review.task.board.as_ref().and_then(|work| work.owner.as_ref());
         let has_earlier = review.reviewed.is_some() || review.resolution.is_some();
+        let mut editable = std::mem::take(&mut review.shown.pending);
+        let may_edit = reviews::may_edit_comments(&visit.node().context)?;
+        editable.retain(|(_, comment)| may_edit && comment.by.id == visit.person);
+        let owner = review.task.board.as_ref().and_then(|work| work.owner.as_ref());
         Ok(Self {
             is_open,
+            editable,
             may_decide: is_open && (may_approve || review.task.allows(Action::Return)),
             refusal,
             is_own_work: is_open && owner.is_some_and(|owner| owner.id == visit.person),

@@ -110,7 +110,7 @@ pub(super) fn render(page: &Page) -> Markup {
             }
             (earlier::general(page))
             @for comment in shown.comments.iter().filter(|comment| comment.file.is_none()) {
-                (comments::with_place(comment))
+                (comments::with_place(comment, &html! {}))
             }
         }
     }

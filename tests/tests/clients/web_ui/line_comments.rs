@@ -36,7 +36,9 @@ fn open_review(browser: &mut Browser, node: &Node) {
 
 /// Returns a script for the field of the form on a line.
 fn field(line: u32) -> String {
-    format!("document.querySelector('[data-comment=\"{line}\"] ~ .diff-note textarea')")
+    format!(
+        "document.querySelector('[data-comment=\"{line}\"] ~ .diff-note .review-editor textarea')"
+    )
 }
 
 fn type_comment(browser: &mut Browser, line: u32, words: &str) {
@@ -84,6 +86,23 @@ async fn unsent_comment_stays_on_its_line_through_an_update_another_form_and_a_r
     browser.wait_for(&format!("!{}", field(5)));
     browser.wait_for_text(".diff-added", COMMENT);
     wait_for_unsent(&mut browser, 4, "another one");
+    assert_eq!(browser.errors(), Vec::<String>::new());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn own_comment_is_edited_and_deleted_in_place() {
+    let Some((mut browser, _node)) = review_with_unsent_comment().await else { return };
+    browser.click(".diff-added button[value=comment]");
+    browser.wait_for_text(".diff-added .review-comment", COMMENT);
+    browser.wait_for("!document.querySelector('.review-editor')");
+    browser.click(".review-comment-edit > summary");
+    browser.wait_for("document.activeElement.matches('.review-comment-edit textarea')");
+    browser.type_text("Whole: ");
+    browser.click("button[value=edit-comment]");
+    browser.wait_for("!document.querySelector('.review-comment-edit[open]')");
+    browser.wait_for_text(".diff-added .review-comment .markdown", "Whole:");
+    browser.click("button[value=delete-comment]");
+    browser.wait_for("!document.querySelector('.review-comment')");
     assert_eq!(browser.errors(), Vec::<String>::new());
 }
 

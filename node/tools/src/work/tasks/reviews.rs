@@ -7,10 +7,12 @@
 use nexus_contract::ApiError;
 use nexus_contract::board::{Check, Evidence, Step, StepDetail};
 use nexus_contract::tasks::Task;
+use nexus_domain::command::BoardCommand;
 use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, Commits, Stage, StepKind, Workflow};
-use nexus_domain::{CommitId, Fault, Read, RepoId, TaskId};
-use nexus_node_core::{Context, errors};
+use nexus_domain::{Command, CommitId, Fault, Read, RepoId, TaskId, senders};
+use nexus_node_core::caller::{CallerState, person_caller};
+use nexus_node_core::{Call, Context, errors};
 use nexus_raft::{Fresh, ProposeError};
 use nexus_rt::boxed;
 
@@ -58,6 +60,8 @@ pub struct Submission {
     pub check: Option<Check>,
     /// The comments before the next submission, oldest first.
     pub comments: Vec<Step>,
+    /// The comments that wait for its verdict, each with the number of its step.
+    pub pending: Vec<(u64, Step)>,
     /// The outcome of its first review, unless that sent it back.
     pub first_review: Option<Step>,
     /// The step that decided it.
@@ -156,6 +160,36 @@ pub fn approval_refusal(
     Ok(refusal.map(|refusal| errors::write_failed("board", refusal)))
 }
 
+/// Returns whether people may change their pending comments on this machine.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn may_edit_comments(context: &Context) -> Result<bool, ApiError> {
+    let node = context.cluster.node();
+    let read = context.cluster.read_local(|view| senders::is_restricted(view, node));
+    Ok(!read.map_err(errors::read_failed)?)
+}
+
+/// Replaces the text of a person's pending comment. Without a text, deletes the comment.
+///
+/// # Errors
+/// If the comment is another person's or no longer pending, or any other error of the log.
+#[boxed]
+pub async fn edit_comment(
+    context: &Context,
+    person: &str,
+    request_id: Option<&str>,
+    given: &str,
+    step: u64,
+    text: Option<String>,
+) -> Result<(), ApiError> {
+    let task = parse_task_id("id", given)?;
+    let caller = CallerState::Known(person_caller(person));
+    let call = Call { request_id, id_is_optional: true, ..Call::new("board", caller) };
+    context.propose(&call, Command::Board(BoardCommand::EditComment { task, step, text })).await?;
+    Ok(())
+}
+
 fn review(state: &BoardView<'_>, id: TaskId, number: Option<u32>) -> Result<Option<Review>, Fault> {
     let (Some(row), Some(task)) = (tasks::task(state, id)?, task_with_text(state, id)?) else {
         return Ok(None);
@@ -228,8 +262,15 @@ fn submissions(state: &dyn Read, id: TaskId, work: &Workflow) -> Result<Vec<Subm
     let mut all = Vec::new();
     let mut next = Submission::default();
     let mut number = work.submissions;
-    for (row, step) in tasks::steps(state, id).zip(converted.into_iter().rev()) {
+    let pending = tasks::pending_comments(state, id, work)?;
+    let numbered = (0..=work.steps).rev().zip(tasks::steps(state, id));
+    // The converted history has no deleted comments.
+    let kept = numbered.filter(|(_, row)| !matches!(row, Ok(it) if it.kind == StepKind::Deleted));
+    for ((position, row), step) in kept.zip(converted.into_iter().rev()) {
         let row = row?;
+        if pending.iter().any(|(it, _)| *it == position) {
+            next.pending.push((position, step.clone()));
+        }
         if row.kind.is_rejection() {
             // Any later check was of later work.
             next.check = None;

@@ -107,6 +107,9 @@ catalogue! {
     comment_on_removed_line(number) = "Comment on removed line {number}", "评论已删除的第 {number} 行";
     line_optional = "Line (optional)", "行号（可选）";
     add_comment = "Add comment", "添加评论";
+    edit_comment = "Edit", "编辑";
+    delete_comment = "Delete", "删除";
+    confirm_deletion = "Delete this comment?", "要删除这条评论吗？";
     request_changes = "Request changes", "要求修改";
     what_to_change = "What needs to change?", "需要修改什么？";
     comments_are_sent(count) = "{count} comment will be sent with your request.",
