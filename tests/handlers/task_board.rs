@@ -1,5 +1,6 @@
 //! The form for a new task, and to-dos, schedules and "Needs you" on the board, without a browser.
 
+use nexus_domain::MemoryStore;
 use nexus_tests::api::bus::person_call;
 use nexus_tests::api::{call, codex};
 use nexus_tests::web::Session;
@@ -158,4 +159,45 @@ async fn done_tasks_are_sorted_by_their_finishing_time() {
     }
     let others = (2..=510).rev().filter(|id| *id != 400);
     assert_eq!(ids, Vec::from_iter([1, 400].into_iter().chain(others)));
+}
+
+/// Returns a state in which task 1 has the running subtasks 2 and 3, after further script lines.
+fn plan_with(lines: &[&str]) -> MemoryStore {
+    let start = [
+        "one-worker version=20 tasks=0",
+        r#"plan "Add a cart" project=shop planned=true tokens=100 as=pia"#,
+        "fire-due",
+        r#"saw 1 began "codex:s1""#,
+        r#"saw 1 proposed "Two parts" subtasks="Add the model|Add the page""#,
+        "confirm 1 as=pia",
+        "fire-due",
+    ];
+    nexus_script::state(start.iter().chain(lines).copied()).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn subtasks_are_in_their_parents_card_until_they_need_a_person() {
+    let node = Node::without_jobs("alpha").await;
+    let pia = sign_in(&node, "pia").await;
+    node.show(&plan_with(&[r#"saw 2 began "codex:s2""#]));
+    assert_eq!(tasks_in(&pia, "column-running").await, ["1"]);
+    let page = pia.get("/tasks").await.1;
+    assert!(page.contains("id=\"subtask-2\"") && page.contains("id=\"subtask-3\""), "{page}");
+    assert!(!page.contains("/agents/codex"), "{page}");
+    // Without its parent, a subtask needs a card.
+    assert_shows(&pia, "/tasks?q=model", "id=\"task-2\"").await;
+
+    node.show(&plan_with(&[
+        r#"task-report 2 submitted 1 asks=true output="Gross or net?""#,
+        r#"task-report 3 submitted 2 "I added it" exit=0 output="12 pass" change=aa"#,
+    ]));
+    assert_eq!(tasks_in(&pia, "column-attention").await, ["2"]);
+    assert_eq!(tasks_in(&pia, "column-review").await, ["3"]);
+    assert_shows(&pia, "/tasks", "/tasks/3#changes").await;
+    // A submitted subtask does not fill the bar.
+    for path in ["/tasks", "/tasks/1"] {
+        let page = pia.get(path).await.1;
+        assert_eq!(page.matches("<progress").count(), 1, "{page}");
+        assert!(page.contains("max=\"2\" value=\"0\"") && page.contains("0 of 2 done"), "{page}");
+    }
 }

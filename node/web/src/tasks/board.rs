@@ -1,16 +1,19 @@
 //! `/tasks`: a board with a column for each group of stages, or a list.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
-use nexus_contract::ApiError;
 use nexus_contract::board::Stage;
 use nexus_contract::tasks::Task;
 use nexus_contract::workers::{WorkerList, WorkerView};
+use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::TaskId;
 use nexus_node_core::errors::read_failed;
 use nexus_node_tools::work::tasks::overview::{self, Board, Choices, Filter, Page};
 
+use super::cards::{self, Surroundings};
 use super::filters::{self, COLUMNS, Group, NEEDS_YOU};
-use super::{cards, fresh_value, new_task};
+use super::{fresh_value, new_task, plan};
 use crate::address::query_link;
 use crate::strings::{tasks as strings, ui as words};
 use crate::ui::{self, Load, Tone, lucide};
@@ -112,26 +115,48 @@ fn frame(
 }
 
 fn columns(visit: &Visit<'_>, board: &Board) -> Markup {
+    let with_cards = board.tasks.iter().filter(|task| has_card(task, board));
     let (blocked, others): (Vec<&Task>, Vec<&Task>) =
-        board.tasks.iter().partition(|task| board.blocked.contains(&task.id));
+        with_cards.partition(|task| board.blocked.contains(&task.id));
+    let projects: BTreeSet<&str> = board.tasks.iter().filter_map(plan::project).collect();
+    let back = filters::url(visit, &[]);
+    let around =
+        Surroundings { back: &back, tasks: &board.tasks, names_projects: projects.len() > 1 };
     let has_more = |stages: &[Stage]| board.more_in.iter().any(|stage| stages.contains(stage));
     html! {
         div.board #board {
             @if !blocked.is_empty() {
                 @let stages = [Stage::Escalated, Stage::PendingApproval, Stage::Review];
-                (column(visit, NEEDS_YOU, &blocked, has_more(&stages)))
+                (column(visit, NEEDS_YOU, &blocked, has_more(&stages), &around))
             }
             @for group in COLUMNS {
                 @let is_here = |task: &&Task| group.stages.contains(&cards::shown_stage(task));
                 @let own: Vec<&Task> = others.iter().copied().filter(is_here).collect();
-                (column(visit, group, &own, has_more(group.stages)))
+                (column(visit, group, &own, has_more(group.stages), &around))
             }
         }
     }
 }
 
-fn column(visit: &Visit<'_>, group: Group, tasks: &[&Task], has_more: bool) -> Markup {
-    let back = filters::url(visit, &[]);
+/// Returns whether a task has a card of its own. A subtask is only a line in its parent's card,
+/// unless that card is not on the board, or a person may have to act on the subtask.
+fn has_card(task: &Task, board: &Board) -> bool {
+    let is_on_board = |id: &String| board.tasks.iter().any(|other| other.id == *id);
+    let owner = task.board.as_ref().and_then(|work| work.owner.as_ref());
+    let is_with_person = owner.is_some_and(|owner| owner.id.caller_kind().is_person());
+    !task.parent.as_ref().is_some_and(is_on_board)
+        || board.blocked.contains(&task.id)
+        || task.stage() == Stage::Review
+        || (is_with_person && task.stage() != Stage::Done)
+}
+
+fn column(
+    visit: &Visit<'_>,
+    group: Group,
+    tasks: &[&Task],
+    has_more: bool,
+    around: &Surroundings<'_>,
+) -> Markup {
     let is_review = group.name == "review";
     let refusal = if is_review { strings::cannot_review() } else { strings::cannot_move() };
     html! {
@@ -141,7 +166,7 @@ fn column(visit: &Visit<'_>, group: Group, tasks: &[&Task], has_more: bool) -> M
                 (cards::icon(group.usual)) ((group.title)()) " "
                 span.muted { (tasks.len()) @if has_more { "+" } }
             }
-            ul { @for task in tasks { (cards::card(visit, task, group.usual, &back)) } }
+            ul { @for task in tasks { (cards::card(task, group.usual, around)) } }
             @if has_more { (show_all(visit, group.name)) }
         }
     }

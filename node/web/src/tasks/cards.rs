@@ -22,6 +22,19 @@ use crate::visit::Visit;
 
 /// The length of the acceptance criteria in the Inbox.
 const CRITERIA_CHARS_MAX: usize = 200;
+/// The number of unfinished subtasks that a parent's card lists.
+const SUBTASKS_MAX: usize = 5;
+
+/// The board on which a card lies.
+#[derive(Debug)]
+pub(super) struct Surroundings<'a> {
+    /// The board's URL.
+    pub(super) back: &'a str,
+    /// All tasks of the board, including the subtasks that have no card.
+    pub(super) tasks: &'a [Task],
+    /// Set if the board has several projects, so that each card has to name its own.
+    pub(super) names_projects: bool,
+}
 
 fn style(situation: Situation) -> (Tone, Icon) {
     match situation {
@@ -123,7 +136,7 @@ pub(crate) fn stage_badge(task: &Task) -> Markup {
 }
 
 /// Renders a card. It names its situation unless that is `usual` for its column.
-pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Situation, back: &str) -> Markup {
+pub(super) fn card(task: &Task, usual: Situation, board: &Surroundings<'_>) -> Markup {
     let is_special = task.has_proposal() || task.schedule.is_some() || plan::is_over_budget(task);
     let (main, others) = if is_special { (None, Vec::new()) } else { moves::of(task) };
     // A to-do is claimed from the menu.
@@ -143,27 +156,83 @@ pub(super) fn card(visit: &Visit<'_>, task: &Task, usual: Situation, back: &str)
         .into_iter()
         .filter(|it| it.column.is_some() || it.control == Control::Dialog("edit"))
         .collect();
+    let project = plan::project(task).filter(|_| board.names_projects);
+    let back = Some(board.back);
     html! {
         li.board-card id={ "task-" (task.id) } data-row draggable="true" {
-            a.row-title href=(path(&task.id)) draggable="false" {
-                (ui::text(&reasons::title(task)))
-            }
-            div.board-card-head {
-                span.task-number { "#" (task.id) }
-                @if names_stage { (stage_badge(task)) }
-                @if !in_menu.is_empty() {
-                    (ui::menu(&html! {
-                        @for one in &in_menu { (one.render(task, None, Some(back))) }
-                    }))
+            p.board-card-head {
+                span.task-number { "#" (task.id) } " "
+                a.row-title href=(path(&task.id)) draggable="false" {
+                    (ui::text(&reasons::title(task)))
                 }
             }
-            @if task.plan.is_some() { (plan::progress(visit, task)) } @else { (progress(task)) }
+            @if !in_menu.is_empty() {
+                (ui::menu(&html! { @for one in &in_menu { (one.render(task, None, back)) } }))
+            }
             @if let Some(why) = detail(task) { p.board-card-why { (why) } }
             div.board-card-foot {
-                div.task-facts { (risk(task)) (place(task)) (origin(task)) (facts(task)) }
-                (owner(task))
+                @if names_stage { (stage_badge(task)) }
+                (risk(task))
+                @if let Some(project) = project { (ui::chip(lucide::LuFolderGit2, project)) }
+                (origin(task)) (facts(task)) (worker_or_owner(task))
                 @if task.has_proposal() { (plan_link(task, "button small")) }
-                @for one in &buttons { (one.render(task, Some("button small"), Some(back))) }
+                @for one in &buttons { (one.render(task, Some("button small"), back)) }
+            }
+            @if task.plan.is_some() { (plan::progress(task)) } @else { (progress(task)) }
+            (subtasks(task, board.tasks))
+        }
+    }
+}
+
+/// Renders the machine on which a worker's agent is running, or else the owner. Such an agent is
+/// named after its task, so its name would only repeat the number.
+fn worker_or_owner(task: &Task) -> Markup {
+    let Some(Work { started_on: Some(machine), owner: agent, .. }) = &task.board else {
+        return owner(task);
+    };
+    html! {
+        @if task.stage() == Stage::InProgress {
+            span.task-owner {
+                @if let Some(agent) = agent { (ui::avatar(&agent.id, &agent.name)) }
+                (ui::chip(lucide::LuServer, machine))
+            }
+        }
+    }
+}
+
+/// Renders one line for each unfinished subtask among `tasks`, in the order of the plan.
+fn subtasks(parent: &Task, tasks: &[Task]) -> Markup {
+    let ids = parent.plan.iter().flat_map(|plan| &plan.subtasks);
+    let found = ids.filter_map(|id| tasks.iter().find(|task| task.id == *id));
+    let open: Vec<&Task> = found.filter(|task| task.situation() != Situation::Done).collect();
+    html! {
+        @if !open.is_empty() {
+            ul.board-subtasks aria-label=(plans::subtasks()) {
+                @for task in open.iter().take(SUBTASKS_MAX) { (subtask(task)) }
+                @if open.len() > SUBTASKS_MAX {
+                    li {
+                        a.muted href={ (path(&parent.id)) "#subtasks" } draggable="false" {
+                            (plans::more_subtasks(open.len() - SUBTASKS_MAX))
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn subtask(task: &Task) -> Markup {
+    let situation = strings::situation_name(task.situation());
+    let running = task.board.as_ref().filter(|work| work.stage == Stage::InProgress);
+    let machine = running.and_then(|work| work.started_on.as_deref());
+    html! {
+        li id={ "subtask-" (task.id) } {
+            a href=(path(&task.id)) title=(situation) draggable="false" {
+                (icon(task.situation()))
+                span.task-number { "#" (task.id) }
+                span.truncate { (ui::text(&task.display_title())) }
+                span.visually-hidden { (situation) }
+                @if let Some(machine) = machine { span.muted.truncate { (ui::text(machine)) } }
             }
         }
     }

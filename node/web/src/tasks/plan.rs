@@ -45,7 +45,7 @@ pub(super) fn render(
                 h2 { (strings::subtasks()) }
                 span.muted.small.push { (totals(task, plan, submitted(visit, task))) }
             }
-            (progress(visit, task))
+            (progress(task))
             (budget_form(task, &path(&task.id)))
             ul.rows.boxed { @for entry in &subtasks { (subtask(entry, task)) } }
         }
@@ -77,7 +77,8 @@ fn next_step(Entry { task, is_blocked }: &Entry) -> Option<&'static str> {
     }
 }
 
-fn project(task: &Task) -> Option<&str> {
+/// Returns a task's repository or project.
+pub(super) fn project(task: &Task) -> Option<&str> {
     task.settings()?.project.as_deref()
 }
 
@@ -131,19 +132,15 @@ fn totals(task: &Task, plan: &Plan, submitted: u32) -> String {
     parts.join(" · ")
 }
 
-/// Renders the share of subtasks that are done, followed by those that are submitted.
-pub(super) fn progress(visit: &Visit<'_>, parent: &Task) -> Markup {
+/// Renders the share of subtasks that are done.
+pub(super) fn progress(parent: &Task) -> Markup {
     let Some(plan) = parent.plan.as_ref().filter(|plan| !plan.subtasks.is_empty()) else {
         return html! {};
     };
     let total = plan.total.saturating_sub(plan.cancelled);
     html! {
-        div.plan-progress {
-            progress.task-progress max=(total) value=(plan.done + submitted(visit, parent))
-                aria-hidden="true" {}
-            progress.task-progress max=(total) value=(plan.done)
-                aria-label=(words::progress()) {}
-        }
+        progress.task-progress.plan-progress max=(total) value=(plan.done)
+            aria-label=(words::progress()) {}
     }
 }
 

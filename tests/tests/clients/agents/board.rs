@@ -103,7 +103,7 @@ async fn work(new: Program, there: Program) {
     }
     wait_for_marker(folder, "begun", &[&client]).await;
     phone.shows("In progress\n1\n");
-    phone.shows("shop\ndesk");
+    phone.shows("#1 A cart");
     leader.kill();
     std::fs::write(folder.join("killed"), "").unwrap();
     wait_for_marker(folder, "second", &[&client]).await;

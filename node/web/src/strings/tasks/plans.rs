@@ -59,6 +59,7 @@ catalogue! {
     subtask(number) = "Subtask {number}", "子任务 {number}";
     subtasks = "Subtasks", "子任务";
     subtask_count(count) = "{count} subtask", "{count} subtasks", "{count} 个子任务";
+    more_subtasks(count) = "{count} more", "另有 {count} 个";
     add_subtask = "Add a subtask…", "添加子任务…";
     remove = "Remove", "移除";
     optional = "Optional", "可选";
