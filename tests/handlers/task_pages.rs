@@ -336,3 +336,46 @@ async fn inbox_approves_the_selected_tasks_unless_they_have_changed() {
     assert_eq!(post(&pat, "/", &rest).await.0, 303);
     assert_eq!([stage("1").await, stage("3").await], ["done", "done"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn merged_task_is_reverted_from_its_page() {
+    let shop = Shop::new().await;
+    let (node, anna) = (&shop.node, sign_in(&shop.node, "anna").await);
+    add(node, json!({"project": "shop"})).await;
+    claim(node).await;
+    shop.push("cart.txt", "an item\n").await;
+    submit(node, "").await;
+    let (button, revert) = ("popovertarget=\"revert\"", [("do", "revert")]);
+    page_with(&anna, FIRST, &["Check passed"]).await;
+    assert!(!anna.get("/tasks/1").await.1.contains(button));
+    assert_refused(post(&anna, "/tasks/1", &revert).await, 409, "has not landed");
+
+    board(node, "accept").await;
+    page_with(&anna, "/tasks/1", &["Merged into main", button, "undoes this change on"]).await;
+    let request = anna.request(Method::POST, "/tasks/1").body("do=revert");
+    let response = request.send().await.unwrap();
+    assert_eq!(response.status().as_u16(), 303);
+    assert!(response.headers()["location"].to_str().unwrap().ends_with("/tasks/2"));
+    page_with(&anna, "/tasks/2", &["Revert task 1: Add a cart"]).await;
+    assert_eq!(post(&anna, "/tasks/1", &revert).await.0, 409);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stop_is_offered_for_a_workers_agent_and_fails_if_nothing_stops() {
+    let node = Node::without_jobs("alpha").await;
+    let (pia, exhibits) = (sign_in(&node, "pia").await, crate::gallery::exhibits());
+    let show = |name: &str| node.show(&exhibits.iter().find(|it| it.name == name).unwrap().state);
+    let button = "popovertarget=\"stop-agent\"";
+    let stop = |epoch| [("do", "stop"), ("epoch", epoch)];
+    for name in ["to_do_in_progress", "claimed_by_the_person", "summarizing", "in_review"] {
+        show(name);
+        assert!(!pia.get("/tasks/1").await.1.contains(button), "{name}");
+        assert_refused(post(&pia, "/tasks/1", &stop("1")).await, 409, "Nothing was stopped");
+    }
+    show("working");
+    page_with(&pia, "/tasks/1", &[button, "its changes so far are kept"]).await;
+    assert_refused(post(&pia, "/tasks/1", &stop("0")).await, 409, "the task has changed");
+    // The log names an agent, but the machine does not run it.
+    let (status, page) = post(&pia, "/tasks/1", &stop("1")).await;
+    assert!(status >= 400, "{status} {page}");
+}

@@ -18,7 +18,7 @@ mod target;
 mod tools;
 mod transcript;
 
-pub(crate) use embedded::{activity, task_link};
+pub(crate) use embedded::{activity, stop_turn, task_link};
 pub(crate) use list::rows_in_project;
 use nexus_contract::ApiError;
 use target::Target;

@@ -5,7 +5,7 @@
 //! renders commits, checks and reports, also for the review. `conversation` has the transcript and
 //! the message box, and `images` its attachments.
 //! `new_task` creates tasks, with a `preview`. `plan`, `plan_editor` and `schedule` are sections of
-//! a task's page, as is `failovers`, which the Inbox also shows.
+//! a task's page, as is `failovers`, which the Inbox also shows. `undo` stops and reverts tasks.
 
 mod board;
 mod cards;
@@ -25,6 +25,7 @@ mod plan_editor;
 mod preview;
 pub(crate) mod remarks;
 mod schedule;
+mod undo;
 
 pub(crate) use board::rows_in_project;
 pub(crate) use cards::{detail, inbox_actions, stage_badge};
@@ -63,6 +64,10 @@ pub(crate) async fn submit(
         }
         [id] if form.get("do") == conversation::SAY => {
             Box::pin(conversation::say(visit, form, id)).await?;
+        }
+        [id] if form.get("do") == "stop" => Box::pin(undo::stop(visit, form, id)).await?,
+        [id] if form.get("do") == "revert" => {
+            return Box::pin(undo::revert(visit, id)).await.map(Outcome::Redirect);
         }
         [id] => Box::pin(forms::submit(visit, form, id)).await?,
         _ => return Err(pages::not_found()),

@@ -1,8 +1,9 @@
-//! An agent's transcript and approvals, for the page of its task.
+//! An agent's transcript, its approvals and its Stop button, for the page of its task.
 
 use std::time::Duration;
 
 use maud::{Markup, html};
+use nexus_contract::coding::Stopped;
 use nexus_contract::timeline::{Anchor, Timeline};
 use nexus_contract::{ApiError, Reason};
 use nexus_node_coding::{AgentRequest, WatchTarget};
@@ -59,6 +60,19 @@ pub(crate) async fn activity(
     visit.note_incomplete();
     let approvals = session::approvals(visit, &agent, "").await?;
     Ok(html! { p.muted #no-transcript { (reason) } (approvals) })
+}
+
+/// Stops the turn of an agent that a worker has started. Returns false if it has none.
+pub(crate) async fn stop_turn(
+    visit: &Visit<'_>,
+    id: &str,
+    machine: &str,
+) -> Result<bool, ApiError> {
+    let Target::Session(place) = Target::parse(&format!("{id}@{machine}"))? else {
+        return Ok(false);
+    };
+    let request = AgentRequest::Interrupt { agent: place.agent, id: place.id, close: false };
+    Ok(source::ask::<Stopped>(visit, machine, request).await?.stopped)
 }
 
 /// Renders a link to the task that an agent works on, if any.

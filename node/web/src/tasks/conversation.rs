@@ -31,7 +31,7 @@ struct Delivery {
 }
 
 /// Returns the id of a task's agent, and the worker that started it.
-fn agent(task: &Task) -> Option<(&str, Option<&str>)> {
+pub(super) fn agent(task: &Task) -> Option<(&str, Option<&str>)> {
     let work = task.board.as_ref()?;
     let owner = work.owner.as_ref().filter(|owner| !owner.id.caller_kind().is_person())?;
     Some((owner.id.as_str(), work.started_on.as_deref()))

@@ -93,13 +93,14 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         .full_width())
 }
 
-/// Renders the main action and the menu. Start is never hidden in the menu.
+/// Renders the main action and the menu. Start, Stop and Revert are never hidden in the menu.
 fn buttons(task: &Task, main: Option<Move>, others: &[Move]) -> Markup {
-    let (start, in_menu): (Vec<&Move>, Vec<&Move>) =
-        others.iter().partition(|it| it.control == Control::Dialog("start"));
+    let (shown, in_menu): (Vec<&Move>, Vec<&Move>) = others
+        .iter()
+        .partition(|it| matches!(it.control, Control::Dialog("start" | "stop-agent" | "revert")));
     let class = if task.stage() == Stage::Done { "button" } else { "button primary" };
     html! {
-        @for one in start { (one.render(task, Some("button"), None)) }
+        @for one in shown { (one.render(task, Some("button"), None)) }
         @if let Some(main) = main { (main.render(task, Some(class), None)) }
         @if !in_menu.is_empty() {
             (ui::menu(&html! { @for one in &in_menu { (one.render(task, None, None)) } }))

@@ -8,7 +8,7 @@ use nexus_contract::tasks::Task;
 use nexus_node_tools::work::tasks::overview::Choices;
 
 use super::{cards, forms, moves, path, preview};
-use crate::strings::tasks::plans;
+use crate::strings::tasks::{page, plans};
 use crate::strings::{tasks as strings, ui as words};
 use crate::ui;
 
@@ -53,6 +53,14 @@ pub(super) fn of_task(id: &str, task: &Task, choices: &Choices) -> Markup {
         "cancel" => {
             let fields = ui::line_field("text", strings::reason_field(), "", false);
             ("cancel", moves::cancel_label(task), moves::cancel_label(task), fields)
+        }
+        "stop-agent" => {
+            ("stop", page::stop_title(), page::stop(), html! { p { (page::stop_effect()) } })
+        }
+        "revert" => {
+            let target = task.code().and_then(|code| code.target.as_deref()).unwrap_or_default();
+            let effect = html! { p { (page::revert_effect(ui::isolated(target))) } };
+            ("revert", page::revert_title(), page::revert(), effect)
         }
         _ => return html! {},
     };

@@ -10,7 +10,7 @@ use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_node_format::tasks::is_out_of_tokens;
 
-use super::path;
+use super::{path, undo};
 use crate::strings::tasks as strings;
 use crate::ui;
 
@@ -129,6 +129,8 @@ pub(super) fn of(task: &Task) -> (Option<Move>, Vec<Move>) {
         (can(Action::HandIn) && !has_criteria, plain(strings::add_result(), Dialog("submit"))),
         (can(Action::Release), to("pending", strings::release(), Post("release"))),
         (can(Action::Assign) && !(may_retry && needs_limit), assign),
+        (undo::running_agent(task).is_some(), plain(strings::page::stop(), Dialog("stop-agent"))),
+        (undo::is_merged(task), plain(strings::page::revert(), Dialog("revert"))),
         (can(Action::Depend), plain(strings::set_dependencies(), Dialog("depend"))),
         (can(Action::Cancel), plain(cancel_label(task), Dialog("cancel"))),
     ];

@@ -390,3 +390,31 @@ async fn logs_of_a_task_have_its_run_check_and_merge() {
     let other = node.nexus(&["logs", "--task", "11"]).await.success();
     assert!(other.stdout.is_empty() && other.stderr.contains("no line about task 11"), "{other}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_that_is_stopped_on_its_page_keeps_its_work() {
+    let team = Team::with_project(&[], &["--check", "true"]).await;
+    let script = "if [ ! -e late.txt ]; then
+        tool touch saved.txt; await checkpointed; echo first > late.txt; signal written; await never
+        else echo second >> late.txt; fi";
+    let id = team.add_task("Stop me", script, &["--on", "desk"]).await;
+    team.wait_for_checkpoint(&id, "saved.txt").await;
+    team.agent.signal("checkpointed");
+    team.agent.wait_for_signal("written").await;
+    let running = team.wait_for(&id, "an agent", |task| !task.board()["owner"].is_null()).await;
+
+    let desk = &team.machines[Team::position("desk")];
+    let link = desk.try_nexus(&["open", "--json"]).await.success().json();
+    let session = Session::sign_in(&process::text(&link["url"])).await;
+    let path = format!("/tasks/{id}");
+    let stop = format!("do=stop&epoch={}", running.board()["epoch"]);
+    let (status, page) = session.post(&path, &stop).await;
+    assert_eq!(status, 303, "{page}");
+    team.wait_for_stage(&id, "escalated").await;
+    assert_has(&session.get(&path).await.1, "agent was stopped");
+
+    assert_eq!(session.post(&path, "do=assign").await.0, 303);
+    team.land(&id).await;
+    desk.pull().await;
+    assert_eq!(desk.read("late.txt").unwrap(), "first\nsecond\n");
+}

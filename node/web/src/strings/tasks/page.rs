@@ -14,6 +14,22 @@ catalogue! {
     key = "Key", "唯一键";
     pull_hint = "To update your clone, run:", "要更新你的克隆，请运行：";
 
+    stop = "Stop", "停止";
+    stop_title = "Stop the agent", "停止智能体";
+    stop_effect = "The agent stops now, and its changes so far are kept. The task then waits in \
+        the Inbox until you try again or cancel it.",
+        "智能体将立即停止，已有的改动都会保留。任务随后在收件箱中等待，直到你重试或取消。";
+    stop_is_outdated = "nothing was stopped, because the task has changed since this page was \
+        shown", "未停止：任务在此页面显示之后已有变化";
+    agent_is_not_running = "nothing was stopped, because the agent is not running right now: \
+        nexus may be preparing the workspace or checking the result",
+        "未停止：智能体目前没有在运行，可能正在准备工作区或检查成果";
+    revert = "Revert", "撤销";
+    revert_title = "Revert the task", "撤销任务";
+    revert_effect(branch) = "A new task undoes this change on {branch}. It goes to the merge \
+        queue with your approval, without another review.",
+        "将创建一个新任务，在 {branch} 上撤销此改动。新任务视为已获你批准，不再评审，直接进入合并队列。";
+
     transcript = "Transcript", "对话记录";
     task_prompt = "nexus sent the task to the agent", "nexus 已将任务发送给智能体";
     no_transcript = "No transcript is available yet.", "暂无对话记录。";
