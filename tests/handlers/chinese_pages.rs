@@ -133,7 +133,7 @@ async fn meetings_votes_and_activity_have_no_english_sentence() {
     for (path, form, expected) in [
         ("/", "", "未形成决定：ben 结束了会议"),
         ("/chat", "", "裁定"),
-        (meeting.as_str(), "", "critic 反对 #"),
+        (meeting.as_str(), "", "critic 反对草案 1"),
         ("/search?view=results&q=decision", "", "未形成决定：ben 结束了会议"),
         ("/activity?show=all", "", "原先可以查看会话、发送提示词"),
         ("/machines", "", "desk"),

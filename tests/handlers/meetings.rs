@@ -5,4 +5,5 @@ mod invitations;
 mod life_cycle;
 mod lists;
 mod members;
+mod pages;
 mod roles;

@@ -139,8 +139,19 @@ fn post<'a>(visit: &Visit<'a>, message: &'a DirectMessageView, answered: Option<
         at: &message.at,
         page: link(&page),
         marks,
-        body: text(crate::reasons::message(message).as_deref()),
+        body: text(shown_text(visit, message).as_deref()),
     }
+}
+
+/// Returns the text of a message. One from nexus is translated, and names drafts as their meeting's
+/// page does.
+fn shown_text(visit: &Visit<'_>, message: &DirectMessageView) -> Option<String> {
+    let text = crate::reasons::message(message)?;
+    let is_about_draft = message.with == CLUSTER && text.contains(" #");
+    Some(match message.room.as_deref().filter(|_| is_about_draft) {
+        Some(meeting) => super::drafts::DraftNumbers::load(visit, meeting).rename(&text),
+        None => text,
+    })
 }
 
 /// Renders the text of a message, or a note that it was deleted.
@@ -222,7 +233,7 @@ pub(crate) fn reply_form(visit: &Visit<'_>, message: &DirectMessageView) -> Mark
     };
     html! {
         div.stack {
-            (text(crate::reasons::message(message).as_deref()))
+            (text(shown_text(visit, message).as_deref()))
             @if let Some((room, id)) = message.room.as_ref().zip(message.room_message) {
                 p.small {
                     a href={ (to) "?message=" (id) "#message-" (id) } {

@@ -1,9 +1,12 @@
-//! The card of a meeting's draft, with the stances on it and the person's own choice.
+//! The numbers of a meeting's drafts, and the card of a draft, with the stances on it and the
+//! person's own choice.
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::chat::{ReadMessages, ReadMessagesInput};
 use nexus_contract::meetings::{Approvals, EndReason, Meeting, MeetingStatus};
+use nexus_domain::chat;
+use nexus_domain::command::{Category, Room};
 
 use super::room_path;
 use crate::markdown;
@@ -11,9 +14,67 @@ use crate::strings::chat as strings;
 use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
 
+/// The number of a meeting's first messages among which drafts are numbered.
+const NUMBERED_MESSAGES_MAX: usize = 500;
+/// The words before the `#` with which nexus names a draft's message, and their replacements.
+const REFERENCES: [(&str, &str); 5] = [
+    ("draft ", "Draft "),
+    ("Draft ", "Draft "),
+    ("objects to ", "objects to Draft "),
+    ("草案 ", "草案 "),
+    ("反对 ", "反对草案 "),
+];
+
+/// The messages that are a meeting's drafts, oldest first. The log and the tools know a draft by
+/// its message, whose number people would take for that of a task.
+#[derive(Debug, Default)]
+pub(super) struct DraftNumbers(Vec<u64>);
+
+impl DraftNumbers {
+    /// Reads the drafts of a meeting. After a read error, which the page's own reads report, no
+    /// draft has a number.
+    pub(super) fn load(visit: &Visit<'_>, meeting: &str) -> Self {
+        let room = Room::Meeting(meeting.to_owned());
+        let cluster = &visit.node().cluster;
+        let read = cluster.read_local(|view| chat::after(view, &room, 0, NUMBERED_MESSAGES_MAX));
+        let messages = read.unwrap_or_default().into_iter();
+        Self(messages.filter(|it| it.category == Category::Proposal).map(|it| it.id).collect())
+    }
+
+    fn number(&self, message: u64) -> Option<usize> {
+        self.0.iter().position(|id| *id == message).map(|index| index + 1)
+    }
+
+    /// Returns the name of the draft in a message, such as "Draft 2".
+    pub(super) fn name(&self, message: u64) -> Option<String> {
+        self.number(message).map(strings::meetings::numbered_draft)
+    }
+
+    /// Replaces references such as "draft #7" in a text of nexus, which may be translated already.
+    pub(super) fn rename(&self, text: &str) -> String {
+        let mut pieces = text.split('#');
+        let mut shown = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            let rest = piece.trim_start_matches(|it: char| it.is_ascii_digit());
+            let message = piece.strip_suffix(rest).and_then(|digits| digits.parse::<u64>().ok());
+            let reference = REFERENCES.into_iter().find(|(old, _)| shown.ends_with(*old));
+            if let Some((number, (old, new))) =
+                message.and_then(|message| self.number(message)).zip(reference)
+            {
+                shown.truncate(shown.len() - old.len());
+                shown.extend([new, number.to_string().as_str(), rest]);
+            } else {
+                shown.extend(["#", piece]);
+            }
+        }
+        shown
+    }
+}
+
 /// Renders a meeting's draft with its buttons, which return to the current page.
 pub(crate) async fn draft_form(visit: &Visit<'_>, meeting: &Meeting) -> Result<Markup, ApiError> {
-    Ok(card(visit, meeting, text(visit, meeting).await?.as_deref()))
+    let text = text(visit, meeting).await?;
+    Ok(card(visit, meeting, text.as_deref(), &DraftNumbers::load(visit, &meeting.id)))
 }
 
 /// Loads the text of a meeting's draft.
@@ -31,7 +92,12 @@ pub(super) async fn text(visit: &Visit<'_>, meeting: &Meeting) -> Result<Option<
 }
 
 /// Renders a meeting's draft, whose text is `text`.
-pub(super) fn card(visit: &Visit<'_>, meeting: &Meeting, text: Option<&str>) -> Markup {
+pub(super) fn card(
+    visit: &Visit<'_>,
+    meeting: &Meeting,
+    text: Option<&str>,
+    numbers: &DraftNumbers,
+) -> Markup {
     let Some(draft) = &meeting.proposal else { return html! {} };
     let is_open = meeting.status == MeetingStatus::Active;
     let has_person = |ids: &[String]| is_open && ids.iter().any(|id| id == visit.person);
@@ -50,6 +116,7 @@ pub(super) fn card(visit: &Visit<'_>, meeting: &Meeting, text: Option<&str>) -> 
     } else {
         (Tone::Neutral, strings::not_adopted())
     };
+    let name = numbers.name(draft.message_id).unwrap_or_else(|| strings::draft().to_owned());
     let id = format!("draft-{}-{}", meeting.id, draft.message_id);
     let (to, dialog) = (room_path(&meeting.id), format!("{id}-object"));
     let fields = html! {
@@ -65,7 +132,7 @@ pub(super) fn card(visit: &Visit<'_>, meeting: &Meeting, text: Option<&str>) -> 
     html! {
         section.card.chat-card.chat-draft id=(id) {
             div.chat-card-head {
-                (ui::icon(lucide::LuFilePen)) (strings::draft()) (ui::badge(tone, state))
+                (ui::icon(lucide::LuFilePen)) (name) (ui::badge(tone, state))
             }
             @if let Some(text) = text { (markdown::render(text)) }
             (stances(meeting, approvals))
@@ -120,6 +187,28 @@ fn stances(meeting: &Meeting, approvals: &Approvals) -> Markup {
             @if let Some(why) = &approvals.undecided {
                 p.muted.small { (ui::text(&crate::reasons::plain(why))) }
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_references_to_drafts_are_renamed() {
+        let numbers = DraftNumbers(vec![7, 12]);
+        for (stored, shown) in [
+            ("ben objects to #7: see #12", "ben objects to Draft 1: see #12"),
+            ("ada now revises draft #12.", "ada now revises Draft 2."),
+            ("Draft #7 has lost its consensus.", "Draft 1 has lost its consensus."),
+            ("ben 反对 #12：太贵", "ben 反对草案 2：太贵"),
+            ("现在由 ada 修改草案 #7。", "现在由 ada 修改草案 1。"),
+        ] {
+            assert_eq!(numbers.rename(stored), shown);
+        }
+        for other in ["draft #70", "draft #", "ben cannot answer #7: no", "##", ""] {
+            assert_eq!(numbers.rename(other), other);
         }
     }
 }

@@ -7,8 +7,10 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::chat::GLOBAL;
 use nexus_contract::conversations::{PeersOutput, Profile, Program, Status};
-use nexus_domain::profiles;
+use nexus_domain::meetings::{self, Ending, Meeting, Phase};
 use nexus_domain::rooms::is_named;
+use nexus_domain::{Fault, Read, profiles};
+use nexus_node_core::errors::read_failed;
 use nexus_node_format::names::shown_name;
 use nexus_node_tools::messaging::conversations::list_for_people;
 use nexus_node_tools::people::DirectMessageView;
@@ -27,6 +29,12 @@ use crate::visit::Visit;
 const CONVERSATIONS_MAX: usize = 20;
 /// The number of threads between agents that are listed.
 const THREADS_MAX: usize = 8;
+/// The number of decided meetings that are listed.
+const DECIDED_MAX: usize = 5;
+/// The number of the latest ended meetings among which those are looked for.
+const ENDED_SCAN_MAX: usize = 15;
+/// The time for which a decided meeting is listed: a week.
+const DECIDED_MILLIS: u64 = 7 * 24 * 60 * 60 * 1_000;
 /// The highest unread count that is shown as a number.
 const COUNT_MAX: u64 = 99;
 
@@ -35,6 +43,8 @@ const COUNT_MAX: u64 = 99;
 pub(super) struct ChatList {
     /// The global chat, the rooms and the active meetings.
     pub(super) rooms: Vec<RoomSummary>,
+    /// The meetings that were decided recently.
+    decided: Vec<Meeting>,
     /// The agents and people that were online in the last day, without the person.
     pub(super) peers: Vec<Profile>,
     /// The person's direct messages, oldest first.
@@ -59,7 +69,10 @@ impl ChatList {
         let profiles = visit.node().agents.profiles.names();
         let rooms = rooms::summaries(context, visit.person)?;
         let threads = visit.web.threads.list(context, visit.person, THREADS_MAX)?;
-        Ok(Self { rooms, peers, messages, profiles, threads })
+        let since = context.clock.wall_millis().saturating_sub(DECIDED_MILLIS);
+        let decided = context.cluster.read_local(|view| decided_since(view, since));
+        let decided = decided.map_err(read_failed)?;
+        Ok(Self { rooms, decided, peers, messages, profiles, threads })
     }
 
     /// Returns the machine of an agent.
@@ -136,6 +149,13 @@ impl ChatList {
                     @let symbol = ui::icon(lucide::LuPresentation);
                     (entry(&room_path(&room.id), symbol, &room.topic, room.unread))
                 }
+                @for meeting in &self.decided {
+                    @let symbol = html! {
+                        (ui::icon(lucide::LuCircleCheck))
+                        span.visually-hidden { (strings::decided()) }
+                    };
+                    (entry(&room_path(&meeting.id), symbol, &meeting.topic, 0))
+                }
                 (entry("/chat?view=meetings", ui::icon(lucide::LuList), strings::all_meetings(), 0))
                 (heading(strings::direct_messages(), "new-message", strings::new_message()))
                 @for (id, name, unread) in self.conversations(visit) {
@@ -211,6 +231,20 @@ impl ChatList {
             (ui::dialog("new-message", strings::new_message(), &new_message))
         }
     }
+}
+
+/// Returns the latest meetings that were decided from a time on, unless they are archived.
+fn decided_since(state: &dyn Read, since: u64) -> Result<Vec<Meeting>, Fault> {
+    let mut decided = Vec::new();
+    for found in meetings::newest(state, Some(Phase::Closed), None)?.take(ENDED_SCAN_MAX) {
+        let meeting = found?.meeting;
+        if matches!(meeting.ending, Ending::Consensus { .. }) && meeting.ended_at >= Some(since) {
+            decided.push(meeting);
+        }
+    }
+    decided.sort_by_key(|meeting| std::cmp::Reverse(meeting.ended_at));
+    decided.truncate(DECIDED_MAX);
+    Ok(decided)
 }
 
 /// Renders the heading of a group, with the button that opens `dialog`.

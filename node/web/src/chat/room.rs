@@ -14,6 +14,7 @@ use nexus_node_tools::messaging::gates;
 use nexus_node_tools::people;
 use nexus_node_tools::people::rooms::{self, RoomPage, Window};
 
+use super::drafts::DraftNumbers;
 use super::list::ChatList;
 use super::stream::{self, Post};
 use super::{
@@ -30,7 +31,8 @@ use crate::{markdown, pages, reasons};
 pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     if let Some(before) = visit.address.number("before") {
         let page = load(visit, id, Window::Before(before)).await?;
-        let body = html! { div.chat-earlier { (messages(visit, &page, true)) } };
+        let numbers = draft_numbers(visit, &page);
+        let body = html! { div.chat-earlier { (messages(visit, &page, &numbers, true)) } };
         return Ok(View::new(strings::earlier(), body).parent(title(&page), room_path(&page.id)));
     }
     let window = visit.address.number("message").map_or(Window::Latest, Window::Around);
@@ -41,9 +43,10 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let newest = page.messages.last().map_or(page.last_id, |message| message.id);
     let has_newer = newest < page.last_id;
     let gates = gates::gates(&visit.node().context, &page.id)?;
+    let numbers = draft_numbers(visit, &page);
     let body = html! {
         div #chat-log.chat-log role=[(window == Window::Latest).then_some("log")] {
-            (messages(visit, &page, false))
+            (messages(visit, &page, &numbers, false))
             @if has_newer {
                 div #chat-newer.actions.chat-newer {
                     @let next = newest + 1;
@@ -53,7 +56,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
                     a.button href=(path) { (ui::icon(lucide::LuArrowDown)) (strings::newest()) }
                 }
             } @else {
-                (ending(visit, &page).await?)
+                (ending(visit, &page, &numbers).await?)
                 (settings::held_notice(&gates))
             }
         }
@@ -91,6 +94,10 @@ async fn note_mentions(visit: &Visit<'_>, page: &RoomPage) {
 /// Returns the page's meeting, unless it is the global chat or a named room.
 fn as_meeting(page: &RoomPage) -> Option<&Meeting> {
     page.meeting.as_ref().filter(|meeting| !is_named(&meeting.id))
+}
+
+fn draft_numbers(visit: &Visit<'_>, page: &RoomPage) -> DraftNumbers {
+    as_meeting(page).map(|meeting| DraftNumbers::load(visit, &meeting.id)).unwrap_or_default()
 }
 
 fn is_active(page: &RoomPage) -> bool {
@@ -166,10 +173,18 @@ fn actions(visit: &Visit<'_>, page: &RoomPage, has_newer: bool) -> Markup {
 
 /// Renders the messages of a page, below the link to earlier ones. Earlier pages are not updated
 /// live, so they leave open votes and the draft to the newest page.
-fn messages(visit: &Visit<'_>, page: &RoomPage, is_earlier: bool) -> Markup {
+fn messages(
+    visit: &Visit<'_>,
+    page: &RoomPage,
+    numbers: &DraftNumbers,
+    is_earlier: bool,
+) -> Markup {
     let path = room_path(&page.id);
-    let posts: Vec<Post<'_>> =
-        page.messages.iter().map(|message| post(visit, page, message, is_earlier)).collect();
+    let posts: Vec<Post<'_>> = page
+        .messages
+        .iter()
+        .map(|message| post(visit, page, message, numbers, is_earlier))
+        .collect();
     html! {
         @if let Some(first) = page.messages.first().filter(|_| page.has_earlier) {
             @let url = format!("{path}?before={}", first.id);
@@ -189,6 +204,7 @@ fn post<'a>(
     visit: &Visit<'_>,
     page: &RoomPage,
     message: &'a Message,
+    numbers: &DraftNumbers,
     is_earlier: bool,
 ) -> Post<'a> {
     let vote = page.announced_votes.get(&message.id);
@@ -197,27 +213,32 @@ fn post<'a>(
         !is_earlier && meeting.proposal.as_ref().is_some_and(|it| it.message_id == message.id)
     });
     // The cluster records a consensus by repeating the draft.
-    let repeats_draft = message.from == CLUSTER
-        && message.category == Some(Category::Decision)
-        && page.messages.iter().any(|other| other.id < message.id && other.text == message.text);
+    let is_decision = message.from == CLUSTER && message.category == Some(Category::Decision);
+    let repeated = page.messages.iter().rfind(|other| {
+        is_decision && other.id < message.id && other.from != CLUSTER && other.text == message.text
+    });
     let card = match (vote, drafted) {
         (Some(vote), _) if is_earlier => {
             Some(votes::card(visit, vote, &format!("at-{}", message.id)))
         }
         (Some(vote), _) => Some(votes::card(visit, vote, &vote.id.to_string())),
-        (None, Some(meeting)) => Some(drafts::card(visit, meeting, Some(&message.text))),
+        (None, Some(meeting)) => Some(drafts::card(visit, meeting, Some(&message.text), numbers)),
         (None, None) => None,
     };
     let marks = if card.is_some() {
         html! {}
+    } else if let Some(name) = numbers.name(message.id) {
+        ui::badge(Tone::Neutral, &name)
     } else {
         category_badge(message)
     };
     let text = || {
-        if repeats_draft && as_meeting(page).is_some() {
+        if let Some(name) = repeated.and_then(|draft| numbers.name(draft.id)) {
+            html! { (strings::meetings::adopted(name)) }
+        } else if repeated.is_some() && as_meeting(page).is_some() {
             html! { (strings::draft_adopted()) }
-        } else if message.from == CLUSTER && !repeats_draft {
-            markdown::render(&reasons::notice(&message.text))
+        } else if message.from == CLUSTER && repeated.is_none() {
+            markdown::render(&numbers.rename(&reasons::notice(&message.text)))
         } else {
             markdown::render(&message.text)
         }
@@ -246,7 +267,11 @@ fn category_badge(message: &Message) -> Markup {
 
 /// Renders the end of the stream: open votes and a draft that are older than the page, the outcome
 /// of a meeting, and the person's queued messages.
-async fn ending(visit: &Visit<'_>, page: &RoomPage) -> Result<Markup, ApiError> {
+async fn ending(
+    visit: &Visit<'_>,
+    page: &RoomPage,
+    numbers: &DraftNumbers,
+) -> Result<Markup, ApiError> {
     let is_shown = |id: u64| page.messages.iter().any(|message| message.id == id);
     let meeting = as_meeting(page);
     let older = meeting.filter(|meeting| {
@@ -264,7 +289,8 @@ async fn ending(visit: &Visit<'_>, page: &RoomPage) -> Result<Markup, ApiError> 
         @if let Some(draft) = draft { (draft) }
         @if let Some(summary) = meeting.and_then(|meeting| meeting.summary.as_ref()) {
             section #outcome.card.chat-card {
-                h2 { (strings::outcome()) } (markdown::render(&reasons::outcome(summary)))
+                h2 { (strings::outcome()) }
+                (markdown::render(&numbers.rename(&reasons::outcome(summary))))
             }
         }
         @if let Some(meeting) = meeting {

@@ -18,6 +18,8 @@ catalogue! {
     next_prompt = "Idle until its next prompt", "空闲，收到下一条提示后才会处理";
     failed = "Failed", "失败";
     retrying = "Waiting for its model", "正在等待模型恢复";
+    numbered_draft(number) = "Draft {number}", "草案 {number}";
+    adopted(draft) = "{draft} was endorsed and is adopted.", "{draft} 已获赞成并通过。";
     no_decision = "No decision", "未达成决定";
     repository = "Repository", "仓库";
     create_another_task = "Create another task", "再创建一个任务";
