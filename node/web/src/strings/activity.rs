@@ -10,7 +10,15 @@ catalogue! {
     task_started(task) = "{task} was started", "{task}已开始";
     task_released(task) = "{task} went back to the queue", "{task}已退回队列";
     task_submitted(task) = "{task} was submitted for review", "{task}已提交评审";
-    task_returned(task) = "{task} was sent back", "{task}已退回";
+    task_answered(task) = "{task}: the agent answered", "{task}：智能体给出了答复";
+    task_asked(task) = "{task}: the agent asked a question", "{task}：智能体提出了问题";
+    task_given_up(task) = "{task}: the agent gave up", "{task}：智能体放弃了任务";
+    task_replied(task) = "{task}: the agent got a reply", "{task}：智能体收到了回复";
+    task_resumed(task) = "{task}: the work was resumed", "{task}：工作已恢复";
+    task_returned(task) = "{task}: changes were requested", "{task}：已要求修改";
+    plan_proposed(task) = "{task}: the agent proposed a plan", "{task}：智能体提出了计划";
+    plan_confirmed(task) = "{task}: the plan was confirmed", "{task}：计划已确认";
+    answers_combined(task) = "{task}: the answers were combined", "{task}：答复已汇总";
     task_approved(task) = "{task} was approved", "{task}已通过评审";
     task_escalated(task) = "{task} needs a person", "{task}需人工处理";
     task_cancelled(task) = "{task} was cancelled", "{task}已取消";
@@ -25,7 +33,13 @@ catalogue! {
     task_moved(task, machine) = "{task} moved to {machine}", "{task}已转移到 {machine}";
     token_limit_changed = "A daily token limit was changed", "每日 token 上限已更改";
     worker_changed(project) = "A worker of {project} was changed", "{project} 的工作机器设置已更改";
-    repository_added(name) = "The repository {name} was added or changed", "仓库 {name} 已添加或更改";
+    repository_set_up(name, machine) = "The repository {name} was set up on {machine}",
+        "仓库 {name} 已在 {machine} 上完成设置";
+    repository_cloned(name, machine) = "The repository {name} has a clone on {machine}",
+        "仓库 {name} 在 {machine} 上有一个克隆";
+    removed_machine = "a removed machine", "已移除的机器";
+    starts_agents(count) = "starts {count} agent at a time",
+        "starts up to {count} agents at a time", "最多同时启动 {count} 个智能体";
     repository_removed(name) = "The repository {name} was removed from a machine",
         "仓库 {name} 已从一台机器上移除";
     commits_rescued(name) = "Commits of the repository {name} were saved to a rescued branch",

@@ -4,7 +4,8 @@ use icondata_core::Icon;
 use maud::{Markup, html};
 use nexus_contract::CallerId as _;
 use nexus_domain::events::{self, EventRow};
-use nexus_domain::{Fault, Read, TaskId, documents, meetings, projects, rooms, tasks};
+use nexus_domain::tasks::{StepDetail, StepKind};
+use nexus_domain::{Fault, Read, TaskId, cluster, documents, meetings, projects, rooms, tasks};
 use nexus_node_core::caller::display_name;
 use nexus_node_format::time;
 
@@ -32,6 +33,11 @@ const INTERNAL: [&str; 15] = [
     "run.begin",
     "run.end",
 ];
+
+/// The number of a task's latest steps among which that of an event is looked for.
+const STEPS_SCAN_MAX: usize = 100;
+/// The action with which a machine adds a repository, clones it or changes its settings.
+const REPOSITORY_ADDED: &str = "repo.add";
 
 /// A filter of the feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,6 +98,10 @@ pub(super) struct Entry {
     link: Option<String>,
     /// The topic of a meeting.
     title: Option<String>,
+    /// The meaning of a task's step, if its action has several.
+    meaning: Option<StepDetail>,
+    /// The machine that has added a repository, unless it was removed.
+    machine: Option<String>,
 }
 
 impl Entry {
@@ -121,7 +131,12 @@ impl Entry {
             "strategy" => Some(link(&["documents"])),
             _ => None,
         };
-        Ok(Self { number, event, link, title })
+        let meaning = meaning(state, &event)?;
+        let machine = match event.action.as_str() {
+            REPOSITORY_ADDED => cluster::member(state, event.node)?.map(|member| member.name),
+            _ => None,
+        };
+        Ok(Self { number, event, link, title, meaning, machine })
     }
 
     /// Renders its row.
@@ -163,9 +178,11 @@ impl Entry {
         let is_group = action.starts_with("agents.") && name.starts_with("everybody");
         let name = ui::isolated(&if is_group { reasons::plain(name) } else { name.to_owned() });
         let known = match Topic::of(action.split('.').next().unwrap_or_default()) {
-            Topic::Tasks => {
-                about_task(action, target, detail).or_else(|| about_work(action, &name))
+            Topic::Tasks if action == REPOSITORY_ADDED => {
+                Some(about_repository(&name, self.machine.as_deref(), detail))
             }
+            Topic::Tasks => about_task(action, target, detail, self.meaning)
+                .or_else(|| about_work(action, &name)),
             Topic::Agents if is_failed_run(&self.event) => Some(strings::run_failed().to_owned()),
             Topic::Agents => about_agents(action, &name),
             Topic::Machines => about_machines(action, &name),
@@ -180,13 +197,39 @@ fn is_presence(event: &EventRow) -> bool {
     matches!(event.action.as_str(), "node.offline" | "node.online" | "node.sleep")
 }
 
-fn about_task(action: &str, id: &str, detail: &str) -> Option<String> {
+/// Looks up the meaning that a task's history has for an event, which records only the action.
+fn meaning(state: &dyn Read, event: &EventRow) -> Result<Option<StepDetail>, Fault> {
+    let kind = match event.action.as_str() {
+        "task.submit" => StepKind::Submitted,
+        "task.return" => StepKind::Returned,
+        "task.confirm" => StepKind::Confirmed,
+        _ => return Ok(None),
+    };
+    let Some(id) = event.target.as_deref().and_then(|id| id.parse::<TaskId>().ok()) else {
+        return Ok(None);
+    };
+    for step in tasks::steps(state, id).take(STEPS_SCAN_MAX) {
+        let step = step?;
+        if step.at < event.at {
+            break;
+        }
+        if step.at == event.at && step.kind == kind {
+            return Ok(step.detail);
+        }
+    }
+    Ok(None)
+}
+
+fn about_task(action: &str, id: &str, detail: &str, meaning: Option<StepDetail>) -> Option<String> {
     let moved = detail.strip_prefix("to ").and_then(|rest| rest.split_once(": "));
     let (machine, title) = moved.filter(|_| action == "task.move").unwrap_or(("", detail));
     let task = match title {
         "" => strings::task(id),
         title => strings::task_with_title(id, ui::isolated(&reasons::stored_title(title))),
     };
+    if let Some(sentence) = meaning.and_then(|meaning| about_step(action, &task, meaning)) {
+        return Some(sentence);
+    }
     Some(match action {
         "task.create" => strings::task_created(task),
         "task.confirm" => strings::task_confirmed(task),
@@ -210,11 +253,38 @@ fn about_task(action: &str, id: &str, detail: &str) -> Option<String> {
     })
 }
 
+fn about_step(action: &str, task: &str, meaning: StepDetail) -> Option<String> {
+    Some(match meaning {
+        StepDetail::Answer => strings::task_answered(task),
+        StepDetail::Question => strings::task_asked(task),
+        StepDetail::GaveUp => strings::task_given_up(task),
+        StepDetail::Reply => strings::task_replied(task),
+        StepDetail::FollowUp => strings::task_resumed(task),
+        StepDetail::Plan if action == "task.confirm" => strings::plan_confirmed(task),
+        StepDetail::Plan => strings::plan_proposed(task),
+        StepDetail::CombinedAnswer => strings::answers_combined(task),
+        StepDetail::HookRefusal | StepDetail::Pending => return None,
+    })
+}
+
+/// Returns the number of agents in the details of [`REPOSITORY_ADDED`].
+fn agent_count(detail: &str) -> Option<u64> {
+    detail.rsplit_once(", at most ")?.1.strip_suffix(" at a time")?.parse().ok()
+}
+
+fn about_repository(name: &str, machine: Option<&str>, detail: &str) -> String {
+    let machine = ui::isolated(machine.unwrap_or(strings::removed_machine()));
+    if agent_count(detail) == Some(0) {
+        strings::repository_cloned(name, machine)
+    } else {
+        strings::repository_set_up(name, machine)
+    }
+}
+
 fn about_work(action: &str, name: &str) -> Option<String> {
     Some(match action {
         "board.limit" => strings::token_limit_changed().to_owned(),
         "board.offer" => strings::worker_changed(name),
-        "repo.add" => strings::repository_added(name),
         "repo.remove" => strings::repository_removed(name),
         "repo.rescue" => strings::commits_rescued(name),
         "repo.drop_rescued" => strings::rescued_branch_deleted(name),
@@ -310,6 +380,13 @@ fn detail(visit: &Visit<'_>, event: &EventRow) -> Option<String> {
             None
         }
         (action, _) if action.starts_with("task.") => None,
+        (REPOSITORY_ADDED, _) => {
+            agent_count(detail).filter(|count| *count > 0).map(strings::starts_agents)
+        }
+        // The rest names messages by their numbers, which no page shows.
+        ("meeting.end", _) if detail.starts_with("consensus: draft #") => {
+            Some(crate::strings::chat::decided().to_owned())
+        }
         ("approval.ask", Some((agent, session))) => {
             let id = format!("{agent}:{session}");
             let name = display_name(&visit.node().context, &id);
@@ -362,7 +439,7 @@ mod tests {
 
     #[test]
     fn only_a_move_has_a_machine_before_its_title() {
-        let sentence = |action, detail| about_task(action, "3", detail).unwrap();
+        let sentence = |action, detail| about_task(action, "3", detail, None).unwrap();
         assert_eq!(sentence("task.move", "to lap: to do: x"), "Task 3 “to do: x” moved to lap");
         assert_eq!(sentence("task.move", "to lap: "), "Task 3 moved to lap");
         assert_eq!(sentence("task.create", "to do: x"), "Task 3 “to do: x” was created");
