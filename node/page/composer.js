@@ -111,7 +111,8 @@ function onKey(event) {
   } else if (event.key === "Enter" && "enterSends" in field.dataset && !matchMedia("(pointer: coarse)").matches) {
     event.preventDefault();
     const button = field.form?.querySelector("button.primary") ?? field.form?.querySelector("button:not([type=button])");
-    if (field.value.trim() && button instanceof HTMLButtonElement) button.click();
+    const hasContent = field.value.trim() || field.form?.querySelector("#image-previews img");
+    if (hasContent && button instanceof HTMLButtonElement) button.click();
   }
 }
 

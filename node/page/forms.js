@@ -3,6 +3,7 @@
 import { announce } from "./connection.js";
 import { all, live, randomId, required, strings } from "./dom.js";
 import { markRefused } from "./drafts.js";
+import { forgetImages, imagesOf, uploadImages } from "./images.js";
 import { clearNotice, say, showNotice } from "./notices.js";
 import { scrollToStart, show } from "./page.js";
 import { localiseTimes } from "./times.js";
@@ -21,19 +22,17 @@ function place(address) {
 }
 
 /**
- * Returns the fields to send. If the response gets lost, the same fields get the same request id, and have one effect.
+ * Adds the request id and the person to the fields of a form. If the response gets lost, the same fields get the same
+ * request id, and have one effect.
  * @param {HTMLFormElement} form
- * @param {HTMLElement | null} button
- * @returns {URLSearchParams}
+ * @param {URLSearchParams} fields
  */
-function fieldsOf(form, button) {
-  const fields = new URLSearchParams([...new FormData(form, button)].map(([name, value]) => [name, String(value)]));
+function identify(form, fields) {
   const sent = JSON.parse(form.dataset.localSent ?? "{}");
   const id = sent.fields === fields.toString() ? sent.id : `page-${randomId()}`;
   form.dataset.localSent = JSON.stringify({ fields: fields.toString(), id });
   fields.set("request", id);
   fields.set("as", live.dataset.person ?? "");
-  return fields;
 }
 
 /**
@@ -76,11 +75,18 @@ function markInvalid(form, page) {
  * @param {HTMLElement | null} button
  */
 async function send(form, button) {
-  const body = fieldsOf(form, button);
-  const keepalive = body.toString().length < KEEPALIVE_LENGTH_MAX;
+  const body = new URLSearchParams([...new FormData(form, button)].map(([name, value]) => [name, String(value)]));
   const to = button?.getAttribute("formaction") ?? form.getAttribute("action") ?? location.href;
   // A live update may remove the form from its dialog before the response arrives.
   const dialog = /** @type {HTMLElement | null} */ (form.closest(":popover-open"));
+  const images = imagesOf(form);
+  if (images.length > 0) {
+    const lines = await uploadImages(images);
+    if (lines === null) return;
+    body.set("attachments", lines);
+  }
+  identify(form, body);
+  const keepalive = body.toString().length < KEEPALIVE_LENGTH_MAX;
   const response = await fetch(session.url(to), { method: "POST", body, keepalive });
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   const next = page.getElementById("live");
@@ -89,6 +95,7 @@ async function send(form, button) {
   markInvalid(form, page);
   if (response.ok && next) {
     reset(form, body);
+    forgetImages(images);
     if (dialog?.matches(":popover-open")) dialog.hidePopover();
     const hasMoved = place(response.url) !== place(location.href);
     const url = session.plain(response.url);

@@ -1,6 +1,7 @@
-// Attaches pasted, dropped and chosen images to a task's message: see node/web/src/tasks/images.rs.
+// Attaches pasted, dropped and chosen images to a task's message. They stay in the browser until the message is sent:
+// see node/web/src/tasks/images.rs.
 /* global session */
-import { all, closest, strings } from "./dom.js";
+import { all, closest } from "./dom.js";
 import { say } from "./notices.js";
 
 /** The longer side of an image that had to be scaled down, in pixels. */
@@ -8,15 +9,31 @@ const SIDE_MAX = 2048;
 const JPEG_QUALITY = 0.85;
 const UPLOAD_TIMEOUT_MS = 120_000;
 const IMAGE_NAME = /\.(png|jpe?g|gif|webp)$/i;
+const IMAGE_TYPE = /^image\/(png|jpeg|gif|webp)$/;
 
-/** The number of images that are being uploaded. */
-let uploading = 0;
+/**
+ * An image of a message that was not sent yet.
+ * @typedef {object} UnsentImage
+ * @property {string} to The address to upload it to, which names its task.
+ * @property {string} preview The object URL of its thumbnail.
+ * @property {Promise<Blob | null>} body The bytes to upload; null if it cannot be made small enough.
+ */
+
+/** @type {UnsentImage[]} A form can lead to another task's page, so these may belong to several tasks. */
+let unsent = [];
+let isUploading = false;
 
 /** @returns {{previews: HTMLElement, field: HTMLTextAreaElement} | null} The message box, if the page has one. */
 function messageBox() {
   const previews = document.getElementById("image-previews");
   const field = previews?.parentElement?.querySelector("textarea");
   return previews && field ? { previews, field } : null;
+}
+
+/** @returns {UnsentImage[]} The images in this page's message box. */
+function imagesInBox() {
+  const to = messageBox()?.previews.dataset.upload;
+  return unsent.filter((image) => image.to === to);
 }
 
 /**
@@ -42,25 +59,29 @@ function showSent() {
   }
 }
 
-/** Shows each image of the unsent text as a button that removes it. */
+/** Shows each unsent image as a button that removes it. */
 function showUnsent() {
   const box = messageBox();
   if (!box) return;
   const { previews, field } = box;
-  const { prefix = "", files, removeLabel = "" } = previews.dataset;
-  const lines = field.value.split("\n").filter((line) => line.startsWith(prefix) && IMAGE_NAME.test(line));
-  previews.toggleAttribute("data-local-busy", uploading > 0);
-  if (previews.dataset.localShown === lines.join()) return;
-  previews.dataset.localShown = lines.join();
-  const buttons = lines.map((line) => {
+  const images = imagesInBox();
+  // An image alone is a message.
+  field.required = images.length === 0;
+  previews.toggleAttribute("data-local-busy", isUploading);
+  const shown = images.map((image) => image.preview).join();
+  if (previews.dataset.localShown === shown) return;
+  previews.dataset.localShown = shown;
+  const { removeLabel = "" } = previews.dataset;
+  const buttons = images.map((image) => {
     const button = Object.assign(document.createElement("button"), { type: "button", title: removeLabel });
     button.setAttribute("aria-label", removeLabel);
-    button.append(thumbnail(`${files}/${encodeURIComponent(line.slice(prefix.length))}`));
+    button.dataset.keep = "";
+    button.append(Object.assign(document.createElement("img"), { alt: "", src: image.preview }));
     button.addEventListener("click", () => {
-      const others = field.value.split("\n").filter((other) => other !== line);
-      field.value = others.join("\n").trimStart();
+      // The message is on its way with this image.
+      if (button.closest("[data-local-sending]")) return;
+      forgetImages([image]);
       field.focus();
-      showUnsent();
     });
     return button;
   });
@@ -88,39 +109,80 @@ async function scaledDown(file) {
 }
 
 /**
- * Uploads an image, and adds its line to the text.
+ * Adds an image to the message box.
  * @param {File} file
  */
-async function upload(file) {
-  const box = messageBox();
-  if (!box) return;
-  const { previews, field } = box;
-  const { upload: address = "", bytesMax, tooLarge = "", prefix = "" } = previews.dataset;
-  const body = file.size > Number(bytesMax) ? await scaledDown(file) : file;
-  if (!body || body.size > Number(bytesMax)) return void say(tooLarge);
-  const signal = window.AbortSignal.timeout(UPLOAD_TIMEOUT_MS);
-  const response = await fetch(session.url(address), { method: "POST", body, signal });
-  const line = await response.text();
-  if (!response.ok || !line.startsWith(prefix)) {
-    return void say(response.headers.get("content-type")?.startsWith("text/plain") ? line : strings.failed);
-  }
-  if (field.value.split("\n").includes(line)) return;
-  // The caret stays above the new line, so that the person can continue the sentence.
-  const { selectionStart, selectionEnd } = field;
-  field.value += `\n${line}`;
-  field.setSelectionRange(selectionStart, selectionEnd);
-  field.dispatchEvent(new Event("input", { bubbles: true }));
+function attach(file) {
+  const settings = messageBox()?.previews.dataset;
+  if (!settings) return;
+  const { upload: to = "", bytesMax, countMax, tooLarge = "", tooMany = "", notAnImage = "" } = settings;
+  const fits = (/** @type {Blob | null} */ blob) => (blob && blob.size <= Number(bytesMax) ? blob : null);
+  if (imagesInBox().length >= Number(countMax)) return void say(tooMany);
+  if (fits(file) && !IMAGE_TYPE.test(file.type) && !IMAGE_NAME.test(file.name)) return void say(notAnImage);
+  const body = fits(file) ? Promise.resolve(file) : scaledDown(file).then(fits, () => null);
+  /** @type {UnsentImage} */
+  const image = { to, preview: URL.createObjectURL(file), body };
+  unsent.push(image);
+  showUnsent();
+  void image.body.then((blob) => {
+    if (blob) return;
+    forgetImages([image]);
+    say(tooLarge);
+  });
 }
 
-/** @param {File[]} files */
-async function attach(files) {
-  uploading += files.length;
+/**
+ * Returns the images that a form has to send.
+ * @param {HTMLFormElement} form
+ * @returns {UnsentImage[]}
+ */
+export function imagesOf(form) {
+  return form.querySelector("#image-previews") ? imagesInBox() : [];
+}
+
+/**
+ * Uploads the images of a message. After a failure, it shows the reason.
+ * @param {UnsentImage[]} images
+ * @returns {Promise<string | null>} The lines that attach them, or null if the message must not be sent.
+ */
+export async function uploadImages(images) {
+  const { prefix = "", notSent = "" } = messageBox()?.previews.dataset ?? /** @type {DOMStringMap} */ ({});
+  /** @type {Set<string>} */
+  const lines = new Set();
+  isUploading = true;
   showUnsent();
-  for (const file of files) {
-    await upload(file).catch(() => say(strings.failed));
-    uploading -= 1;
+  try {
+    const bodies = await Promise.all(images.map((image) => image.body));
+    // `attach` has said which one is too large.
+    if (bodies.includes(null)) return null;
+    for (const [index, { to }] of images.entries()) {
+      const signal = window.AbortSignal.timeout(UPLOAD_TIMEOUT_MS);
+      const response = await fetch(session.url(to), { method: "POST", body: bodies[index], signal });
+      const line = await response.text();
+      if (!response.ok || !line.startsWith(prefix)) {
+        say(response.headers.get("content-type")?.startsWith("text/plain") ? `${notSent} ${line}` : notSent);
+        return null;
+      }
+      lines.add(line);
+    }
+    return [...lines].join("\n");
+  } catch {
+    say(notSent);
+    return null;
+  } finally {
+    isUploading = false;
     showUnsent();
   }
+}
+
+/**
+ * Takes images out of the message box.
+ * @param {UnsentImage[]} images
+ */
+export function forgetImages(images) {
+  unsent = unsent.filter((image) => !images.includes(image));
+  showUnsent();
+  for (const image of images) URL.revokeObjectURL(image.preview);
 }
 
 /**
@@ -133,10 +195,10 @@ function receive(event, data) {
   // Office programs copy a picture of the text along with the text.
   if (event.type === "paste" && data.types.includes("text/html") && data.types.includes("text/plain")) return;
   event.preventDefault();
-  void attach([...data.files]);
+  for (const file of [...data.files]) attach(file);
 }
 
-/** Starts attaching and showing images. Call it before `startForms`, so that no message leaves without its image. */
+/** Starts attaching and showing images. */
 export function startImages() {
   document.addEventListener("paste", (event) => receive(event, event.clipboardData));
   document.addEventListener("drop", (event) => receive(event, event.dataTransfer));
@@ -148,17 +210,13 @@ export function startImages() {
   });
   document.addEventListener("change", ({ target }) => {
     if (!(target instanceof HTMLInputElement) || target.id !== "image-files") return;
-    void attach([...(target.files ?? [])]);
+    for (const file of [...(target.files ?? [])]) attach(file);
     target.value = "";
   });
-  document.addEventListener("submit", (event) => {
-    if (uploading === 0 || !closest(event, ".task-composer")) return;
-    event.preventDefault();
-    say(messageBox()?.previews.dataset.uploading ?? "");
+  // A draft keeps only its text, so the browser asks before it discards an image.
+  addEventListener("beforeunload", (event) => {
+    if (imagesInBox().length > 0) event.preventDefault();
   });
-  document.addEventListener("input", showUnsent);
-  // This event comes before the fields are emptied.
-  document.addEventListener("reset", () => setTimeout(showUnsent));
   for (const show of [showSent, showUnsent]) {
     document.addEventListener("page:updated", show);
     show();

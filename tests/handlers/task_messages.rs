@@ -82,3 +82,18 @@ async fn to_do_takes_valid_images_and_keeps_them_when_it_starts() {
     assert_page_has(&anna, &[&file]).await;
     assert_eq!(anna.get(&file).await.0, 200);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn attachments_follow_the_text_and_are_a_message_alone() {
+    let node = Node::bootstrap("desk").await;
+    add(&node, json!({})).await;
+    let anna = sign_in(&node, "anna").await;
+    let line = anna.upload_image("1", b"\x89PNG....").await.1;
+    for (text, expected) in [("Look", format!("Look\n{line}")), ("", line.clone())] {
+        let form = format!("do=say&effect=comment&text={text}&attachments={line}");
+        assert_eq!(anna.post("/tasks/1", &form).await.0, 303);
+        let shown = board(&node, "show").await;
+        assert_eq!(shown["steps"].as_array().unwrap().last().unwrap()["text"], expected);
+    }
+    assert_eq!(anna.post("/tasks/1", "do=say&effect=comment&text=&attachments=").await.0, 400);
+}

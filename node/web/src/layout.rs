@@ -18,10 +18,10 @@ use crate::view::{View, Width};
 use crate::visit::Visit;
 use crate::{files, navigation};
 
-/// Nothing is loaded from elsewhere, and no text can become a script.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
-                      connect-src 'self'; manifest-src 'self'; form-action 'self'; \
-                      base-uri 'none'; frame-ancestors 'none'";
+/// Nothing is loaded from elsewhere, and no text can become a script. Unsent images are blobs.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
+                      img-src 'self' blob:; connect-src 'self'; manifest-src 'self'; \
+                      form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// An HTML document or a part of one, as a response.
 #[derive(Debug)]

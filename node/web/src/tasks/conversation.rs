@@ -196,7 +196,10 @@ pub(super) fn composer(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Mar
 pub(super) async fn say(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     let pressed = form.get("effect");
     let (effect, epoch) = pressed.split_once(':').unwrap_or((pressed, ""));
-    let (text, epoch) = (form.get("text"), epoch.parse::<u64>().ok());
+    let mut parts = vec![form.get("text"), form.get("attachments")];
+    parts.retain(|part| !part.is_empty());
+    let message_text = parts.join("\n");
+    let (text, epoch) = (message_text.as_str(), epoch.parse::<u64>().ok());
     let input = |action, epoch, text: Option<&str>| BoardInput {
         action,
         task_id: Some(id.to_owned()),

@@ -1,7 +1,7 @@
 //! Images in messages to a task's agent.
 //!
-//! `node/page/images.js` uploads an image at once, and adds the line that attaches it to the text,
-//! as `nexus task add --attach` does. A draft therefore keeps its images.
+//! `node/page/images.js` uploads the images when their message is sent. The message then ends with
+//! the lines that attach them, as with `nexus task add --attach`.
 
 use std::collections::BTreeSet;
 
@@ -98,9 +98,11 @@ pub(crate) fn with_attachments(text: &str) -> Markup {
 pub(super) fn previews(id: &str) -> Markup {
     html! {
         div.attachments #image-previews data-upload=(link(&["tasks", id, "images"]))
-            data-files=(link(&["projects", PROJECT, "files"])) data-prefix=(attachments::line(""))
+            data-prefix=(attachments::line("")) data-not-an-image=(strings::not_an_image())
             data-bytes-max=(BYTES_MAX) data-too-large=(strings::image_too_large())
-            data-uploading=(strings::uploading()) data-remove-label=(strings::remove_image()) {}
+            data-count-max=(COUNT_MAX) data-too-many=(strings::too_many_images(COUNT_MAX))
+            data-uploading=(strings::uploading()) data-not-sent=(strings::upload_failed())
+            data-remove-label=(strings::remove_image()) {}
     }
 }
 

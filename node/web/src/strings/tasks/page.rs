@@ -62,6 +62,8 @@ catalogue! {
     attach_image = "Attach an image", "添加图片";
     remove_image = "Remove this image", "移除这张图片";
     uploading = "Uploading the image…", "正在上传图片…";
+    upload_failed = "The message was not sent, because an image could not be uploaded.",
+        "图片上传失败，消息未发送。";
     not_an_image = "This file cannot be attached: use a PNG, JPEG, GIF or WebP image.",
         "无法添加此文件：请使用 PNG、JPEG、GIF 或 WebP 图片。";
     image_too_large = "This image exceeds the limit of 3 MiB: crop it or scale it down.",
