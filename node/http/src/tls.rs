@@ -34,7 +34,7 @@ impl TlsListener {
     /// future closes the port.
     ///
     /// `load_config` may block. It runs for each connection, because certificates are renewed while
-    /// the node runs.
+    /// the node runs. It gets the local address, and its error closes the connection unanswered.
     pub fn new<F>(
         mut connections: HttpListener,
         port: u16,
@@ -42,13 +42,14 @@ impl TlsListener {
         load_config: F,
     ) -> (Self, impl Future<Output = ()> + Send + 'static)
     where
-        F: Fn() -> io::Result<Arc<ServerConfig>> + Clone + Send + 'static,
+        F: Fn(SocketAddr) -> io::Result<Arc<ServerConfig>> + Clone + Send + 'static,
     {
         let (sender, ready) = mpsc::channel(BACKLOG_MAX);
         let accept = async move {
             loop {
                 let (connection, from) = connections.accept().await;
-                let config = jobs.blocking("read certificate", load_config.clone());
+                let (local, load) = (connection.stream().local_addr(), load_config.clone());
+                let config = jobs.blocking("read certificate", move || local.and_then(load));
                 let handshake = async move {
                     let config = config.await.map_err(io::Error::other)??;
                     TlsAcceptor::from(config).accept(connection).await

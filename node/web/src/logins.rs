@@ -10,6 +10,7 @@ use axum::extract::{Path, State};
 use nexus_contract::browsers::{BrowserLink, BrowserList, BrowserRequest, PERSON};
 use nexus_contract::http::{Done, InviteRequest, NewInvite};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Violation, ids};
+use nexus_discovery::interfaces;
 use nexus_node_admin::invites;
 use nexus_node_config::check_name;
 use nexus_node_format::time;
@@ -56,9 +57,13 @@ impl WebUi {
         let mut hosts = phone_hosts::list(&self.node).map_err(cannot_serve)?;
         let host = phone_hosts::choose(&hosts, host)?;
         hosts.retain(|other| other.host != host);
+        let is_vpn = phone_hosts::is_vpn(&host, &interfaces::list().map_err(cannot_serve)?);
         let certificate = self.phones.certificate().await.map_err(cannot_serve)?;
         let key =
             self.browsers.create_link(person, Some(&host), created_by).ok_or_else(signed_out)?;
+        if is_vpn {
+            self.browsers.mark_vpn(&host);
+        }
         let port = self.phones.serve(self).await.map_err(cannot_serve)?;
         Ok(BrowserLink {
             certificate: Some(certificate.fingerprint()),

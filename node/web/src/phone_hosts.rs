@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use nexus_contract::browsers::{PhoneHost, PhoneHostKind};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_discovery::interfaces::{self, Interface};
+use nexus_discovery::interfaces::{self, Interface, Medium};
 use nexus_node_http::node::Node;
 
 /// The word that chooses the node's `.local` name.
@@ -17,6 +17,33 @@ const MDNS: &str = "mdns";
 const NAME_BYTES_MAX: usize = 253;
 /// The maximum length of one of its labels.
 const LABEL_BYTES_MAX: usize = 63;
+
+/// The way by which a phone, or the holder of a login link, reaches this machine.
+#[derive(Debug)]
+pub(crate) struct Route {
+    /// The host in its link. Earlier versions recorded none.
+    pub(crate) host: Option<String>,
+    /// Set if that host was a VPN's address when the link was made. The VPN may be down now.
+    pub(crate) over_vpn: bool,
+}
+
+/// Returns whether a host is this machine's address in a connected VPN.
+pub(crate) fn is_vpn(host: &str, own: &[Interface]) -> bool {
+    let Ok(address) = host.parse::<IpAddr>() else { return false };
+    own.iter().any(|it| it.medium == Medium::Tunnel && it.address == address)
+}
+
+/// Returns whether a connection to a local address is served. If all routes use a VPN, only their
+/// addresses are. A name or a forwarded address can lead to any interface.
+pub(crate) fn is_served(local: IpAddr, routes: &[Route], own: &[Interface]) -> bool {
+    let may_lead_here = |route: &Route| {
+        let vpn = route.host.as_deref().filter(|host| route.over_vpn || is_vpn(host, own));
+        // An IPv6 socket shows IPv4 addresses as mapped ones.
+        vpn.is_none_or(|host| host.parse::<IpAddr>() == Ok(local.to_canonical()))
+    };
+    // A phone whose session has just ended is told so, until the port closes.
+    routes.is_empty() || routes.iter().any(may_lead_here)
+}
 
 /// Returns the hosts to offer, the default first.
 ///
@@ -107,12 +134,11 @@ pub(crate) fn base_url(host: &str, port: u16) -> String {
 #[cfg(test)]
 mod tests {
     use axum::http::Uri;
-    use nexus_discovery::interfaces::Medium;
     use proptest::test_runner::{Config, RngSeed};
 
     use super::*;
 
-    fn hosts() -> Vec<PhoneHost> {
+    fn own_interfaces() -> Vec<Interface> {
         let own = |name: &str, medium, address: &str| Interface {
             name: name.to_owned(),
             index: None,
@@ -120,12 +146,37 @@ mod tests {
             address: address.parse().unwrap(),
             prefix: 24,
         };
-        let all = [
+        vec![
             own("tailscale0", Medium::Tunnel, "100.64.0.1"),
             own("docker0", Medium::Virtual, "172.17.0.1"),
             own("eth0", Medium::Wired, "192.168.1.5"),
-        ];
-        offered(&all, Some("nexus-1.local".to_owned()))
+        ]
+    }
+
+    fn hosts() -> Vec<PhoneHost> {
+        offered(&own_interfaces(), Some("nexus-1.local".to_owned()))
+    }
+
+    #[test]
+    fn only_the_vpn_is_served_while_all_phones_use_it() {
+        let route = |host: &str, over_vpn| Route { host: Some(host.to_owned()), over_vpn };
+        let served = |routes: &[Route], own: &[Interface]| {
+            ["100.64.0.1", "::ffff:100.64.0.1", "192.168.1.5", "127.0.0.1"]
+                .map(|local| is_served(local.parse().unwrap(), routes, own))
+        };
+        let (own, only_vpn) = (own_interfaces(), [true, true, false, false]);
+        assert_eq!(served(&[route("100.64.0.1", true)], &own), only_vpn);
+        // The VPN is down, or the link is from before it came up.
+        assert_eq!(served(&[route("100.64.0.1", true)], &own[1..]), only_vpn);
+        assert_eq!(served(&[route("100.64.0.1", false)], &own), only_vpn);
+        for other in [
+            route("192.168.1.5", false),
+            route("203.0.113.7", false),
+            route("desk.tail1.ts.net", false),
+            Route { host: None, over_vpn: false },
+        ] {
+            assert_eq!(served(&[route("100.64.0.1", true), other], &own), [true; 4]);
+        }
     }
 
     #[test]

@@ -1,22 +1,26 @@
-//! Serves the web UI to phones over TLS on all interfaces, only while a phone has a session or a
-//! link. The hosts under which phones reach it are in `phone_hosts.rs`.
+//! Serves the web UI to phones over TLS, only while a phone has a session or a link. The hosts
+//! under which phones reach it are in `phone_hosts.rs`.
+//!
+//! The port is bound on all interfaces, because addresses come and go. If all phones use a VPN, a
+//! connection to any other address is closed before its handshake.
 
 mod certificate;
 
 use std::io;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use certificate::Certificate;
-use nexus_discovery::mdns;
+use nexus_discovery::{interfaces, mdns};
 use nexus_node_http::socket::{ClientConnection, HttpListener};
 use nexus_node_http::tls::{TlsListener, bind_everywhere};
 use nexus_rt::{Jobs, next_aligned_tick};
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::WebUi;
+use crate::{WebUi, phone_hosts};
 
 /// The offset from the HTTP port. The port in between is the cluster's.
 const PORT_OFFSET: u16 = 2;
@@ -98,7 +102,11 @@ impl PhoneServer {
         tracing::info!(port, "serving the web UI to phones on the LAN");
         let (jobs, data) = (&self.jobs, self.data.clone());
         let shutdown = jobs.token().child_token();
-        let config = move || Certificate::load(&data).map(|certificate| certificate.config);
+        let served = Arc::clone(web);
+        let config = move |local: SocketAddr| {
+            check_served(&served, local)?;
+            Certificate::load(&data).map(|certificate| certificate.config)
+        };
         let (listener, accept) =
             TlsListener::new(HttpListener::new(listener), port, jobs.clone(), config);
         let ends = shutdown.clone();
@@ -120,6 +128,16 @@ impl PhoneServer {
         jobs.spawn("phones' end", close_when_unused(web, Arc::clone(&self.open), shutdown.clone()));
         Ok(Listening { port, shutdown, has_name: false })
     }
+}
+
+/// Checks that phones may connect to a local address.
+fn check_served(web: &WebUi, local: SocketAddr) -> io::Result<()> {
+    // If the interfaces cannot be listed, the links still say which hosts are a VPN's.
+    let own = interfaces::list().unwrap_or_default();
+    if phone_hosts::is_served(local.ip(), &web.browsers.phone_routes(), &own) {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("phones use only a VPN, which {local} is not on")))
 }
 
 /// Closes the port once no phone has a session or a link.

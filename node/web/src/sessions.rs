@@ -18,7 +18,7 @@ use nexus_rt::{Clock, Jobs, JsonFile};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::phone_hosts::base_url;
+use crate::phone_hosts::{Route, base_url};
 use crate::{ENTER, session_path};
 
 /// The file in the data folder.
@@ -52,6 +52,9 @@ pub(crate) struct Browser {
     /// The host in a phone's login link. Its cookie works only there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     host: Option<String>,
+    /// Set if that host was a VPN's address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    over_vpn: bool,
     /// The hash of its cookie; empty once it is revoked.
     key: String,
     /// The secret of its path prefix. Earlier versions wrote none: their cookies went to every port
@@ -88,6 +91,8 @@ struct LoginLink {
     person: String,
     /// The host in the link, if it is for a phone.
     host: Option<String>,
+    /// Set if that host is a VPN's address.
+    over_vpn: bool,
     created_by: Option<String>,
     expires_at: u64,
 }
@@ -165,6 +170,24 @@ impl SessionStore {
         active.map(|browser| &browser.host).chain(of_links).flatten().cloned().collect()
     }
 
+    /// Returns the routes of the phones that are signed in, or have an open link.
+    pub(crate) fn phone_routes(&self) -> Vec<Route> {
+        let (inner, now) = self.lock();
+        let phones = inner.browsers.iter().filter(|it| it.phone && it.is_active(now));
+        let links = inner.links.iter().filter(|link| link.host.is_some());
+        let of_links = links.map(|link| (link.host.clone(), link.over_vpn));
+        let all = phones.map(|phone| (phone.host.clone(), phone.over_vpn)).chain(of_links);
+        all.map(|(host, over_vpn)| Route { host, over_vpn }).collect()
+    }
+
+    /// Records that the host of open links is a VPN's address. Their sessions keep that mark.
+    pub(crate) fn mark_vpn(&self, host: &str) {
+        let (mut inner, _now) = self.lock();
+        for link in &mut inner.links {
+            link.over_vpn |= link.host.as_deref() == Some(host);
+        }
+    }
+
     /// Creates the key of a login link, and returns it with its expiry. Returns `None` if the
     /// session that asks for it has ended.
     pub(crate) fn create_link(
@@ -184,7 +207,9 @@ impl SessionStore {
         let (key, expires_at) = (new_key::<KEY_BYTES>(), now.saturating_add(LINK_MILLIS));
         let (person, created_by) = (person.to_owned(), created_by.map(str::to_owned));
         let host = phone_host.map(str::to_owned);
-        inner.links.push(LoginLink { key: hash(&key), person, host, created_by, expires_at });
+        let link =
+            LoginLink { key: hash(&key), person, host, over_vpn: false, created_by, expires_at };
+        inner.links.push(link);
         Some((key, expires_at))
     }
 
@@ -199,13 +224,14 @@ impl SessionStore {
         let browser = {
             let (mut inner, now) = self.lock();
             let at = inner.links.iter().position(|link| link.key == given)?;
-            let LoginLink { person, host, created_by, .. } = inner.links.remove(at);
+            let LoginLink { person, host, over_vpn, created_by, .. } = inner.links.remove(at);
             let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
             let mut browser = Browser {
                 id: new_key::<ID_BYTES>(),
                 person,
                 phone: host.is_some() || over_tls,
                 host,
+                over_vpn,
                 key: hash(&secret),
                 path_key: new_key::<KEY_BYTES>(),
                 created_by,
@@ -451,6 +477,20 @@ mod tests {
         assert_eq!(url.as_deref(), Some("https://desk.example:5690"));
         later.revoke(&phone.id);
         assert!(later.phone_hosts().is_empty());
+    }
+
+    #[tokio::test]
+    async fn phone_on_a_vpn_stays_marked_after_a_restart() {
+        let data = tempfile::tempdir().unwrap();
+        let first = browsers(data.path());
+        sign_in(&first, None).await;
+        for host in ["100.64.0.1", "192.168.1.5"] {
+            let (key, _) = first.create_link("person:anna", Some(host), None).unwrap();
+            first.mark_vpn("100.64.0.1");
+            first.sign_in(&key, true, &HeaderMap::new()).await.unwrap();
+        }
+        let routes = browsers(data.path()).phone_routes();
+        assert_eq!(Vec::from_iter(routes.iter().map(|route| route.over_vpn)), [true, false]);
     }
 
     #[tokio::test]

@@ -163,6 +163,34 @@ async fn phone_connects_through_wireguard_by_address_and_by_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn lan_is_not_served_while_all_phones_use_the_vpn() {
+    let Some(mut home) = Home::start('v').await else { return };
+    let (interface, _daemons) = match home.connect_vpn().await {
+        Ok(vpn) => vpn,
+        Err(why) => return skip("phones over WireGuard", why),
+    };
+    let page = home.sign_in("100.64.0.1", &home.link(&interface).await, &["-k"]).await;
+
+    // The node starts before its VPN has an address.
+    let address = |verb: &str| format!("ip addr {verb} 100.64.0.1/10 dev {interface}");
+    home.node.terminate().await;
+    home.shell(&home.hosts[0], address("del")).await.unwrap();
+    home.node.start(&[]).await;
+    // With the exit code 7, curl says that the port is still closed.
+    let refused = wait::until("the port for phones", TIMEOUT, async || {
+        let ended = home.curl("10.78.0.1", &page, &["-k"]).await;
+        if ended.status.code() == Some(7) { Err(ended) } else { Ok(ended) }
+    })
+    .await;
+    assert!(!refused.status.success(), "{refused}");
+    home.shell(&home.hosts[0], address("add")).await.unwrap();
+    let shown = home.curl("100.64.0.1", &page, &["-k"]).await.success();
+    assert_eq!(last_line(&shown).0, "200", "{shown}");
+
+    home.sign_in("10.78.0.1", &home.link("10.78.0.1").await, &["-k"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn phone_stays_signed_in_by_name_after_the_address_changes() {
     let Some(mut home) = Home::start('p').await else { return };
     let link = home.link("mdns").await;

@@ -162,8 +162,8 @@ impl AgentServer {
         let (context, jobs) = (self.context(), &self.shared.jobs);
         let (data, cluster) = (Arc::clone(&context.data), context.cluster.clone());
         let connections = HttpListener::for_tokens(listener, connections_max);
-        let (listener, accept) =
-            TlsListener::new(connections, port, jobs.clone(), move || tls_config(&data, &cluster));
+        let config = move |_local: SocketAddr| tls_config(&data, &cluster);
+        let (listener, accept) = TlsListener::new(connections, port, jobs.clone(), config);
         let closing = self.shared.node.stopping.child_token();
         let router = self.router(Channel::Lan);
         let service = router.into_make_service_with_connect_info::<ClientConnection>();
