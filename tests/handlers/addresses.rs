@@ -22,12 +22,18 @@ async fn agents_with_one_name_are_told_apart_by_machine() {
     let mail = call(&lap, &reader, "read", json!({})).await;
     assert!(texts(&mail).concat().contains("look"), "{mail}");
     for (to, shown) in [
-        ("claude@app", "claude@app@desk"),
+        ("claude@app@desk", "claude@app@desk"),
+        ("claude:a", "claude@app@desk"),
         ("claude@app#2", "claude@app@lap"),
         ("claude@app@lap", "claude@app@lap"),
     ] {
         let sent = call(&desk, &sender, "send", json!({"to": to, "text": "hello"})).await;
         assert_eq!(sent["to"]["name"], shown, "{sent}");
+    }
+    for to in ["claude@app", "Claude@App", "claude"] {
+        let (code, error) = refused(&desk, &sender, "send", json!({"to": to, "text": "?"})).await;
+        let hint = "is ambiguous; use claude@app@desk or claude@app@lap";
+        assert!(code == "conflict" && error.contains(hint), "{to}: {error}");
     }
     let mistyped = json!({"to": "claude@app@lpa", "text": "hello"});
     let (_, error) = refused(&desk, &sender, "send", mistyped).await;
@@ -36,6 +42,32 @@ async fn agents_with_one_name_are_told_apart_by_machine() {
     assert!(introduction.to_string().contains("claude@app@lap on lap"), "{introduction}");
     let elsewhere = json!({"to": "claude@app@mini", "text": "hello"});
     assert_eq!(refused(&desk, &sender, "send", elsewhere).await.0, "not_found");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn name_of_a_client_addresses_its_only_open_agent() {
+    let (node, sender) = (Node::bootstrap("desk").await, codex("sender"));
+    let message = |to: &str| json!({"to": to, "text": "hello"});
+    let open = async |session: &str, cwd: &str, name: &str| {
+        hook(&node, session, "SessionStart", json!({"source": "startup", "cwd": cwd})).await;
+        wait_for_field(&[&node], session, "name", name).await;
+    };
+    open("worker", "/data/task-worktrees/task-1-00ab/app", "task-1").await;
+    // Neither the agent of a task nor the sender counts.
+    assert_eq!(refused(&node, &sender, "send", message("claude")).await.0, "not_found");
+    refused(&node, &sender, "send", message("codex")).await;
+    open("a", "/src/app", "claude@app").await;
+    let send = async || node.http().call_as(&sender, "send", message("claude"), Some("s-1")).await;
+    let sent = send().await.unwrap();
+    assert_eq!(sent["to"]["id"], "claude:a", "{sent}");
+
+    open("b", "/src/shop", "claude@shop").await;
+    let (_, error) = refused(&node, &sender, "send", message("claude")).await;
+    assert!(error.contains("is ambiguous; use claude@app or claude@shop"), "{error}");
+    assert_eq!(send().await.unwrap()["messageId"], sent["messageId"], "a retry is not refused");
+
+    register(&node, &codex("named"), "claude").await;
+    assert_eq!(call(&node, &sender, "send", message("claude")).await["to"]["id"], "codex:named");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -21,7 +21,7 @@ async fn unknown_recipient_suggests_other_agents() {
     let node = Node::bootstrap("desk").await;
     register(&node, &codex("me"), "codex@own").await;
     register(&node, &codex("other"), "codex@shop").await;
-    for to in ["codex", "codex@shpo", "shop"] {
+    for to in ["codex@shpo", "shop"] {
         let error = not_found(&node, "send", json!({"to": to, "text": "hi"})).await;
         assert!(error.contains(" (did you mean codex@shop?); peers shows"), "{error}");
     }

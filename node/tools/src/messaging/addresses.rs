@@ -1,10 +1,117 @@
-//! Address lookups for the command line, and advice for a task whose agent is not running.
+//! Address lookups for direct messages and the command line, and advice for a task whose agent is
+//! not running.
 
-use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_contract::agents::AgentKind;
+use nexus_contract::conversations::Status;
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint};
 use nexus_domain::conversations::{self, CallerRow};
 use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{Fault, Read};
-use nexus_node_core::{Context, errors};
+use nexus_domain::{Actor, Fault, Read, Reply, requests};
+use nexus_node_core::machines::Machines;
+use nexus_node_core::outbox::Address;
+use nexus_node_core::{Call, Context, errors};
+use nexus_node_format::join_names;
+
+use crate::suggestions::offline_with_name;
+
+/// The maximum number of addresses that the error for an ambiguous name lists.
+const LISTED_MAX: usize = 20;
+
+/// Returns the error for a name that may mean each of these addresses.
+pub(super) fn ambiguous(field: &'static str, name: &str, addresses: &[&str]) -> ApiError {
+    ApiError::of_field(ErrorCode::Conflict, field, format!("{name:?} is ambiguous"))
+        .with_hint(Hint::text(format!("use {}", join_names(addresses, "or"))))
+}
+
+/// Checks that the recipient of a direct message is unambiguous. Returns the id of the one open
+/// agent of a client, such as `claude`, if nothing else has that name.
+pub(super) fn check_recipient(
+    context: &Context,
+    call: &Call<'_>,
+    to: &str,
+) -> Result<Option<String>, ApiError> {
+    if to.caller_kind().is_conversation() {
+        return Ok(None);
+    }
+    let sender = call.require_caller()?.id.as_str();
+    let query = |view: &nexus_raft::View<'_>| {
+        let mut named = conversations::candidates(view, to)?;
+        named.retain(|row| row.id != sender);
+        let client = match to.parse::<AgentKind>() {
+            Ok(client) if named.is_empty() && offline_with_name(view, to)?.is_empty() => {
+                Some(client)
+            }
+            Ok(_) | Err(_) => None,
+        };
+        // A retry gets the first answer, although agents may have come or gone since.
+        if let Some(earlier) = earlier_recipient(context, view, call, sender)? {
+            return Ok((client.map(|_| earlier), Vec::new()));
+        }
+        let Some(client) = client else {
+            return Ok((None, namesake_addresses(view, to, &named)?));
+        };
+        let open = open_agents(view, client, sender)?;
+        let shown = open.iter().map(|row| conversations::shown_address(view, row));
+        let shown = shown.take(LISTED_MAX).collect::<Result<Vec<_>, Fault>>()?;
+        Ok((open.into_iter().next().map(|row| row.id), shown))
+    };
+    let (id, addresses) = context.cluster.read_local(query).map_err(errors::read_failed)?;
+    if addresses.len() < 2 {
+        return Ok(id);
+    }
+    let mut addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
+    addresses.sort_unstable();
+    Err(ambiguous("to", to, &addresses))
+}
+
+/// Returns the recipient of the message that a call with this request id has queued or sent.
+fn earlier_recipient(
+    context: &Context,
+    state: &dyn Read,
+    call: &Call<'_>,
+    sender: &str,
+) -> Result<Option<String>, Fault> {
+    let Some(id) = call.request_id else { return Ok(None) };
+    if let Some(queued) = context.outbox.find_by_request_id(sender, id)
+        && let Address::Conversation(to) = queued.post.to
+    {
+        return Ok(Some(to));
+    }
+    let (actor, id) = (Actor::Caller(sender.to_owned()), nexus_raft::request_id(id));
+    let reply = requests::reply(state, &actor, context.cluster.node(), &id)?;
+    let Some(Reply::Sent { to, .. }) = reply else { return Ok(None) };
+    Ok(Some(to))
+}
+
+/// Returns the addresses of the agents that have a name, unless lists show that name as the address
+/// of one of them. They do so for the agents of a token, which have no machine of their own.
+fn namesake_addresses(
+    state: &dyn Read,
+    name: &str,
+    named: &[CallerRow],
+) -> Result<Vec<String>, Fault> {
+    let mut addresses = Vec::new();
+    for row in named.iter().take(LISTED_MAX) {
+        if conversations::shown_address(state, row)? == name {
+            return Ok(Vec::new());
+        }
+        addresses.push(conversations::full_address(state, row)?);
+    }
+    Ok(addresses)
+}
+
+/// Returns the online agents of a client, apart from the sender and the agents of tasks.
+fn open_agents(state: &dyn Read, client: AgentKind, sender: &str) -> Result<Vec<CallerRow>, Fault> {
+    let machines = Machines::load(state)?;
+    let mut rows = conversations::peers(state, None, usize::MAX)?;
+    rows.retain(|row| {
+        row.id.caller_kind().program() == Some(client.id())
+            && row.id != sender
+            && conversations::workspace_task(row).is_none()
+            && machines.status(row) != Status::Offline
+    });
+    Ok(rows)
+}
 
 /// Returns the ids of the agents or people that have or had an address, the current one first.
 ///

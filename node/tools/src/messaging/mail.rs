@@ -50,8 +50,9 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
     if to.caller_kind().is_conversation() {
         context.wait_for_registration(&to).await;
     }
-    let resolved =
-        context.cluster.read_local(|view| resolve_ignoring_case(view, &to)).ok().flatten();
+    let resolved = addresses::check_recipient(context, call, &to)?.or_else(|| {
+        context.cluster.read_local(|view| resolve_ignoring_case(view, &to)).ok().flatten()
+    });
     let to = resolved.unwrap_or(to);
     let address = Address::Conversation(to.clone());
     let post = Post { to: address, text, category: None, expects_reply, wake, notify_when_idle };

@@ -11,7 +11,6 @@ use nexus_domain::{Fault, MeetingCommand, Read, Rule, conversations, meetings, p
 use nexus_node_coding::Replies;
 use nexus_node_core::caller::Caller;
 use nexus_node_core::{Call, Context, ToolResult};
-use nexus_node_format::join_names;
 
 use crate::suggestions::{offline_with_name, participants};
 
@@ -135,8 +134,7 @@ fn find(state: &dyn Read, meeting: &str, name: &str) -> Matches {
 
 fn ambiguous(field: &'static str, name: &str, matches: &[(String, String)]) -> ApiError {
     let addresses: Vec<_> = matches.iter().map(|(_, address)| address.as_str()).collect();
-    ApiError::of_field(ErrorCode::Conflict, field, format!("{name:?} is ambiguous"))
-        .with_hint(Hint::text(format!("use {}", join_names(&addresses, "or"))))
+    crate::messaging::addresses::ambiguous(field, name, &addresses)
 }
 
 fn unknown(state: &dyn Read, field: &'static str, name: &str) -> Result<ApiError, Fault> {
