@@ -120,12 +120,21 @@ pub(crate) struct Core {
 #[derive(Debug)]
 pub(crate) struct Requests {
     pub(crate) next: AtomicU64,
-    /// The counters of open requests; those with a time were left with an unknown outcome.
-    pub(crate) open: Mutex<BTreeMap<u64, Option<Instant>>>,
+    /// The open requests, by their counters.
+    pub(crate) open: Mutex<BTreeMap<u64, Unanswered>>,
     pub(crate) slots: Arc<Semaphore>,
     pub(crate) bytes: Arc<Semaphore>,
     /// A state version that the cluster is known to have reached. The version never falls.
     pub(crate) state_version: AtomicU32,
+}
+
+/// The state of an open request.
+#[derive(Debug)]
+pub(crate) struct Unanswered {
+    /// The time at which it began, or was parked.
+    pub(crate) since: Instant,
+    /// True if it was left with an unknown outcome, and may be retried.
+    pub(crate) is_parked: bool,
 }
 
 impl Requests {

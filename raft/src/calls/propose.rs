@@ -22,7 +22,9 @@ use openraft::raft::ClientWriteResponse;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::calls::request_ids::{expired_id_message, format_request_id, parse_request_id};
+use crate::calls::request_ids::{
+    OpenRequest, expired_id_message, format_request_id, parse_request_id,
+};
 use crate::core::{Core, TickAnchor};
 use crate::messages::{Answer, WireOutcome, failed, failed_permanently};
 use crate::peers::reachability::Leader;
@@ -34,11 +36,6 @@ use crate::types::{LogData, Outcome, TypeConfig};
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum wait for a pending upgrade to the state version that a command needs.
 const VERSION_WAIT: Duration = Duration::from_secs(5);
-/// The time during which a write with an unknown outcome can be retried.
-const PARKED_MAX: Duration = Duration::from_secs(3600);
-/// The number of newer requests after which an unknown outcome is abandoned. The state keeps 10,000
-/// ids per node, including all above the oldest open one.
-const PARKED_DISTANCE_MAX: u64 = 5_000;
 /// The retry delay that a busy node suggests.
 const BUSY_RETRY: Duration = Duration::from_millis(200);
 /// The placeholder index of a proposal that the leader declined before it was in the log.
@@ -174,50 +171,6 @@ enum Attempt {
     Fatal(String),
 }
 
-/// A request id of this boot, open until it is dropped.
-struct OpenRequest<'a> {
-    core: &'a Core,
-    counter: u64,
-    /// True if the id stays open because the outcome is unknown and the write may be retried.
-    parked: bool,
-}
-
-impl<'a> OpenRequest<'a> {
-    fn new(core: &'a Core) -> Self {
-        let mut open = lock(&core.requests.open);
-        let counter = core.requests.next.fetch_add(1, Ordering::Relaxed);
-        open.insert(counter, None);
-        // Expire ids whose outcome has been unknown for too long, so that the table can shrink.
-        let late = |counter_then: u64, since: &Option<Instant>| {
-            since.is_some_and(|since| {
-                since.elapsed() > PARKED_MAX
-                    || counter.saturating_sub(counter_then) > PARKED_DISTANCE_MAX
-            })
-        };
-        while open.first_key_value().is_some_and(|(oldest, since)| late(*oldest, since)) {
-            open.pop_first();
-        }
-        Self { core, counter, parked: false }
-    }
-
-    /// Returns the counter below which all requests have been answered.
-    fn below(&self) -> u64 {
-        let open = lock(&self.core.requests.open);
-        open.first_key_value().map_or(self.counter, |(counter, _)| *counter)
-    }
-}
-
-impl Drop for OpenRequest<'_> {
-    fn drop(&mut self) {
-        let mut open = lock(&self.core.requests.open);
-        if self.parked {
-            open.insert(self.counter, Some(Instant::now()));
-        } else {
-            open.remove(&self.counter);
-        }
-    }
-}
-
 impl Core {
     /// Proposes and waits until it is applied here.
     ///
@@ -243,7 +196,7 @@ impl Core {
         self.wait_for_version(request.command.needs()).await?;
         let busy = |_full| ProposeError::Busy { retry_after: BUSY_RETRY };
         let _slot = self.requests.slots.try_acquire().map_err(busy)?;
-        let mut open = OpenRequest::new(self);
+        let mut open = OpenRequest::new(&self.requests);
         let this_node = self.peers.this_node();
         let id = match request.id {
             // An id that was reported with an unknown outcome comes back as it was given.
@@ -331,8 +284,7 @@ impl Core {
             return Ok(RequestId::Client(text));
         };
         let ours = node == self.node && boot == self.peers.this_node().boot;
-        let parked = ours && matches!(lock(&self.requests.open).get(&counter), Some(Some(_)));
-        if parked {
+        if ours && lock(&self.requests.open).get(&counter).is_some_and(|it| it.is_parked) {
             return Ok(id);
         }
         // Treating it as a new id could apply the command twice.

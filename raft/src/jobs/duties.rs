@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{Actor, Command, NodeId, SUPPORTED, SystemCommand};
+use nexus_domain::{Actor, Command, NodeId, Rejection, SUPPORTED, SystemCommand};
 use nexus_rt::{lock, next_aligned_tick};
 
-use crate::calls::propose::Request;
+use crate::calls::propose::{ProposeError, Request};
 use crate::core::{Core, Liveness};
 use crate::messages::{Answer, Call};
 
@@ -117,11 +117,16 @@ pub(crate) async fn announce(
     let commands = [founding.map(Command::Cluster), Some(started), Some(describe)];
     for command in commands.into_iter().flatten() {
         let kind = command.kind();
+        let mut id = None;
         loop {
-            let request = Request { actor: Actor::Node, id: None, command: command.clone() };
+            let request = Request { actor: Actor::Node, id: id.clone(), command: command.clone() };
             match core.propose(request).await {
                 Ok(_) => break,
-                Err(crate::calls::propose::ProposeError::Rejected(rejection)) => {
+                // Only the start frees the ids of earlier boots, so it must not need one of them.
+                Err(ProposeError::Rejected(Rejection::TooManyRequests { .. })) if id.is_none() => {
+                    id = Some(format!("{kind}-{}-{}", this_node.boot, this_node.nonce));
+                }
+                Err(ProposeError::Rejected(rejection)) => {
                     tracing::error!("{kind}: {rejection}");
                     break;
                 }

@@ -1,9 +1,12 @@
 //! Queries of request records, with which a node repeats a call that it derived from the state.
 
 use nexus_domain::command::board::Move;
-use nexus_domain::{Actor, TaskId, requests};
+use nexus_domain::command::{ClusterCommand, Command, SystemCommand};
+use nexus_domain::{
+    Actor, Answered, NodeId, Rejection, RequestId, TaskId, limits, requests, testing,
+};
 
-use crate::logs::owners::{ANNA, Owners, plan, step};
+use crate::logs::owners::{ALPHA, ANNA, Owners, plan, step};
 
 #[test]
 fn record_has_the_command_and_the_reply_of_a_request() {
@@ -19,4 +22,33 @@ fn record_has_the_command_and_the_reply_of_a_request() {
         let found = requests::answered_command(state, &actor, node, id, candidates).unwrap();
         assert_eq!(found, Some(command));
     }
+}
+
+/// A node relies on this when it restarts with all its ids in use.
+#[test]
+fn start_under_a_client_id_frees_the_ids_of_a_full_node() {
+    let mut owners = Owners::start();
+    let mut entry = owners.entries.last().unwrap().clone();
+    let mut send = |request: RequestId, command: Command| {
+        entry.index += 1;
+        entry.stamp.node = ALPHA.0;
+        (entry.proposal.actor, entry.proposal.answered) =
+            (Actor::Node, Answered { boot: 2, below: 1 });
+        (entry.proposal.request, entry.proposal.command) = (request, command);
+        testing::apply_batch(&mut owners.store, std::slice::from_ref(&entry)).unwrap().remove(0)
+    };
+    let own = |boot, counter| RequestId::Node { node: ALPHA.0, boot, counter };
+    for counter in 0..u64::from(limits::NODE_IDS_MAX) {
+        let remove = Command::Cluster(ClusterCommand::Remove { node: NodeId(99_999) });
+        send(own(1, 1_000 + counter), remove).unwrap_err();
+    }
+    let software = "0.16.0".into();
+    let start =
+        Command::System(SystemCommand::Started { boot: 2, nonce: 8, supports: 16, software });
+    for counter in 1..=3 {
+        let refusal = send(own(2, counter), start.clone()).unwrap_err();
+        assert_eq!(refusal, Rejection::TooManyRequests { limit: limits::NODE_IDS_MAX });
+    }
+    send(RequestId::Client("started-2-8".into()), start.clone()).unwrap();
+    send(own(2, 4), start).unwrap();
 }
