@@ -1,5 +1,6 @@
 //! The index of this machine's sessions: one entry for each title, and one for each message with
-//! its commands. The output of tools is not indexed, and stored secrets are redacted.
+//! its commands. The output of tools is not indexed, and stored secrets are redacted. Of a task's
+//! prompt, only the heading is indexed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,12 +10,13 @@ use std::time::Duration;
 
 use nexus_agents::sessions::{Bookmark, Sessions};
 use nexus_contract::ApiError;
-use nexus_contract::agents::{AgentKind, SessionMessage};
+use nexus_contract::agents::{AgentKind, Role, SessionMessage};
 use nexus_contract::search::{Hit, Kind};
 use nexus_node_format::time;
 use nexus_rt::secrets::{Redactor, redact};
 use nexus_rt::{Jobs, boxed};
 use nexus_vendors::sessions::files::SessionFile;
+use nexus_vendors::sessions::text::task_heading;
 
 use crate::index::{Batch, Cursors, Entry, Error};
 use crate::query::Query;
@@ -198,6 +200,9 @@ impl Content for SessionFiles {
 }
 
 fn text_with_steps(message: &SessionMessage) -> String {
+    if let Some(heading) = task_heading(&message.text).filter(|_| message.role == Role::User) {
+        return heading.to_owned();
+    }
     let mut text = message.plain_text();
     for step in &message.steps {
         text.push('\n');

@@ -118,6 +118,19 @@ async fn words_phrases_paths_commands_and_chinese_are_found() {
 }
 
 #[tokio::test]
+async fn prompt_of_a_task_is_found_only_by_its_title() {
+    let machine = Machine::new();
+    let prompt = "Task 13: Add a cart\nAttempt 1\n\nAcceptance criteria:\n- it sums";
+    machine.write("task", &[user(prompt), answer("1", "The walrus is done.")]);
+    machine.write("typed", &[user("Task 4: what are the\nacceptance criteria?")]);
+    assert_eq!(machine.ids("acceptance criteria").await, ["typed"]);
+    assert!(machine.ids("attempt").await.is_empty());
+    for words in ["cart", "walrus"] {
+        assert_eq!(machine.search(words, 9, None).await[0].title.text, "Task 13: Add a cart");
+    }
+}
+
+#[tokio::test]
 async fn stored_secrets_are_neither_indexed_nor_shown() {
     let (machine, value, later) = (Machine::new(), "zqxjkvbw", "wbvkjxqz");
     let store = || Store::of(machine.home.path());

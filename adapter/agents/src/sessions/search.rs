@@ -15,7 +15,7 @@ use std::time::SystemTime;
 use nexus_contract::agents::{AgentKind, Hit, Role, SessionMessage};
 use nexus_vendors::sessions::files::SessionFile;
 use nexus_vendors::sessions::lineage::{Lineage, first_line};
-use nexus_vendors::sessions::text::one_line;
+use nexus_vendors::sessions::text::{one_line, task_heading};
 use nexus_vendors::sessions::{Metadata, Record};
 
 use super::cache::Scanned;
@@ -196,7 +196,9 @@ impl Words {
         for place in places.into_iter().rev() {
             let mut found = None;
             scanned.scan.messages(&scanned.file, place..place + 1, |_, message| {
-                found = self.excerpt(&message.text).map(|text| SessionMessage { text, ..message });
+                let heading = task_heading(&message.text).filter(|_| message.role == Role::User);
+                let excerpt = self.excerpt(heading.unwrap_or(&message.text));
+                found = excerpt.map(|text| SessionMessage { text, ..message });
             })?;
             if let Some(message) = found {
                 return Ok(Some((place, message)));

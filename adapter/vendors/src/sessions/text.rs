@@ -28,6 +28,24 @@ const PASTED: &str = "pasted_content";
 /// Maximum length of a tag.
 const TAG_BYTES_MAX: usize = 64;
 
+/// Returns the first line of a prompt that nexus has written for a task or its first review. That
+/// line names the task. The rest repeats the task, and adds the same instructions to each.
+#[must_use]
+pub fn task_heading(prompt: &str) -> Option<&str> {
+    let is_number = |text: &str| text.parse::<u64>().is_ok();
+    let mut lines = prompt.lines();
+    let (heading, next) = (lines.next()?, lines.next()?);
+    let (subject, _title) = heading.split_once(": ")?;
+    let is_own = match subject.strip_prefix("Review by @") {
+        Some(rest) => rest.split_once(" of task ").is_some_and(|(_, task)| is_number(task)),
+        None => {
+            subject.strip_prefix("Task ").is_some_and(is_number)
+                && next.strip_prefix("Attempt ").is_some_and(is_number)
+        }
+    };
+    is_own.then_some(heading)
+}
+
 /// Returns the user's own words in a message.
 pub(crate) fn user_text(text: &str) -> String {
     let query =
@@ -167,6 +185,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn only_prompts_of_nexus_have_a_task_heading() {
+        for heading in ["Task 13: Fix: the cart", "Review by @critic of task 13: Add a cart"] {
+            assert_eq!(task_heading(&format!("{heading}\nAttempt 2\n\nmore")), Some(heading));
+        }
+        for typed in ["Task 4: is it done?\nAttempt it again", "Task 4: Add a cart", "a: b\nc"] {
+            assert_eq!(task_heading(typed), None, "{typed}");
+        }
+    }
 
     #[test]
     fn pasted_text_is_kept() {
