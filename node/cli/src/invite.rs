@@ -173,6 +173,11 @@ fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
             "If it joins with --mine, it and your other machines grant each other the steer \
              permission. Keep this code as secret as a password.",
         );
+    } else if !is_witness {
+        out.note(
+            "Its owner can read all shared data and repositories, and add tasks for your workers. \
+             Outside a sandbox, those run only with your consent.",
+        );
     }
     if is_witness {
         out.note("A witness joins like any other machine. Keep it switched on.");

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use nexus_adapter::LocalNode;
 use nexus_agents::repos::OwnerClone;
-use nexus_contract::http::{Health, PATH_HEALTH};
+use nexus_contract::http::{ClusterView, Health, MemberView, PATH_CLUSTER, PATH_HEALTH};
 use nexus_contract::repos::{
     AddRequest, Added, EnvironmentRequest, LandMode, OriginChoice, PATH_REPOS, Proposal,
     RepoMachine, RepoView,
@@ -57,7 +57,7 @@ target branch. The image and its limits apply to all machines too.
 It adds the remote `nexus`, and never changes your files or branches. A push to
 that remote is limited to 4 GiB.";
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct AddArgs {
     /// Your clone of the repository
@@ -182,13 +182,23 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     let RepoView { name, branch, head, .. } = &added.repository;
     let done = if added.updated { "Updated" } else { "Added" };
     out.line(&format!("{done} {name}. Its branch {branch} is at {}.", short_commit(head)));
-    show(&added, out);
+    let opens_more = !added.updated || request.max_agents.is_some_and(|count| count > 0);
+    show(&added, opens_more && has_colleagues(&node).await, out);
     if let Some(proposal) = &added.proposal {
         out.hint(&format!("the project's files suggest `nexus repo add{}`", flags(proposal)));
     }
     let may_be_untried = !added.updated || request.container.is_some();
     Box::pin(try_commands(&added.repository, may_be_untried, caller, out)).await;
     Ok(())
+}
+
+/// Adds a clone as the command does without flags.
+pub(crate) async fn add_clone(
+    folder: &Path,
+    caller: &CallerArgs,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    run(AddArgs { folder: folder.to_owned(), ..AddArgs::default() }, caller, out).await
 }
 
 /// Sends a request. In a terminal, a switch to `--land push` first asks about unapproved commits.
@@ -357,8 +367,16 @@ fn missing_submodules(root: &Path) -> Vec<String> {
         .collect()
 }
 
+/// Returns whether a machine of the cluster may belong to another person.
+pub(super) async fn has_colleagues(node: &LocalNode) -> bool {
+    let Ok(cluster) = node.get::<ClusterView>(PATH_CLUSTER).await else { return true };
+    let is_other =
+        |pair: &[MemberView]| matches!(pair, [a, b] if a.owner.is_none() || a.owner != b.owner);
+    cluster.members.windows(2).any(is_other)
+}
+
 /// Prints what this machine does for the repository, and what that permits.
-pub(super) fn show(added: &Added, out: &mut Out) {
+pub(super) fn show(added: &Added, tells_of_colleagues: bool, out: &mut Out) {
     let repository = &added.repository;
     let own = repository.machines.iter().find(|machine| machine.is_local);
     let is_worker = own.is_some_and(|own| own.agent.is_some());
@@ -396,7 +414,11 @@ pub(super) fn show(added: &Added, out: &mut Out) {
     } else {
         HOST_WARNING
     };
-    out.warning(&format!("{ACCESS_WARNING}. {commands}. {sandbox}. {CONSENT_NOTE}"));
+    if tells_of_colleagues {
+        out.warning(&format!("{ACCESS_WARNING}. {commands}. {sandbox}. {CONSENT_NOTE}"));
+    } else if [HOST_WARNING, NO_PLACE_WARNING].contains(&sandbox) {
+        out.warning(sandbox);
+    }
     if let Some(container) = repository.container.as_ref().filter(|it| !it.ignored.is_empty()) {
         out.warning(&format!(
             "nexus ignores {} in devcontainer.json",

@@ -66,7 +66,7 @@ pub(super) async fn run(
     let (name, head) = (&added.repository.name, short_commit(&added.repository.head));
     out.line(&format!("Cloned {name} at {head} into {folder}"));
     if !has_clone {
-        add::show(&added, out);
+        add::show(&added, add::has_colleagues(&node).await, out);
     }
     Ok(())
 }

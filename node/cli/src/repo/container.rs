@@ -4,7 +4,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use nexus_contract::repos::{ContainerRequest, NetworkAccess};
 use nexus_node_config::value;
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "Container")]
 pub(super) struct ContainerArgs {
     /// Run agents, setup, commit hooks and checks in this image

@@ -23,9 +23,10 @@ async fn add_says_what_it_permits_and_changes_only_the_given_settings() {
     let head = git(&desk.shop, &["rev-parse", "HEAD"]).await;
     let flags = ["--check", "make test", "--check-timeout", "10m", "--max-agents", "2", "--full"];
     let added = desk.add(&flags).await;
-    for part in ["starts claude", "Check command: make test", "can read", "without a sandbox"] {
+    for part in ["starts claude", "Check command: make test", "without a sandbox"] {
         assert_says(&added, part);
     }
+    assert!(!added.stderr.contains("every machine"), "{added}");
     let first = desk.listed().await;
     assert_eq!((&first["name"], &first["branch"]), (&json!("shop"), &json!("main")));
     assert_eq!((&first["head"], &first["checkTimeoutSeconds"]), (&json!(head), &json!(600)));
