@@ -13,6 +13,7 @@ pub mod schedules;
 pub mod tasks;
 pub mod test_counts;
 pub mod time;
+pub mod titles;
 pub mod versions;
 pub mod waiting;
 pub mod when;

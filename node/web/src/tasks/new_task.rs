@@ -6,6 +6,7 @@ use nexus_contract::tasks::{CreateTask, CreateTaskInput};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::{Rule, system};
 use nexus_node_core::errors::read_failed;
+use nexus_node_format::titles::Request;
 use nexus_node_tools::work::tasks::overview::Choices;
 
 use super::{dialogs, filters, forms, path, preview};
@@ -136,9 +137,10 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
 }
 
 fn settings(form: &Form) -> Result<CreateTaskInput, ApiError> {
+    let Request { title, text } = Request::of_title(form.get("title"), form.optional("text"));
     Ok(CreateTaskInput {
-        title: Some(form.get("title").trim().to_owned()),
-        text: form.optional("text"),
+        title: Some(title),
+        text,
         criteria: Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
         priority: forms::priority(form)?.filter(|priority| *priority != Priority::Normal),
         approver: form.optional("approver"),
