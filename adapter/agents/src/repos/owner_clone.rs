@@ -1,8 +1,9 @@
 //! The user's own clone of a repository. Its configuration is trusted.
 //!
 //! nexus adds objects, the remote `nexus`, settings below `nexus` and references under
-//! `refs/nexus`. It never changes the clone's files, index, branches or tags.
+//! `refs/nexus`. It never changes the clone's files, index, branches or tags unasked.
 
+mod divergence;
 mod origin;
 mod published;
 mod remotes;
@@ -13,6 +14,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+pub use divergence::Divergence;
 use nexus_git::{Checkout, Git, GitError};
 use nexus_ids::{CommitId, RepoId};
 pub use origin::PushOutcome;
@@ -284,7 +286,10 @@ impl OwnerClone {
     }
 
     /// Returns whether nexus made the remote `nexus`.
-    fn has_own_remote(&self) -> Result<bool, GitError> {
+    ///
+    /// # Errors
+    /// If git cannot be run.
+    pub fn has_own_remote(&self) -> Result<bool, GitError> {
         let url = self.remote_setting(REMOTE, "url")?;
         Ok(url.is_some_and(|url| url.starts_with("file://"))
             && self.remote_setting(REMOTE, "receivepack")?.is_some())
