@@ -51,6 +51,30 @@ impl Terminal {
         terminal
     }
 
+    /// Like [`Self::start`], but the screen stays, and ends with `exit code N`.
+    pub fn start_and_stay(program: &Command) -> Self {
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", "trap : INT; \"$@\"; echo \"exit code $?\"; read -r line", "sh"]);
+        shell.arg(program.get_program()).args(program.get_args());
+        shell.envs(program.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        if let Some(folder) = program.get_current_dir() {
+            shell.current_dir(folder);
+        }
+        Self::start(&shell)
+    }
+
+    /// Waits for a question, and answers it.
+    pub async fn answer(&self, question: &str, line: &str) {
+        wait::until(&format!("the question {question:?}"), TIMEOUT, async || {
+            let screen = self.screen();
+            let last = screen.trim_end().lines().last().unwrap_or_default();
+            if last.contains(question) { Ok(()) } else { Err(screen) }
+        })
+        .await;
+        self.press(&["-l", line]);
+        self.press(&["Enter"]);
+    }
+
     fn tmux(&self, arguments: &[&str]) -> Command {
         let mut tmux = Command::new("tmux");
         tmux.env_remove("TMUX").arg("-f").arg("/dev/null").arg("-S").arg(&self.socket);

@@ -1,19 +1,45 @@
 //! The items that wait for a person.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::approvals::ApprovalView;
 use crate::board::Outcome;
 use crate::consent::ConsentRequest;
 use crate::decisions::Decision;
+use crate::http::Body;
 use crate::meetings::Meeting;
 use crate::outbox::QueuedAction;
 use crate::rights::AccessRequestView;
+use crate::schema;
 use crate::tasks::Task;
 
 /// `GET` with `by=person:NAME` returns the [`Pending`] items of that person. With `visit=true`,
-/// the [`Summary`] of their next visit starts now.
+/// the [`Summary`] of their next visit starts now. `POST` takes a [`Dismissal`].
 pub const PATH_INBOX: &str = "/api/inbox";
+
+/// A request to hide a repository's warning, or to deny an access request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Dismissal {
+    /// The person: `person:NAME`.
+    pub by: String,
+    /// The item's key.
+    pub key: String,
+}
+
+impl Body for Dismissal {
+    const EXAMPLE: &'static str = r#"{"by": "person:ann", "key": "repository-1a2b3c4d"}"#;
+    const IS_STRICT: bool = true;
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<Dismissal>);
+        &SCHEMA
+    }
+}
 
 /// The items that a person has to settle.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -30,6 +56,9 @@ pub struct Pending {
     /// True if `tasks` has reached a limit, so that further tasks may wait.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more_tasks: bool,
+    /// The titles of the plans that have subtasks in `tasks`, by their parents' ids.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub plan_titles: BTreeMap<String, String>,
     /// Decisions to vote on or settle.
     pub decisions: Vec<Decision>,
     /// The ids of unread notifications that ask for a review or a person's attention. Their task is
@@ -142,6 +171,17 @@ pub struct RepositoryAlert {
     /// The tasks that origin has refused for this reason. They have no items of their own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<RefusedTask>,
+    /// True if the person has dismissed it. It then has no item, and `nexus status` still shows it.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_dismissed: bool,
+}
+
+impl RepositoryAlert {
+    /// Returns whether it can be dismissed, because no task depends on its fix.
+    #[must_use]
+    pub fn can_be_dismissed(&self) -> bool {
+        !self.is_stuck && self.refused.is_empty() && self.task.is_none()
+    }
 }
 
 /// A task that another approval queues again.
@@ -241,6 +281,20 @@ pub struct Item {
     /// For the confirmation of several tasks that one agent has created: their ids.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<String>,
+    /// For a subtask: its plan, whose items stay together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<PlanOfItem>,
+}
+
+/// The plan to which the task of an [`Item`] belongs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlanOfItem {
+    /// The parent's id.
+    pub parent: String,
+    /// The parent's title; may be empty.
+    pub title: String,
+    /// The id of the item's own task.
+    pub subtask: u64,
 }
 
 /// The sentence that says what an [`Item`] wants. Its subject is the item's `from`, if it has one.

@@ -187,11 +187,20 @@ async fn show(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Prints a pending approval, and the command that answers it.
 pub(super) fn show_approval(approval: &ApprovalView, out: &mut Out) {
+    describe_approval(approval, out);
+    let how = match list(&approval.input, "questions").len() {
+        0 => "yes|no".to_owned(),
+        count => format!("yes{}", " CHOICE".repeat(count)),
+    };
+    out.hint(&format!("nexus agents answer {} {how}", approval.id));
+}
+
+/// Prints a pending approval.
+pub(super) fn describe_approval(approval: &ApprovalView, out: &mut Out) {
     if let Some(action) = Action::of(approval) {
         out.line(&format!("{} (on {})", action.question, approval.device));
         out.line(&format!("  {}", action.effect));
         action.message.lines().for_each(|line| out.line(&format!("  > {line}")));
-        out.hint(&format!("nexus agents answer {} yes|no", approval.id));
         return;
     }
     let folder = Some(&approval.workspace).filter(|folder| !folder.is_empty());
@@ -200,11 +209,6 @@ pub(super) fn show_approval(approval: &ApprovalView, out: &mut Out) {
     let is_question = approval.tool == QUESTION_TOOL && !approval.input.is_null();
     let text = if is_question { questions(&approval.input) } else { details(approval) };
     text.lines().for_each(|line| out.line(&format!("  {line}")));
-    let how = match list(&approval.input, "questions").len() {
-        0 => "yes|no".to_owned(),
-        count => format!("yes{}", " CHOICE".repeat(count)),
-    };
-    out.hint(&format!("nexus agents answer {} {how}", approval.id));
 }
 
 /// Returns the fields of a tool's input. Continuation lines are marked, so that a value cannot
@@ -229,7 +233,7 @@ fn questions(input: &Value) -> String {
     lines.join("\n")
 }
 
-fn list<'a>(of: &'a Value, name: &str) -> &'a [Value] {
+pub(super) fn list<'a>(of: &'a Value, name: &str) -> &'a [Value] {
     of.get(name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 

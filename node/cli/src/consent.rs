@@ -112,7 +112,7 @@ pub async fn run(args: ConsentArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-async fn send_answer(
+pub(crate) async fn send_answer(
     id: String,
     answer: Answer,
     caller: &CallerArgs,
@@ -147,6 +147,13 @@ pub(crate) fn show_trusted(list: &ConsentList, out: &mut Out) {
 
 /// Shows a request with its change, and the commands that answer it.
 pub(crate) fn show_request(request: &ConsentRequest, out: &mut Out) {
+    describe_request(request, out);
+    let id = &request.id;
+    out.hint(&format!("nexus consent give {id} [--always], or nexus consent decline {id}"));
+}
+
+/// Shows a request with its change.
+pub(crate) fn describe_request(request: &ConsentRequest, out: &mut Out) {
     let ConsentRequest { id, from, change, .. } = request;
     out.line(&format!("Request {id} from {}, to {}:", from.join(", "), action(request)));
     show_change(change, out);
@@ -161,7 +168,6 @@ pub(crate) fn show_request(request: &ConsentRequest, out: &mut Out) {
         ),
         ConsentKind::Settings | ConsentKind::Head => {}
     }
-    out.hint(&format!("nexus consent give {id} [--always], or nexus consent decline {id}"));
 }
 
 /// Shows a change exactly, because another machine wrote it.

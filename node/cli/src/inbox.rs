@@ -1,31 +1,42 @@
 //! `nexus inbox`: shows a person's new messages, and everything else that waits for them.
 
+mod list;
+pub(crate) mod pass;
+
+pub(crate) use list::next_commands;
 use nexus_adapter::environment::has_agent_token;
-use nexus_contract::board::{Action, NextStep, Situation};
-use nexus_contract::decisions::State;
 use nexus_contract::http::Done;
-use nexus_contract::inbox::{Failover, Item, PATH_INBOX, Pending, Summary};
+use nexus_contract::inbox::{Dismissal, Failover, PATH_INBOX, Pending, Summary};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
 use nexus_contract::outbox::PATH_OUTBOX;
-use nexus_contract::rights::Access;
-use nexus_contract::rights::AccessRequestView;
-use nexus_contract::tasks::Task;
 use nexus_contract::usage::clock_time;
 use nexus_contract::{ErrorCode, limits};
-use nexus_node_format::inbox::{self, Subject};
+use nexus_node_format::inbox;
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
 use nexus_rt::boxed;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::meeting::lookup::short_id;
 use crate::out::Out;
-use crate::person::PersonArgs;
-use crate::{Exit, Failure, LocalArgs, agents, call, consent, outbox, percent_encoded};
+use crate::person::{CallerArgs, PersonArgs};
+use crate::{
+    Exit, Failure, LocalArgs, call, hint_restart_if_outdated, outbox, percent_encoded, prompt,
+};
+
+const AFTER_HELP: &str = "\
+In a terminal, it then goes through the items, and asks for your answer to each.
+Enter leaves an item for later, and Ctrl-C ends the questions.";
 
 /// Arguments of `nexus inbox`.
 #[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
 pub struct InboxArgs {
+    /// Ask nothing, and print the commands that answer each item [default outside a terminal]
+    #[arg(long)]
+    list: bool,
+    /// Hide a repository's warning, or deny an access request
+    #[arg(long, value_name = "KEY", conflicts_with = "discard")]
+    dismiss: Option<String>,
     /// Discard a change that is queued on this machine, or that was not applied
     #[arg(long, value_name = "NUMBER")]
     discard: Option<u64>,
@@ -44,15 +55,14 @@ pub struct InboxArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let caller = CallerArgs { person: args.person.clone(), local: args.local.clone(), json: false };
     if let Some(id) = args.discard {
-        let done: Done = args.local.node()?.delete(&format!("{PATH_OUTBOX}/{id}")).await?;
-        if out.is_json() {
-            out.value(&done);
-        } else {
-            out.line(&done.message);
-        }
-        return Ok(Exit::Done);
+        return discard(&caller, id, out).await.map(|()| Exit::Done);
     }
+    if let Some(key) = &args.dismiss {
+        return dismiss(&caller, key, out).await.map(|()| Exit::Done);
+    }
+    let asks = !args.list && prompt::is_interactive(out);
     // First, so that a failure here leaves the messages unread.
     let pending = pending(&args, out).await?;
     let input = ReadInput { count: limits::MAIL_MAX, ..ReadInput::default() };
@@ -66,15 +76,18 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     if result.get("stale").is_some_and(|stale| stale == true) {
         read.remaining = 0;
     }
+    let mut entries = Vec::new();
     if let Some(pending) = &pending {
         read.messages.retain(|message| !pending.review_notifications.contains(&message.message_id));
-        let entries = inbox::entries(pending, &args.person.id(&args.local));
+        entries = inbox::entries(pending, &args.person.id(&args.local));
         if let Some(summary) = pending.summary.as_ref().filter(|summary| summary.has_news()) {
             summary_lines(summary, entries.len()).iter().for_each(|line| out.line(line));
             out.line("");
         }
-        if !entries.is_empty() {
-            show_pending(&entries, &pending.tasks, out);
+        if asks && !entries.is_empty() {
+            list::titles(&entries, out);
+        } else if !entries.is_empty() {
+            list::with_commands(&entries, &pending.tasks, out);
         }
         outbox::show_waiting(&args.local, out).await;
         if pending.more_tasks {
@@ -90,14 +103,39 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line(&format!("No new messages for {}.", args.person.name(&args.local)));
     }
     read.messages.iter().for_each(|message| show(message, out));
-    if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply) {
+    if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply && !asks) {
         out.hint(&format!("reply with `nexus send --answer {} TEXT`", last.message_id));
     }
     if read.remaining > 0 {
         out.hint(&format!("{} more are unread: run `nexus inbox` again", read.remaining));
     }
     call::show_marks(&result, out);
+    if asks {
+        Box::pin(pass::run(&caller, &read.messages, &entries, out)).await?;
+    }
     Ok(Exit::Done)
+}
+
+async fn discard(caller: &CallerArgs, id: u64, out: &mut Out) -> Result<(), Failure> {
+    let done: Done = caller.local.node()?.delete(&format!("{PATH_OUTBOX}/{id}")).await?;
+    if out.is_json() {
+        out.value(&done);
+    } else {
+        out.line(&done.message);
+    }
+    Ok(())
+}
+
+async fn dismiss(caller: &CallerArgs, key: &str, out: &mut Out) -> Result<(), Failure> {
+    let body = Dismissal { by: caller.by(), key: key.to_owned() };
+    let answer = caller.local.node()?.post(PATH_INBOX, &body).await;
+    let done: Value = answer.map_err(hint_restart_if_outdated)?;
+    if out.is_json() {
+        out.value(&done);
+    } else {
+        out.line("Dismissed.");
+    }
+    Ok(())
 }
 
 /// Fetches the items that wait; `None` if the node is too old to list them, and with an agent
@@ -151,169 +189,6 @@ fn summary_lines(summary: &Summary, waiting: usize) -> Vec<String> {
     lines
 }
 
-fn show_pending(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) {
-    out.line(&format!("Waiting for you: {}", entries.len()));
-    for (item, subject) in entries {
-        if item.is_risky {
-            out.line("High risk:");
-        }
-        match subject {
-            Subject::Approval(approval) => agents::show_approval(approval, out),
-            Subject::AccessRequest(AccessRequestView { machine, by, access }) => {
-                let is_steer = *access == Access::Steer;
-                let access = access.as_str();
-                out.line(&format!("{by} on {machine} requests the permission {access}"));
-                if is_steer {
-                    out.line("  It lets that machine read your sessions, and run anything as you.");
-                }
-                out.hint(&format!(
-                    "grant it with `nexus agents allow {machine} {access} --for 1h`"
-                ));
-            }
-            Subject::Consent(request) => consent::show_request(request, out),
-            Subject::Draft(meeting) => {
-                let id = short_id(&meeting.id);
-                out.line(&format!("Meeting {id} has a draft for you to review: {}", meeting.topic));
-                out.hint(&format!("nexus meeting show {id}"));
-            }
-            Subject::Worker(worker) => {
-                out.line(&format!("{} cannot start tasks: {}", worker.machine, worker.why));
-                out.hint("it resumes by itself once that is fixed");
-            }
-            Subject::Cluster(problem) => out.line(&format!("{}: {problem}", inbox::headline(item))),
-            Subject::Action(action) => outbox::show_refused(action, out),
-            Subject::Repository(alert) => {
-                out.line(&format!("{}:", inbox::headline(item)));
-                alert.text.lines().for_each(|line| out.line(&format!("  {line}")));
-            }
-            Subject::Task(_) if !item.tasks.is_empty() => show_unconfirmed(item, tasks, out),
-            Subject::Task(task) => show_task(task, out),
-            Subject::Vote(decision) => {
-                let id = decision.id;
-                let options = decision.options.join(" | ");
-                let verb = if decision.state == State::Voting { "vote" } else { "settle" };
-                out.line(&format!("Vote {id} is open: {} ({options})", decision.question));
-                out.hint(&format!("nexus decide {verb} {id} OPTION"));
-            }
-        }
-    }
-    out.line("");
-}
-
-/// Shows the tasks that one agent has created, with the command that confirms exactly these.
-fn show_unconfirmed(item: &Item, tasks: &[Task], out: &mut Out) {
-    out.line(&format!("{} tasks from {} need approval to start:", item.tasks.len(), item.from));
-    for task in item.tasks.iter().filter_map(|id| tasks.iter().find(|task| task.id == *id)) {
-        out.line(&format!("  Task {}: {}", task.id, task.display_title()));
-    }
-    out.hint(&format!(
-        "nexus task show ID, then nexus task approve-start {}",
-        item.tasks.join(" ")
-    ));
-}
-
-fn show_task(task: &Task, out: &mut Out) {
-    let id = &task.id;
-    let unpaused = task.schedule.as_ref().filter(|schedule| !schedule.paused);
-    if let Some(open) = unpaused.and_then(|schedule| schedule.blocked_by.as_ref()) {
-        let title = task.display_title();
-        out.line(&format!("Schedule {id} ({title}) missed a time: task {open} waits for a worker"));
-        return out
-            .hint(&format!("nexus task show {open} to see why, or nexus task cancel {open}"));
-    }
-    if let Some(why) = task.schedule.as_ref().and_then(nexus_node_format::schedules::obstacle) {
-        out.line(&format!("Schedule {id} ({}) is {why}", task.display_title()));
-        return out.hint(&format!("nexus task resume {id}"));
-    }
-    if let Some(work) = task.board.as_ref().filter(|_| task.situation() == Situation::CannotStart) {
-        out.line(&format!("Task {id} cannot start: {}", task.display_title()));
-        work.waiting.iter().for_each(|why| out.line(&format!("  {why}")));
-        if let Some(schedule) = &task.scheduled_by {
-            out.hint(&format!("if you edit the task, also edit its schedule {schedule}"));
-        }
-        return;
-    }
-    let ready = task.board.as_ref().filter(|_| task.situation() == Situation::Ready);
-    if let Some(work) = ready.filter(|work| work.confirmed) {
-        out.line(&format!(
-            "Task {id} has no worker, and no agent is open: {}",
-            task.display_title()
-        ));
-        work.waiting.iter().for_each(|why| out.line(&format!("  {why}")));
-        return out.hint(&format!("to do it yourself, run `nexus task claim {id}`"));
-    }
-    out.line(&format!("Task {id} ({}): {}", task.situation().label(), task.display_title()));
-    let warnings = task.board.as_ref().map(crate::task::warning_lines);
-    for text in task.code().iter().flat_map(|code| &code.answer).chain(&warnings) {
-        text.lines().for_each(|line| out.line(&format!("  {line}")));
-    }
-    if task.next_step() == Some(NextStep::Reply) {
-        return out.hint(&next_commands(task));
-    }
-    if let Some(work) = &task.board {
-        let reasons =
-            work.trouble.iter().chain(work.waiting.iter().filter(|_| task.is_superseded()));
-        reasons.flat_map(|why| why.lines()).for_each(|line| out.line(&format!("  {line}")));
-    }
-    if let Some(url) = task.code().and_then(|code| code.pull_request.as_ref()) {
-        out.line(&format!("  Pull request: {url}"));
-    }
-    out.hint(&next_commands(task));
-}
-
-/// Returns the commands that settle a task.
-fn next_commands(task: &Task) -> String {
-    let id = &task.id;
-    let show = format!("nexus task show {id}");
-    let Some(step) = task.next_step() else { return show };
-    match step {
-        NextStep::FixSettings => show,
-        NextStep::Claim => format!("{show}, then nexus task claim {id}"),
-        NextStep::ApproveStart => format!("{show}, then nexus task approve-start {id}"),
-        NextStep::ConfirmPlan => {
-            format!("{show}, then nexus task approve-start {id}, with --edit to change its plan")
-        }
-        NextStep::RaiseBudget => {
-            format!(
-                "{show}, then nexus task edit {id} --max-tokens NUMBER, or nexus task cancel {id}"
-            )
-        }
-        NextStep::Review if task.allows(Action::Accept) => {
-            format!("{show}, then nexus task approve {id} or nexus task request-changes {id}")
-        }
-        NextStep::Review => match task.code().and_then(|code| code.approve_after.first()) {
-            Some(first) => format!("{show}; approve task {first} before this one"),
-            None => format!("{show}; you cannot approve it, but can request changes"),
-        },
-        NextStep::Reply => {
-            let is_acceptable =
-                task.situation() == Situation::Answered && task.allows(Action::Accept);
-            reply_hint(id, is_acceptable, task.scheduled_by.as_deref())
-        }
-        NextStep::Requeue if task.allows(Action::Assign) => format!(
-            "{show}, then nexus task approve {id} to queue it again, or nexus task reassign {id}"
-        ),
-        NextStep::Requeue => format!("{show}, then nexus task approve {id} to queue it again"),
-        NextStep::Retry => {
-            let retry = nexus_node_format::tasks::retry_command(task);
-            format!("{show}, then {retry} to retry, or nexus task cancel {id}")
-        }
-        NextStep::Cancel => format!("{show}, or nexus task cancel {id}"),
-    }
-}
-
-/// Returns the hint for an outcome. An answer blocks its schedule until it is approved.
-fn reply_hint(id: &str, is_acceptable: bool, schedule: Option<&str>) -> String {
-    let reply = format!("nexus task reply {id} TEXT");
-    match schedule {
-        _ if !is_acceptable => reply,
-        Some(schedule) => {
-            format!("nexus task approve {id} to let schedule {schedule} continue, or {reply}")
-        }
-        None => format!("nexus task approve {id}, or {reply}"),
-    }
-}
-
 fn show(message: &DirectMessage, out: &mut Out) {
     let from = shown_name(&message.from.id, &message.from.name);
     let wants = if message.expects_reply { ", expects a reply" } else { "" };
@@ -329,14 +204,6 @@ mod tests {
     use nexus_contract::inbox::FinishedTask;
 
     use super::*;
-
-    #[test]
-    fn only_an_answer_offers_approve() {
-        assert!(reply_hint("2", true, Some("1")).starts_with("nexus task approve 2 "));
-        let both = "nexus task approve 2, or nexus task reply 2 TEXT";
-        assert_eq!(reply_hint("2", true, None), both);
-        assert_eq!(reply_hint("2", false, Some("1")), "nexus task reply 2 TEXT");
-    }
 
     #[test]
     fn summary_counts_the_tasks_that_it_does_not_list() {

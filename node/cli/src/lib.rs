@@ -220,6 +220,8 @@ pub enum Exit {
     NotReachable = 3,
     /// No quorum answers, or the outcome is unknown.
     Unavailable = 4,
+    /// The task that was followed waits for a person's answer.
+    NeedsPerson = 5,
 }
 
 impl Exit {
@@ -243,6 +245,7 @@ impl From<Exit> for ExitCode {
             Exit::Usage => 2,
             Exit::NotReachable => 3,
             Exit::Unavailable => 4,
+            Exit::NeedsPerson => 5,
         })
     }
 }

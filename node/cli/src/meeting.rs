@@ -21,7 +21,7 @@ use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, send, task};
+use crate::{Exit, Failure, prompt, send, task};
 
 const AFTER_HELP: &str = "\
 A meeting brings agents and people on any machine to one decision. Each invited
@@ -265,6 +265,7 @@ async fn create_task(
         }
         return Ok(Exit::Done);
     }
+    task::own_clone::check_before_start(&caller.local, project.as_deref(), None, out).await?;
     let show = |done: CreateTaskOutput, out: &mut Out| {
         if done.task.board.is_some() {
             return task::show::created(done, out);
@@ -311,6 +312,27 @@ async fn change<T: Tool<Input = MeetingInput>>(
     let input = MeetingInput { meeting_id: meeting.id(caller).await? };
     let done = format!("{did} meeting {}.", lookup::short_id(&input.meeting_id));
     caller.call::<T>(&input, out, |_, out| out.line(&done)).await
+}
+
+/// Shows a meeting's draft in a terminal, and asks for the person's stance.
+pub(crate) async fn ask_for_stance(
+    caller: &CallerArgs,
+    meeting: &Meeting,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let Some(proposal) = &meeting.proposal else { return Ok(()) };
+    out.line(&format!("{} (meeting {})", meeting.topic, lookup::short_id(&meeting.id)));
+    show::show_draft(caller, meeting, proposal, out).await?;
+    let choices = [("y", "endorse", Opinion::Endorse), ("n", "object", Opinion::Object)];
+    let Some(opinion) = prompt::choose(&choices, out)? else { return Ok(()) };
+    let mut note = None;
+    if opinion == Opinion::Object {
+        let Some(reason) = prompt::text("Why do you object?", out)? else { return Ok(()) };
+        note = Some(reason);
+    }
+    let meeting = MeetingRef { meeting: meeting.id.clone() };
+    let draft = DraftRef { meeting, number: proposal.message_id };
+    stance(caller, draft, opinion, note.as_slice(), out).await.map(drop)
 }
 
 async fn stance(

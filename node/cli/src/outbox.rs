@@ -38,10 +38,15 @@ pub(crate) async fn show_waiting(local: &LocalArgs, out: &mut Out) {
 }
 
 /// Prints an action that was not applied, with all of its text.
-pub(crate) fn show_refused(action: &QueuedAction, out: &mut Out) {
+pub(crate) fn describe_refused(action: &QueuedAction, out: &mut Out) {
     let (what, at) = (kind_text(&action.kind), local_text(&action.queued_at));
     out.line(&format!("A queued change was not applied: {what} ({at})"));
     action.refusal.iter().for_each(|why| out.line(&format!("  Reason: {why}")));
     action.text.lines().for_each(|line| out.line(&format!("  > {line}")));
+}
+
+/// Prints such an action, and the command that discards it.
+pub(crate) fn show_refused(action: &QueuedAction, out: &mut Out) {
+    describe_refused(action, out);
     out.hint(&format!("repeat it if it still applies, then nexus inbox --discard {}", action.id));
 }

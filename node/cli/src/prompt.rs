@@ -1,4 +1,4 @@
-//! Yes-or-no questions on a terminal.
+//! Questions on a terminal.
 
 use std::io::IsTerminal as _;
 
@@ -17,17 +17,55 @@ pub(crate) fn is_interactive(out: &Out) -> bool {
 
 /// Asks until the answer is clear. Enter chooses the default; the end of input means no.
 pub(crate) fn confirm(question: &str, default: bool, out: &mut Out) -> Result<bool, Failure> {
+    let question = format!("{question} {}", if default { "[Y/n]" } else { "[y/N]" });
     loop {
-        out.note(&format!("{question} {}", if default { "[Y/n]" } else { "[y/N]" }));
-        let mut answer = String::new();
-        if std::io::stdin().read_line(&mut answer).context("cannot read the answer")? == 0 {
-            return Ok(false);
-        }
-        match answer.trim().to_lowercase().as_str() {
+        let Some(answer) = ask(&question, out)? else { return Ok(false) };
+        match answer.to_lowercase().as_str() {
             "" => return Ok(default),
             "y" | "yes" => return Ok(true),
             "n" | "no" => return Ok(false),
             _unclear => {}
         }
     }
+}
+
+/// Asks for one of several choices, each with its key and its label. Enter chooses none, so that
+/// nothing is approved by accident.
+pub(crate) fn choose<T: Copy>(
+    choices: &[(&str, &str, T)],
+    out: &mut Out,
+) -> Result<Option<T>, Failure> {
+    if choices.is_empty() {
+        return Ok(None);
+    }
+    let labels: Vec<_> = choices.iter().map(|(key, label, _)| format!("[{key}] {label}")).collect();
+    let question = format!("{}  [Enter] later", labels.join("  "));
+    // Keys that were typed before the question do not answer it.
+    rustix::termios::tcflush(std::io::stdin(), rustix::termios::QueueSelector::IFlush).ok();
+    while let Some(answer) = text(&question, out)? {
+        let answer = answer.to_lowercase();
+        let key = match answer.as_str() {
+            "yes" => "y",
+            "no" => "n",
+            other => other,
+        };
+        let is_it = |it: &&(&str, &str, T)| it.0 == key || it.1.to_lowercase() == answer;
+        if let Some((_, _, choice)) = choices.iter().find(is_it) {
+            return Ok(Some(*choice));
+        }
+    }
+    Ok(None)
+}
+
+/// Asks for a line of text; `None` if it is empty.
+pub(crate) fn text(question: &str, out: &mut Out) -> Result<Option<String>, Failure> {
+    Ok(ask(question, out)?.filter(|answer| !answer.is_empty()))
+}
+
+/// Prints a question, and returns the trimmed answer; `None` at the end of input.
+fn ask(question: &str, out: &mut Out) -> Result<Option<String>, Failure> {
+    out.note(question);
+    let mut answer = String::new();
+    let bytes = std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
+    Ok((bytes > 0).then(|| answer.trim().to_owned()))
 }

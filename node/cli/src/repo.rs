@@ -16,7 +16,7 @@ use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
-pub(crate) use crate::repo::add::absolute;
+pub(crate) use crate::repo::add::{absolute, add_clone};
 use crate::{Exit, Failure, consent, hint_restart_if_outdated, percent_encoded};
 
 const AFTER_HELP: &str = "\

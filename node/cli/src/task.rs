@@ -1,12 +1,14 @@
 //! `nexus task`: creates, shows and changes tasks.
 
 mod add;
+pub(crate) mod answer;
 mod approve;
 mod attachments;
 mod diff;
 mod offer;
 mod offered;
 mod open;
+pub(crate) mod own_clone;
 mod plan;
 mod plan_summary;
 mod preview;
@@ -16,6 +18,7 @@ pub(crate) mod set_aside;
 pub(crate) mod show;
 mod start;
 mod undo;
+mod wait;
 
 use nexus_contract::board::{Action, Board, BoardInput, Priority};
 use nexus_contract::tasks::{ListTasks, ListTasksInput};
@@ -36,6 +39,7 @@ repository from `nexus repo add`, nexus also checks and merges the result.
 A task without criteria is a to-do until you start it.
 
 Examples:
+  nexus task add \"Add a cart that sums its prices\" --wait
   nexus task                       list the tasks
   nexus task add \"Buy a domain\"    add a to-do
   nexus task start 1               give it to an agent, or: task done 1
@@ -44,6 +48,14 @@ Examples:
   nexus task show 2                show its check, result and history
   nexus task request-changes 2 \"an empty cart panics\"
   nexus task approve 2 --wait";
+
+const WAIT_HELP: &str = "\
+Ctrl-C only stops watching. A script never approves: it returns at the review.
+
+Exit codes:
+  0  Finished work or an answer waits for its review, or the task is done
+  1  The work is unfinished, has failed its check, cannot start, or was cancelled
+  5  A question, a plan, a subtask, an approval or a consent waits for a person";
 
 /// Arguments of `nexus task`.
 #[derive(Debug, clap::Args)]
@@ -87,6 +99,12 @@ enum Verb {
         /// Print only the proposed plan, for `approve-start --from`
         #[arg(long, conflicts_with_all = ["diff", "resolution"])]
         plan: bool,
+    },
+    /// Follow a task. In a terminal, answer its questions, review it and merge it
+    #[command(aliases = ["watch", "follow"], after_help = WAIT_HELP)]
+    Wait {
+        /// The task's id
+        id: String,
     },
     /// Open a shell in a task's workspace, to try the result or take over
     Open(open::OpenArgs),
@@ -324,7 +342,7 @@ impl Verb {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the node queues only these")]
     fn queue(&self) -> Option<QueueArgs> {
         match self {
-            Self::Add(args) => Some(args.queue),
+            Self::Add(args) if !args.wait => Some(args.queue),
             Self::Approve(args) => Some(args.queue),
             Self::Comment { queue, .. } | Self::RequestChanges { queue, .. } => Some(*queue),
             _ => None,
@@ -354,6 +372,7 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
             return diff::print(&caller.local, &id, resolution, out).await;
         }
         Verb::Show { id, .. } => return show::task(caller, &of(Action::Show, id), out).await,
+        Verb::Wait { id } => return wait::follow(caller, &id, out).await,
         Verb::Approve(approval) => return approve::run(caller, approval, out).await,
         Verb::Preview(wanted) => return preview::run(caller, wanted, out).await,
         Verb::Revert(wanted) => return undo::revert(caller, wanted, out).await,

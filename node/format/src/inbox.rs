@@ -8,7 +8,9 @@ use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
 use nexus_contract::board::{Participant, Risk, Situation, Work};
 use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
-use nexus_contract::inbox::{Headline, Item, ItemKind, PausedWorker, Pending, RepositoryAlert};
+use nexus_contract::inbox::{
+    Headline, Item, ItemKind, PausedWorker, Pending, PlanOfItem, RepositoryAlert,
+};
 use nexus_contract::meetings::Meeting;
 use nexus_contract::outbox::QueuedAction;
 use nexus_contract::rights::AccessRequestView;
@@ -57,21 +59,28 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     let requests =
         pending.access_requests.iter().map(|it| (access_item(it), Subject::AccessRequest(it)));
     let drafts = pending.drafts.iter().map(|it| (draft_item(it), Subject::Draft(it)));
-    let tasks =
-        pending.tasks.iter().filter_map(|it| Some((task_item(it, person)?, Subject::Task(it))));
+    let tasks = pending.tasks.iter().filter_map(|it| {
+        Some((Item { plan: plan_of(it, pending), ..task_item(it, person)? }, Subject::Task(it)))
+    });
     let votes = pending.decisions.iter().map(|it| (vote_item(it), Subject::Vote(it)));
     let workers = pending.paused_workers.iter().map(|it| (worker_item(it), Subject::Worker(it)));
     let mut all: Vec<_> =
         approvals.chain(requests).chain(drafts).chain(tasks).chain(votes).chain(workers).collect();
     group_confirmations(&mut all);
-    for alert in &pending.repository_alerts {
+    for alert in pending.repository_alerts.iter().filter(|alert| !alert.is_dismissed) {
         add_alert(&mut all, alert);
     }
     all.extend(pending.cluster_problems.iter().map(|it| (cluster_item(it), Subject::Cluster(it))));
     all.extend(pending.refused_actions.iter().map(|it| (action_item(it), Subject::Action(it))));
     all.extend(pending.consent_requests.iter().map(|it| (consent_item(it), Subject::Consent(it))));
-    all.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
+    sort(&mut all, |(item, _)| item);
     all
+}
+
+fn plan_of(task: &Task, pending: &Pending) -> Option<PlanOfItem> {
+    let parent = task.parent.clone()?;
+    let title = one_line(pending.plan_titles.get(&parent).map_or("", String::as_str));
+    Some(PlanOfItem { parent, title, subtask: task.id.parse().ok()? })
 }
 
 /// Replaces the items of each agent's unconfirmed tasks with one. It has the key of the oldest, so
@@ -95,6 +104,7 @@ fn group_confirmations(all: &mut Vec<(Item, Subject<'_>)>) {
         if group.len() > 1 {
             let titles: Vec<_> = group.iter().map(|(item, _)| item.title.as_str()).collect();
             (item.title, item.link) = (one_line(&titles.join("; ")), format!("/#{}", item.key));
+            item.plan = None;
             item.is_risky = group.iter().any(|(item, _)| item.is_risky);
             item.tasks = group.iter().map(|(_, task)| task.id.clone()).collect();
             let author = &oldest.created_by;
@@ -120,9 +130,33 @@ fn add_alert<'a>(all: &mut Vec<(Item, Subject<'a>)>, alert: &'a RepositoryAlert)
     all.push((item, Subject::Repository(alert)));
 }
 
-/// Returns the position of an item: risky ones first, then by kind, then the longest waiting.
-pub fn rank(item: &Item) -> (bool, ItemKind, &str) {
-    (!item.is_risky, item.kind, &item.at)
+/// Sorts items: risky ones first, then by kind, then the longest waiting. The subtasks of a plan
+/// follow each other in their own order, at the place of the most urgent one.
+pub fn sort<T>(rows: &mut [T], item_of: impl Fn(&T) -> &Item) {
+    let rank = |item: &Item| (!item.is_risky, item.kind, item.at.clone());
+    let mut most_urgent = BTreeMap::new();
+    for item in rows.iter().map(&item_of) {
+        let Some(plan) = &item.plan else { continue };
+        let best = most_urgent.entry(plan.parent.clone()).or_insert_with(|| rank(item));
+        *best = rank(item).min(best.clone());
+    }
+    rows.sort_by_cached_key(|row| {
+        let item = item_of(row);
+        let plan = item.plan.as_ref();
+        let shared = plan.and_then(|plan| most_urgent.get(&plan.parent).cloned());
+        (shared.unwrap_or_else(|| rank(item)), plan.map(|it| (it.parent.clone(), it.subtask)))
+    });
+}
+
+/// Returns the plan whose group begins with an item, given the item before it.
+pub fn starting_plan<'a>(before: Option<&Item>, item: &'a Item) -> Option<&'a PlanOfItem> {
+    let previous = before.and_then(|it| it.plan.as_ref()).map(|plan| &plan.parent);
+    item.plan.as_ref().filter(|plan| previous != Some(&plan.parent))
+}
+
+/// Returns the key under which the log marks an alert as dismissed.
+pub fn dismissal_key(alert: &RepositoryAlert) -> String {
+    format!("dismissed-{}", alert_item(alert).key)
 }
 
 /// Returns the first line of a notification.
@@ -184,6 +218,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         is_schedule: false,
         is_paused: false,
         tasks: Vec::new(),
+        plan: None,
     }
 }
 
@@ -413,6 +448,28 @@ mod tests {
         assert_eq!(links, ["/tasks/5", &approval, "/tasks/3", "/tasks/4", "/tasks/1"]);
         assert_eq!(headline(&items[0]), "High risk: A task needs approval to start");
         assert_eq!(items[0].title, "A b");
+    }
+
+    #[test]
+    fn subtasks_of_a_plan_stay_together_in_their_order() {
+        let of_plan = |id, stage, at: &str| Task {
+            parent: Some("1".to_owned()),
+            updated_at: at.to_owned(),
+            ..task(id, stage, "low", "")
+        };
+        let tasks = vec![
+            of_plan("10", "escalated", "1"),
+            task("3", "review", "low", ""),
+            of_plan("9", "review", "8"),
+            of_plan("5", "review", "9"),
+        ];
+        let plan_titles = [("1".to_owned(), "Coupons".to_owned())].into();
+        let pending = Pending { tasks, plan_titles, ..Pending::default() };
+        let items: Vec<_> = entries(&pending, "person:ann").into_iter().map(|it| it.0).collect();
+        let links: Vec<_> = items.iter().map(|item| item.link.as_str()).collect();
+        assert_eq!(links, ["/tasks/5", "/tasks/9", "/tasks/10", "/tasks/3"]);
+        assert_eq!(starting_plan(None, &items[0]).unwrap().title, "Coupons");
+        assert_eq!(starting_plan(Some(&items[0]), &items[1]), None);
     }
 
     #[test]

@@ -3,16 +3,19 @@
 use std::sync::Arc;
 
 use axum::Json;
+use axum::body::Bytes;
 use axum::extract::State;
+use axum::extract::rejection::BytesRejection;
 use nexus_contract::ApiError;
-use nexus_contract::inbox::Pending;
-use nexus_node_tools::inbox::Inbox;
+use nexus_contract::inbox::{Dismissal, Pending};
+use nexus_node_tools::inbox::{self, Inbox};
 use nexus_node_tools::people::Detail;
+use serde_json::{Value, json};
 
 use crate::Shared;
 use crate::node::Node;
 use crate::query::{Query, QueryParams, bad_query};
-use crate::respond::ErrorResponse;
+use crate::respond::{ErrorResponse, parse_body};
 
 /// The query: the person whose inbox is requested.
 #[derive(Debug, Default)]
@@ -57,4 +60,15 @@ pub(super) async fn get(
         notifier.mark_visit(&person);
     }
     Ok(Json(Pending { items, summary, ..inbox.pending }))
+}
+
+/// `POST /api/inbox`.
+pub(super) async fn dismiss(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Value>, ErrorResponse> {
+    let Dismissal { by, key } = parse_body(body)?;
+    let Node { context, agents, .. } = &*shared.node;
+    inbox::dismiss(context, &agents.approver, &by, &key).await?;
+    Ok(Json(json!({"ok": true})))
 }

@@ -143,6 +143,11 @@ fn api_routes() -> Routes<Arc<Shared>> {
             inbox::get,
             "List the items that wait for a person (`by=person:NAME`, `visit`)",
         )
+        .post(
+            PATH_INBOX,
+            inbox::dismiss,
+            "Dismiss a warning, or deny an access request (`by`, `key`)",
+        )
         .get(
             PATH_RECEIPTS,
             receipts::list,

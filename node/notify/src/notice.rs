@@ -154,6 +154,7 @@ pub(crate) mod tests {
             is_schedule: false,
             is_paused: false,
             tasks: Vec::new(),
+            plan: None,
             outcome: None,
             key: key.to_owned(),
             kind: ItemKind::Message,

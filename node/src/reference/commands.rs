@@ -131,7 +131,14 @@ fn placeholder(arg: &Arg) -> String {
 }
 
 fn exit_codes() -> String {
-    let exits = [Exit::Done, Exit::Failed, Exit::Usage, Exit::NotReachable, Exit::Unavailable];
+    let exits = [
+        Exit::Done,
+        Exit::Failed,
+        Exit::Usage,
+        Exit::NotReachable,
+        Exit::Unavailable,
+        Exit::NeedsPerson,
+    ];
     let rows = exits.map(|exit| {
         let meaning = match exit {
             Exit::Done => "Success",
@@ -141,6 +148,7 @@ fn exit_codes() -> String {
             Exit::Unavailable => {
                 "No majority of the machines is reachable, or the outcome is unknown"
             }
+            Exit::NeedsPerson => "The task that was followed waits for a person's answer",
         };
         [(exit as u8).to_string(), meaning.to_owned()]
     });

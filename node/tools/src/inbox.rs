@@ -2,19 +2,21 @@
 
 mod summary;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_contract::chat::GLOBAL;
 use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RefusedTask, RepositoryAlert};
-use nexus_contract::{ApiError, CallerId as _};
-use nexus_domain::command::Room;
-use nexus_domain::{Fault, Read, chat, repos, rooms};
+use nexus_contract::tasks::Task;
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint};
+use nexus_domain::command::{NotificationCommand, Room};
+use nexus_domain::{Actor, Command, Fault, Read, TaskId, chat, notifications, repos, rooms};
 use nexus_node_coding::Approver;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors, problems};
 use nexus_node_format::inbox::{self, Subject, link};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
+use nexus_raft::Request;
 use nexus_rt::boxed;
 use nexus_rt::terminal::plain;
 
@@ -78,7 +80,11 @@ impl Inbox {
                 .map_err(errors::read_failed)?,
             repository_alerts: context
                 .cluster
-                .read_local(|view| repository_alerts(view))
+                .read_local(|view| repository_alerts(view, person))
+                .map_err(errors::read_failed)?,
+            plan_titles: context
+                .cluster
+                .read_local(|view| plan_titles(view, &work.tasks))
                 .map_err(errors::read_failed)?,
             ..work
         };
@@ -96,7 +102,7 @@ impl Inbox {
                 item.at = time::text(*at);
             }
         }
-        items.sort_by(|one, other| inbox::rank(one).cmp(&inbox::rank(other)));
+        inbox::sort(&mut items, |item| item);
         items
     }
 
@@ -106,7 +112,50 @@ impl Inbox {
     }
 }
 
-fn repository_alerts(state: &dyn Read) -> Result<Vec<RepositoryAlert>, Fault> {
+/// Hides a repository's warning from a person, or denies an access request.
+///
+/// # Errors
+/// If the person has no such item, or it is of a kind that needs an answer or a fix.
+#[boxed]
+pub async fn dismiss(
+    context: &Context,
+    approver: &Approver,
+    person: &str,
+    key: &str,
+) -> Result<(), ApiError> {
+    let Inbox { pending, .. } = Inbox::load(context, approver, person, Detail::WithActions).await?;
+    let found = inbox::entries(&pending, person).into_iter().find(|(item, _)| item.key == key);
+    let mark = match found.map(|(_, subject)| subject) {
+        Some(Subject::Repository(alert)) if alert.can_be_dismissed() => inbox::dismissal_key(alert),
+        Some(Subject::AccessRequest(request)) => {
+            approver.deny_access_request(request);
+            return Ok(());
+        }
+        Some(_) => {
+            let text = "this item stays until it is answered or fixed";
+            return Err(ApiError::new(ErrorCode::Conflict, text));
+        }
+        None => return Err(ApiError::new(ErrorCode::NotFound, "the Inbox has no such item")),
+    };
+    let seen = NotificationCommand::Seen { person: person.to_owned(), keys: vec![mark] };
+    let request = Request { actor: Actor::Node, id: None, command: Command::Notification(seen) };
+    let how_to_check = || Hint::text("`nexus inbox` shows whether it is gone");
+    let written = context.cluster.propose(request).await;
+    written.map(drop).map_err(|error| errors::admin_write_failed("inbox", error, how_to_check()))
+}
+
+fn plan_titles(state: &dyn Read, tasks: &[Task]) -> Result<BTreeMap<String, String>, Fault> {
+    let mut titles = BTreeMap::new();
+    let parents: BTreeSet<&String> = tasks.iter().filter_map(|it| it.parent.as_ref()).collect();
+    for id in parents.into_iter().filter_map(|id| id.parse::<TaskId>().ok()) {
+        let title = nexus_domain::tasks::task(state, id)?.and_then(|parent| parent.title);
+        titles.insert(id.to_string(), title.unwrap_or_default());
+    }
+    Ok(titles)
+}
+
+fn repository_alerts(state: &dyn Read, person: &str) -> Result<Vec<RepositoryAlert>, Fault> {
+    let seen = notifications::seen(state, person)?;
     let alerts = repos::alerts(state)?.into_iter().map(|alert| RepositoryAlert {
         repository: alert.name,
         key: alert.key,
@@ -118,8 +167,12 @@ fn repository_alerts(state: &dyn Read) -> Result<Vec<RepositoryAlert>, Fault> {
             .iter()
             .map(|(id, epoch)| RefusedTask { id: id.to_string(), epoch: epoch.0 })
             .collect(),
+        is_dismissed: false,
     });
-    Ok(alerts.collect())
+    let is_dismissed = |alert: &RepositoryAlert| {
+        alert.can_be_dismissed() && seen.includes(&inbox::dismissal_key(alert), None)
+    };
+    Ok(alerts.map(|it| RepositoryAlert { is_dismissed: is_dismissed(&it), ..it }).collect())
 }
 
 /// Returns each problem of a worker once, however many repositories it affects.

@@ -4,21 +4,21 @@ mod approval;
 mod batch;
 mod consent;
 mod empty;
+mod row;
 mod summary;
 
 use std::collections::BTreeMap;
 
 pub(crate) use approval::approval_card;
 use maud::{Markup, html};
-use nexus_contract::approvals::ApprovalView;
 use nexus_contract::consent::Answer;
 use nexus_contract::inbox::{Headline, Item, ItemKind, Pending};
 use nexus_contract::mail::{Read, ReadInput};
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, CallerId as _, board, limits};
-use nexus_node_format::inbox::{Subject, entries, one_line, rank};
+use nexus_node_format::inbox::{Subject, entries, one_line, sort, starting_plan};
 use nexus_node_format::time;
-use nexus_node_tools::inbox::{Inbox, message_item};
+use nexus_node_tools::inbox::{Inbox, dismiss, message_item};
 use nexus_node_tools::people::{self, DirectMessageView};
 
 use crate::address::{Form, link, query_link};
@@ -28,12 +28,10 @@ use crate::strings::tasks::plans;
 use crate::ui::{self, Load, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
-use crate::{chat, markdown, more, outbox, reasons, tasks};
+use crate::{chat, more, outbox, reasons, tasks};
 
 /// The number of rows that come with their contents. The others load them when they are opened.
 const LOADED_MAX: usize = 20;
-/// The length of a row's preview.
-const PREVIEW_CHARS: usize = 160;
 
 /// The thing that a row is about.
 enum Content<'a> {
@@ -61,7 +59,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             item.at = at;
         }
     }
-    rows.sort_by(|(one, _), (other, _)| rank(one).cmp(&rank(other)));
+    sort(&mut rows, |(item, _)| item);
     if let Some(key) = visit.address.get("item") {
         let (item, content) =
             rows.iter().find(|it| it.0.key == key).ok_or_else(pages::not_found)?;
@@ -75,7 +73,9 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             let url = query_link(&[], &[("item", &item.key)]);
             ui::part(&format!("part-{}", item.key), &url, strings::show_item(), Load::Visible)
         };
-        list.push(row(item, content, &body, at == 0));
+        let before = at.checked_sub(1).and_then(|before| rows.get(before)).map(|(item, _)| item);
+        list.extend(starting_plan(before, item).map(row::plan_heading));
+        list.push(row::render(visit, item, content, &body, at == 0));
     }
     let reviews = batch::candidates(&pending.tasks);
     let body = html! {
@@ -122,6 +122,10 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         "start_tasks" => Box::pin(batch::approve(visit, form, board::Action::Confirm)).await?,
         outbox::DISCARD => {
             nexus_node_admin::outbox::discard(&visit.node().context, form.get("id")).await?;
+        }
+        "dismiss" => {
+            let node = visit.node();
+            dismiss(&node.context, &node.agents.approver, visit.person, form.get("key")).await?;
         }
         "read" => read_upto(visit, form).await?,
         action => return Err(pages::unknown_action(action)),
@@ -195,100 +199,6 @@ fn title(item: &Item, content: &Content<'_>) -> String {
     }
 }
 
-fn style(headline: Headline) -> (icondata_core::Icon, Tone) {
-    match headline {
-        Headline::NeedsApproval | Headline::ChangeNeedsConsent => {
-            (lucide::LuShieldAlert, Tone::Attention)
-        }
-        Headline::HasQuestion | Headline::GaveUp | Headline::TaskMayBeUnfinished => {
-            (lucide::LuCircleHelp, Tone::Attention)
-        }
-        Headline::MachinesDiffer
-        | Headline::ActionWasRefused
-        | Headline::WorkerCannotStartTasks
-        | Headline::RepositoryNeedsAttention
-        | Headline::ScheduleIsPaused
-        | Headline::ScheduleMissedTime
-        | Headline::TaskNeedsPerson => (lucide::LuTriangleAlert, Tone::Attention),
-        Headline::PlanNeedsConfirmation
-        | Headline::TasksNeedApproval(_)
-        | Headline::TaskNeedsApproval => (lucide::LuCirclePause, Tone::Attention),
-        Headline::RequestsAccess => (lucide::LuKeyRound, Tone::Attention),
-        Headline::HasAnswered => (lucide::LuMessageSquare, Tone::Attention),
-        Headline::TaskIsInReview => (lucide::LuGitPullRequest, Tone::Attention),
-        Headline::VoteIsOpen => (lucide::LuVote, Tone::Neutral),
-        Headline::DraftNeedsOpinion => (lucide::LuFilePen, Tone::Neutral),
-        Headline::Message => (lucide::LuMessageSquare, Tone::Neutral),
-        Headline::TaskIsAssigned => (lucide::LuCircleDot, Tone::Neutral),
-    }
-}
-
-fn row(item: &Item, content: &Content<'_>, body: &Markup, is_open: bool) -> Markup {
-    let (symbol, tone) = style(item.headline());
-    let tone = if item.is_risky { Tone::Danger } else { tone };
-    let preview = match content {
-        Content::Pending(Subject::Approval(request)) if item.kind == ItemKind::Approval => {
-            approval_preview(request).unwrap_or_else(|| title(item, content))
-        }
-        Content::Pending(Subject::Task(task)) if item.tasks.is_empty() => {
-            format!("#{} {}", task.id, title(item, content))
-        }
-        Content::Message(message, _) => {
-            markdown::plain(&reasons::message(message).unwrap_or_default(), PREVIEW_CHARS)
-        }
-        Content::Pending(_) => title(item, content),
-    };
-    let body_repeats_preview = match content {
-        Content::Pending(Subject::Approval(request)) => !request.input.is_null(),
-        Content::Pending(
-            Subject::AccessRequest(_)
-            | Subject::Vote(_)
-            | Subject::Cluster(_)
-            | Subject::Worker(_)
-            | Subject::Repository(_),
-        )
-        | Content::Message(..) => true,
-        Content::Pending(
-            Subject::Action(_) | Subject::Consent(_) | Subject::Draft(_) | Subject::Task(_),
-        ) => false,
-    };
-    let reason = if let Content::Pending(Subject::Task(task)) = content {
-        tasks::detail(task).filter(|_| item.kind == ItemKind::Escalation)
-    } else {
-        None
-    };
-    html! {
-        li.inbox-item id=(item.key) data-row data-opens {
-            details open[is_open] {
-                summary.row {
-                    span.toned.(tone.class()) { (ui::icon(symbol)) }
-                    span.row-title { (headline(item)) }
-                    span.row-detail.inbox-preview[body_repeats_preview] {
-                        (ui::text(&preview))
-                        @if let Some(reason) = reason { span.inbox-reason { (reason) } }
-                    }
-                    span.row-meta {
-                        @if item.is_risky { (ui::badge(Tone::Danger, strings::high_risk())) }
-                        @if !item.from_id.is_empty() { (ui::avatar(&item.from_id, &item.from)) }
-                        span.inbox-time { (ui::time(&item.at)) }
-                    }
-                }
-                div.inbox-body { (body) }
-            }
-        }
-    }
-}
-
-/// Returns the command of an approval, or its file relative to the agent's folder.
-fn approval_preview(request: &ApprovalView) -> Option<String> {
-    let subject = nexus_node_format::approval::subject(request)?;
-    let subject = &approval::translated_command(request, subject);
-    let is_file = request.input.get("command").is_none() && !request.workspace.is_empty();
-    let relative =
-        subject.strip_prefix(request.workspace.as_str()).and_then(|it| it.strip_prefix('/'));
-    Some(relative.filter(|_| is_file).unwrap_or(subject).chars().take(PREVIEW_CHARS).collect())
-}
-
 /// Renders what an open row shows.
 async fn contents(
     visit: &Visit<'_>,
@@ -330,6 +240,14 @@ async fn contents(
                 (batch::retry_form(&alert.refused))
             } @else {
                 a.small.inbox-link href="/repositories" { (strings::open_repositories()) }
+            }
+            @if alert.can_be_dismissed() {
+                form method="post" action="/" {
+                    (ui::hidden("key", &item.key))
+                    button.quiet.small name="do" value="dismiss" data-key="e" {
+                        (ui::icon(lucide::LuCheck)) (strings::dismiss()) (ui::key("e"))
+                    }
+                }
             }
         },
         Content::Message(message, earlier) => html! {

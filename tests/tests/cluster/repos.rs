@@ -35,6 +35,7 @@ mod shared_origin;
 mod transfers;
 mod trap;
 mod travel;
+mod waiting;
 mod workspaces;
 
 use nexus_tests::process::text;

@@ -121,7 +121,7 @@ pub(super) fn author_label(message: &Message) -> String {
 
 /// Shows the text of a draft or decision, which may be older than the latest messages, and the
 /// stances on it.
-async fn show_draft(
+pub(super) async fn show_draft(
     caller: &CallerArgs,
     meeting: &Meeting,
     draft: &Proposal,

@@ -7,19 +7,23 @@ use nexus_contract::board::{Priority, Risk};
 use nexus_contract::tasks::{CreateTask, CreateTaskInput};
 use nexus_node_config::value;
 use nexus_node_format::schedules::local_zone;
+use nexus_node_format::titles::Request;
 
-use super::{attachments, offered, project, show, text_or_stdin};
+use super::{attachments, offered, own_clone, project, show, text_or_stdin, wait};
 use crate::out::Out;
 use crate::outbox::QueueArgs;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure};
+use crate::{Exit, Failure, call};
 
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("work").args(["criterion", "issue"]).multiple(true))]
 pub(super) struct AddArgs {
-    /// The title, on one line; optional with --issue
-    #[arg(required_unless_present = "issue")]
+    /// A title, or a prompt of any length; optional with --issue or --text
+    #[arg(required_unless_present_any = ["issue", "text"])]
     title: Option<String>,
+    /// Start it and follow it: in a terminal up to its merge, in a script to its review
+    #[arg(long, short, group = "work", conflicts_with_all = ["todo", "every", "queue"])]
+    pub(super) wait: bool,
     /// Add an acceptance criterion (repeatable). An agent then gets the task, and it is reviewed
     #[arg(long, short, alias = "accept", short_alias = 'a', value_name = "TEXT")]
     criterion: Vec<String>,
@@ -42,9 +46,6 @@ pub(super) struct AddArgs {
     /// Set the priority: urgent, high, normal or low [default: normal]
     #[arg(long, value_name = "LEVEL")]
     priority: Option<Priority>,
-    /// Create it only if no task was created with this key before, on any machine
-    #[arg(long)]
-    key: Option<String>,
     /// Add a description; `-` reads standard input
     #[arg(long)]
     text: Option<String>,
@@ -99,6 +100,9 @@ pub(super) struct AddArgs {
     /// Stop and ask a person after this many tokens, such as 200k
     #[arg(long, value_name = "N", requires = "work", value_parser = value::tokens)]
     max_tokens: Option<u64>,
+    /// Create it only if no task was created with this key before, on any machine
+    #[arg(long)]
+    key: Option<String>,
     #[command(flatten)]
     pub(super) queue: QueueArgs,
 }
@@ -111,6 +115,9 @@ fn target_branch(name: &str) -> Result<String, String> {
 }
 
 pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if new.wait && [&new.project, &new.room, &new.owner].iter().all(|name| name.is_none()) {
+        Box::pin(project::offer_to_add(caller, out)).await?;
+    }
     // A task of a repository would not go to the members of a room.
     let reads_clone = new.project.is_some() || new.room.is_none();
     let clone = if reads_clone { project::current_clone(&caller.local).await } else { None };
@@ -124,9 +131,16 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
         None if reads_clone => offered::current_project(&caller.local).await,
         name => name,
     };
+    let (title, text) = match (new.title, text_or_stdin(new.text)?) {
+        (None, text) if new.issue.is_some() => (None, text),
+        (None, prompt) => parts(Request::of_prompt(&prompt.unwrap_or_default(), None)),
+        (Some(prompt), text) if new.wait => parts(Request::of_prompt(&prompt, text)),
+        (Some(title), text) => parts(Request::of_title(&title, text)),
+    };
+    let starts = new.start || new.wait;
     let mut input = CreateTaskInput {
-        title: new.title.map(|title| title.trim().to_owned()),
-        text: attachments::add_to(text_or_stdin(new.text)?, &new.attach, caller).await?,
+        title,
+        text: attachments::add_to(text, &new.attach, caller).await?,
         criteria: Some(new.criterion).filter(|criteria| !criteria.is_empty()),
         approver: new.approver,
         depends_on: new.after,
@@ -134,7 +148,7 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
         branch: new.branch,
         stack: new.stack.then_some(true),
         issue: new.issue,
-        start: (new.start || new.todo).then_some(new.start),
+        start: (starts || new.todo).then_some(starts),
         priority: new.priority,
         key: new.key,
         time_zone: new.every.as_ref().and(new.time_zone.or_else(local_zone)),
@@ -158,17 +172,33 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
     if let Some(owner) = &new.owner {
         input.assign_to(owner);
     }
-    let created = caller.call::<CreateTask>(&input, out, show::created).await;
-    let exit = match created {
+    if input.starts() {
+        let (project, branch) = (input.project.as_deref(), input.branch.as_deref());
+        own_clone::check_before_start(&caller.local, project, branch, out).await?;
+    }
+    let (created, json) = match caller.person.call::<CreateTask>(&caller.local, &input).await {
         Err(Failure::Refused(error)) if !out.is_json() => {
             return Err(explained(*error, &input, names_project).into());
         }
         created => created?,
     };
+    let id = created.task_id.clone();
+    if new.wait {
+        out.note(&show::summary(&created.message, Some(&created.task)));
+    } else if out.is_json() {
+        out.value(&json);
+    } else {
+        show::created(created, out);
+        call::show_marks(&json, out);
+    }
     if let Some(hint) = hint.filter(|_| input.starts() && !out.is_json()) {
         out.hint(&hint);
     }
-    Ok(exit)
+    if new.wait { wait::follow(caller, &id, out).await } else { Ok(Exit::Done) }
+}
+
+fn parts(Request { title, text }: Request) -> (Option<String>, Option<String>) {
+    (Some(title), text)
 }
 
 /// Rewords a refusal that names a value which the person did not type in this form.

@@ -13,10 +13,9 @@ use nexus_node_format::tasks::{
     SHORT_COMMIT_CHARS, check_text, short_commit, step_text, unapproved_base_warning,
 };
 use nexus_node_format::time::local_times;
-use nexus_vendors::install::quoted;
 use serde_json::Value;
 
-use super::{TaskRef, show};
+use super::{TaskRef, own_clone, show, wait};
 use crate::out::Out;
 use crate::outbox::QueueArgs;
 use crate::person::CallerArgs;
@@ -75,6 +74,14 @@ pub(super) async fn run(
     if commit.is_some() && tasks.len() > 1 {
         return Err(Failure::Usage("--commit names one task's commit: give one id".to_owned()));
     }
+    if let [TaskRef { id, .. }] = tasks.as_slice()
+        && wait
+        && commit.is_none()
+        && prompt::is_interactive(out)
+        && is_at_work(caller, id).await
+    {
+        return Box::pin(wait::follow(caller, id, out)).await;
+    }
     let mut wanted = Vec::new();
     let mut exit = Exit::Done;
     for TaskRef { id, text } in tasks {
@@ -113,7 +120,7 @@ pub(super) async fn run(
             }
             Ok((_, result)) if out.is_json() => out.value(&result),
             Ok((done, result)) => {
-                hints.extend(approved(&done, out));
+                hints.extend(approved(caller, &done, out).await);
                 call::show_marks(&result, out);
             }
             Err(Failure::Refused(error)) if has_several && is_about_task(error.code) => {
@@ -122,6 +129,12 @@ pub(super) async fn run(
             }
             Err(Failure::Refused(error)) if error.code == ErrorCode::NoQuorum => {
                 return Err(with_queueing_hint(caller, &id, *error).await.into());
+            }
+            Err(Failure::Refused(error))
+                if error.code == ErrorCode::Conflict && is_at_work(caller, &id).await =>
+            {
+                let hint = format!("`nexus task wait {id}` follows it until its review");
+                return Err(error.with_hint(Hint::text(hint)).into());
             }
             Err(failure) => return Err(failure),
         }
@@ -145,6 +158,12 @@ async fn with_queueing_hint(caller: &CallerArgs, id: &str, error: ApiError) -> A
     };
     let command = format!("nexus task approve {id} --commit {} --queue", short_commit(commit));
     error.with_hint(Hint::text(format!("to approve this commit on return, run `{command}`")))
+}
+
+/// Returns whether a task is on its way to a review.
+async fn is_at_work(caller: &CallerArgs, id: &str) -> bool {
+    let stage = get(caller, id).await.ok().and_then(|task| Some(task.board?.stage));
+    matches!(stage, Some(Stage::Waiting | Stage::Ready | Stage::InProgress))
 }
 
 /// Returns whether a task is already in the merge queue, with this commit if one is given.
@@ -247,7 +266,7 @@ async fn follow(
             let is_done = found.task.as_ref().is_some_and(|task| task.stage() == Stage::Done);
             match (out.is_json(), is_done) {
                 (true, _) => {}
-                (false, true) => hints.extend(approved(&found, out)),
+                (false, true) => hints.extend(approved(caller, &found, out).await),
                 (false, false) => came_back(id, &found, out),
             }
             are_done &= is_done;
@@ -278,15 +297,19 @@ fn new_lines(printed: &mut String, reason: &str) -> Option<String> {
 }
 
 /// Prints the state of an approved task, and returns the hint on how to get its code.
-fn approved(done: &BoardOutput, out: &mut Out) -> Option<String> {
+pub(super) async fn approved(
+    caller: &CallerArgs,
+    done: &BoardOutput,
+    out: &mut Out,
+) -> Option<String> {
     out.line(&show::summary(&done.message, done.task.as_ref()));
     let task = done.task.as_ref()?;
     let id = &task.id;
     let code = task.code()?;
     Some(match code {
         _ if task.stage() == Stage::Merging => format!("`nexus task show {id}` shows its progress"),
-        Code { landed: Some(_), target: Some(target), .. } => {
-            format!("to get it, run `git pull nexus {}`", quoted(target))
+        Code { landed: Some(_), target: Some(target), repository, .. } => {
+            own_clone::update_hint(&caller.local, repository, target).await
         }
         _ if code.pull_request.is_some() || !code.has_changes() => return None,
         Code { branch: Some(branch), .. } => format!("to get it, run `git fetch nexus {branch}`"),

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use data_encoding::{BASE64, HEXLOWER};
 use nexus_contract::ErrorCode;
+use nexus_contract::limits::MESSAGE_CHARS_MAX;
 use nexus_contract::projects::{SyncProjectAssets, UploadProjectAsset, UploadProjectAssetInput};
 use nexus_node_format::attachments::{self, BYTES_MAX, COUNT_MAX, PROJECT};
 use nexus_node_format::to_u64;
@@ -17,16 +18,31 @@ use crate::person::CallerArgs;
 /// The number of characters that are kept of the end of a file's name.
 const NAME_CHARS_MAX: usize = 100;
 
-/// Uploads files, and returns the description with a line for each.
+const LONG_DESCRIPTION: &str = "The request is in the attached file request.md. Read all of it.";
+
+/// Uploads files, and returns the description with a line for each. A description that is too long
+/// for a task becomes such a file.
 pub(super) async fn add_to(
-    description: Option<String>,
+    mut description: Option<String>,
     files: &[PathBuf],
     caller: &CallerArgs,
 ) -> Result<Option<String>, Failure> {
     if files.len() > COUNT_MAX {
         return Err(Failure::Usage(format!("a task takes at most {COUNT_MAX} attachments")));
     }
-    let uploads: Vec<_> = files.iter().map(|file| read(file)).collect::<Result<_, _>>()?;
+    let mut uploads: Vec<_> = files.iter().map(|file| read(file)).collect::<Result<_, _>>()?;
+    let lines: usize = uploads.iter().map(|it| attachments::line(&it.file_name).len() + 2).sum();
+    let chars_max = u64::from(MESSAGE_CHARS_MAX).saturating_sub(to_u64(lines));
+    if let Some(long) = description.take_if(|text| to_u64(text.chars().count()) > chars_max) {
+        if to_u64(long.len()) > BYTES_MAX || files.len() == COUNT_MAX {
+            return Err(Failure::Usage(format!(
+                "the description is too long: a long one counts as one of {COUNT_MAX} \
+                 attachments, and has at most 3 MiB"
+            )));
+        }
+        uploads.insert(0, upload_of("request.md", long.as_bytes()));
+        description = Some(LONG_DESCRIPTION.to_owned());
+    }
     let mut paragraphs = Vec::from_iter(description);
     for input in uploads {
         let upload = || caller.person.call::<UploadProjectAsset>(&caller.local, &input);
@@ -52,13 +68,17 @@ fn read(file: &Path) -> Result<UploadProjectAssetInput, Failure> {
     let name = file.file_name().unwrap_or_default().to_string_lossy().replace("..", "_");
     let name = name.replace(|it: char| !it.is_ascii_alphanumeric() && !".-".contains(it), "_");
     let name = name.split_at(name.len().saturating_sub(NAME_CHARS_MAX)).1;
-    Ok(UploadProjectAssetInput {
+    Ok(upload_of(name, &content))
+}
+
+fn upload_of(name: &str, content: &[u8]) -> UploadProjectAssetInput {
+    UploadProjectAssetInput {
         project_id: PROJECT.to_owned(),
         // With the hash, no task's file replaces that of another.
-        file_name: format!("{:.12}-{name}", HEXLOWER.encode(&Sha256::digest(&content))),
-        base64_content: BASE64.encode(&content),
+        file_name: format!("{:.12}-{name}", HEXLOWER.encode(&Sha256::digest(content))),
+        base64_content: BASE64.encode(content),
         expected_updated_at: None,
-    })
+    }
 }
 
 async fn create_project(caller: &CallerArgs) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ use nexus_contract::board::{Action, BoardInput, Plan, Subtask};
 use nexus_node_format::plans::file;
 use nexus_vendors::install::quoted;
 
-use super::{TaskRef, approve, change, text_or_stdin};
+use super::{TaskRef, approve, change, own_clone, text_or_stdin};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
@@ -36,6 +36,13 @@ pub(super) async fn confirm(
     if has_plan && tasks.len() > 1 {
         return Err(Failure::Usage("--edit and --from change one plan: give one id".to_owned()));
     }
+    // The confirmation reports a task that cannot be read.
+    if let Some(first) = tasks.first()
+        && let Ok(task) = approve::get(caller, &first.id).await
+        && task.allows(Action::Confirm)
+    {
+        own_clone::check_task(&caller.local, &task, out).await?;
+    }
     for TaskRef { id, text } in tasks {
         let (action, task_id, text) = (Action::Confirm, Some(id.clone()), Some(text.join(" ")));
         let mut input = BoardInput { action, task_id, text, ..BoardInput::default() };
@@ -59,6 +66,12 @@ pub(super) async fn confirm(
         change(caller, &input, out).await?;
     }
     Ok(Exit::Done)
+}
+
+/// Opens a task's plan in the editor, and confirms the result.
+pub(super) async fn edit(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
+    let task = TaskRef { id: id.to_owned(), text: Vec::new() };
+    Box::pin(confirm(caller, ConfirmArgs { task, edit: true, from: None }, out)).await
 }
 
 /// Prints a proposed plan, as `--from` reads it.

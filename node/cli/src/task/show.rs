@@ -2,7 +2,7 @@
 
 use nexus_contract::CallerId as _;
 use nexus_contract::board::{
-    Action, Board, BoardInput, BoardOutput, Code, Participant, Situation, Stage, Work,
+    Action, Board, BoardInput, BoardOutput, Code, Participant, Situation, Stage, Step, Work,
 };
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
@@ -96,6 +96,11 @@ fn participant_name(who: &Participant) -> &str {
     shown_name(&who.id, kind.unwrap_or(who.name.as_str()))
 }
 
+/// Returns a step of a task's history as a sentence.
+pub(super) fn step_line(step: &Step) -> String {
+    format!("{} {}", step_author(participant_name(&step.by), step), step_text(step))
+}
+
 /// Returns a task's overlaps, and what it waits for.
 fn note(work: &Work, situation: Situation) -> String {
     let overlaps = work.code.iter().flat_map(|code| &code.overlaps);
@@ -176,8 +181,7 @@ fn details(
     out.line(&task.display_title());
     out.line(&summary(&found.message, Some(task)));
     let steps = found.steps.iter().map(|step| {
-        let by = step_author(participant_name(&step.by), step);
-        format!("{}  {by} {}\n", local_text(&step.at), step_text(step).replace('\n', "\n  "))
+        format!("{}  {}\n", local_text(&step.at), step_line(step).replace('\n', "\n  "))
     });
     let overlaps =
         work.code.iter().flat_map(|code| &code.overlaps).map(|overlap| {
@@ -224,10 +228,29 @@ fn details(
         ("Reason", task.reason().unwrap_or_default().to_owned()),
         ("Actions", actions.join(", ")),
     ];
-    for (title, text) in parts.iter().filter(|(_, text)| !text.is_empty()) {
+    parts.iter().for_each(|(title, text)| section(title, text, out));
+}
+
+/// Prints a text below its title, unless it is empty.
+pub(super) fn section(title: &str, text: &str, out: &mut Out) {
+    if !text.is_empty() {
         out.line(&format!("\n{title}:"));
         text.lines().for_each(|line| out.line(&format!("  {line}")));
     }
+}
+
+/// Returns a task's title, followed by its number and its situation.
+pub(crate) fn heading(task: &Task) -> String {
+    format!("{} (task {}, {})", task.display_title(), task.id, task.situation().label())
+}
+
+/// Prints what the agent says about its latest turn, and what nexus has observed.
+pub(super) fn outcome(task: &Task, found: &BoardOutput, out: &mut Out) {
+    let Some(work) = task.board.as_ref().filter(|_| !task.has_proposal()) else { return };
+    let output = found.evidence.as_ref().map_or("", |evidence| evidence.output.as_str());
+    section(summary_heading(task, work), output, out);
+    section("Check (run by nexus)", &check_lines(work, task.situation()), out);
+    section("Warnings", &warning_lines(work), out);
 }
 
 /// Returns a task's tokens and time. A parent's time is left out, because it lacks the subtasks.

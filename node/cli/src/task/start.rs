@@ -1,10 +1,12 @@
 //! `nexus task start`: gives to-dos to agents.
 
-use nexus_contract::board::{Action, BoardInput, Priority};
-use nexus_contract::tasks::{GetTask, GetTaskInput};
+use std::collections::BTreeSet;
+
+use nexus_contract::board::{Action, Board, BoardInput, Priority};
+use nexus_contract::tasks::Task;
 use nexus_node_config::value;
 
-use super::{change, project};
+use super::{approve, change, own_clone, project, show, wait};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
@@ -14,6 +16,9 @@ pub(super) struct StartArgs {
     /// The ids of the to-dos
     #[arg(required = true, value_name = "ID", value_delimiter = ',')]
     ids: Vec<String>,
+    /// Follow it: in a terminal up to its merge, in a script to its review
+    #[arg(long, short)]
+    wait: bool,
     /// Replace all acceptance criteria (repeatable) [default: the to-do's, or else its title]
     #[arg(long, short, value_name = "TEXT")]
     criterion: Vec<String>,
@@ -55,6 +60,9 @@ pub(super) async fn run(
     args: StartArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
+    if args.wait && args.ids.len() > 1 {
+        return Err(Failure::Usage("--wait follows one task: give one id".to_owned()));
+    }
     let clone = project::default_name(&caller.local).await.filter(|_| args.project.is_none());
     let shared = BoardInput {
         action: Action::Start,
@@ -71,10 +79,27 @@ pub(super) async fn run(
         max_tokens: args.max_tokens,
         ..BoardInput::default()
     };
+    let mut checked = BTreeSet::new();
     for id in args.ids {
-        let mut input = BoardInput { task_id: Some(id.clone()), ..shared.clone() };
-        if clone.is_some() && lacks_project(caller, id).await? {
+        let task = approve::get(caller, &id).await?;
+        let mut input = BoardInput { task_id: Some(id), ..shared.clone() };
+        if clone.is_some() && lacks_project(&task) {
             input.project.clone_from(&clone);
+        }
+        let settings = task.settings();
+        let project = input.project.clone().or_else(|| settings?.project.clone());
+        let branch = settings.and_then(|it| it.branch.clone());
+        if task.allows(Action::Start) && checked.insert((project.clone(), branch.clone())) {
+            let (project, branch) = (project.as_deref(), branch.as_deref());
+            own_clone::check_before_start(&caller.local, project, branch, out).await?;
+        }
+        if args.wait {
+            let (started, _) = caller.person.call::<Board>(&caller.local, &input).await?;
+            out.note(&show::summary(&started.message, started.task.as_ref()));
+            // A schedule has created a task of its own.
+            let task = started.task.unwrap_or(task);
+            let id = task.schedule.and_then(|schedule| schedule.last_task).unwrap_or(task.id);
+            return wait::follow(caller, &id, out).await;
         }
         change(caller, &input, out).await?;
     }
@@ -82,9 +107,8 @@ pub(super) async fn run(
 }
 
 /// Returns whether a to-do names neither a project nor a room.
-async fn lacks_project(caller: &CallerArgs, task_id: String) -> Result<bool, Failure> {
-    let (task, _) = caller.person.call::<GetTask>(&caller.local, &GetTaskInput { task_id }).await?;
-    Ok(task.schedule.is_none()
+fn lacks_project(task: &Task) -> bool {
+    task.schedule.is_none()
         && task.source_meeting_id.is_none()
-        && task.settings().is_none_or(|it| it.project.is_none()))
+        && task.settings().is_none_or(|it| it.project.is_none())
 }

@@ -20,7 +20,10 @@ pub const HELP: &str = "\
 
 /// The meaning of a line. A backslash at its start makes it text.
 enum Line<'a> {
-    Title { label: &'a str, title: &'a str },
+    Title {
+        label: &'a str,
+        title: &'a str,
+    },
     Repository(&'a str),
     After(&'a str),
     Criterion(&'a str),

@@ -34,7 +34,7 @@ async fn the_inbox_lists_approvals_and_reviews() {
     assert_eq!(inbox["pending"]["tasks"][0]["board"]["stage"], "review");
 
     let shown = anna(&["inbox"]).await;
-    for part in ["Waiting for you: 2", "make", "Task 1 (in review): Add a cart"] {
+    for part in ["Waiting for you: 2", "make", "Add a cart (task 1, in review)"] {
         assert!(shown.stdout.contains(part), "{part}: {shown}");
     }
     let session = Session::sign_in(&text(&anna(&["open", "--json"]).await.json()["url"])).await;

@@ -37,7 +37,7 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
         hand_in("+more oil\n", 2).await.unwrap();
         // The first submission's notification is obsolete, and the second one repeats the task.
         let inbox = anna(&node, &["inbox"]).await;
-        assert_has(&inbox, &format!("Task {id} (in review)"));
+        assert_has(&inbox, &format!("(task {id}, in review)"));
         assert!(!inbox.contains("ready for your review"), "{inbox}");
         anna(&node, &["task", "accept", id, "it is quiet"]).await;
         assert!(!Agent(&node, id).hook_text("SessionStart").await.contains("Oil hinges"));

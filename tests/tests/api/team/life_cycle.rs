@@ -17,7 +17,7 @@ async fn assigning_a_task_without_criteria_keeps_its_metadata() {
     one.call("create_task", json!({"metadata": {"target": "issue 7"}})).await;
     one.call("board", action("claim", "1")).await;
     assert_has(&anna(&node, &["task", "assign", "1", "anna"]).await, "Task 1 is ready for anna.");
-    assert_has(&anna(&node, &["inbox"]).await, "Task 1 (to-do): issue 7");
+    assert_has(&anna(&node, &["inbox"]).await, "issue 7 (task 1, to-do)");
     let unassigned = one.call("board", action("assign", "1")).await;
     assert_eq!(unassigned["task"]["metadata"], json!({"target": "issue 7"}));
 }

@@ -5,6 +5,7 @@ use std::process::Command;
 use nexus_tests::process::Node;
 use nexus_tests::terminal::Terminal;
 use nexus_tests::{command, skip};
+use serde_json::json;
 
 use crate::team::{Agent, anna, assert_has, desk};
 
@@ -47,4 +48,38 @@ async fn errors_are_wrapped_on_a_terminal() {
         &shown,
         "error: room \"backend\" does not exist or is already\n  closed (not_found)\n",
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_pass_empties_the_inbox() {
+    if let Some(why) = Terminal::missing() {
+        return skip("the Inbox in a terminal", why);
+    }
+    let node = desk().await;
+    let one = Agent::start(&node, "one").await;
+    anna(&node, &["task", "add", "Add a cart", "-c", "it sums", "--assignee", "one"]).await;
+    let result =
+        json!({"action": "hand_in", "taskId": "1", "text": "ok", "output": "12 tests pass"});
+    one.call("board", result).await;
+    anna(&node, &["task", "add", "Drop the orders", "-c", "gone", "--high-risk"]).await;
+    anna(&node, &["task", "add", "Buy a domain", "--assignee", "anna"]).await;
+    one.call("send", json!({"to": "anna", "text": "Which port?"})).await;
+    one.join(false).await;
+    anna(&node, &["room", "join", "dev"]).await;
+    let vote =
+        json!({"action": "open", "room": "dev", "question": "Which?", "options": ["a", "b"]});
+    one.call("decide", vote).await;
+
+    let terminal = Terminal::start_and_stay(&node.command(&["inbox", "--as", "anna"]));
+    terminal.answer("Reply, or press Enter", "8080").await;
+    terminal.answer("[y] start", "x").await;
+    terminal.answer("Cancel task 2?", "y").await;
+    terminal.shows("12 tests pass").await;
+    terminal.answer("[y] approve", "y").await;
+    terminal.answer("[2] b", "2").await;
+    terminal.answer("[d] done", "d").await;
+    terminal.shows("exit code 0").await;
+    assert_has(&one.messages().await.concat(), "8080");
+    assert!(!anna(&node, &["inbox"]).await.contains("Waiting for you"));
+    assert_has(&anna(&node, &["task", "1"]).await, "Task 1 is done");
 }

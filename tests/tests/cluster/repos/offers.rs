@@ -107,7 +107,7 @@ async fn task_gets_the_project_of_its_offered_clone_and_names_abandoned_work() {
     desk.nexus(&["task", "add", "Typo", "--start", "--project", PROJECT, "--on", "deks"]).await;
     desk.nexus(&["task", "add", "Other", "--start", "--project", PROJECT, "--agent", "qwen"]).await;
     let inbox = desk.nexus(&["inbox"]).await;
-    for part in ["Task 1 cannot start: Outside", "task edit 2 --on desk", "has the agent qwen"] {
+    for part in ["Outside (task 1, cannot start)", "task edit 2 --on desk", "has the agent qwen"] {
         assert_has(&inbox, part);
     }
     let mut add = desk.command(&["task", "add", "Inside", "--start", "--high-risk", "--json"]);

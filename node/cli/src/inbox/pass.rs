@@ -1,0 +1,259 @@
+//! Goes through the items of the Inbox in a terminal, and asks for the answer to each.
+
+use std::collections::BTreeSet;
+
+use nexus_contract::approvals::{
+    AnswerRequest, ApprovalList, ApprovalView, PATH_APPROVALS, QUESTION_TOOL,
+};
+use nexus_contract::board::{Action, Board, BoardInput};
+use nexus_contract::consent::{Answer, ConsentList, ConsentRequest, PATH_CONSENT};
+use nexus_contract::decisions::{self, Decide, DecideInput, Decision, State};
+use nexus_contract::http::Done;
+use nexus_contract::inbox::{Item, RepositoryAlert};
+use nexus_contract::limits::MAIL_MAX;
+use nexus_contract::mail::{DirectMessage, Read, ReadInput, Reply, ReplyInput};
+use nexus_contract::rights::{AccessRequestView, GrantList, PATH_RIGHTS, RightsRequest};
+use nexus_contract::tasks::Task;
+use nexus_node_format::inbox::{self, Subject};
+use nexus_node_format::names::shown_name;
+use serde_json::Value;
+
+use super::list;
+use crate::machine::MachineArgs;
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Exit, Failure, agents, consent, meeting, outbox, prompt, task};
+
+/// The duration of a permission that is granted here.
+const GRANT_SECONDS: u32 = 3_600;
+
+/// Asks about the messages that expect a reply, and then about each item.
+pub(super) async fn run(
+    caller: &CallerArgs,
+    messages: &[DirectMessage],
+    entries: &[(Item, Subject<'_>)],
+    out: &mut Out,
+) -> Result<(), Failure> {
+    reply_to(caller, messages, out).await?;
+    for (item, subject) in entries {
+        match Box::pin(ask(caller, item, *subject, out)).await {
+            // Somebody else was faster, or this person may not answer. The others may still work.
+            Err(Failure::Refused(error)) if Exit::of(error.code) == Exit::Failed => {
+                out.error(&error.describe(|_| None));
+            }
+            asked => asked?,
+        }
+    }
+    Ok(())
+}
+
+async fn ask(
+    caller: &CallerArgs,
+    item: &Item,
+    subject: Subject<'_>,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    if !matches!(subject, Subject::Task(_)) {
+        out.line("");
+    }
+    if item.is_risky {
+        out.line("High risk:");
+    }
+    match subject {
+        Subject::Task(task) => {
+            let own = std::slice::from_ref(&task.id);
+            for id in if item.tasks.is_empty() { own } else { &item.tasks } {
+                Box::pin(task::answer::ask(caller, id, out)).await?;
+            }
+        }
+        Subject::Approval(approval) => answer_approval(caller, approval, out).await?,
+        Subject::Consent(request) => answer_consent(caller, request, out).await?,
+        Subject::AccessRequest(request) => answer_access(caller, item, request, out).await?,
+        Subject::Draft(found) => meeting::ask_for_stance(caller, found, out).await?,
+        Subject::Vote(decision) => vote(caller, decision, out).await?,
+        Subject::Repository(alert) => answer_alert(caller, item, alert, out).await?,
+        Subject::Action(action) => {
+            outbox::describe_refused(action, out);
+            if prompt::choose(&[("d", "discard", ())], out)?.is_some() {
+                super::discard(caller, action.id, out).await?;
+            }
+        }
+        Subject::Worker(worker) => {
+            out.line(&format!("{}: {}", inbox::headline(item), worker.why));
+            out.note("It resumes by itself once that is fixed.");
+        }
+        Subject::Cluster(problem) => out.line(&format!("{}: {problem}", inbox::headline(item))),
+    }
+    Ok(())
+}
+
+/// Asks about the approvals of a task's agent, except those in `asked`, to which it adds them.
+pub(crate) async fn approvals_of(
+    caller: &CallerArgs,
+    task: &Task,
+    asked: &mut BTreeSet<String>,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let path = MachineArgs::here(caller).path(PATH_APPROVALS, &[]);
+    let list: ApprovalList = caller.local.node()?.get(&path).await?;
+    let owner = task.board.as_ref().and_then(|work| work.owner.as_ref());
+    for approval in &list.approvals {
+        let agent = format!("{}:{}", approval.agent, approval.session_id);
+        if owner.is_some_and(|owner| owner.id == agent) && asked.insert(approval.id.clone()) {
+            answer_approval(caller, approval, out).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Like [`approvals_of`], for the requests for consent that may hold up a task.
+pub(crate) async fn consent_for(
+    caller: &CallerArgs,
+    task: &Task,
+    asked: &mut BTreeSet<String>,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let list: ConsentList = caller.local.node()?.get(PATH_CONSENT).await?;
+    for request in &list.requests {
+        if request.task.iter().all(|id| *id == task.id) && asked.insert(request.id.clone()) {
+            answer_consent(caller, request, out).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Shows the unread messages, and asks for the replies that they expect.
+pub(crate) async fn new_messages(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
+    let input = ReadInput { count: MAIL_MAX, ..ReadInput::default() };
+    let (read, _) = caller.person.call::<Read>(&caller.local, &input).await?;
+    read.messages.iter().for_each(|message| super::show(message, out));
+    reply_to(caller, &read.messages, out).await
+}
+
+async fn reply_to(
+    caller: &CallerArgs,
+    messages: &[DirectMessage],
+    out: &mut Out,
+) -> Result<(), Failure> {
+    for message in messages.iter().filter(|message| message.expects_reply) {
+        let (message_id, from) = (message.message_id.clone(), &message.from);
+        let (from, start) = (shown_name(&from.id, &from.name), inbox::one_line(&message.text));
+        let question = format!("\n{from}: {start}\nReply, or press Enter to do that later:");
+        let Some(text) = prompt::text(&question, out)? else {
+            out.hint(&format!("reply with `nexus send --answer {message_id} TEXT`"));
+            continue;
+        };
+        let input = ReplyInput { message_id, text, expects_reply: false, wake: true };
+        caller.call::<Reply>(&input, out, |_, out| out.line(&format!("Sent to {from}."))).await?;
+    }
+    Ok(())
+}
+
+async fn answer_approval(
+    caller: &CallerArgs,
+    approval: &ApprovalView,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    agents::describe_approval(approval, out);
+    let mut request = AnswerRequest {
+        id: approval.id.clone(),
+        allow: true,
+        answers: serde_json::Map::new(),
+        for_session: false,
+        reason: None,
+        by: Some(caller.by()),
+    };
+    let questions = agents::list(&approval.input, "questions");
+    if approval.tool == QUESTION_TOOL && !questions.is_empty() {
+        for question in questions.iter().filter_map(|it| it.get("question")?.as_str()) {
+            let asked = format!("{question} Press Enter to answer later.");
+            let Some(answer) = prompt::text(&asked, out)? else { return Ok(()) };
+            request.answers.insert(question.to_owned(), Value::from(answer));
+        }
+    } else {
+        let choices = [("y", "allow", true), ("n", "deny", false)];
+        let Some(allow) = prompt::choose(&choices, out)? else { return Ok(()) };
+        request.allow = allow;
+    }
+    let done: Done = caller.local.node()?.post(PATH_APPROVALS, &request).await?;
+    out.line(&done.message);
+    Ok(())
+}
+
+async fn answer_consent(
+    caller: &CallerArgs,
+    request: &ConsentRequest,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    consent::describe_request(request, out);
+    let choices = [("y", "consent once", Answer::Once), ("n", "decline", Answer::Decline)];
+    let Some(answer) = prompt::choose(&choices, out)? else { return Ok(()) };
+    consent::send_answer(request.id.clone(), answer, caller, out).await.map(drop)
+}
+
+async fn answer_access(
+    caller: &CallerArgs,
+    item: &Item,
+    request: &AccessRequestView,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    list::show_access_request(request, out);
+    match prompt::choose(&[("y", "allow for an hour", true), ("n", "deny", false)], out)? {
+        Some(true) => {
+            let grant = RightsRequest {
+                who: request.machine.clone(),
+                rights: vec![request.access],
+                seconds: Some(GRANT_SECONDS),
+                by: Some(caller.by()),
+                ..RightsRequest::default()
+            };
+            caller.local.node()?.post::<_, GrantList>(PATH_RIGHTS, &grant).await?;
+            out.line(&format!("Granted {} to {} for an hour.", request.access.as_str(), grant.who));
+            Ok(())
+        }
+        Some(false) => super::dismiss(caller, &item.key, out).await,
+        None => Ok(()),
+    }
+}
+
+async fn vote(caller: &CallerArgs, decision: &Decision, out: &mut Out) -> Result<(), Failure> {
+    let is_voting = decision.state == State::Voting;
+    let role = if is_voting { "" } else { ", which you settle" };
+    out.line(&format!("{} (vote {}{role})", decision.question, decision.id));
+    let keys: Vec<_> = (1..=decision.options.len()).map(|number| number.to_string()).collect();
+    let options = keys.iter().zip(&decision.options);
+    let choices: Vec<_> = options.map(|(key, it)| (key.as_str(), it.as_str(), it)).collect();
+    let Some(option) = prompt::choose(&choices, out)? else { return Ok(()) };
+    let input = DecideInput {
+        action: if is_voting { decisions::Action::Vote } else { decisions::Action::Settle },
+        id: Some(decision.id),
+        option: Some(option.clone()),
+        round: is_voting.then_some(decision.round),
+        ..DecideInput::default()
+    };
+    let show = |_, out: &mut Out| out.line(&format!("You chose {option}."));
+    caller.call::<Decide>(&input, out, show).await.map(drop)
+}
+
+async fn answer_alert(
+    caller: &CallerArgs,
+    item: &Item,
+    alert: &RepositoryAlert,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    out.line(&format!("{}:", inbox::headline(item)));
+    alert.text.lines().for_each(|line| out.line(&format!("  {line}")));
+    if alert.can_be_dismissed() && prompt::choose(&[("d", "dismiss", ())], out)?.is_some() {
+        return super::dismiss(caller, &item.key, out).await;
+    }
+    if alert.refused.is_empty() || prompt::choose(&[("y", "retry them all", ())], out)?.is_none() {
+        return Ok(());
+    }
+    for refused in &alert.refused {
+        let (task_id, epoch) = (Some(refused.id.clone()), Some(refused.epoch));
+        let input = BoardInput { action: Action::Accept, task_id, epoch, ..BoardInput::default() };
+        caller.person.call::<Board>(&caller.local, &input).await?;
+        out.line(&format!("Task {} is in the merge queue again.", refused.id));
+    }
+    Ok(())
+}

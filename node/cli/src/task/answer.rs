@@ -1,0 +1,158 @@
+//! Shows why a task needs a person, and asks for their answer in a terminal.
+//!
+//! Each answer names the epoch and the revision that were shown, so none applies to a newer result.
+
+use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, NextStep, Situation};
+use nexus_contract::tasks::Task;
+use nexus_node_config::value;
+use nexus_node_format::plans::file;
+use nexus_node_format::tasks::is_out_of_tokens;
+
+use super::{change, diff, own_clone, plan, show};
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Failure, prompt};
+
+/// A person's answer to a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Answer {
+    /// An action that needs no further input.
+    Plain(Action),
+    /// A reply or a request for changes, with the question that asks for its text.
+    Words(&'static str),
+    EditPlan,
+    RaiseBudget,
+    Retry,
+    Cancel,
+}
+
+/// Reads a task with its result and history.
+pub(super) async fn load(caller: &CallerArgs, id: &str) -> Result<BoardOutput, Failure> {
+    let task_id = Some(id.to_owned());
+    let input = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
+    Ok(caller.person.call::<Board>(&caller.local, &input).await?.0)
+}
+
+/// Shows a task, and applies the person's answer. Returns false if they leave it for later.
+pub(crate) async fn ask(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<bool, Failure> {
+    let found = load(caller, id).await?;
+    let Some(task) = &found.task else { return Ok(false) };
+    present(caller, task, &found, out).await?;
+    let Some(answer) = prompt::choose(&choices(task), out)? else { return Ok(false) };
+    let shown = |action| BoardInput {
+        action,
+        task_id: Some(task.id.clone()),
+        epoch: task.board.as_ref().map(|work| work.epoch).filter(|_| names_epoch(action)),
+        ..BoardInput::default()
+    };
+    let input = match answer {
+        Answer::Plain(action @ (Action::Confirm | Action::Start)) => {
+            own_clone::check_task(&caller.local, task, out).await?;
+            let proposal = task.plan.as_ref().filter(|_| task.has_proposal());
+            BoardInput { revision: proposal.map(|plan| plan.revision), ..shown(action) }
+        }
+        Answer::Plain(action) => shown(action),
+        Answer::Words(question) => {
+            let Some(text) = prompt::text(question, out)? else { return Ok(false) };
+            BoardInput { text: Some(text), ..shown(Action::Return) }
+        }
+        Answer::EditPlan => return plan::edit(caller, id, out).await.map(|_| true),
+        Answer::Retry if !is_out_of_tokens(task) => shown(Action::Assign),
+        Answer::Retry | Answer::RaiseBudget => {
+            let Some(budget) = ask_budget(out)? else { return Ok(false) };
+            let action = if answer == Answer::Retry { Action::Assign } else { Action::Edit };
+            BoardInput { max_tokens: Some(budget), ..shown(action) }
+        }
+        Answer::Cancel if prompt::confirm(&format!("Cancel task {id}?"), false, out)? => {
+            shown(Action::Cancel)
+        }
+        Answer::Cancel => return Ok(false),
+    };
+    change(caller, &input, out).await.map(|_| true)
+}
+
+/// Returns whether an action is a verdict on what was shown.
+fn names_epoch(action: Action) -> bool {
+    matches!(action, Action::Accept | Action::Return | Action::Confirm)
+}
+
+fn ask_budget(out: &mut Out) -> Result<Option<u64>, Failure> {
+    while let Some(typed) = prompt::text("The new budget in tokens, such as 500k:", out)? {
+        match value::tokens(&typed) {
+            Ok(tokens) => return Ok(Some(tokens)),
+            Err(why) => out.warning(&why),
+        }
+    }
+    Ok(None)
+}
+
+/// Prints what the answer is about. The check and the warnings come last, beside the question.
+async fn present(
+    caller: &CallerArgs,
+    task: &Task,
+    found: &BoardOutput,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    out.line(&format!("\n{}", show::heading(task)));
+    let evidence = found.evidence.as_ref();
+    if let Some(plan) = task.plan.as_ref().filter(|_| task.has_proposal()) {
+        show::section("Plan", &file::render(&plan.proposed), out);
+    } else if task.has_result_in_review() || task.next_step() == Some(NextStep::Requeue) {
+        if evidence.is_some_and(|it| it.diff_incomplete) {
+            diff::print(&caller.local, &task.id, false, out).await?;
+        } else {
+            show::section("Diff", evidence.map_or("", |it| it.diff.as_str()), out);
+        }
+    } else if task.outcome().is_none() {
+        show::section("Description", task.text.as_deref().unwrap_or_default(), out);
+        let criteria = task.settings().map(|work| work.criteria.join("\n"));
+        show::section("Acceptance criteria", &criteria.unwrap_or_default(), out);
+    }
+    show::outcome(task, found, out);
+    out.line(&format!("\n{}", show::summary(&found.message, Some(task))));
+    Ok(())
+}
+
+/// Returns the answers that the person may give, each with its key and its label.
+fn choices(task: &Task) -> Vec<(&'static str, &'static str, Answer)> {
+    let plain = |key, label, action| (key, label, Answer::Plain(action));
+    let mut choices = match task.next_step() {
+        Some(NextStep::Review) => vec![
+            plain("y", "approve", Action::Accept),
+            ("c", "request changes", Answer::Words("What should change?")),
+        ],
+        Some(NextStep::Reply) if task.situation() == Situation::Answered => {
+            vec![plain("y", "approve", Action::Accept), ("r", "reply", Answer::Words("Reply:"))]
+        }
+        Some(NextStep::Reply) => vec![("r", "reply", Answer::Words("Reply:"))],
+        Some(NextStep::ApproveStart) => vec![plain("y", "start", Action::Confirm)],
+        Some(NextStep::ConfirmPlan) => vec![
+            plain("y", "start", Action::Confirm),
+            ("e", "edit", Answer::EditPlan),
+            ("c", "ask for another plan", Answer::Words("What should change?")),
+        ],
+        Some(NextStep::RaiseBudget) => vec![("b", "raise the budget", Answer::RaiseBudget)],
+        Some(NextStep::Requeue) => {
+            vec![plain("y", "queue it again", Action::Accept), ("r", "retry", Answer::Retry)]
+        }
+        Some(NextStep::Retry) => vec![("r", "retry", Answer::Retry)],
+        Some(NextStep::Claim) => vec![
+            plain("d", "done", Action::HandIn),
+            plain("t", "take it", Action::Claim),
+            plain("s", "give it to an agent", Action::Start),
+        ],
+        Some(NextStep::FixSettings | NextStep::Cancel) => Vec::new(),
+        None => vec![plain("y", "resume", Action::Resume), plain("t", "take it", Action::Claim)],
+    };
+    choices.push(("x", "cancel the task", Answer::Cancel));
+    choices.retain(|(_, _, answer)| {
+        task.allows(match answer {
+            Answer::Plain(action) => *action,
+            Answer::Words(_) => Action::Return,
+            Answer::EditPlan => Action::Confirm,
+            Answer::RaiseBudget | Answer::Retry => Action::Assign,
+            Answer::Cancel => Action::Cancel,
+        })
+    });
+    choices
+}

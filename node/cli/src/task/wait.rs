@@ -1,0 +1,300 @@
+//! `nexus task wait`: follows a task. A script returns when a person is needed, and a terminal asks
+//! that person.
+//!
+//! No signal is handled, so Ctrl-C ends only this command.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use nexus_contract::ErrorCode;
+use nexus_contract::board::{
+    Action, Board, BoardInput, Code, NextStep, Situation, Stage, StepKind, Wait,
+};
+use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
+use nexus_node_format::time::local_times;
+use tokio::time::{Instant, sleep};
+
+use super::{answer, approve, own_clone, show};
+use crate::inbox::{next_commands, pass};
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Exit, Failure, prompt};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The time for which the node may be unreachable, as during a restart.
+const UNREACHABLE_MAX: Duration = Duration::from_secs(120);
+/// The steps that explain why a task is at work again.
+const SETBACKS: [StepKind; 3] = [StepKind::CheckFailed, StepKind::Conflicted, StepKind::Released];
+
+/// The part of a task's way that was shown.
+struct Follower<'a> {
+    caller: &'a CallerArgs,
+    /// The name of the person who watches.
+    person: String,
+    is_interactive: bool,
+    /// The last line about the task's state.
+    state: String,
+    /// The time up to which steps were shown; `None` before the first look.
+    last_step: Option<String>,
+    /// The subtasks and requests that the person has left for later.
+    postponed: BTreeSet<String>,
+}
+
+/// Follows a task, and returns the exit code of its outcome.
+pub(super) async fn follow(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
+    let is_interactive = prompt::is_interactive(out);
+    let (state, postponed) = (String::new(), BTreeSet::new());
+    let person = caller.person.name(&caller.local);
+    let mut follower =
+        Follower { caller, person, is_interactive, state, last_step: None, postponed };
+    if is_interactive {
+        out.note(&format!("Ctrl-C only stops watching, and `nexus task wait {id}` resumes."));
+    }
+    let mut failing_since = None;
+    let exit = loop {
+        match Box::pin(follower.advance(id, out)).await {
+            Ok(Some(exit)) => break exit,
+            Ok(None) => failing_since = None,
+            Err(Failure::Refused(error))
+                if (Exit::of(error.code) != Exit::Failed || error.code == ErrorCode::Busy)
+                    && follower.last_step.is_some()
+                    && failing_since.get_or_insert_with(Instant::now).elapsed()
+                        < UNREACHABLE_MAX =>
+            {
+                follower.tell(format!("Waiting for nexus: {}", error.describe(|_| None)), out);
+            }
+            Err(failure) => return Err(failure),
+        }
+        sleep(POLL_INTERVAL).await;
+    };
+    Box::pin(follower.conclude(id, out)).await?;
+    Ok(exit)
+}
+
+impl Follower<'_> {
+    /// Looks at the task once, and returns an exit code if the wait is over.
+    async fn advance(&mut self, id: &str, out: &mut Out) -> Result<Option<Exit>, Failure> {
+        let input = GetTaskInput { task_id: id.to_owned() };
+        let (task, json) = self.caller.person.call::<GetTask>(&self.caller.local, &input).await?;
+        if json.get("stale").is_some_and(|stale| stale == true) {
+            self.tell("Waiting for a majority of the machines: see `nexus status`.".into(), out);
+            return Ok(None);
+        }
+        if task.schedule.is_some() || task.situation() == Situation::ToDo {
+            let kind = if task.schedule.is_some() { "a schedule" } else { "a to-do" };
+            return Err(anyhow!("task {id} is {kind}: run `nexus task start {id} --wait`").into());
+        }
+        let exit = exit_of(&task, &self.person);
+        if exit.is_none() || self.last_step.is_none() {
+            self.show_progress(&task, exit.is_none(), out).await?;
+        }
+        let has_ended = matches!(task.stage(), Stage::Done | Stage::Cancelled | Stage::Failed);
+        if has_ended || (exit.is_some() && !self.is_interactive) {
+            return Ok(exit);
+        }
+        if exit.is_some() {
+            return self.ask(&task, out).await;
+        }
+        let subtasks = task.plan.iter().flat_map(|plan| &plan.subtasks);
+        for id in subtasks.filter(|_| task.situation() == Situation::SubtasksRunning) {
+            let subtask = match approve::get(self.caller, id).await {
+                Err(Failure::Refused(error)) if error.code == ErrorCode::NotFound => continue,
+                read => read?,
+            };
+            let is_open = !matches!(subtask.stage(), Stage::Done | Stage::Cancelled);
+            if !is_open || exit_of(&subtask, &self.person).is_none() {
+                continue;
+            }
+            if !self.is_interactive {
+                out.note(&show::heading(&subtask));
+                return Ok(Some(Exit::NeedsPerson));
+            }
+            let key = format!("{id} {} {}", subtask.updated_at, subtask.situation().label());
+            if !self.postponed.contains(&key) && self.ask(&subtask, out).await?.is_some() {
+                self.postponed.insert(key);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Asks the person about a task that waits. Returns an exit code if they leave it for later.
+    async fn ask(&mut self, task: &Task, out: &mut Out) -> Result<Option<Exit>, Failure> {
+        let (caller, postponed) = (self.caller, &mut self.postponed);
+        let asked = match waiting_for(task) {
+            Some(Wait::Approval) => pass::approvals_of(caller, task, postponed, out).await,
+            Some(Wait::Consent { .. }) => pass::consent_for(caller, task, postponed, out).await,
+            Some(Wait::Answer { .. }) => pass::new_messages(caller, out).await,
+            // Somebody else reviews it.
+            _ if task.next_step().is_none() && task.stage() == Stage::Review => Ok(()),
+            _ => match answer::ask(caller, &task.id, out).await {
+                Ok(false) => return Ok(exit_of(task, &self.person)),
+                answered => answered.map(drop),
+            },
+        };
+        match asked {
+            // The task has changed since it was shown, and is shown again.
+            Err(Failure::Refused(error)) if error.code == ErrorCode::Conflict => {
+                out.error(&error.describe(|_| None));
+            }
+            asked => asked?,
+        }
+        if task.next_step().is_none() {
+            self.tell(state_line(task), out);
+        }
+        Ok(None)
+    }
+
+    /// Prints the task's state if it is new, after the setbacks that have led to it.
+    async fn show_progress(
+        &mut self,
+        task: &Task,
+        shows_state: bool,
+        out: &mut Out,
+    ) -> Result<(), Failure> {
+        if self.last_step.as_ref() != Some(&task.updated_at) {
+            if let Some(seen) = &self.last_step {
+                let steps = answer::load(self.caller, &task.id).await?.steps;
+                let is_new = |at: &String| seen < at && *at <= task.updated_at;
+                for step in steps.iter().filter(|it| is_new(&it.at) && SETBACKS.contains(&it.did)) {
+                    out.note(show::step_line(step).lines().next().unwrap_or_default());
+                }
+            }
+            self.last_step = Some(task.updated_at.clone());
+        }
+        if shows_state {
+            self.tell(state_line(task), out);
+        }
+        Ok(())
+    }
+
+    fn tell(&mut self, state: String, out: &mut Out) {
+        if self.state != state {
+            out.note(&state);
+            self.state = state;
+        }
+    }
+
+    /// Prints the outcome. In a terminal, it offers to bring a merged result into the clone.
+    async fn conclude(&self, id: &str, out: &mut Out) -> Result<(), Failure> {
+        let (caller, task_id) = (self.caller, Some(id.to_owned()));
+        let input = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
+        let (found, json) = caller.person.call::<Board>(&caller.local, &input).await?;
+        let Some(task) = found.task.as_ref().filter(|_| !out.is_json()) else {
+            out.value(&json);
+            return Ok(());
+        };
+        if task.stage() != Stage::Done {
+            if !self.is_interactive || task.stage() == Stage::Cancelled {
+                out.line(&show::summary(&found.message, Some(task)));
+                show::outcome(task, &found, out);
+            }
+            out.hint(&match task.next_step() {
+                Some(step) if step != NextStep::FixSettings => next_commands(task),
+                Some(_) | None => format!("`nexus task show {id}` shows the details"),
+            });
+            return Ok(());
+        }
+        let hint = approve::approved(caller, &found, out).await;
+        if let Some(Code { landed: Some(_), target: Some(target), repository, .. }) = task.code()
+            && self.is_interactive
+            && own_clone::offer_update(&caller.local, repository, target, out).await?
+        {
+            return Ok(());
+        }
+        hint.iter().for_each(|hint| out.hint(hint));
+        Ok(())
+    }
+}
+
+fn waiting_for(task: &Task) -> Option<&Wait> {
+    task.board.as_ref()?.waiting_for.as_deref()
+}
+
+fn state_line(task: &Task) -> String {
+    let work = task.board.as_ref();
+    let machine = work.and_then(|work| work.started_on.as_ref());
+    let place = machine.filter(|_| task.stage() == Stage::InProgress).map(|it| format!(" on {it}"));
+    let why = work.and_then(|work| work.waiting.as_deref()).map(local_times).unwrap_or_default();
+    let label = task.situation().label();
+    format!("Task {}: {label}{}. {why}", task.id, place.unwrap_or_default()).trim_end().to_owned()
+}
+
+/// Returns the exit code for a task's state; `None` while it continues without the named person.
+fn exit_of(task: &Task, person: &str) -> Option<Exit> {
+    match waiting_for(task) {
+        Some(Wait::Check { .. } | Wait::FirstReview { .. }) => return None,
+        Some(Wait::Approval | Wait::Consent { .. }) => return Some(Exit::NeedsPerson),
+        Some(Wait::Answer { from }) if from.iter().any(|it| it.eq_ignore_ascii_case(person)) => {
+            return Some(Exit::NeedsPerson);
+        }
+        Some(Wait::Declined { .. }) => return Some(Exit::Failed),
+        _ => {}
+    }
+    let has_trouble = task.board.as_ref().is_some_and(|work| work.trouble.is_some());
+    let check = task.code().and_then(|code| code.check.as_ref());
+    match task.situation() {
+        Situation::InReview if has_trouble || check.is_some_and(|it| !it.passed) => {
+            Some(Exit::Failed)
+        }
+        Situation::InReview
+        | Situation::Answered
+        | Situation::PullRequestOpen
+        | Situation::Done => Some(Exit::Done),
+        Situation::NeedsApproval | Situation::PlanProposed | Situation::Question => {
+            Some(Exit::NeedsPerson)
+        }
+        Situation::CannotStart
+        | Situation::OverBudget
+        | Situation::PartlyDone
+        | Situation::UnclearEnding
+        | Situation::GaveUp
+        | Situation::Escalated
+        | Situation::Cancelled
+        | Situation::Failed => Some(Exit::Failed),
+        Situation::Waiting | Situation::Ready | Situation::SubtasksRunning | Situation::OnHold => {
+            task.next_step().map(|_| Exit::NeedsPerson)
+        }
+        Situation::ToDo
+        | Situation::Scheduled
+        | Situation::Stalled
+        | Situation::Paused
+        | Situation::PausedByFailure
+        | Situation::InProgress
+        | Situation::Planning
+        | Situation::Summarizing
+        | Situation::Merging
+        | Situation::Publishing => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn exit(situation: &str, more: &Value) -> Option<Exit> {
+        let mut board =
+            json!({"stage": "review", "criteria": [], "risk": "low", "epoch": 1, "seconds": 0});
+        board.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        let task = json!({
+            "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
+            "updated_at": "", "updated_by": "", "situation": situation, "board": board,
+        });
+        exit_of(&serde_json::from_value(task).unwrap(), "ann")
+    }
+
+    #[test]
+    fn only_finished_and_checked_work_is_a_success() {
+        assert_eq!(exit("in_review", &json!({})), Some(Exit::Done));
+        assert_eq!(exit("in_review", &json!({"trouble": "no evidence"})), Some(Exit::Failed));
+        let check = json!({"waiting_for": {"kind": "check", "machine": "desk"}});
+        assert_eq!(exit("in_review", &check), None);
+        for unfinished in ["partly_done", "unclear_ending", "gave_up", "escalated", "cancelled"] {
+            assert_eq!(exit(unfinished, &json!({})), Some(Exit::Failed), "{unfinished}");
+        }
+        assert_eq!(exit("question", &json!({})), Some(Exit::NeedsPerson));
+        assert_eq!(exit("merging", &json!({})), None);
+    }
+}
