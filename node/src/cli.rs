@@ -5,12 +5,14 @@
 mod bench;
 mod demo;
 mod export;
+mod guesses;
 mod help;
 mod new_folders;
 mod recovery;
 mod self_test;
 mod up;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -72,7 +74,7 @@ enum Verb {
     Peers(peers::PeersArgs),
     /// Send a direct message to an agent or a person
     Send(send::SendArgs),
-    /// Show your new messages and everything that waits for you
+    /// Show and answer your messages, and all that waits for you
     Inbox(inbox::InboxArgs),
     /// Search tasks, chat, documents and sessions
     Search(search::SearchArgs),
@@ -188,23 +190,25 @@ pub fn main() -> ExitCode {
             Err(exit) => return exit.into(),
         }
     }
-    help::resolve_list(&mut arguments);
+    guesses::accept(&mut arguments);
     if help::asks_for_all(&arguments) {
         // A failure to print cannot be reported.
         help::grouped(Cli::command(), true).print_help().ok();
         return Exit::Done.into();
     }
-    let parsed =
-        parser().try_get_matches_from(std::env::args_os().take(1).chain(arguments.clone()));
+    let parsed = parser(&arguments)
+        .try_get_matches_from(std::env::args_os().take(1).chain(arguments.clone()));
     let (cli, matches) = match parsed.and_then(|it| Ok((Cli::from_arg_matches(&it)?, it))) {
         Ok(parsed) => parsed,
         Err(mut error) => {
-            let advice = help::advise(&mut error, &arguments);
+            if let Some(advice) = guesses::advise(&mut error, &arguments) {
+                let (mut out, text) = (Out::new(false), error.to_string());
+                out.note(text.lines().next().unwrap_or_default());
+                out.hint(&advice);
+                return Exit::Usage.into();
+            }
             // Help and version are also errors here. A failure to print cannot be reported.
             error.print().ok();
-            if let Some(advice) = advice {
-                Out::new(false).hint(advice);
-            }
             return if error.use_stderr() { Exit::Usage.into() } else { Exit::Done.into() };
         }
     };
@@ -239,9 +243,14 @@ pub fn main() -> ExitCode {
     ExitCode::from(if is_node { service::node_exit(exit) } else { exit })
 }
 
-/// Returns the parser of the command line.
-fn parser() -> Command {
-    help::grouped(without_blank_variables(Cli::command()), false)
+/// Returns the parser of a command line. Its help is arranged only if the line may ask for it.
+fn parser(arguments: &[OsString]) -> Command {
+    let has = |word: &str| arguments.iter().any(|argument| argument == word);
+    let mut command = without_blank_variables(Cli::command());
+    if has("-h") || has("--help") || has("help") {
+        command = help::flags::arranged(command, has("-h"));
+    }
+    help::grouped(command, false)
 }
 
 /// Prints the help of a command that handles `--help` itself.
@@ -456,5 +465,7 @@ pub(crate) fn definition() -> Command {
     Cli::command()
 }
 
+#[cfg(test)]
+mod printed_commands;
 #[cfg(test)]
 mod tests;

@@ -1,11 +1,13 @@
-//! The top-level help, and hints for commands that do not exist.
+//! The top-level help.
 //!
 //! `nexus --help` lists the everyday commands on one screen. `nexus help --all` adds the rest.
+
+mod examples;
+pub(super) mod flags;
 
 use std::ffi::OsString;
 
 use clap::Command;
-use clap::error::{ContextKind, ContextValue};
 
 /// Commands that are listed under one heading.
 struct Group {
@@ -68,7 +70,8 @@ const REFERENCE: [(&str, &str); 3] = [
   1  The command failed or was refused
   2  The command line is invalid
   3  The node on this machine is not reachable
-  4  No majority of the machines is reachable, or the outcome is unknown",
+  4  No majority of the machines is reachable, or the outcome is unknown
+  5  The task that was followed waits for a person's answer",
     ),
     (
         "Environment",
@@ -80,26 +83,6 @@ const REFERENCE: [(&str, &str); 3] = [
   NEXUS_TOKEN     The token of that node
   NEXUS_URL       An agent token and its cluster, to use in place of a node
   NEXUS_LOG       The log filter, such as info or nexus_raft=debug",
-    ),
-];
-
-/// Commands that people guess or know from n2n-nexus, and the advice for them.
-const GUESSES: [(&[&str], &str); 13] = [
-    (&["start", "serve"], "did you mean `nexus up`?"),
-    (&["stop"], "did you mean `nexus down`?"),
-    (&["autostart"], "did you mean `nexus service install`?"),
-    (&["init", "login"], "did you mean `nexus setup`?"),
-    (&["update"], "did you mean `nexus upgrade`?"),
-    (&["ui", "web", "dashboard"], "did you mean `nexus open`?"),
-    (&["ls", "list", "who", "ps"], "did you mean `nexus peers`?"),
-    (&["machines", "nodes"], "did you mean `nexus status`?"),
-    (&["find", "grep"], "did you mean `nexus search WORDS`?"),
-    (&["vote", "votes"], "did you mean `nexus decide`?"),
-    (&["task delete"], "did you mean `nexus task cancel ID`?"),
-    (&["task update", "task rename"], "did you mean `nexus task edit ID`?"),
-    (
-        &["doc edit"],
-        "save the text with `nexus doc show ID > FILE`, edit it, and run `nexus doc write`",
     ),
 ];
 
@@ -144,35 +127,6 @@ pub(super) fn grouped(mut command: Command, all: bool) -> Command {
 pub(super) fn asks_for_all(arguments: &[OsString]) -> bool {
     let [help, all] = arguments else { return false };
     matches!((help.to_str(), all.to_str()), (Some("help" | "--help" | "-h"), Some("--all" | "-a")))
-}
-
-/// Accepts `list` after the commands that have no such subcommand. `node list` means `status`.
-pub(super) fn resolve_list(arguments: &mut Vec<OsString>) {
-    let [command, word, ..] = arguments.as_mut_slice() else { return };
-    match (command.to_str(), word.to_str()) {
-        (Some("agents" | "peers" | "runs" | "sessions"), Some("list")) => {}
-        (Some("node"), Some("list")) => *command = "status".into(),
-        _ => return,
-    }
-    arguments.remove(1);
-}
-
-/// Returns advice for an unknown command, and removes the error's own suggestions, which go by
-/// spelling alone. Without advice, it puts the closest suggestion first.
-pub(super) fn advise(error: &mut clap::Error, arguments: &[OsString]) -> Option<&'static str> {
-    if let Some(ContextValue::Strings(mut names)) = error.remove(ContextKind::SuggestedSubcommand) {
-        names.reverse();
-        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
-    }
-    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
-        return None;
-    };
-    let first = arguments.first()?.to_str()?;
-    let is_top_level = first == word.as_str() || first == "help";
-    let typed = if is_top_level { word.to_lowercase() } else { format!("{first} {word}") };
-    let (_, advice) = GUESSES.into_iter().find(|(guesses, _)| guesses.contains(&typed.as_str()))?;
-    error.remove(ContextKind::SuggestedSubcommand);
-    Some(advice)
 }
 
 #[cfg(test)]
@@ -222,34 +176,6 @@ mod tests {
             let command = parser.find_subcommand(parent).unwrap().find_subcommand(name).unwrap();
             assert!(command.is_hide_set() && command.get_about().is_some(), "{parent} {name}");
             assert!(help(true).contains(&format!("\n  {parent} {name} ")));
-        }
-    }
-
-    #[test]
-    fn list_is_accepted_after_commands_that_list() {
-        let words = |line: &str| line.split(' ').map(OsString::from).collect::<Vec<_>>();
-        for (typed, meant) in [
-            ("peers list --all", "peers --all"),
-            ("sessions list", "sessions"),
-            ("node list", "status"),
-            ("invite list", "invite list"),
-        ] {
-            let mut arguments = words(typed);
-            resolve_list(&mut arguments);
-            assert_eq!(arguments, words(meant));
-        }
-    }
-
-    #[test]
-    fn guessed_commands_get_advice_instead_of_similar_names() {
-        for (guesses, advice) in GUESSES {
-            for guess in guesses {
-                let arguments: Vec<OsString> = guess.split(' ').map(OsString::from).collect();
-                let line = std::iter::once("nexus").chain(guess.split(' '));
-                let mut error = Cli::command().try_get_matches_from(line).expect_err(guess);
-                assert_eq!(advise(&mut error, &arguments), Some(advice), "{guess}");
-                assert!(!error.to_string().contains("similar"), "{error}");
-            }
         }
     }
 }

@@ -24,7 +24,7 @@ fn without_variable_values(command: Command) -> Command {
 /// Returns what `--help` prints for a command, and for all commands below it.
 fn help_pages(line: &str, command: &Command) -> String {
     let line_with_help = format!("{line} --help");
-    let mut root = without_variable_values(parser());
+    let mut root = without_variable_values(parser(&["--help".into()]));
     let help = match root.try_get_matches_from_mut(line_with_help.split(' ')) {
         Err(help) => {
             assert_eq!(help.kind(), clap::error::ErrorKind::DisplayHelp, "{line}: {help}");

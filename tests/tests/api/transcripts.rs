@@ -78,6 +78,23 @@ async fn to_dos_with_priorities_and_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn first_guesses_work_or_get_a_hint() {
+    let session = "task add Update --every daily --repo shop --max-tokens 200k --time-zone UTC
+        task add 'Buy a domain'
+        task 2
+        task wait 2
+        task merge 2
+        task reject 2
+        repo set --check true
+        plan";
+    let text = transcript(session).await;
+    // The next times of the schedule depend on the day.
+    let (schedule, rest) = text.split_at(text.find("$ nexus task add 'Buy").unwrap());
+    assert!(schedule.contains("Task 1 is a schedule: daily"), "{text}");
+    assert_snapshot!(rest);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn likely_mistakes_get_warnings_and_a_schedule_shows_its_last_task() {
     let session = "task add Update --every 1h --project shpo
         task start 1

@@ -1,0 +1,216 @@
+//! First guesses at commands: some are accepted, and others get advice by their meaning.
+
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue};
+
+/// Commands that people guess or know from n2n-nexus, and the advice for them. `ID` stands for the
+/// number that was typed.
+const GUESSES: [(&[&str], &str); 27] = [
+    (&["start", "serve"], "did you mean `nexus up`?"),
+    (&["stop"], "did you mean `nexus down`?"),
+    (&["autostart"], "did you mean `nexus service install`?"),
+    (&["init", "login"], "did you mean `nexus setup`?"),
+    (&["update"], "did you mean `nexus upgrade`?"),
+    (&["ui", "web", "dashboard"], "did you mean `nexus open`?"),
+    (&["ls", "list", "who", "ps"], "did you mean `nexus peers`?"),
+    (&["machines", "nodes"], "did you mean `nexus status`?"),
+    (&["find", "grep"], "did you mean `nexus search WORDS`?"),
+    (&["vote", "votes"], "did you mean `nexus decide`?"),
+    (&["task update", "task rename"], "did you mean `nexus task edit ID`?"),
+    (
+        &["doc edit"],
+        "save the text with `nexus doc show ID > FILE`, edit it, and run `nexus doc write`",
+    ),
+    (
+        &[
+            "task delete",
+            "task remove",
+            "task rm",
+            "task stop",
+            "task kill",
+            "task abort",
+            "cancel",
+        ],
+        "`nexus task cancel ID` stops its agent, and keeps its work",
+    ),
+    (
+        &["approve", "merge", "task merge", "task land"],
+        "`nexus task approve ID` approves a task, and nexus then merges it",
+    ),
+    (
+        &["reject", "task reject", "task deny"],
+        "`nexus task request-changes ID TEXT` sends a task back to its agent",
+    ),
+    (&["review", "task review", "wait"], "did you mean `nexus task wait ID`?"),
+    (&["answer", "reply", "task answer"], "`nexus inbox` asks for your answers"),
+    (&["add", "new", "do", "run"], "did you mean `nexus task add PROMPT --wait`?"),
+    (&["task run"], "did you mean `nexus task start ID`?"),
+    (&["show", "diff"], "did you mean `nexus task show ID`?"),
+    (&["plan", "plans", "task plan"], "did you mean `nexus task add GOAL --plan`?"),
+    (&["schedule", "cron", "task schedule"], "did you mean `nexus task add TITLE --every daily`?"),
+    (
+        &["repo set", "repo config", "repo edit", "repo update", "repo init"],
+        "`nexus repo add` also changes a repository's settings, as in `nexus repo add --check CMD`",
+    ),
+    (
+        &["config", "settings", "set"],
+        "`nexus repo add` sets up a repository, and this machine reads settings.json in the data \
+         folder that `nexus doctor` shows",
+    ),
+    (&["clone"], "did you mean `nexus repo clone NAME`?"),
+    (
+        &["permissions", "access", "revoke", "deny", "untrust", "kick"],
+        "`nexus agents permissions` shows what each machine may do here, and how to withdraw that",
+    ),
+    (&["message", "msg", "tell", "ask"], "did you mean `nexus send NAME TEXT`?"),
+];
+
+/// Commands and flags that delete or undo something. A similar spelling is no reason to try them.
+const DESTRUCTIVE: [&str; 26] = [
+    "cancel",
+    "close",
+    "delete",
+    "deny",
+    "down",
+    "end",
+    "purge",
+    "recover",
+    "remove",
+    "restore",
+    "retire",
+    "revert",
+    "revoke",
+    "rm",
+    "shut",
+    "uninstall",
+    "withdraw",
+    "--delete",
+    "--discard",
+    "--drop-tail",
+    "--drop-unconfirmed",
+    "--force",
+    "--lost",
+    "--new",
+    "--skip-damaged",
+    "--yes",
+];
+
+/// Rewrites the guesses whose meaning is certain, and that change nothing.
+pub(super) fn accept(arguments: &mut Vec<OsString>) {
+    let [command, word, ..] = arguments.as_slice() else { return };
+    let (Some(command), Some(word)) = (command.to_str(), word.to_str()) else { return };
+    let meant = match (command, word) {
+        ("agents" | "peers" | "runs" | "sessions" | "inbox", "list") => vec![command],
+        ("node", "list") => vec!["status"],
+        ("task" | "tasks", "diff") => vec!["task", "show", "--diff"],
+        ("task" | "tasks", "log" | "logs" | "attach") => vec!["attach"],
+        ("task" | "tasks", id) if is_number(id) => vec!["task", "show", id.trim_start_matches('#')],
+        _ => return,
+    };
+    let meant: Vec<OsString> = meant.into_iter().map(OsString::from).collect();
+    arguments.splice(..2, meant);
+}
+
+fn is_number(word: &str) -> bool {
+    word.trim_start_matches('#').parse::<u64>().is_ok()
+}
+
+/// Returns advice for an unknown command, and removes the error's own suggestions, which go by
+/// spelling alone. Without advice, it puts the closest harmless suggestion first.
+pub(super) fn advise(error: &mut clap::Error, arguments: &[OsString]) -> Option<String> {
+    if let Some(ContextValue::Strings(mut names)) = error.remove(ContextKind::SuggestedSubcommand) {
+        names.retain(|name| !DESTRUCTIVE.contains(&name.as_str()));
+        names.reverse();
+        if !names.is_empty() {
+            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
+        }
+    }
+    if let Some(ContextValue::String(flag)) = error.get(ContextKind::SuggestedArg)
+        && DESTRUCTIVE.contains(&flag.as_str())
+    {
+        error.remove(ContextKind::SuggestedArg);
+        // The usage line has the suggested flag too.
+        error.remove(ContextKind::Usage);
+    }
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
+        return None;
+    };
+    let first = arguments.first()?.to_str()?;
+    let parent =
+        if matches!(first, "tasks" | "repos") { first.trim_end_matches('s') } else { first };
+    let is_top_level = first == word.as_str() || first == "help";
+    let typed = if is_top_level { word.clone() } else { format!("{parent} {word}") }.to_lowercase();
+    let (_, advice) = GUESSES.into_iter().find(|(guesses, _)| guesses.contains(&typed.as_str()))?;
+    error.remove(ContextKind::SuggestedSubcommand);
+    let id = arguments.iter().filter_map(|word| word.to_str()).find(|word| is_number(word));
+    Some(
+        id.map_or_else(|| advice.to_owned(), |id| advice.replace("ID", id.trim_start_matches('#'))),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    fn words(line: &str) -> Vec<OsString> {
+        line.split(' ').map(OsString::from).collect()
+    }
+
+    /// Returns the error of a command line, and its advice.
+    fn refused(line: &str) -> (String, Option<String>) {
+        let parsed = Cli::command().try_get_matches_from(words(&format!("nexus {line}")));
+        let mut error = parsed.expect_err(line);
+        let advice = advise(&mut error, &words(line));
+        (error.to_string(), advice)
+    }
+
+    #[test]
+    fn certain_guesses_are_accepted() {
+        for (typed, meant) in [
+            ("peers list --all", "peers --all"),
+            ("sessions list", "sessions"),
+            ("node list", "status"),
+            ("invite list", "invite list"),
+            ("task 12 --json", "task show 12 --json"),
+            ("task #12", "task show 12"),
+            ("task diff 12", "task show --diff 12"),
+            ("task logs 12", "attach 12"),
+        ] {
+            let mut arguments = words(typed);
+            accept(&mut arguments);
+            assert_eq!(arguments, words(meant));
+            Cli::command().try_get_matches_from(words(&format!("nexus {meant}"))).unwrap();
+        }
+    }
+
+    #[test]
+    fn guessed_commands_get_advice_instead_of_similar_names() {
+        for (guesses, advice) in GUESSES {
+            for guess in guesses {
+                let (error, given) = refused(guess);
+                assert_eq!(given.as_deref(), Some(advice), "{guess}");
+                assert!(!error.contains("similar"), "{error}");
+            }
+        }
+        assert!(refused("task merge 12").1.unwrap().contains("`nexus task approve 12`"));
+    }
+
+    #[test]
+    fn spelling_never_suggests_a_destructive_command() {
+        for (line, unwanted) in [
+            ("task purg 1", "purge"),
+            ("task revrt 1", "revert"),
+            ("restor x", "restore"),
+            ("repo remov shop", "remove"),
+            ("node remove desk --forse", "--force"),
+        ] {
+            let (error, _) = refused(line);
+            assert!(!error.contains(unwanted), "{error}");
+        }
+        assert!(refused("task shwo 1").0.contains("'show'"));
+    }
+}
