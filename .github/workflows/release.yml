@@ -1,4 +1,4 @@
-# A tag publishes a release. A manual run only builds and tests. See ops/docs/releasing.md.
+# A tag publishes a release. A manual run only builds and tests. See ops/docs/dev/releasing.md.
 name: Release
 
 on:

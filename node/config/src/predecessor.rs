@@ -19,8 +19,8 @@ pub(super) fn data_warning(folder: &Path) -> Option<String> {
     Some(format!(
         "{} is data of n2n-nexus, which nexus neither imports nor changes. You can copy projects, \
          documents and the strategy with sync_project_assets and sync_global_doc: see \
-         ops/docs/migrating.md. Meetings with their decisions, chat and tasks cannot be copied, \
-         and project files must be uploaded again.",
+         ops/docs/help/migrating.md. Meetings with their decisions, chat and tasks cannot be \
+         copied, and project files must be uploaded again.",
         found.display()
     ))
 }

@@ -8,7 +8,7 @@ use nexus_tests::command::{self, Output};
 use nexus_tests::process::Node;
 
 /// The page that has the table.
-const PAGE: &str = include_str!("../../../ops/docs/troubleshooting.md");
+const PAGE: &str = include_str!("../../../ops/docs/help/troubleshooting.md");
 /// Further rows in the same format, which would make the page too long.
 const MORE_CASES: &str = include_str!("exit_codes.txt");
 

@@ -1,6 +1,6 @@
 //! 0xAgent's registry, implemented on conversations, rooms and direct messages.
 //!
-//! `ops/docs/migrating.md` has the setup, and the differences from the original.
+//! `ops/docs/help/migrating.md` has the setup, and the differences from the original.
 //!
 //! This module has the agent directory and the channels. `sending` handles outgoing envelopes,
 //! `polling` delivers incoming ones, `envelopes` builds them, `names` maps names to ids, and

@@ -1,4 +1,4 @@
-//! The commands, prompts and output of `ops/docs/tutorial.md`, with the real clients.
+//! The commands, prompts and output of `ops/docs/start/first-task.md`, with the real clients.
 #![expect(clippy::print_stderr, reason = "all of this module is a test")]
 
 use std::path::Path;
@@ -184,14 +184,14 @@ fn page(name: &str) -> String {
 
 #[test]
 fn the_translation_has_the_same_commands_and_output() {
-    let (original, translated) = (page("tutorial.md"), page("tutorial.zh-CN.md"));
+    let (original, translated) = (page("start/first-task.md"), page("start/tutorial.zh-CN.md"));
     assert_eq!(blocks::<14>(&translated, "console"), blocks::<14>(&original, "console"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_tutorial_works_in_empty_homes() {
     let Some(clients) = clients() else { return };
-    let page = page("tutorial.md");
+    let page = page("start/first-task.md");
     let [setup, start_codex, start_claude, peers, send, rest @ ..] = blocks::<14>(&page, "console");
     let [add_repo, add, show, approve, invite, second_setup, all_peers, meeting, search] = rest;
     let [codex_prompt, claude_prompt] = blocks(&page, "text");

@@ -19,7 +19,7 @@ async fn nodes_join_hold_a_meeting_fail_over_and_land_a_task() {
     let user = User::new();
     let printed = start(&user, &[]).wait(TIMEOUT).await.success().stdout;
     let commit = &printed.split_once("on main, as ").unwrap().1[..7];
-    let manual = std::fs::read_to_string("../ops/docs/demo.md").unwrap();
+    let manual = std::fs::read_to_string("../ops/docs/start/install.md").unwrap();
     assert!(
         manual.contains(&format!("cat\n{}```", printed.replace(commit, "5d1f0c2"))),
         "{printed}"
