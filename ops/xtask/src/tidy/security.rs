@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{Finding, Tree};
 
-const PAGE: &str = "ops/docs/reference/threat-model.md";
+const PAGE: &str = "ops/docs/dev/guarantees.md";
 /// The header of a table of guarantees.
 const HEADER: &str = "| Guarantee | Tests |";
 /// The maximum distance from a test attribute to its function. Other attributes may come between.
