@@ -14,7 +14,7 @@ pub(super) fn page() -> String {
     format!(
         "# HTTP routes
 
-[HTTP](README.md#http) explains authentication, responses and retries. Parameters are in
+[HTTP](http.md#http) explains authentication, responses and retries. Parameters are in
 parentheses; `adapter/contract/src` defines the bodies. Internal routes may change between versions.
 
 Routes under `/api/coding` use the records and error codes of nanoMuse. Most take `device` to select

@@ -11,7 +11,7 @@ const KEYS_PATH: &str = "node/config/src/settings/keys.rs";
 
 /// The environment variables for users.
 const VARIABLES: [(&str, &str); 14] = [
-    ("NEXUS_ROOT", "The [data folder](README.md#data-folder), unless `--data` is given"),
+    ("NEXUS_ROOT", "The [data folder](data-folder.md), unless `--data` is given"),
     ("NEXUS_ENDPOINT", "The URL of another node to use, unless `--endpoint` is given"),
     ("NEXUS_TOKEN", "The token of that node"),
     ("NEXUS_JOIN", "The invite code of `nexus up`, unless `--join` is given"),
@@ -62,7 +62,7 @@ pub(super) fn page() -> String {
     format!(
         "# Settings
 
-A node reads `settings.json` in the [data folder](README.md#data-folder) when it starts.
+A node reads `settings.json` in the [data folder](data-folder.md) when it starts.
 Flags override settings. Comments and trailing commas are allowed; unknown and duplicate keys are
 errors.
 

@@ -1,25 +1,25 @@
-//! The commands, prompts and output of `ops/docs/start/first-task.md`, with the real clients.
+//! The commands, prompts and output of the tutorial in `ops/docs/start`, and of the first example
+//! in `ops/docs/guides/messages.md`, with the real clients.
 #![expect(clippy::print_stderr, reason = "all of this module is a test")]
 
 use std::path::Path;
 use std::process::Command;
 
-use nexus_tests::command;
+use nexus_tests::command::{self, Running};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::clients;
-use crate::agents::meeting_turns::turn;
 use crate::agents::terminal_client::{
     CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
 };
 
+const PAGES: [&str; 3] = ["first-task", "second-machine", "first-meeting"];
 const CLAUDE: &str = "claude@project";
 const CODEX: &str = "codex@project";
 
-/// Runs before each shell block. Setup accepts its defaults but installs no service, and the
-/// clients do nothing, because the test starts them in terminals.
+/// Runs before each shell block. Setup accepts its defaults, but installs no service.
 const PRELUDE: &str = r#"
 set -eu
 exec 2>&1
@@ -27,8 +27,6 @@ nexus() {
     if [ "$1" = setup ]; then set -- "$@" --yes --no-service --no-open; fi
     "$BINARY" "$@"
 }
-claude() { :; }
-codex() { :; }
 "#;
 
 /// The reader's shell. The node that setup has started is stopped on drop.
@@ -69,7 +67,8 @@ impl<'a> Shell<'a> {
             )
         });
         let script: Vec<_> = commands.iter().map(|line| &line[2..]).collect();
-        let output = command::run(self.command(&script.join("\n"))).await.success().stdout;
+        let running = Running::start(self.command(&script.join("\n")));
+        let output = running.wait(CLIENT_TIMEOUT).await.success().stdout;
         eprintln!("{}\n{output}", commands.join("\n"));
         for part in shown.iter().flat_map(|line| line.split('…')) {
             assert!(stable_words(&output).contains(&stable_words(part)), "{part:?} is missing");
@@ -86,16 +85,6 @@ impl<'a> Shell<'a> {
             };
             let is_listed = list["peers"].as_array().unwrap().iter().any(is_it);
             if is_listed { Ok(()) } else { Err(list) }
-        })
-        .await;
-    }
-
-    /// Waits until the first task is in review.
-    async fn wait_for_review(&self) {
-        wait::until("the task in review", CLIENT_TIMEOUT, async || {
-            let show = self.command("nexus task show 1 --json");
-            let shown = command::run(show).await.success().json();
-            if shown["task"]["stage"] == "review" { Ok(()) } else { Err(shown) }
         })
         .await;
     }
@@ -124,27 +113,15 @@ fn blocks<'a, const N: usize>(page: &'a str, language: &str) -> [&'a str; N] {
     found.try_into().unwrap()
 }
 
-/// Returns the script of Claude Code, which greets Codex and is woken by the reply. The rest is
-/// for the agent that is started for the task.
+/// Returns the script of Claude Code, which greets Codex and is woken by the reply.
 fn claude_script(folder: &Path) -> Value {
     let of = Program::Claude;
-    let position = json!({"message": "Text is enough for one line."});
-    let [join, answer] = turn(of, "position", "Text or JSON", "send_message", position);
-    let decision = json!({"message": "Return JSON with one field, text.", "draft": true});
-    let [read, draft] = turn(of, "draft", "add a language", "send_message", decision);
-    let greeting = json!({"file_path": "hello.txt", "content": "Hello, world\n"});
     json!([
         of.tool("peers", json!({})),
         step(of.tool("send", json!({"to": CODEX, "text": "ping"})), json!({"expect": CODEX})),
         {"text": "sent", "expect": "messageId", "touch": folder.join("sent")},
         step(of.tool("read", json!({})), json!({"after": "pong"})),
         {"text": "it replied", "expect": "pong", "touch": folder.join("greeted")},
-        {"tool": "Write", "input": greeting, "after": "Task 1: Write a greeting"},
-        {"text": "I wrote the greeting."},
-        join,
-        answer,
-        read,
-        draft,
     ])
 }
 
@@ -167,34 +144,92 @@ fn codex_script(folder: &Path) -> Value {
     ])
 }
 
-fn second_codex_script() -> Value {
-    let (of, position) = (
-        Program::Codex,
-        json!({"message": "JSON, so that we can add a \
-                                                             language."}),
-    );
-    let [join, answer] = turn(of, "position", "Text or JSON", "send_message", position);
-    let [read, endorse] = turn(of, "stance", "one field", "stance", json!({"stance": "endorse"}));
-    json!([{"text": "hi"}, join, answer, read, endorse])
+/// Returns the scripts of the agents that the tutorial starts on the first machine. That of the
+/// second task waits until its machine has stopped.
+fn desk_scripts(folder: &Path) -> Value {
+    let coffee = r#"echo 'PRICES = {"tea": 3, "coffee": 4}' > shop.py"#;
+    let (working, stopped) = (folder.join("working"), folder.join("stopped"));
+    json!({
+        "Task 1: ": [Program::Claude.shell(coffee), {"text": "I added coffee."}],
+        "Task 2: ": [
+            Program::Claude.shell("echo 'ITEMS = []' > cart.py"),
+            {"text": "Too late.", "touch": working, "wait_file": stopped},
+        ],
+        ", as claude": [
+            {"text": "Cents, because floats round badly."},
+            {"text": "DRAFT: Store prices as whole cents, in PRICES_IN_CENTS."},
+        ],
+        ", as critic": [{"text": "Cents, if the names say so."}, {"text": "ENDORSE"}],
+    })
 }
 
 fn page(name: &str) -> String {
-    std::fs::read_to_string(command::clients().join("../../ops/docs").join(name)).unwrap()
+    let path = command::clients().join(format!("../../ops/docs/{name}.md"));
+    std::fs::read_to_string(path).unwrap()
 }
 
 #[test]
 fn the_translation_has_the_same_commands_and_output() {
-    let (original, translated) = (page("start/first-task.md"), page("start/tutorial.zh-CN.md"));
-    assert_eq!(blocks::<14>(&translated, "console"), blocks::<14>(&original, "console"));
+    let original = PAGES.map(|name| page(&format!("start/{name}"))).concat();
+    let translated = page("start/tutorial.zh-CN");
+    assert_eq!(blocks::<15>(&translated, ""), blocks::<15>(&original, ""));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_tutorial_works_in_empty_homes() {
     let Some(clients) = clients() else { return };
-    let page = page("start/first-task.md");
-    let [setup, start_codex, start_claude, peers, send, rest @ ..] = blocks::<14>(&page, "console");
-    let [add_repo, add, show, approve, invite, second_setup, all_peers, meeting, search] = rest;
-    let [codex_prompt, claude_prompt] = blocks(&page, "text");
+    let [first, second, third] = PAGES.map(|name| page(&format!("start/{name}")));
+    let [setup, add_repo, add] = blocks(&first, "console");
+    let [test_file] = blocks(&first, "python");
+    let [invite, join, worker, start, down, follow, inbox] = blocks(&second, "console");
+    let [profile, meeting, search] = blocks(&third, "console");
+
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let home = Home::new(folder, "home");
+    let model = Model::start(folder, "desk", &desk_scripts(folder)).await;
+    // Building the command writes the client's settings, which setup then edits.
+    let _claude = Program::Claude.command(&clients, &home, &model);
+    let desk = Shell::new("desk", &home, clients.variables(&home, &model));
+    desk.run(setup).await;
+    std::fs::write(home.path().join("project/test_shop.py"), test_file).unwrap();
+    desk.run(add_repo).await;
+    // Only a terminal gets the diff and the questions, so these commands stand in for them.
+    let review = "$ nexus task show 1\n$ nexus task approve 1 --wait\n$ git pull nexus main";
+    desk.run(&format!("{add}\n{review}")).await;
+    // The meeting comes early, because this machine stops at the end.
+    for block in [profile, meeting, search] {
+        desk.run(block).await;
+    }
+
+    let home = Home::new(folder, "second");
+    let steps = json!([
+        step(Program::Claude.shell("cat cart.py"), json!({"after": "was interrupted"})),
+        {"text": "I added the cart.", "expect": "ITEMS"},
+    ]);
+    let second_model = Model::start(folder, "lap", &steps).await;
+    let _claude = Program::Claude.command(&clients, &home, &second_model);
+    let lap = Shell::new("lap", &home, clients.variables(&home, &second_model));
+    let invite = desk.run(invite).await;
+    lap.run(&format!("$ {}", invite.lines().find(|line| line.contains("mktemp")).unwrap())).await;
+    lap.run(join).await;
+    // The second worker comes after the task, so that the task starts on the first.
+    desk.run(start).await;
+    wait::file(&folder.join("working"), CLIENT_TIMEOUT).await;
+    lap.run(worker).await;
+    desk.run(down).await;
+    std::fs::write(folder.join("stopped"), "").unwrap();
+    lap.run(follow).await;
+    lap.run(inbox).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_open_agents_talk_as_in_the_guide() {
+    let Some(clients) = clients() else { return };
+    let guide = page("guides/messages");
+    let section = guide.split("\n## ").nth(1).unwrap();
+    let [peers, send] = blocks(section, "console");
+    let [codex_prompt, claude_prompt] = blocks(section, "text");
 
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
@@ -205,12 +240,10 @@ async fn the_tutorial_works_in_empty_homes() {
     let claude = Program::Claude.command(&clients, &home, &claude_model);
     let codex = Program::Codex.command(&clients, &home, &codex_model);
     let desk = Shell::new("desk", &home, clients.variables(&home, &claude_model));
-    assert!(desk.run(setup).await.contains(claude_prompt));
+    assert!(desk.run("$ nexus setup").await.contains(claude_prompt));
 
-    desk.run(start_codex).await;
     let codex = TerminalClient::start(Program::Codex, "codex", codex_model, &codex).await;
     codex.prompt(codex_prompt).await;
-    desk.run(start_claude).await;
     let claude = TerminalClient::start(Program::Claude, "claude", claude_model, &claude).await;
     desk.wait_for_agent(CODEX, &["listening"]).await;
     desk.wait_for_agent(CLAUDE, &["listening", "idle"]).await;
@@ -219,27 +252,5 @@ async fn the_tutorial_works_in_empty_homes() {
     claude.prompt(claude_prompt).await;
     wait_for_marker(folder, "greeted", &[&claude, &codex]).await;
     desk.wait_for_agent(CODEX, &["listening"]).await;
-    for block in [send, add_repo, add] {
-        desk.run(block).await;
-    }
-    desk.wait_for_review().await;
-    desk.run(show).await;
-    desk.run(approve).await;
-
-    let home = Home::new(folder, "second");
-    let model = Model::start(folder, "second", &second_codex_script()).await;
-    let mut second = Program::Codex.command(&clients, &home, &model);
-    let (api, config) = (home.path().join("api"), home.path().join(".codex/config.toml"));
-    std::fs::write(config, format!("[projects.{}]\ntrust_level = \"trusted\"\n", json!(api)))
-        .unwrap();
-    let lap = Shell::new("lap", &home, clients.variables(&home, &model));
-    let invite = desk.run(invite).await;
-    lap.run(&format!("$ {}", invite.lines().find(|line| line.contains("mktemp")).unwrap())).await;
-    lap.run(second_setup).await;
-    let second = TerminalClient::start(Program::Codex, "api", model, second.current_dir(api)).await;
-    second.prompt(codex_prompt).await;
-    desk.wait_for_agent("codex@api", &["listening"]).await;
-    for block in [all_peers, meeting, search] {
-        desk.run(block).await;
-    }
+    desk.run(send).await;
 }

@@ -133,7 +133,7 @@ async fn failover_seconds(fault: Fault) -> Option<f64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a benchmark: see ops/docs/reference/performance.md"]
+#[ignore = "a benchmark: see ops/docs/dev/benchmarks.md"]
 async fn measure_task_failover() {
     for fault in [Fault::Sleep, Fault::PowerLoss] {
         let mut seconds = Vec::new();

@@ -320,7 +320,7 @@ async fn task_gets_one_pull_request_if_its_merger_dies_and_its_usual_branch_has_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a benchmark of several minutes: see ops/docs/reference/performance.md"]
+#[ignore = "a benchmark of several minutes: see ops/docs/dev/benchmarks.md"]
 async fn measure_thirty_idle_pull_requests() {
     let team = team_with_clones(&[]).await;
     let Some(server) = GitHub::start(&team) else { return };

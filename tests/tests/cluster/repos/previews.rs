@@ -167,7 +167,7 @@ fn percentiles(mut times: Vec<Duration>) -> [f64; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a benchmark: see ops/docs/reference/performance.md"]
+#[ignore = "a benchmark: see ops/docs/dev/benchmarks.md"]
 async fn measure_requests_and_a_download() {
     let team = TeamSetup::new(Link::Loopback).start().await;
     let file = format!("preview = 'yes | head -c 100000000 > large; {SERVE}'");

@@ -139,7 +139,7 @@ async fn laptop_with_the_vote_works_alone_and_gives_it_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a benchmark: see ops/docs/reference/performance.md"]
+#[ignore = "a benchmark: see ops/docs/dev/benchmarks.md"]
 async fn measure_a_hundred_queued_actions() {
     let mut team = TeamSetup::new(Link::proxy()).start_with_laptop().await;
     for round in 0..3 {

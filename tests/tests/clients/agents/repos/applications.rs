@@ -10,7 +10,7 @@ use super::{DESK, LAP, RealTeam, WRAPPERS, required};
 use crate::agents::terminal_client::{Program, step};
 
 const PROGRAMS: [Program; 3] = [Program::Claude, Program::CodexWithApprovals, Program::Claude];
-const MANUAL: &str = include_str!("../../../../../ops/docs/sandbox.md");
+const MANUAL: &str = include_str!("../../../../../ops/docs/guides/repositories.md");
 
 async fn start(
     files: &[(&str, &str)],
@@ -27,7 +27,8 @@ async fn agents_and_checks_each_get_the_postgresql_of_the_manual() {
     if required("PostgreSQL", std::fs::read_dir("/usr/lib/postgresql")).is_none() {
         return;
     }
-    let example = MANUAL.split_once("```toml\n").unwrap().1.split_once("```").unwrap().0;
+    let example = MANUAL.split("```toml\n").find(|it| it.starts_with("[env]")).unwrap();
+    let example = example.split_once("```").unwrap().0;
     // It fails in a database that anyone else has used.
     let create = "psql $DATABASE_URL -c 'create table carts (id int)'";
     let script = |program: Program, _: &_| {

@@ -42,7 +42,7 @@ fn command_time(real: &RealTeam, at: usize) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a benchmark: see ops/docs/reference/performance.md"]
+#[ignore = "a benchmark: see ops/docs/dev/benchmarks.md"]
 async fn measure_task_and_command() {
     let Some(real) = start(2 * ROUNDS, COMMANDS).await else { return };
     let clients = Clients::find().unwrap();
@@ -74,7 +74,7 @@ async fn measure_task_and_command() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a benchmark: see ops/docs/reference/performance.md"]
+#[ignore = "a benchmark: see ops/docs/dev/benchmarks.md"]
 async fn measure_trial() {
     let Some(real) = start(0, 0).await else { return };
     let desk = &real.team.machines[DESK];
@@ -98,7 +98,7 @@ async fn measure_trial() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a benchmark: see ops/docs/reference/performance.md; needs poetry in the PATH"]
+#[ignore = "a benchmark: see ops/docs/dev/benchmarks.md; needs poetry in the PATH"]
 async fn measure_disk_after_20_poetry_tasks() {
     let Some(real) = start(20, 1).await else { return };
     let desk = &real.team.machines[DESK];
@@ -126,7 +126,7 @@ async fn measure_disk_after_20_poetry_tasks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a benchmark: see ops/docs/reference/performance.md"]
+#[ignore = "a benchmark: see ops/docs/dev/benchmarks.md"]
 async fn measure_disk_after_100_tasks() {
     let Some(real) = start(100, 1).await else { return };
     // Only the trial and the first task may download the package.
