@@ -44,10 +44,9 @@ To undo the setup, run `nexus uninstall`. Then stop the node with `nexus down`, 
 
 const FIRST_STEPS: &str = "
 Try this first:
-  1. Start two agents, such as `claude` or `codex`, each in its own terminal.
-     Codex appears in nexus only after its first prompt, so type one.
-  2. Tell one of them: \"Use nexus to find the other agent, and say hello to it.\"
-  3. Run `nexus peers` to see both, or `nexus open` for the web UI.
+  1. Go to a clone of one of your projects.
+  2. Run `nexus task add \"Fix a typo in the README\" --wait`, and review the result.
+  3. Run `nexus open` for the web UI. Agents that you start now can also message each other.
 To add another machine of yours, run `nexus invite --mine`.";
 
 const DEMO_HINT: &str = "

@@ -60,12 +60,8 @@ impl<'a> Shell<'a> {
 
     /// Runs the commands of a console block, and checks that they print what the block shows.
     async fn run(&self, block: &str) -> String {
-        let (commands, shown): (Vec<_>, Vec<_>) = block.lines().partition(|it| {
-            it.starts_with(
-                "$ \
-                                                                                               ",
-            )
-        });
+        let is_command = |line: &&str| line.starts_with("$ ");
+        let (commands, shown): (Vec<_>, Vec<_>) = block.lines().partition(is_command);
         let script: Vec<_> = commands.iter().map(|line| &line[2..]).collect();
         let running = Running::start(self.command(&script.join("\n")));
         let output = running.wait(CLIENT_TIMEOUT).await.success().stdout;
@@ -240,7 +236,7 @@ async fn two_open_agents_talk_as_in_the_guide() {
     let claude = Program::Claude.command(&clients, &home, &claude_model);
     let codex = Program::Codex.command(&clients, &home, &codex_model);
     let desk = Shell::new("desk", &home, clients.variables(&home, &claude_model));
-    assert!(desk.run("$ nexus setup").await.contains(claude_prompt));
+    desk.run("$ nexus setup").await;
 
     let codex = TerminalClient::start(Program::Codex, "codex", codex_model, &codex).await;
     codex.prompt(codex_prompt).await;
