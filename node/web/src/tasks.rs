@@ -43,7 +43,7 @@ use crate::visit::Visit;
 /// Renders a page below `/tasks`.
 pub(crate) async fn view(visit: &Visit<'_>, rest: &[&str]) -> Result<View, ApiError> {
     match rest {
-        [] if visit.address.get("preview").is_some() => preview::view(visit),
+        [] if visit.address.get("preview").is_some() => preview::view(visit).await,
         [] => Box::pin(board::view(visit)).await,
         [id] => Box::pin(details::view(visit, id)).await,
         [id, "transcript"] => Box::pin(conversation::view(visit, id)).await,

@@ -96,7 +96,7 @@ pub(crate) async fn check_before_start(
     let Some(project) = project else { return Ok(()) };
     let Some(branch) = Branch::find(local, project, branch).await else { return Ok(()) };
     let follows_origin = matches!(branch.land, LandMode::Push | LandMode::Pr);
-    let unshared = |it: &Divergence| it.ahead > 0 && !(follows_origin && it.is_on_origin);
+    let unshared = |it: &Divergence| it.has_unshared_commits(follows_origin);
     let Some(Divergence { ahead, behind, .. }) = branch.divergence.filter(unshared) else {
         return Ok(());
     };

@@ -46,6 +46,23 @@ impl Registry {
         Box::pin(self.view(entry)).await.map(Some)
     }
 
+    /// Returns a repository's target branch, if this machine's clone has commits on it that a new
+    /// task would lack.
+    #[boxed]
+    pub async fn unshared_branch(&self, name: &str) -> Option<String> {
+        let all = self.context.cluster.read_local(|view| Entry::all(view)).ok()?;
+        let entry = all.into_iter().find(|it| it.is_named(name))?;
+        let clone = self.replicas.owner_clone(&entry.id).await.ok()?;
+        let Target { branch, head, settings, .. } = entry.target;
+        let compare = move || {
+            let found = clone.divergence(&branch, &head.commit)?;
+            let follows_origin = crate::origins::origin_decides(settings.land);
+            let is_unshared = found.is_some_and(|it| it.has_unshared_commits(follows_origin));
+            Ok::<_, nexus_git::GitError>(is_unshared.then_some(branch))
+        };
+        blocking(&self.context.jobs, compare).await.ok()?
+    }
+
     pub(super) async fn view(&self, entry: Entry) -> Result<RepoView, ApiError> {
         let node = self.context.cluster.node();
         let view = self.context.cluster.read_local(|state| logged_view(state, &entry, node));

@@ -37,7 +37,7 @@ pub(super) fn initial(choices: &Choices, mode: &str, project: &str) -> Markup {
 }
 
 /// Renders the note for the fields in the URL.
-pub(super) fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let choices = visit.node().cluster.read_local(|view| overview::choices(view));
     let get = |name: &str| visit.address.get(name).map(str::trim).filter(|it| !it.is_empty());
     let fields = Fields {
@@ -52,7 +52,15 @@ pub(super) fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let zone = get("time_zone").or_else(|| get("browser_zone")).unwrap_or("UTC");
     let every = get("every").filter(|_| fields.mode != "todo");
     let times = every.map(|every| next_runs(visit, every, zone));
-    Ok(View::new(words::new_task(), note(&choices.map_err(read_failed)?, &fields, times)))
+    let mut body = note(&choices.map_err(read_failed)?, &fields, times);
+    if !["", "todo"].contains(&fields.mode)
+        && let Some(branch) =
+            visit.node().agents.repos.registry.unshared_branch(fields.project).await
+    {
+        let text = html! { p { (strings::unshared_commits(ui::isolated(&branch))) } };
+        body = html! { (body) (ui::callout(Tone::Attention, &text)) };
+    }
+    Ok(View::new(words::new_task(), body))
 }
 
 fn next_runs(visit: &Visit<'_>, every: &str, zone: &str) -> Markup {

@@ -2,8 +2,9 @@
 
 use std::process::Command;
 
-use nexus_tests::repos::{Link, Machine, Team, TeamSetup};
+use nexus_tests::repos::{Machine, Team};
 use nexus_tests::terminal::Terminal;
+use nexus_tests::web::Session;
 use nexus_tests::{command, skip};
 
 use super::{ADD_CART, DESK, LAP, assert_has, team_with_clones};
@@ -62,6 +63,10 @@ async fn unshared_commits_are_named_and_the_printed_commands_work() {
     let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
     team.agent.set_script("Cart", ADD_CART);
     desk.commit("Add the tax rate", &[("tax.txt", "19")]).await;
+    let link = desk.try_nexus(&["open", "--json"]).await.success().json();
+    let session = Session::sign_in(&nexus_tests::process::text(&link["url"])).await;
+    let form_note = async || session.get("/tasks?preview=yes&mode=start&project=shop").await.1;
+    assert_has(&form_note().await, "that the task will lack");
     let added = command::run(in_clone(desk, &["task", "add", "Cart", "--start"])).await.success();
     assert_has(&added.stderr, "your main has 1 commit that the task will lack");
     team.wait_for_stage("1", "review").await;
@@ -77,6 +82,7 @@ async fn unshared_commits_are_named_and_the_printed_commands_work() {
     run_printed_git(desk, &started.stderr).await;
     team.wait_for_stage("2", "review").await;
 
+    assert!(!form_note().await.contains("will lack"));
     // A clone that is only behind has nothing to share.
     for machine in [desk, lap] {
         let quiet = command::run(in_clone(machine, &["task", "add", "Cart", "--start"])).await;
@@ -151,7 +157,7 @@ async fn clone_is_added_only_after_a_yes() {
     let refused = command::run(add()).await;
     assert_eq!(refused.code(), 1);
     assert_has(&refused.stderr, "run `nexus repo add` first");
-    assert!(desk.repository().await.is_null());
+    assert_has(&desk.nexus(&["repo"]).await, "No repositories yet.");
     assert_has(&desk.nexus(&["task"]).await, "No tasks.");
 
     let terminal = Terminal::start_and_stay(&add());
@@ -162,10 +168,8 @@ async fn clone_is_added_only_after_a_yes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn warning_is_dismissed_for_one_person_and_a_review_is_not() {
-    let team = TeamSetup::new(Link::Loopback).start_colleagues().await;
-    team.create_project(&[]).await;
+    let team = Team::with_project(&[], &[]).await;
     let desk = &team.machines[DESK];
-    desk.add_repository(&[]).await;
     let id = team.add_task("Cart", ADD_CART, &[]).await;
     team.wait_for_stage(&id, "review").await;
     let first_key = async || {
@@ -176,8 +180,9 @@ async fn warning_is_dismissed_for_one_person_and_a_review_is_not() {
     assert_has(&refused.stderr, "stays until it is answered");
 
     team.land(&id).await;
-    assert_has(&desk.nexus(&["inbox"]).await, "single copy");
+    desk.git(&["push", "--force", "nexus", "main"]).await;
+    assert_has(&desk.nexus(&["inbox"]).await, "keeps commits");
     desk.nexus(&["inbox", "--dismiss", &first_key().await]).await;
-    assert!(!desk.nexus(&["inbox"]).await.contains("single copy"));
-    assert_has(&desk.node.nexus(&["inbox", "--as", "ben"]).await.stdout, "single copy");
+    assert!(!desk.nexus(&["inbox"]).await.contains("keeps commits"));
+    assert_has(&desk.node.nexus(&["inbox", "--as", "ben"]).await.stdout, "keeps commits");
 }

@@ -18,7 +18,16 @@ pub struct Divergence {
     /// The commits that only the cluster's branch has.
     pub behind: u64,
     /// True if the clone has seen its whole branch on origin.
-    pub is_on_origin: bool,
+    is_on_origin: bool,
+}
+
+impl Divergence {
+    /// Returns whether a new task would lack commits of the clone. A cluster that follows origin
+    /// fetches from there first.
+    #[must_use]
+    pub fn has_unshared_commits(self, follows_origin: bool) -> bool {
+        self.ahead > 0 && !(follows_origin && self.is_on_origin)
+    }
 }
 
 impl OwnerClone {
