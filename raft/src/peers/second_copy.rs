@@ -136,7 +136,6 @@ impl SecondCopy {
     }
 
     /// Returns the members that keep up with this node, the only voter, most advanced first.
-    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn keeping_up(&self) -> Vec<NodeId> {
         let mut included =
             self.raft.with_metrics(|metrics| self.included(metrics)).unwrap_or_default();
