@@ -109,17 +109,13 @@ impl MachineArgs {
     pub(super) async fn find(&self, name: &str) -> Result<Session, Failure> {
         let name = name.trim();
         let lookup = Lookup::fetch(&self.local.node()?, name).await;
-        if name.parse::<u32>().is_ok()
+        // A number is a task before it is the start of a session's id.
+        let is_task = lookup.as_ref().is_ok_and(|lookup| !lookup.holders.is_empty());
+        if !is_task
+            && name.parse::<u32>().is_ok()
             && let Ok([only]) = self.named(name, self.on.as_deref()).await.as_deref()
         {
-            let of_task = lookup.ok().and_then(|lookup| lookup.holders.into_iter().next());
-            if of_task.is_none_or(|id| id.ends_with(&only.id)) {
-                return Ok(only.clone());
-            }
-            return Err(Failure::Usage(format!(
-                "{name} is both a task and the start of a session id: use task-{name} or {}",
-                only.id
-            )));
+            return Ok(only.clone());
         }
         let lookup = lookup?;
         let peer = lookup.holders.first().filter(|_| !name.caller_kind().is_conversation());
