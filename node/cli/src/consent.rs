@@ -149,7 +149,7 @@ pub(crate) fn show_trusted(list: &ConsentList, out: &mut Out) {
 pub(crate) fn show_request(request: &ConsentRequest, out: &mut Out) {
     describe_request(request, out);
     let id = &request.id;
-    out.hint(&format!("nexus consent give {id} [--always], or nexus consent decline {id}"));
+    out.hint(&format!("nexus consent give {id}, or nexus consent decline {id}"));
 }
 
 /// Shows a request with its change.

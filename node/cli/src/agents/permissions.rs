@@ -203,6 +203,10 @@ async fn grant(
             "Consent is also withdrawn on {}, unless {who} has `steer` on it too.",
             consent::STEERED_MACHINES
         ));
+        out.warning(&format!(
+            "{who} is still in the cluster, so it can read and change tasks, schedules and \
+             documents. `nexus help node remove` explains how to end that"
+        ));
     }
     if is_listed(&standing.denied) {
         for Grant { who: shared, .. } in &before.unbound {
