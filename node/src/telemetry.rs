@@ -67,7 +67,10 @@ fn is_shown(event: &Metadata<'_>) -> bool {
 pub(crate) fn start_log(format: LogFormat, default: &str) {
     let given = nexus_node_config::log_filter();
     // Errors about requests that arrive after Raft has stopped are only noise.
-    let raft = "openraft=error,openraft::raft::raft_inner=off";
+    let raft = match default {
+        "off" => "openraft=off",
+        _ => "openraft=error,openraft::raft::raft_inner=off",
+    };
     let default_filter = format!("{default},{raft},quinn_udp=error,mdns_sd=error,{FIXED_FILTERS}");
     let parsed = given.map(|given| {
         // It logs every heartbeat, so it is enabled only if the filter names openraft.
