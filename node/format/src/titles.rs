@@ -6,6 +6,9 @@ use nexus_contract::limits::TASK_TITLE_CHARS_MAX;
 const DERIVED_CHARS_MAX: usize = 72;
 /// The length below which a sentence, such as "Hi." or "See e.g.", is too short for a title.
 const SENTENCE_CHARS_MIN: usize = 12;
+/// The starts of clauses that a long sentence can do without.
+const ASIDES: [&str; 7] =
+    [" so that ", ", so ", " because ", ", which ", " in order to ", "; ", " ("];
 
 /// A title, and the description that goes with it.
 #[derive(Debug, PartialEq, Eq)]
@@ -38,7 +41,7 @@ impl Request {
     }
 }
 
-/// Returns the first sentence of a prompt's first line, cut between words if it is long.
+/// Returns the first sentence of a prompt's first line. A long one loses its reason, or its end.
 fn derive(prompt: &str) -> String {
     let has_words = |line: &&str| line.contains(char::is_alphanumeric) && !line.starts_with("```");
     let line = prompt.lines().find(has_words).unwrap_or(prompt);
@@ -61,6 +64,11 @@ fn derive(prompt: &str) -> String {
         return sentence.to_owned();
     }
     let start: String = sentence.chars().take(DERIVED_CHARS_MAX - 1).collect();
+    let clauses = ASIDES.iter().filter_map(|aside| Some(start.split_once(aside)?.0));
+    let whole = clauses.filter(|it| it.len() >= 2 * SENTENCE_CHARS_MIN).min_by_key(|it| it.len());
+    if let Some(clause) = whole {
+        return clause.trim_end_matches(',').to_owned();
+    }
     let words = start.rsplit_once(' ').map(|(words, _)| words);
     let words = words.filter(|words| words.len() > start.len() / 2).unwrap_or(&start);
     format!("{}…", words.trim_end_matches([',', ';', ':', ' ']))
@@ -89,6 +97,10 @@ mod tests {
             (
                 format!("给商店加一个购物车，并且计算总价。{rest}"),
                 "给商店加一个购物车，并且计算总价",
+            ),
+            (
+                format!("Add a cart to the shop page so that {}", "we ".repeat(30)),
+                "Add a cart to the shop page",
             ),
             ("word ".repeat(50), &format!("{}…", ["word"; 14].join(" "))),
         ] {

@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue};
 
 /// Commands that people guess or know from n2n-nexus, and the advice for them. `ID` stands for the
 /// number that was typed.
-const GUESSES: [(&[&str], &str); 27] = [
+const GUESSES: [(&[&str], &str); 30] = [
     (&["start", "serve"], "did you mean `nexus up`?"),
     (&["stop"], "did you mean `nexus down`?"),
     (&["autostart"], "did you mean `nexus service install`?"),
@@ -63,6 +63,9 @@ const GUESSES: [(&[&str], &str); 27] = [
         &["permissions", "access", "revoke", "deny", "untrust", "kick"],
         "`nexus agents permissions` shows what each machine may do here, and how to withdraw that",
     ),
+    (&["grant", "allow"], "did you mean `nexus agents allow MACHINE read`?"),
+    (&["remove", "rm", "delete"], "see `nexus help task`, `nexus help repo` or `nexus help node`"),
+    (&["agents start", "agents run"], "did you mean `nexus runs start AGENT PROMPT`?"),
     (&["message", "msg", "tell", "ask"], "did you mean `nexus send NAME TEXT`?"),
 ];
 
@@ -104,7 +107,8 @@ pub(super) fn accept(arguments: &mut Vec<OsString>) {
         ("agents" | "peers" | "runs" | "sessions" | "inbox", "list") => vec![command],
         ("node", "list") => vec!["status"],
         ("task" | "tasks", "diff") => vec!["task", "show", "--diff"],
-        ("task" | "tasks", "log" | "logs" | "attach") => vec!["attach"],
+        ("task" | "tasks", "log" | "logs") => vec!["sessions"],
+        ("task" | "tasks", "attach") => vec!["attach"],
         ("task" | "tasks", id) if is_number(id) => vec!["task", "show", id.trim_start_matches('#')],
         _ => return,
     };
@@ -178,7 +182,7 @@ mod tests {
             ("task 12 --json", "task show 12 --json"),
             ("task #12", "task show 12"),
             ("task diff 12", "task show --diff 12"),
-            ("task logs 12", "attach 12"),
+            ("task logs 12", "sessions 12"),
         ] {
             let mut arguments = words(typed);
             accept(&mut arguments);

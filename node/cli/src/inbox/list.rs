@@ -24,8 +24,10 @@ pub(super) fn titles(entries: &[(Item, Subject<'_>)], out: &mut Out) {
             && item.tasks.is_empty()
         {
             heading(task)
-        } else {
+        } else if matches!(subject, Subject::Vote(_) | Subject::Draft(_)) {
             format!("{} ({})", item.title, inbox::headline(item))
+        } else {
+            format!("{}: {}", inbox::headline(item), item.title)
         };
         out.line(&format!("  {}{title}", if item.plan.is_some() { "  " } else { "" }));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use nexus_contract::approvals::{
     AnswerRequest, ApprovalList, ApprovalView, PATH_APPROVALS, QUESTION_TOOL,
 };
-use nexus_contract::board::{Action, Board, BoardInput};
+use nexus_contract::board::{Action, Board, BoardInput, Code};
 use nexus_contract::consent::{Answer, ConsentList, ConsentRequest, PATH_CONSENT};
 use nexus_contract::decisions::{self, Decide, DecideInput, Decision, State};
 use nexus_contract::http::Done;
@@ -63,7 +63,10 @@ async fn ask(
         Subject::Task(task) => {
             let own = std::slice::from_ref(&task.id);
             for id in if item.tasks.is_empty() { own } else { &item.tasks } {
-                Box::pin(task::answer::ask(caller, id, out)).await?;
+                let has_changes = task.code().is_some_and(Code::has_changes);
+                if Box::pin(task::answer::ask(caller, id, out)).await? && has_changes {
+                    out.hint(&format!("`nexus task wait {id}` follows it into your clone"));
+                }
             }
         }
         Subject::Approval(approval) => answer_approval(caller, approval, out).await?,

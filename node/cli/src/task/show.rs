@@ -251,6 +251,9 @@ pub(super) fn outcome(task: &Task, found: &BoardOutput, out: &mut Out) {
     section(summary_heading(task, work), output, out);
     section("Check (run by nexus)", &check_lines(work, task.situation()), out);
     section("Warnings", &warning_lines(work), out);
+    if work.stack && task.stage() == Stage::Review {
+        section("Builds on the tasks", &work.depends_on.join(", "), out);
+    }
 }
 
 /// Returns a task's tokens and time. A parent's time is left out, because it lacks the subtasks.

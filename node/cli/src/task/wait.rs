@@ -113,6 +113,7 @@ impl Follower<'_> {
             let key = format!("{id} {} {}", subtask.updated_at, subtask.situation().label());
             if !self.postponed.contains(&key) && self.ask(&subtask, out).await?.is_some() {
                 self.postponed.insert(key);
+                out.note(&format!("Task {id} waits in `nexus inbox`. Still following its plan."));
             }
         }
         Ok(None)
