@@ -101,7 +101,7 @@ pub(super) fn render(
                         @if leads_with_title { (ui::text(&preview)) } @else { (headline(item)) }
                     }
                     span.row-detail.inbox-preview[body_repeats_preview && !leads_with_title] {
-                        @if let Some(task) = task { "#" (task.id) " " }
+                        @if let Some(task) = task { "#" (task.id) " · " }
                         @if leads_with_title { (headline(item)) } @else { (ui::text(&preview)) }
                         @if let Some(reason) = reason { span.inbox-reason { (reason) } }
                     }
