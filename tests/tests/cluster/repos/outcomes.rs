@@ -195,7 +195,7 @@ async fn prompt_waits_for_the_other_task_of_its_schedule() {
     let schedule = team.add_task("Tidy", script, &["--on", "desk", "--every", "7d"]).await;
     desk.nexus(&["task", "start", &schedule]).await;
     team.wait_for_stage("2", "review").await;
-    team.agent.set_script("Tidy", "await finish");
+    team.agent.set_script("Tidy", "await finish; touch tidy.txt");
     desk.nexus(&["task", "start", &schedule]).await;
     team.agent.wait_for_turn("3", 1).await;
 
