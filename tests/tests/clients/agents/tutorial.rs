@@ -190,7 +190,7 @@ async fn the_tutorial_works_in_empty_homes() {
     desk.run(setup).await;
     std::fs::write(home.path().join("project/test_shop.py"), test_file).unwrap();
     desk.run(add_repo).await;
-    // Only a terminal gets the diff and the questions, so these commands stand in for them.
+    // Only a terminal gets the diff and the questions, so these commands replace them.
     let review = "$ nexus task show 1\n$ nexus task approve 1 --wait\n$ git pull nexus main";
     desk.run(&format!("{add}\n{review}")).await;
     // The meeting comes early, because this machine stops at the end.
