@@ -269,6 +269,9 @@ pub struct Item {
     /// For an escalation: true if it is about the repository `from`.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_repository: bool,
+    /// For a repository: true if no task depends on the fix.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_warning: bool,
     /// For a confirmation: true if it is about a proposed plan.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_plan: bool,

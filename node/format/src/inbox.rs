@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use nexus_contract::CallerId as _;
 use nexus_contract::approvals::{ApprovalView, QUESTION_TOOL};
-use nexus_contract::board::{Participant, Risk, Situation, Work};
+use nexus_contract::board::{Outcome, Participant, Risk, Situation, Work};
 use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
 use nexus_contract::inbox::{
@@ -130,10 +130,10 @@ fn add_alert<'a>(all: &mut Vec<(Item, Subject<'a>)>, alert: &'a RepositoryAlert)
     all.push((item, Subject::Repository(alert)));
 }
 
-/// Sorts items: risky ones first, then by kind, then the longest waiting. The subtasks of a plan
-/// follow each other in their own order, at the place of the most urgent one.
+/// Sorts items: risky ones first and warnings last, then by urgency, then the longest waiting. The
+/// subtasks of a plan follow each other in their own order, at the place of the most urgent one.
 pub fn sort<T>(rows: &mut [T], item_of: impl Fn(&T) -> &Item) {
-    let rank = |item: &Item| (!item.is_risky, item.kind, item.at.clone());
+    let rank = |item: &Item| (!item.is_risky, item.is_warning, urgency(item), item.at.clone());
     let mut most_urgent = BTreeMap::new();
     for item in rows.iter().map(&item_of) {
         let Some(plan) = &item.plan else { continue };
@@ -146,6 +146,16 @@ pub fn sort<T>(rows: &mut [T], item_of: impl Fn(&T) -> &Item) {
         let shared = plan.and_then(|plan| most_urgent.get(&plan.parent).cloned());
         (shared.unwrap_or_else(|| rank(item)), plan.map(|it| (it.parent.clone(), it.subtask)))
     });
+}
+
+/// Returns the kind by which an item is sorted. Unlike a result, an agent that asks or gives up
+/// leaves its work undone.
+fn urgency(item: &Item) -> ItemKind {
+    match (item.kind, item.outcome) {
+        (ItemKind::Review, Some(Outcome::Question)) => ItemKind::Question,
+        (ItemKind::Review, Some(Outcome::GaveUp)) => ItemKind::Escalation,
+        (kind, _) => kind,
+    }
 }
 
 /// Returns the plan whose group begins with an item, given the item before it.
@@ -214,6 +224,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         is_cluster: false,
         is_refused_action: false,
         is_repository: false,
+        is_warning: false,
         is_plan: false,
         is_schedule: false,
         is_paused: false,
@@ -387,7 +398,8 @@ fn alert_item(alert: &RepositoryAlert) -> Item {
     let task = alert.task.as_deref().unwrap_or_default();
     let key = key("repository", &hash(&format!("{} {} {task}", alert.repository, alert.key)));
     let base = item(ItemKind::Escalation, key, &alert.text);
-    Item { from: one_line(&alert.repository), is_repository: true, ..base }
+    let is_warning = alert.can_be_dismissed();
+    Item { from: one_line(&alert.repository), is_repository: true, is_warning, ..base }
 }
 
 fn vote_item(decision: &Decision) -> Item {
@@ -448,6 +460,23 @@ mod tests {
         assert_eq!(links, ["/tasks/5", &approval, "/tasks/3", "/tasks/4", "/tasks/1"]);
         assert_eq!(headline(&items[0]), "High risk: A task needs approval to start");
         assert_eq!(items[0].title, "A b");
+    }
+
+    #[test]
+    fn questions_come_before_results_and_warnings_after_them() {
+        let review = |key: &str, outcome| Item { outcome, ..item(ItemKind::Review, key.into(), "") };
+        let alert = |key: &str, is_stuck| Item {
+            key: key.to_owned(),
+            ..alert_item(&RepositoryAlert { is_stuck, ..RepositoryAlert::default() })
+        };
+        let mut items = [
+            alert("warning", false),
+            review("result", None),
+            alert("stuck", true),
+            review("question", Some(Outcome::Question)),
+        ];
+        sort(&mut items, |item| item);
+        assert_eq!(items.map(|item| item.key), ["question", "stuck", "result", "warning"]);
     }
 
     #[test]

@@ -150,6 +150,7 @@ pub(crate) mod tests {
             is_refused_action: false,
             may_be_unfinished: false,
             is_repository: false,
+            is_warning: false,
             is_plan: false,
             is_schedule: false,
             is_paused: false,
