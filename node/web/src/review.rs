@@ -28,7 +28,7 @@ use std::time::Duration;
 
 pub(crate) use cache::DiffCache;
 use cache::LOAD_TIMEOUT;
-pub(crate) use embedded::{edit, patch};
+pub(crate) use embedded::{changed_lines, edit, patch};
 pub(crate) use forms::decide;
 use maud::{Markup, html};
 use nexus_contract::ApiError;

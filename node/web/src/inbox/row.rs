@@ -12,7 +12,7 @@ use crate::address::link;
 use crate::strings::inbox as strings;
 use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
-use crate::{markdown, reasons, tasks};
+use crate::{markdown, reasons, review, tasks};
 
 /// The length of a row's preview.
 const PREVIEW_CHARS: usize = 160;
@@ -136,26 +136,5 @@ fn diff_size(visit: &Visit<'_>, task: &Task) -> Option<(usize, usize)> {
     let read = visit.node().cluster.read_local(|it| nexus_domain::tasks::last_submission(it, id));
     // Only a worker takes the diff from the commit.
     task.board.as_ref()?.started_on.as_ref()?;
-    Some(changed_lines(&read.ok()??.evidence?.diff)).filter(|size| *size != (0, 0))
-}
-
-fn changed_lines(diff: &str) -> (usize, usize) {
-    let (mut added, mut removed, mut is_in_hunk) = (0, 0, false);
-    for line in diff.lines() {
-        is_in_hunk = line.starts_with("@@") || (is_in_hunk && !line.starts_with("diff "));
-        added += usize::from(is_in_hunk && line.starts_with('+'));
-        removed += usize::from(is_in_hunk && line.starts_with('-'));
-    }
-    (added, removed)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn headers_of_a_diff_are_no_changed_lines() {
-        let file = "diff --git a/x b/x\n--- a/x\n+++ b/x\n@@ -1 +1,2 @@\n--- old\n+new\n+++ new\n";
-        assert_eq!(changed_lines(&file.repeat(2)), (4, 2));
-    }
+    Some(review::changed_lines(&read.ok()??.evidence?.diff)).filter(|size| *size != (0, 0))
 }

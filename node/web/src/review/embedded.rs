@@ -26,6 +26,12 @@ pub(crate) fn patch(id: &str, patch: &str) -> Markup {
     render(Some(id), &parse::parse(patch.as_bytes()))
 }
 
+/// Returns the numbers of lines that a unified diff adds and removes.
+pub(crate) fn changed_lines(patch: &str) -> (usize, usize) {
+    let files = parse::parse(patch.as_bytes()).files;
+    (files.iter().map(|file| file.added).sum(), files.iter().map(|file| file.removed).sum())
+}
+
 /// Renders the difference between two texts of a file.
 pub(crate) fn edit(path: &str, old: &str, new: &str) -> Markup {
     // An edit is usually a fragment, whose end is not the end of its file.
@@ -117,6 +123,12 @@ mod tests {
             let html = html.into_string();
             assert!(!html.contains("<script") && !html.contains('\u{202e}'), "{html}");
         }
+    }
+
+    #[test]
+    fn headers_of_a_diff_are_no_changed_lines() {
+        let file = "diff --git a/x b/x\n--- a/x\n+++ b/x\n@@ -1 +1,2 @@\n--- old\n+new\n+++ new\n";
+        assert_eq!(changed_lines(&file.repeat(2)), (4, 2));
     }
 
     #[test]
