@@ -190,9 +190,9 @@ fn title(item: &Item, content: &Content<'_>) -> String {
         Content::Pending(Subject::Task(task)) if item.tasks.is_empty() => {
             one_line(&reasons::title(task))
         }
-        Content::Pending(Subject::Worker(worker)) => one_line(&reasons::plain(&worker.why)),
-        Content::Pending(Subject::Repository(alert)) => one_line(&reasons::plain(&alert.text)),
-        Content::Pending(Subject::Cluster(problem)) => one_line(&reasons::plain(problem)),
+        Content::Pending(Subject::Worker(worker)) => one_line(&reasons::sentence(&worker.why)),
+        Content::Pending(Subject::Repository(alert)) => one_line(&reasons::sentence(&alert.text)),
+        Content::Pending(Subject::Cluster(problem)) => one_line(&reasons::sentence(problem)),
         Content::Pending(Subject::Action(action)) => outbox::summary(action),
         Content::Pending(_) => item.title.clone(),
         Content::Message(message, _) => one_line(&reasons::message(message).unwrap_or_default()),
@@ -227,11 +227,11 @@ async fn contents(
         Content::Pending(Subject::Cluster(problem)) => html! { p { (reasons::render(problem)) } },
         Content::Pending(Subject::Action(action)) => outbox::refused(action),
         Content::Pending(Subject::Worker(worker)) => html! {
-            p { (ui::sentence(&reasons::plain(&worker.why))) }
+            p { (reasons::render(&worker.why)) }
             p.muted.small { (strings::worker_resumes()) }
         },
         Content::Pending(Subject::Repository(alert)) => html! {
-            p { (ui::sentence(&reasons::plain(&alert.text))) }
+            p { (reasons::render(&alert.text)) }
             @if let Some(id) = &alert.task {
                 a.small.inbox-link href=(link(&["tasks", id])) {
                     (crate::strings::tasks::open_other(id))

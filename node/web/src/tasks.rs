@@ -28,7 +28,7 @@ mod schedule;
 mod undo;
 
 pub(crate) use board::rows_in_project;
-pub(crate) use cards::{detail, inbox_actions, stage_badge};
+pub(crate) use cards::{detail, inbox_actions, inbox_check, stage_badge};
 pub(crate) use moves::{approve_label, epoch};
 use nexus_contract::ApiError;
 use nexus_node_format::time;

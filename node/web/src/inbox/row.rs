@@ -89,7 +89,7 @@ pub(super) fn render(
         ) => false,
     };
     let task = if let Content::Pending(Subject::Task(task)) = content { Some(*task) } else { None };
-    let reason = task.filter(|_| item.kind == ItemKind::Escalation).and_then(tasks::detail);
+    let reason = task.and_then(|task| reason(item, task));
     let task = task.filter(|_| item.tasks.is_empty());
     let leads_with_title = task.is_some() || matches!(item.kind, ItemKind::Vote | ItemKind::Draft);
     html! {
@@ -103,6 +103,9 @@ pub(super) fn render(
                     span.row-detail.inbox-preview[body_repeats_preview && !leads_with_title] {
                         @if let Some(task) = task { "#" (task.id) " · " }
                         @if leads_with_title { (headline(item)) } @else { (ui::text(&preview)) }
+                        @if let Some(check) = task.and_then(|it| tasks::inbox_check(visit, it)) {
+                            " " span.inbox-check { (check) }
+                        }
                         @if let Some(reason) = reason { span.inbox-reason { (reason) } }
                     }
                     span.row-meta {
@@ -118,6 +121,15 @@ pub(super) fn render(
             }
         }
     }
+}
+
+/// Renders why a task is stuck, or the beginning of its agent's question or answer.
+fn reason(item: &Item, task: &Task) -> Option<Markup> {
+    if item.kind == ItemKind::Escalation {
+        return tasks::detail(task);
+    }
+    let answer = task.code()?.answer.as_ref().filter(|_| item.outcome.is_some())?;
+    Some(ui::text(&markdown::plain(answer, PREVIEW_CHARS)))
 }
 
 /// Returns the command of an approval, or its file relative to the agent's folder.

@@ -258,6 +258,25 @@ pub(super) fn row(task: &Task) -> Markup {
     }
 }
 
+/// Adds the latest check, which the tasks of the Inbox lack.
+fn with_check(visit: &Visit<'_>, task: &Task) -> Task {
+    let mut task = task.clone();
+    let number = task.id.parse::<TaskId>().ok();
+    if let (Some(code), Some(number)) =
+        (task.board.as_mut().and_then(|it| it.code.as_mut()), number)
+    {
+        let read = visit.node().cluster.read_local(|view| overview::last_check(view, number));
+        code.check = read.unwrap_or_default();
+    }
+    task
+}
+
+/// Renders the check of a result in review, for its closed row in the Inbox.
+pub(crate) fn inbox_check(visit: &Visit<'_>, task: &Task) -> Option<Markup> {
+    let task = task.has_result_in_review().then(|| with_check(visit, task))?;
+    task.code().map(|commits| check_and_warnings(Stage::Review, commits))
+}
+
 /// Renders why a task is in the Inbox, and the controls that answer it.
 pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     if let Some(found) = &task.schedule {
@@ -275,14 +294,7 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
             }
         };
     }
-    let mut task = task.clone();
-    let number = task.id.parse::<TaskId>().ok();
-    if let (Some(code), Some(number)) =
-        (task.board.as_mut().and_then(|it| it.code.as_mut()), number)
-    {
-        let read = visit.node().cluster.read_local(|view| overview::last_check(view, number));
-        code.check = read.unwrap_or_default();
-    }
+    let task = with_check(visit, task);
     let (main, mut others) = moves::of(&task);
     // A verdict is given on the review page, which shows what it is about.
     others.retain(|it| {
@@ -409,10 +421,7 @@ pub(super) fn facts(task: &Task) -> Markup {
         } @else if let Some(plan) = task.plan.as_ref().filter(|_| has_subtasks(task)) {
             (ui::chip(lucide::LuListTree, &plans::done_of(plan.done, plan.total)))
         } @else if let Some(commits) = &work.code {
-            (check(work.stage, commits))
-            @if work.stage == Stage::Review && !commits.warnings.is_empty() {
-                (ui::chip(lucide::LuCircleAlert, &strings::warnings_chip(commits.warnings.len())))
-            }
+            (check_and_warnings(work.stage, commits))
             @if let Some(position) = commits.queue_position {
                 (ui::chip(lucide::LuGitMerge, &strings::queue_chip(position)))
             }
@@ -424,8 +433,9 @@ pub(super) fn facts(task: &Task) -> Markup {
     }
 }
 
-/// Renders the latest check, unless it says nothing about the task's current commit.
-fn check(stage: Stage, commits: &Code) -> Markup {
+/// Renders the latest check, unless it says nothing about the task's current commit, and the number
+/// of warnings, which may qualify it.
+fn check_and_warnings(stage: Stage, commits: &Code) -> Markup {
     // An agent that works again is changing the commit that passed, and an escalated task has
     // failed since.
     let is_current =
@@ -443,6 +453,9 @@ fn check(stage: Stage, commits: &Code) -> Markup {
             (code::check_chip(check.passed))
         } @else if stage == Stage::Review && commits.has_changes() {
             (ui::chip(lucide::LuCircleDashed, strings::not_checked()))
+        }
+        @if stage == Stage::Review && !commits.warnings.is_empty() {
+            (ui::chip(lucide::LuCircleAlert, &strings::warnings_chip(commits.warnings.len())))
         }
     }
 }
