@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 pub(crate) use approval::approval_card;
 use maud::{Markup, html};
 use nexus_contract::consent::Answer;
-use nexus_contract::inbox::{Headline, Item, ItemKind, Pending};
+use nexus_contract::inbox::{Headline, Item, ItemKind, Pending, Summary};
 use nexus_contract::mail::{Read, ReadInput};
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, CallerId as _, board, limits};
@@ -78,11 +78,13 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         list.push(row::render(visit, item, content, &body, at == 0));
     }
     let reviews = batch::candidates(&pending.tasks);
+    let news = inbox.summary(&visit.node().context)?.filter(Summary::has_news);
     let body = html! {
-        @if let Some(news) = inbox.summary(&visit.node().context)? { (summary::render(&news)) }
+        @if let Some(news) = &news { (summary::figures(news)) }
         @if pending.more_tasks { (more_tasks()) }
-        @if !list.is_empty() { ul.rows #inbox { @for row in list { (row) } } }
-        @else if !pending.more_tasks { (empty::render(visit)?) }
+        @if !list.is_empty() { ul.rows #inbox { @for row in &list { (row) } } }
+        @if let Some(news) = &news { (summary::finished(news)) }
+        @if list.is_empty() && !pending.more_tasks { (empty::render(visit)?) }
         (recently_answered(visit)?)
         @if reviews.len() > 1 { (batch::dialog(&reviews)) }
     };

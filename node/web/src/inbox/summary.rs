@@ -1,4 +1,4 @@
-//! The top of the Inbox: the tasks that finished or moved since the person last looked.
+//! The work since the person last looked: its figures above the Inbox's rows, and its tasks below.
 
 use maud::{Markup, html};
 use nexus_contract::inbox::Summary;
@@ -9,11 +9,8 @@ use crate::reasons::stored_title;
 use crate::strings::inbox as strings;
 use crate::ui::{self, lucide};
 
-/// Renders the summary, unless nothing has happened.
-pub(super) fn render(summary: &Summary) -> Markup {
-    if !summary.has_news() {
-        return html! {};
-    }
+/// Renders the figures on one line, and the failovers.
+pub(super) fn figures(summary: &Summary) -> Markup {
     let figure = |label: &str, value: String| html! { div { dt { (label) } dd { (value) } } };
     let seconds = summary.duration_ms / 1_000;
     html! {
@@ -25,28 +22,37 @@ pub(super) fn render(summary: &Summary) -> Markup {
             dl {
                 (figure(strings::finished(), grouped(summary.finished)))
                 @if summary.failed > 0 { (figure(strings::failed(), grouped(summary.failed))) }
-                (figure(strings::waiting(), summary.waiting.to_string()))
                 @if summary.tokens > 0 { (figure(strings::tokens(), grouped(summary.tokens))) }
                 @if seconds > 0 { (figure(strings::work_time(), duration(seconds))) }
             }
             (crate::tasks::failovers::render(&summary.failovers))
             @if summary.more_failovers { a href="/activity" { (strings::more_failovers()) } }
-            @if !summary.tasks.is_empty() {
-                ul {
-                    @for task in &summary.tasks {
-                        li id={ "finished-" (task.id) } {
-                            a href=(link(&["tasks", &task.id])) {
-                                (ui::icon(lucide::LuCircleCheck))
-                                span.muted { "#" (task.id) }
-                                span.truncate { (ui::text(&stored_title(&task.title))) }
-                            }
+        }
+    }
+}
+
+/// Renders the tasks that have finished, if there are any.
+pub(super) fn finished(summary: &Summary) -> Markup {
+    if summary.tasks.is_empty() {
+        return html! {};
+    }
+    html! {
+        section.inbox-finished #inbox-finished aria-labelledby="inbox-finished-title" {
+            h2 #inbox-finished-title { (strings::finished()) }
+            ul {
+                @for task in &summary.tasks {
+                    li id={ "finished-" (task.id) } {
+                        a href=(link(&["tasks", &task.id])) {
+                            (ui::icon(lucide::LuCircleCheck))
+                            span.muted { "#" (task.id) }
+                            span.truncate { (ui::text(&stored_title(&task.title))) }
                         }
                     }
-                    @if summary.unlisted() > 0 {
-                        li {
-                            a href="/tasks?status=completed&view=list" {
-                                (strings::more_finished(summary.unlisted()))
-                            }
+                }
+                @if summary.unlisted() > 0 {
+                    li {
+                        a href="/tasks?status=completed&view=list" {
+                            (strings::more_finished(summary.unlisted()))
                         }
                     }
                 }

@@ -3,10 +3,9 @@
 catalogue! {
     title = "Inbox", "收件箱";
     since_visit = "Since your last summary", "自上次摘要以来";
-    so_far = "So far", "到目前为止";
+    so_far = "All tasks so far", "迄今的全部任务";
     finished = "Finished", "已完成";
     failed = "Failed", "失败";
-    waiting = "Waiting", "待处理";
     tokens = "Tokens", "Token 用量";
     work_time = "Work time", "工作时长";
     more_failovers = "See the earlier interruptions", "查看更早的中断";
