@@ -1,4 +1,4 @@
-//! The form for a new task, and to-dos, schedules and "Needs you" on the board, without a browser.
+//! The form for a new task, and the board's to-dos, schedules and "Needs input", without a browser.
 
 use nexus_domain::MemoryStore;
 use nexus_tests::api::bus::person_call;

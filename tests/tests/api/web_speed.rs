@@ -167,7 +167,7 @@ async fn measure_plans_and_schedules_among_ten_thousand_tasks() {
     for (name, path) in [
         ("the Inbox", "/"),
         ("the board", "/tasks"),
-        ("Needs you", "/tasks?status=attention"),
+        ("Needs input", "/tasks?status=attention"),
         ("the list of schedules", "/tasks?status=scheduled"),
         ("the preview of a new task", "/tasks?preview=yes&mode=start&every=mon-fri+9:00"),
         ("the editor of a plan of 50", "/tasks/1"),

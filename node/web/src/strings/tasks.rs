@@ -69,7 +69,7 @@ catalogue! {
         "描述一项工作，智能体会在分支上完成并交给你评审。";
     no_match = "No matching tasks", "没有匹配的任务";
     no_match_hint = "Change or clear the filters.", "请修改或清除筛选条件。";
-    add_prompt = "Add a task…", "添加任务…";
+    add_prompt = "Add a task in one line…", "用一句话添加任务…";
     drag_hint = "Drag a card, or select it with the arrow keys and move it with Shift+← →.",
         "拖动卡片，或用方向键选中后按 Shift+← → 移动。";
     cannot_move = "This task cannot move to that column. Open the task to see its actions.",

@@ -12,7 +12,7 @@ use nexus_node_core::errors::read_failed;
 use nexus_node_tools::work::tasks::overview::{self, Board, Choices, Filter, Page};
 
 use super::cards::{self, Surroundings};
-use super::filters::{self, COLUMNS, Group, NEEDS_YOU};
+use super::filters::{self, COLUMNS, Group, NEEDS_INPUT};
 use super::{fresh_value, new_task, plan};
 use crate::address::query_link;
 use crate::strings::{tasks as strings, ui as words};
@@ -115,19 +115,20 @@ fn frame(
 }
 
 fn columns(visit: &Visit<'_>, board: &Board) -> Markup {
-    let with_cards = board.tasks.iter().filter(|task| has_card(task, board));
+    let (with_cards, without_cards): (Vec<&Task>, Vec<&Task>) =
+        board.tasks.iter().partition(|task| has_card(task, board));
     let (blocked, others): (Vec<&Task>, Vec<&Task>) =
-        with_cards.partition(|task| board.blocked.contains(&task.id));
+        with_cards.into_iter().partition(|task| board.blocked.contains(&task.id));
     let projects: BTreeSet<&str> = board.tasks.iter().filter_map(plan::project).collect();
     let back = filters::url(visit, &[]);
     let around =
-        Surroundings { back: &back, tasks: &board.tasks, names_projects: projects.len() > 1 };
+        Surroundings { back: &back, subtasks: &without_cards, names_projects: projects.len() > 1 };
     let has_more = |stages: &[Stage]| board.more_in.iter().any(|stage| stages.contains(stage));
     html! {
         div.board #board {
             @if !blocked.is_empty() {
                 @let stages = [Stage::Escalated, Stage::PendingApproval, Stage::Review];
-                (column(visit, NEEDS_YOU, &blocked, has_more(&stages), &around))
+                (column(visit, NEEDS_INPUT, &blocked, has_more(&stages), &around))
             }
             @for group in COLUMNS {
                 @let is_here = |task: &&Task| group.stages.contains(&cards::shown_stage(task));

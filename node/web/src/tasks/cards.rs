@@ -30,8 +30,8 @@ const SUBTASKS_MAX: usize = 5;
 pub(super) struct Surroundings<'a> {
     /// The board's URL.
     pub(super) back: &'a str,
-    /// All tasks of the board, including the subtasks that have no card.
-    pub(super) tasks: &'a [Task],
+    /// The subtasks that have no card of their own.
+    pub(super) subtasks: &'a [&'a Task],
     /// Set if the board has several projects, so that each card has to name its own.
     pub(super) names_projects: bool,
 }
@@ -179,7 +179,7 @@ pub(super) fn card(task: &Task, usual: Situation, board: &Surroundings<'_>) -> M
                 @for one in &buttons { (one.render(task, Some("button small"), back)) }
             }
             @if task.plan.is_some() { (plan::progress(task)) } @else { (progress(task)) }
-            (subtasks(task, board.tasks))
+            (subtasks(task, board.subtasks))
         }
     }
 }
@@ -201,9 +201,9 @@ fn worker_or_owner(task: &Task) -> Markup {
 }
 
 /// Renders one line for each unfinished subtask among `tasks`, in the order of the plan.
-fn subtasks(parent: &Task, tasks: &[Task]) -> Markup {
+fn subtasks(parent: &Task, tasks: &[&Task]) -> Markup {
     let ids = parent.plan.iter().flat_map(|plan| &plan.subtasks);
-    let found = ids.filter_map(|id| tasks.iter().find(|task| task.id == *id));
+    let found = ids.filter_map(|id| tasks.iter().copied().find(|task| task.id == *id));
     let open: Vec<&Task> = found.filter(|task| task.situation() != Situation::Done).collect();
     html! {
         @if !open.is_empty() {

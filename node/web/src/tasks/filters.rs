@@ -30,9 +30,9 @@ pub(super) struct Group {
 }
 
 /// The column of the tasks that cannot continue without a person. It appears only if it has any.
-pub(super) const NEEDS_YOU: Group = Group {
+pub(super) const NEEDS_INPUT: Group = Group {
     name: "attention",
-    title: strings::plans::needs_you,
+    title: strings::plans::needs_input,
     usual: Situation::Escalated,
     stages: &[
         Stage::Escalated,
@@ -111,7 +111,7 @@ const OTHER_GROUPS: [Group; 3] = [
 ];
 
 fn groups() -> impl Iterator<Item = Group> {
-    [NEEDS_YOU].into_iter().chain(COLUMNS).chain(OTHER_GROUPS)
+    [NEEDS_INPUT].into_iter().chain(COLUMNS).chain(OTHER_GROUPS)
 }
 
 /// Returns the filter in the URL.

@@ -69,8 +69,8 @@ impl Standing {
         Ok(Self { situation, waits_for: party(state, task, situation)? })
     }
 
-    /// Returns whether the task belongs under "Needs you". Results in review have their own column,
-    /// and work that a person has or can claim is not blocked.
+    /// Returns whether the task belongs under "Needs input". Results in review have their own
+    /// column, and work that a person has or can claim is not blocked.
     pub fn is_blocked(&self) -> bool {
         match self.waits_for {
             Party::Others | Party::Assignee(_) | Party::Volunteer => false,

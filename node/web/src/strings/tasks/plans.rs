@@ -1,7 +1,7 @@
 //! Texts of the form for a new task, and of to-dos, priorities, plans and schedules.
 
 catalogue! {
-    needs_you = "Needs you", "需要你处理";
+    needs_input = "Needs input", "等待回应";
     to_do = "To-do", "待办";
     start = "Start", "开始";
     start_task = "Start the task", "开始任务";
