@@ -99,6 +99,7 @@ pub(super) fn render(page: &Page) -> Markup {
                     }
                 }
             }
+            (earlier::general(page))
             @if shown.changes.is_some() && shown.step.is_some() {
                 details.fold.phone-only #report-fold { summary { (strings::summary()) } }
             }
@@ -108,7 +109,6 @@ pub(super) fn render(page: &Page) -> Markup {
                 }
                 @if !page.is_embedded { (tasks::code::criteria(criteria)) }
             }
-            (earlier::general(page))
             @for comment in shown.comments.iter().filter(|comment| comment.file.is_none()) {
                 (comments::with_place(comment, &html! {}))
             }
