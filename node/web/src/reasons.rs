@@ -136,9 +136,11 @@ fn translate(text: &str, groups: &[Group], known_bytes_min: usize) -> Option<Str
     }
 }
 
-/// Capitalizes a reason that starts with a pronoun or an article. A name keeps its spelling.
+/// Capitalizes a reason that starts with a word which is no name. A name keeps its spelling.
 fn capitalized(mut reason: String) -> String {
-    if ["it ", "its ", "the "].into_iter().any(|word| reason.starts_with(word))
+    if ["it ", "its ", "the ", "this ", "cannot ", "landed work "]
+        .into_iter()
+        .any(|word| reason.starts_with(word))
         && let Some(initial) = reason.get_mut(..1)
     {
         initial.make_ascii_uppercase();
