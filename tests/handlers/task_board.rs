@@ -194,6 +194,8 @@ async fn subtasks_are_in_their_parents_card_until_they_need_a_person() {
     assert_eq!(tasks_in(&pia, "column-attention").await, ["2"]);
     assert_eq!(tasks_in(&pia, "column-review").await, ["3"]);
     assert_shows(&pia, "/tasks", "/tasks/3#changes").await;
+    assert!(!pia.get("/tasks").await.1.contains("id=\"subtask-"));
+    assert_shows(&pia, "/", "class=\"inbox-reason\"><bdi>Gross or net?").await;
     // A submitted subtask does not fill the bar.
     for path in ["/tasks", "/tasks/1"] {
         let page = pia.get(path).await.1;
