@@ -50,11 +50,13 @@ Examples:
   nexus task approve 2 --wait";
 
 const WAIT_HELP: &str = "\
-Ctrl-C only stops watching. A script never approves: it returns at the review.
+Ctrl-C and --timeout only stop watching. A script never approves: it returns at
+the review.
 
 Exit codes:
   0  Finished work or an answer waits for its review, or the task is done
-  1  The work is unfinished, has failed its check, cannot start, or was cancelled
+  1  The work is unfinished, has failed its check, cannot start, or was
+     cancelled. A timeout also exits with 1
   5  A question, a plan, a subtask, an approval or a consent waits for a person";
 
 /// Arguments of `nexus task`.
@@ -105,6 +107,9 @@ enum Verb {
     Wait {
         /// The task's id
         id: String,
+        /// Stop watching after this time, such as 30m; the task continues
+        #[arg(long, value_name = "DURATION", value_parser = value::seconds)]
+        timeout: Option<u64>,
     },
     /// Open a shell in a task's workspace, to try the result or take over
     Open(open::OpenArgs),
@@ -372,7 +377,7 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
             return diff::print(&caller.local, &id, resolution, out).await;
         }
         Verb::Show { id, .. } => return show::task(caller, &of(Action::Show, id), out).await,
-        Verb::Wait { id } => return wait::follow(caller, &id, out).await,
+        Verb::Wait { id, timeout } => return wait::follow(caller, &id, timeout, out).await,
         Verb::Approve(approval) => return approve::run(caller, approval, out).await,
         Verb::Preview(wanted) => return preview::run(caller, wanted, out).await,
         Verb::Revert(wanted) => return undo::revert(caller, wanted, out).await,

@@ -24,6 +24,9 @@ pub(super) struct AddArgs {
     /// Start it and follow it: in a terminal up to its merge, in a script to its review
     #[arg(long, short, group = "work", conflicts_with_all = ["todo", "every", "queue"])]
     pub(super) wait: bool,
+    /// Stop watching after this time, such as 30m; the task continues
+    #[arg(long, value_name = "DURATION", value_parser = value::seconds, requires = "wait")]
+    timeout: Option<u64>,
     /// Add an acceptance criterion (repeatable). An agent then gets the task, and it is reviewed
     #[arg(long, short, alias = "accept", short_alias = 'a', value_name = "TEXT")]
     criterion: Vec<String>,
@@ -194,7 +197,7 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
     if let Some(hint) = hint.filter(|_| input.starts() && !out.is_json()) {
         out.hint(&hint);
     }
-    if new.wait { wait::follow(caller, &id, out).await } else { Ok(Exit::Done) }
+    if new.wait { wait::follow(caller, &id, new.timeout, out).await } else { Ok(Exit::Done) }
 }
 
 fn parts(Request { title, text }: Request) -> (Option<String>, Option<String>) {

@@ -8,6 +8,7 @@ use nexus_contract::board::{
 };
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_node_config::value;
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
     SHORT_COMMIT_CHARS, check_text, short_commit, step_text, unapproved_base_warning,
@@ -42,6 +43,9 @@ pub(super) struct ApproveArgs {
     /// Wait until each task is merged or has a pull request; fail if one comes back
     #[arg(long)]
     wait: bool,
+    /// Stop watching after this time, such as 30m; the task continues
+    #[arg(long, value_name = "DURATION", value_parser = value::seconds, requires = "wait")]
+    timeout: Option<u64>,
     #[command(flatten)]
     pub(super) queue: QueueArgs,
 }
@@ -69,7 +73,7 @@ pub(super) async fn run(
     args: ApproveArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let ApproveArgs { task, commit, wait, queue: _ } = args;
+    let ApproveArgs { task, commit, wait, timeout, queue: _ } = args;
     let tasks = task.each();
     if commit.is_some() && tasks.len() > 1 {
         return Err(Failure::Usage("--commit names one task's commit: give one id".to_owned()));
@@ -80,7 +84,7 @@ pub(super) async fn run(
         && prompt::is_interactive(out)
         && is_at_work(caller, id).await
     {
-        return Box::pin(wait::follow(caller, id, out)).await;
+        return Box::pin(wait::follow(caller, id, timeout, out)).await;
     }
     let mut wanted = Vec::new();
     let mut exit = Exit::Done;
@@ -140,7 +144,7 @@ pub(super) async fn run(
         }
     }
     hints.iter().for_each(|hint| out.hint(hint));
-    let are_done = follow(caller, followed, out).await.inspect_err(|_| {
+    let are_done = follow(caller, followed, timeout, out).await.inspect_err(|_| {
         out.note("Approved tasks stay in the merge queue.");
     })?;
     match refusal {
@@ -177,10 +181,11 @@ async fn is_queued(caller: &CallerArgs, id: &str, commit: Option<&str>) -> bool 
 pub(super) async fn wait_for(
     caller: &CallerArgs,
     id: String,
+    timeout_seconds: Option<u64>,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let task = Followed { id, printed: String::new(), result: None };
-    let is_done = follow(caller, vec![task], out).await?;
+    let is_done = follow(caller, vec![task], timeout_seconds, out).await?;
     Ok(if is_done { Exit::Done } else { Exit::Failed })
 }
 
@@ -241,8 +246,10 @@ fn epoch_of_commit(task: &Task, wanted: &str) -> Result<u64, ApiError> {
 async fn follow(
     caller: &CallerArgs,
     mut tasks: Vec<Followed>,
+    timeout_seconds: Option<u64>,
     out: &mut Out,
 ) -> Result<bool, Failure> {
+    let deadline = wait::Deadline::after(timeout_seconds);
     let has_several = tasks.len() > 1;
     let mut are_done = true;
     let mut hints = BTreeSet::new();
@@ -272,9 +279,8 @@ async fn follow(
             are_done &= is_done;
             *result = Some(Value::Object(json));
         }
-        if tasks.iter().all(|task| task.result.is_some()) {
-            break;
-        }
+        let Some(queued) = tasks.iter().find(|task| task.result.is_none()) else { break };
+        deadline.check(&queued.id, ErrorCode::Conflict)?;
     }
     hints.iter().for_each(|hint| out.hint(hint));
     if out.is_json() {

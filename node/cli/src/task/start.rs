@@ -19,6 +19,9 @@ pub(super) struct StartArgs {
     /// Follow it: in a terminal up to its merge, in a script to its review
     #[arg(long, short)]
     wait: bool,
+    /// Stop watching after this time, such as 30m; the task continues
+    #[arg(long, value_name = "DURATION", value_parser = value::seconds, requires = "wait")]
+    timeout: Option<u64>,
     /// Replace all acceptance criteria (repeatable) [default: the to-do's, or else its title]
     #[arg(long, short, value_name = "TEXT")]
     criterion: Vec<String>,
@@ -99,7 +102,7 @@ pub(super) async fn run(
             // A schedule has created a task of its own.
             let task = started.task.unwrap_or(task);
             let id = task.schedule.and_then(|schedule| schedule.last_task).unwrap_or(task.id);
-            return wait::follow(caller, &id, out).await;
+            return wait::follow(caller, &id, args.timeout, out).await;
         }
         change(caller, &input, out).await?;
     }

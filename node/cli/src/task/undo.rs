@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nexus_contract::board::PATH_TASKS;
 use nexus_contract::repos::{Purged, Reverted};
+use nexus_node_config::value;
 use nexus_rt::boxed;
 use serde::de::DeserializeOwned;
 
@@ -22,6 +23,9 @@ pub(super) struct RevertArgs {
     /// Wait until the revert is merged; fail if it comes back from the merge queue
     #[arg(long)]
     wait: bool,
+    /// Stop watching after this time, such as 30m; the task continues
+    #[arg(long, value_name = "DURATION", value_parser = value::seconds, requires = "wait")]
+    timeout: Option<u64>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -48,7 +52,7 @@ pub(super) async fn revert(
     }
     if args.wait {
         out.note(&queued);
-        return Box::pin(approve::wait_for(caller, reverted.task, out)).await;
+        return Box::pin(approve::wait_for(caller, reverted.task, args.timeout, out)).await;
     }
     if out.is_json() {
         out.value(&reverted);

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use nexus_contract::ErrorCode;
 use nexus_contract::board::{
     Action, Board, BoardInput, Code, NextStep, Situation, Stage, StepKind, Wait,
 };
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
+use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_format::time::local_times;
 use tokio::time::{Instant, sleep};
 
@@ -27,6 +27,30 @@ const UNREACHABLE_MAX: Duration = Duration::from_secs(120);
 /// The steps that explain why a task is at work again.
 const SETBACKS: [StepKind; 3] = [StepKind::CheckFailed, StepKind::Conflicted, StepKind::Released];
 
+/// The limit of `--timeout`. It is checked between requests, so it never interrupts a change.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Deadline {
+    start: Instant,
+    seconds: Option<u64>,
+}
+
+impl Deadline {
+    /// Starts the time. Without `seconds`, it never runs out.
+    pub(super) fn after(seconds: Option<u64>) -> Self {
+        Self { start: Instant::now(), seconds }
+    }
+
+    /// Fails with `code` if the time for watching a task has run out.
+    pub(super) fn check(self, id: &str, code: ErrorCode) -> Result<(), ApiError> {
+        let Some(seconds) = self.seconds.filter(|it| self.start.elapsed().as_secs() >= *it) else {
+            return Ok(());
+        };
+        let text = format!("timed out after {seconds}s while watching task {id}");
+        let hint = format!("the task was not stopped: `nexus task wait {id}` resumes watching");
+        Err(ApiError::new(code, text).with_hint(Hint::text(hint)))
+    }
+}
+
 /// The part of a task's way that was shown.
 struct Follower<'a> {
     caller: &'a CallerArgs,
@@ -39,15 +63,28 @@ struct Follower<'a> {
     last_step: Option<String>,
     /// The subtasks and requests that the person has left for later.
     postponed: BTreeSet<String>,
+    /// The code of a timeout. As in `nexus send`, it tells an outage from a task that takes long.
+    timeout_code: ErrorCode,
 }
 
 /// Follows a task, and returns the exit code of its outcome.
-pub(super) async fn follow(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
+pub(super) async fn follow(
+    caller: &CallerArgs,
+    id: &str,
+    timeout_seconds: Option<u64>,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
     let is_interactive = prompt::is_interactive(out);
-    let (state, postponed) = (String::new(), BTreeSet::new());
-    let person = caller.person.name(&caller.local);
-    let mut follower =
-        Follower { caller, person, is_interactive, state, last_step: None, postponed };
+    let deadline = Deadline::after(timeout_seconds);
+    let mut follower = Follower {
+        caller,
+        person: caller.person.name(&caller.local),
+        is_interactive,
+        state: String::new(),
+        last_step: None,
+        postponed: BTreeSet::new(),
+        timeout_code: ErrorCode::Conflict,
+    };
     if is_interactive {
         out.note(&format!("Ctrl-C only stops watching, and `nexus task wait {id}` resumes."));
     }
@@ -63,9 +100,14 @@ pub(super) async fn follow(caller: &CallerArgs, id: &str, out: &mut Out) -> Resu
                         < UNREACHABLE_MAX =>
             {
                 follower.tell(format!("Waiting for nexus: {}", error.describe(|_| None)), out);
+                // `no_quorum` would claim that the task was never created.
+                let lacks_quorum = error.code == ErrorCode::NoQuorum;
+                follower.timeout_code =
+                    if lacks_quorum { ErrorCode::UnknownOutcome } else { error.code };
             }
             Err(failure) => return Err(failure),
         }
+        deadline.check(id, follower.timeout_code)?;
         sleep(POLL_INTERVAL).await;
     };
     Box::pin(follower.conclude(id, out)).await?;
@@ -77,7 +119,9 @@ impl Follower<'_> {
     async fn advance(&mut self, id: &str, out: &mut Out) -> Result<Option<Exit>, Failure> {
         let input = GetTaskInput { task_id: id.to_owned() };
         let (task, json) = self.caller.person.call::<GetTask>(&self.caller.local, &input).await?;
-        if json.get("stale").is_some_and(|stale| stale == true) {
+        let is_stale = json.get("stale").is_some_and(|stale| stale == true);
+        self.timeout_code = if is_stale { ErrorCode::UnknownOutcome } else { ErrorCode::Conflict };
+        if is_stale {
             self.tell("Waiting for a majority of the machines: see `nexus status`.".into(), out);
             return Ok(None);
         }
@@ -284,6 +328,17 @@ mod tests {
             "updated_at": "", "updated_by": "", "situation": situation, "board": board,
         });
         exit_of(&serde_json::from_value(task).unwrap(), "ann")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn deadline_passes_only_with_a_timeout() {
+        let (limited, unlimited) = (Deadline::after(Some(60)), Deadline::after(None));
+        tokio::time::advance(Duration::from_secs(59)).await;
+        limited.check("7", ErrorCode::Conflict).unwrap();
+        tokio::time::advance(Duration::from_secs(1)).await;
+        let error = limited.check("7", ErrorCode::NodeUnreachable).unwrap_err();
+        assert_eq!(Exit::of(error.code), Exit::NotReachable);
+        unlimited.check("7", ErrorCode::Conflict).unwrap();
     }
 
     #[test]

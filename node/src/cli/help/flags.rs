@@ -23,7 +23,7 @@ const LAYOUTS: [Layout; 9] = [
             ("When to start", "start todo plan every time-zone after stack priority high-risk"),
             ("Who and where", "project branch agent model profile on needs assignee approver room"),
             ("Limits", "max-tokens idle-timeout"),
-            ("Scripts", "key queue"),
+            ("Scripts", "timeout key queue"),
         ],
     },
     Layout {

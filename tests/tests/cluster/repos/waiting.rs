@@ -57,6 +57,40 @@ async fn script_returns_at_the_review_with_the_code_of_the_outcome() {
     assert_eq!(team.task("1").await.stage(), "review");
 }
 
+/// Asserts that a command stops watching task 1 at its timeout.
+async fn assert_times_out(machine: &Machine, arguments: &[&str]) {
+    let ended = command::run(in_clone(machine, &[arguments, &["--timeout", "1s"]].concat())).await;
+    assert_eq!(ended.code(), 1, "{ended}");
+    assert_has(&ended.stderr, "timed out after 1s while watching task 1");
+    assert_has(&ended.stderr, "`nexus task wait 1` resumes watching");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn timeout_only_stops_watching() {
+    let mut team = team_with_clones(&[]).await;
+    // The check waits only in the merge queue, where the result meets a later commit.
+    let go = team.agent.signal_file("go").display().to_string();
+    let check = format!("while ls cart.txt tax.txt && test ! -e '{go}'; do sleep 0.1; done");
+    team.machines[DESK].add_repository(&["--max-agents", "0", "--check", &check]).await;
+    team.machines[LAP].add_repository(&[]).await;
+    team.agent.set_script("Cart", ADD_CART);
+
+    team.machines[LAP].node.terminate().await;
+    assert_times_out(&team.machines[DESK], &["task", "add", "Cart", "--wait"]).await;
+    assert_times_out(&team.machines[DESK], &["task", "wait", "1"]).await;
+    team.machines[LAP].node.start(&[]).await;
+    let desk = &team.machines[DESK];
+    desk.nexus(&["task", "wait", "1", "--timeout", "5m"]).await;
+    assert_eq!(team.task("1").await.stage(), "review");
+    assert_eq!(desk.try_nexus(&["task", "approve", "1", "--timeout", "1s"]).await.code(), 2);
+
+    desk.commit("Add the tax rate", &[("tax.txt", "19")]).await;
+    desk.git(&["push", "nexus", "main"]).await;
+    assert_times_out(desk, &["task", "approve", "1", "--wait"]).await;
+    team.agent.signal("go");
+    team.wait_for_stage("1", "done").await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn unshared_commits_are_named_and_the_printed_commands_work() {
     let team = Team::with_project(&[], &[]).await;
