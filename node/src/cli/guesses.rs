@@ -2,11 +2,11 @@
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// Commands that people guess or know from n2n-nexus, and the advice for them. `ID` stands for the
 /// number that was typed.
-const GUESSES: [(&[&str], &str); 30] = [
+const GUESSES: [(&[&str], &str); 31] = [
     (&["start", "serve"], "did you mean `nexus up`?"),
     (&["stop"], "did you mean `nexus down`?"),
     (&["autostart"], "did you mean `nexus service install`?"),
@@ -44,6 +44,10 @@ const GUESSES: [(&[&str], &str); 30] = [
     ),
     (&["review", "task review", "wait"], "did you mean `nexus task wait ID`?"),
     (&["answer", "reply", "task answer"], "`nexus inbox` asks for your answers"),
+    (
+        &["inbox clear", "inbox empty"],
+        "an item leaves the Inbox when you answer it: `nexus inbox` asks about each in a terminal",
+    ),
     (&["add", "new", "do", "run"], "did you mean `nexus task add PROMPT --wait`?"),
     (&["task run"], "did you mean `nexus task start ID`?"),
     (&["show", "diff"], "did you mean `nexus task show ID`?"),
@@ -137,9 +141,7 @@ pub(super) fn advise(error: &mut clap::Error, arguments: &[OsString]) -> Option<
         // The usage line has the suggested flag too.
         error.remove(ContextKind::Usage);
     }
-    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
-        return None;
-    };
+    let word = unknown_command(error, arguments)?;
     let first = arguments.first()?.to_str()?;
     let parent =
         if matches!(first, "tasks" | "repos") { first.trim_end_matches('s') } else { first };
@@ -151,6 +153,17 @@ pub(super) fn advise(error: &mut clap::Error, arguments: &[OsString]) -> Option<
     Some(
         id.map_or_else(|| advice.to_owned(), |id| advice.replace("ID", id.trim_start_matches('#'))),
     )
+}
+
+/// Returns the word that was meant as a command. After a command that has no subcommands, the
+/// parser reports it as an unknown argument.
+fn unknown_command<'a>(error: &'a clap::Error, arguments: &[OsString]) -> Option<&'a String> {
+    if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) {
+        return Some(word);
+    }
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg) else { return None };
+    let is_second = arguments.get(1)?.to_str() == Some(word.as_str());
+    (error.kind() == ErrorKind::UnknownArgument && is_second).then_some(word)
 }
 
 #[cfg(test)]
@@ -201,6 +214,14 @@ mod tests {
             }
         }
         assert!(refused("task merge 12").1.unwrap().contains("`nexus task approve 12`"));
+    }
+
+    #[test]
+    fn only_the_word_after_a_command_counts_as_its_subcommand() {
+        assert!(refused("inbox clear").1.unwrap().contains("`nexus inbox` asks about each"));
+        for line in ["inbox tidy", "task show 1 stop"] {
+            assert_eq!(refused(line).1, None, "{line}");
+        }
     }
 
     #[test]
