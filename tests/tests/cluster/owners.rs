@@ -65,6 +65,24 @@ async fn mine_carries_the_person_and_any_other_invite_makes_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn grant_to_a_persons_name_is_refused_with_their_machines() {
+    let desk = Account::start("desk", "ann", None).await;
+    let _lap = Account::start("lap", "ben", Some((&desk, &["--learner"]))).await;
+    assert_eq!(desk.owners().await, ["ann", "ben"]);
+    let advice = "ben is a person: name a machine that they own (lap)";
+    for (line, said) in [
+        ("agents allow Ben read", advice),
+        ("agents allow ben read --for 1h", advice),
+        ("agents deny ben", advice),
+        // Her only machine is this one, which needs no grant.
+        ("agents allow ann read", "unknown machine \"ann\""),
+    ] {
+        let refused = desk.nexus(&line.split(' ').collect::<Vec<_>>()).await;
+        assert!(refused.code() == 1 && refused.stderr.contains(said), "{refused}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn colleagues_machine_is_removed_only_as_lost_and_owners_are_told() {
     let desk = Account::start("desk", "ann", None).await;
     let mut lap = Account::start("lap", "ben", Some((&desk, &["--learner"]))).await;

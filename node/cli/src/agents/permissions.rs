@@ -2,15 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
-use nexus_contract::CallerId as _;
+use nexus_adapter::{ClientError, LocalNode};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::coding::AgentMachine;
 use nexus_contract::colleagues::{MachinePermissions, PATH_PERMISSIONS, PermissionList};
 use nexus_contract::consent::{ConsentList, PATH_CONSENT};
+use nexus_contract::http::{ClusterView, PATH_CLUSTER};
 use nexus_contract::rights::{
     Access, Grant, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
 };
+use nexus_contract::{CallerId as _, ErrorCode};
 use nexus_node_config::value;
+use nexus_node_format::join_names;
 use nexus_node_format::time::local_text;
 
 use crate::machine::MachineArgs;
@@ -166,9 +169,13 @@ async fn grant(
         Some(_) => PermissionList::default(),
     };
     // A node that has not restarted since an upgrade only has the older route.
-    let list: GrantList = match RightsRequest::from(plain.clone()) == request {
-        true => node.post(PATH_GRANTS, &plain).await?,
-        false => node.post(PATH_RIGHTS, &request).await.map_err(hint_restart_if_outdated)?,
+    let granted = match RightsRequest::from(plain.clone()) == request {
+        true => node.post(PATH_GRANTS, &plain).await,
+        false => node.post(PATH_RIGHTS, &request).await,
+    };
+    let list: GrantList = match granted {
+        Ok(list) => list,
+        Err(error) => return Err(Box::pin(explained(error, &request, &node)).await),
     };
     if out.is_json() {
         out.value(&list);
@@ -231,6 +238,26 @@ async fn grant(
         }
     }
     Ok(Exit::Done)
+}
+
+/// Rewords the refusal of an unknown machine, if a person of that name owns other machines.
+async fn explained(error: ClientError, request: &RightsRequest, node: &LocalNode) -> Failure {
+    let failure = hint_restart_if_outdated(error);
+    let Failure::Refused(error) = &failure else { return failure };
+    // With `--on`, the unknown machine may be that one.
+    if error.code != ErrorCode::NotFound || request.device.is_some() {
+        return failure;
+    }
+    let Ok(cluster) = node.get::<ClusterView>(PATH_CLUSTER).await else { return failure };
+    let person = request.who.trim().to_lowercase();
+    let others = cluster.members.iter().filter(|it| it.name != cluster.node);
+    let owned = others.filter(|it| it.owner.as_ref() == Some(&person));
+    let names: Vec<_> = owned.map(|it| it.name.as_str()).collect();
+    if names.is_empty() {
+        return failure;
+    }
+    let machines = join_names(&names, "or");
+    error.wrap(format!("{person} is a person: name a machine that they own ({machines})")).into()
 }
 
 /// Returns whether `who` is a person that no grant names, as after a typing mistake.
