@@ -163,7 +163,7 @@ impl Registry {
         let published = switched.and_then(|before| mode_note(land, &before));
         let notes = [renamed, moved, published].into_iter().flatten().chain(login).chain(lost);
         let notes = notes.chain(unconfirmed.iter().map(publishing::withheld_note)).collect();
-        let added = Box::pin(self.describe_added(entry, (clone, transfer.replica.clone()), notes));
+        let added = Box::pin(self.describe_added(entry, clone, notes));
         Ok(Added { updated: holder.is_some(), ..added.await? })
     }
 
@@ -214,7 +214,7 @@ impl Registry {
     async fn describe_added(
         &self,
         entry: Entry,
-        (clone, replica): (OwnerClone, Replica),
+        clone: OwnerClone,
         mut notes: Vec<String>,
     ) -> Result<Added, ApiError> {
         let target = entry.target.clone();
@@ -222,7 +222,7 @@ impl Registry {
         let propose = move || Ok(proposal::for_project(&root));
         let mut proposal = blocking(&self.context.jobs, propose).await.unwrap_or_default();
         let compare = move || {
-            let compared = compare_branch(&clone, &replica, &target)?;
+            let compared = compare_branch(&clone, &target)?;
             Ok(Vec::from_iter(compared.into_iter().chain(ignored_branch(&clone, &target))))
         };
         notes.extend(blocking(&self.context.jobs, compare).await.unwrap_or_default());
@@ -513,29 +513,30 @@ fn configured_branch(clone: &OwnerClone) -> Result<String, RepoError> {
 /// Returns advice if the clone's target branch is not at the cluster's head.
 fn compare_branch(
     clone: &OwnerClone,
-    replica: &Replica,
     Target { branch, head, settings, .. }: &Target,
 ) -> Result<Option<String>, GitError> {
-    let head = &head.commit;
-    let Some(tip) = clone.tip(branch)?.filter(|tip| tip != head) else { return Ok(None) };
+    let Some(divergence) = clone.divergence(branch, &head.commit)? else { return Ok(None) };
     if origin_decides(settings.land) {
-        let is_published = clone.descends_from(head, &tip)?
-            || clone.last_published(branch, &tip)?.as_ref() == Some(&tip)
-            || (replica.has(&tip)? && replica.is_ancestor(&tip, head)?);
-        return Ok((!is_published).then(|| {
+        return Ok(divergence.has_unshared_commits(true).then(|| {
             format!(
                 "your {branch} has unpushed commits: tasks start from origin/{branch}, and get \
                  those commits only once they are there"
             )
         }));
     }
-    let (pull, push) = (git_command("pull", branch), git_command("push", branch));
-    Ok(Some(if clone.descends_from(&tip, head)? {
-        format!("your {branch} is ahead of the cluster's: share your commits with {push}")
-    } else if replica.has(&tip)? && replica.is_ancestor(&tip, head)? {
-        format!("your {branch} is behind the cluster's: update it with {pull}")
-    } else {
-        let pull = git_command("pull --no-rebase", branch);
-        format!("your {branch} and the cluster's have diverged: run {pull}, and then {push}")
+    let push = git_command("push", branch);
+    Ok(Some(match (divergence.ahead, divergence.behind) {
+        (0, 0) => return Ok(None),
+        (_, 0) => {
+            format!("your {branch} is ahead of the cluster's: share your commits with {push}")
+        }
+        (0, _) => {
+            let pull = git_command("pull", branch);
+            format!("your {branch} is behind the cluster's: update it with {pull}")
+        }
+        (_, _) => {
+            let pull = git_command("pull --no-rebase", branch);
+            format!("your {branch} and the cluster's have diverged: run {pull}, and then {push}")
+        }
     }))
 }
