@@ -63,10 +63,11 @@ fn show(found: &Baseline, out: &mut Out) {
         }
     }
     match found.fails_on_broken_sources {
-        Some(true) => out.line("It fails on broken sources, as it should."),
+        Some(true) => out.line("The check catches errors that nexus adds to the code as a test."),
         None if found.passed() && found.result.is_some() => {
             out.line(
-                "It was not tried on broken sources, for lack of a check or of known sources.",
+                "nexus could not test whether the check catches errors: no check is set, or nexus \
+                 found no source file in a language that it knows.",
             );
         }
         Some(false) | None => {}
@@ -76,9 +77,11 @@ fn show(found: &Baseline, out: &mut Out) {
         failure.lines().for_each(|line| out.line(&format!("  {line}")));
     }
     match &found.agent {
-        Some(AgentTrial { name, error: None }) => out.line(&format!("{name} starts.")),
+        Some(AgentTrial { name, error: None }) => {
+            out.line(&format!("The agent {name} can start on this machine."));
+        }
         Some(AgentTrial { name, error: Some(error) }) => {
-            out.line(&format!("{name} does not start: {error}"));
+            out.line(&format!("The agent {name} does not start: {error}"));
         }
         None => {}
     }

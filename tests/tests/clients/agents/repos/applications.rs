@@ -93,7 +93,7 @@ async fn agents_start_behind_shims_and_see_the_files_of_their_settings() {
         write_file(&machine.home().join("dotfiles/own.md"), "OWN-MARK");
         real.add_worker(at, &[]).await;
         let trial = machine.nexus(&["repo", "check", PROJECT]).await;
-        assert!(trial.contains(&format!("{} starts.", PROGRAMS[at].name())), "{trial}");
+        assert!(trial.contains(&format!("{} can start", PROGRAMS[at].name())), "{trial}");
         assert_eq!(real.models[at].requests(), Vec::<Value>::new(), "the trial is free");
         let id = real.team.add_plain_task("Write", &["--on", NAMES[at]]).await;
         assert!(!real.wait_for_review(&id, "Done.").await.0.to_string().contains("OWN-MARK"));
