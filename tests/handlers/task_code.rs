@@ -107,6 +107,28 @@ async fn task_says_why_it_waits_and_what_to_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn agent_that_starts_a_task_is_told_of_unshared_commits() {
+    let (shop, agent) = (Shop::new().await, codex("a"));
+    let create = async |mut args: Value| {
+        (args["title"], args["criteria"]) = (json!("Add a cart"), json!(["it sums"]));
+        call(&shop.node, &agent, "create_task", args).await["note"].take()
+    };
+    assert_eq!(create(json!({"project": "shop", "key": "first"})).await, Value::Null);
+    git(&shop.clone, &["commit", "--allow-empty", "-m", "unshared"]).await;
+    let note = create(json!({"project": "shop"})).await;
+    assert!(text(&note).contains("has commits on main that the task will lack"), "{note}");
+
+    let to_do = json!({"project": "shop", "start": false});
+    for args in [to_do, json!({"project": "shop", "key": "first"}), json!({})] {
+        assert_eq!(create(args.clone()).await, Value::Null, "{args}");
+    }
+    let started = call(&shop.node, &agent, "board", json!({"action": "start", "taskId": "3"}));
+    assert_eq!(started.await["note"], note);
+    // The command line and the web UI have warned a person already.
+    assert_eq!(add(&shop.node, json!({"project": "shop"})).await["note"], Value::Null);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn edit_fixes_the_project_and_placement() {
     let Shop { node, .. } = &Shop::new().await;
     let created = add(node, json!({"project": "shpo", "agent": "codex", "model": "large"})).await;

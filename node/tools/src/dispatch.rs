@@ -37,14 +37,14 @@ use nexus_node_coding::{Agents, ClusterSearch, CodingTool, Replies, Worker};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, CallerState};
 use nexus_node_core::{Call, Context, ToolResult, with_note};
-use nexus_node_repos::PullRequests;
+use nexus_node_repos::{PullRequests, Registry};
 use nexus_rt::boxed;
 use serde_json::{Map, Value, json};
 
 use crate::content::{assets, documents, projects, search};
 use crate::messaging::{chat, conversations, mail, maintenance, meetings, receipts, rooms};
 use crate::suggestions::GivenNames;
-use crate::work::{decisions, principles, reminders, tasks};
+use crate::work::{decisions, principles, reminders, tasks, unshared_commits};
 use crate::{events, pagination, token_rules};
 
 /// Serves tool calls.
@@ -56,6 +56,7 @@ pub struct Tools {
     replies: Arc<Replies>,
     search: Arc<ClusterSearch>,
     pull_requests: Arc<PullRequests>,
+    registry: Arc<Registry>,
 }
 
 impl Tools {
@@ -68,6 +69,7 @@ impl Tools {
             replies: Arc::clone(&agents.replies),
             search: Arc::clone(&agents.search),
             pull_requests: Arc::clone(&agents.repos.pull_requests),
+            registry: Arc::clone(&agents.repos.registry),
         }
     }
 
@@ -220,7 +222,7 @@ dispatch! {
     LeaveMeeting => meetings::leave_meeting,
     Stance => meetings::stances::stance,
     Invite => meetings::invitations::invite [context, replies],
-    CreateTask => tasks::create_task [context, pull_requests],
+    CreateTask => unshared_commits::create_task [context, pull_requests, registry],
     GetTask => tasks::get_task,
     ListTasks => tasks::list_tasks,
     UpdateTask => tasks::update_task,
@@ -242,7 +244,7 @@ dispatch! {
     HostMaintenance => maintenance::host_maintenance,
     Receipts => receipts::receipts,
     CodingAgents => CodingTool::call [coding],
-    Board => tasks::board::board [context, worker],
+    Board => unshared_commits::board [context, worker, registry],
     Rooms => rooms::room,
     Decide => decisions::decide,
     Remind => reminders::remind,

@@ -5,3 +5,4 @@ pub mod principles;
 pub mod reminders;
 pub mod schedules;
 pub mod tasks;
+pub(crate) mod unshared_commits;
