@@ -11,6 +11,7 @@ mod bus;
 mod chinese_pages;
 mod consent;
 mod contract;
+mod daily_budget;
 mod delivery;
 mod documents;
 mod fuzz_inputs;

@@ -75,11 +75,7 @@ async fn token_limits_apply_per_task_and_per_day() {
     let home = Home::new();
     let shop = home.path().join("shop");
     repository(&shop).await;
-    let mut setup = home.setup();
-    // A zone in which it is about noon, so that the day lasts.
-    let hour = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() / 3600 % 24;
-    setup.variables.push(("TZ".into(), format!("MID{:+}", hour.cast_signed() - 12)));
-    let mut node = Node::with("desk", setup);
+    let mut node = Node::with("desk", home.setup());
     node.start(&[]).await;
     wait_upgraded(&node).await;
     anna(&node, &["task", "offer", shop.to_str().unwrap()]).await;
