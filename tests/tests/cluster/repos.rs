@@ -17,6 +17,7 @@ mod faults;
 mod full_disk;
 mod github;
 mod gitlab;
+mod inbox_pass;
 mod land_modes;
 mod landing;
 mod long_run;

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use nexus_tests::approval::Dialog;
 use nexus_tests::process::Node;
 use nexus_tests::terminal::Terminal;
 use nexus_tests::{command, skip};
@@ -82,4 +83,60 @@ async fn one_pass_empties_the_inbox() {
     assert_has(&one.messages().await.concat(), "8080");
     assert!(!anna(&node, &["inbox"]).await.contains("Waiting for you"));
     assert_has(&anna(&node, &["task", "1"]).await, "Task 1 is done");
+}
+
+/// Runs `nexus inbox` as anna. Each step is a text to wait for, the question after it, and the
+/// answer.
+async fn pass(node: &Node, steps: &[[&str; 3]]) {
+    let terminal = Terminal::start_and_stay(&node.command(&["inbox", "--as", "anna"]));
+    for [shown, question, answer] in steps {
+        terminal.shows(shown).await;
+        terminal.answer(question, answer).await;
+    }
+    terminal.shows("exit code 0").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pass_answers_approvals_and_drafts() {
+    if let Some(why) = Terminal::missing() {
+        return skip("the Inbox in a terminal", why);
+    }
+    let node = desk().await;
+    let ben = async |words: &[&str]| {
+        node.nexus(&[&["meeting"], words, &["--as", "ben"]].concat()).await.success().stdout
+    };
+    anna(&node, &["meeting", "start", "Release"]).await;
+    ben(&["join", "release"]).await;
+    ben(&["say", "release", "--draft", "On Friday."]).await;
+    let mut dialogs = Vec::new();
+    for (id, command) in [("a1", "make one"), ("a2", "make two"), ("a3", "make three")] {
+        let dialog = Dialog::open(&node, id, &format!("session-{id}"), command);
+        dialog.wait_until_listed(&node).await;
+        dialogs.push(dialog);
+    }
+
+    let first = [
+        ["make one", "[y] allow", "y"],
+        ["make two", "[n] deny", "n"],
+        ["make three", "[y] allow", ""],
+        ["On Friday.", "[y] endorse", ""],
+    ];
+    pass(&node, &first).await;
+    assert_eq!(dialogs[0].decision().await["behavior"], "allow");
+    assert_eq!(dialogs[1].decision().await["behavior"], "deny");
+
+    // Enter has left the other two for later.
+    let second = [
+        ["make three", "[y] allow", "yes"],
+        ["On Friday.", "[n] object", "n"],
+        ["On Friday.", "Why do you object?", "too soon"],
+    ];
+    pass(&node, &second).await;
+    assert_eq!(dialogs[2].decision().await["behavior"], "allow");
+    assert_has(&ben(&["show", "release"]).await, "Objection from anna: too soon");
+
+    ben(&["say", "release", "--draft", "On Monday."]).await;
+    pass(&node, &[["On Monday.", "[y] endorse", "y"]]).await;
+    assert_has(&ben(&["show", "release"]).await, "On Monday.\nEndorsed by anna.");
+    assert!(!anna(&node, &["inbox"]).await.contains("Waiting for you"));
 }

@@ -13,12 +13,12 @@ use super::{DESK, assert_has, assert_no_failure, team_with_clones};
 const TURN_SECONDS: u64 = 10;
 
 /// Returns the line of a script that answers with these subtasks.
-fn propose(subtasks: &Value) -> String {
+pub(super) fn propose(subtasks: &Value) -> String {
     let escaped = json!({"subtasks": subtasks}).to_string().replace('"', "\\\"");
     format!("answer='My approach.\\n{escaped}'")
 }
 
-async fn wait_for_proposal(team: &Team, id: &str, revision: u32) {
+pub(super) async fn wait_for_proposal(team: &Team, id: &str, revision: u32) {
     team.wait_for(id, "a proposal", |task| task.0["task"]["plan"]["revision"] == revision).await;
 }
 
