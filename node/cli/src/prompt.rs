@@ -43,18 +43,25 @@ pub(crate) fn choose<T: Copy>(
     // Keys that were typed before the question do not answer it.
     rustix::termios::tcflush(std::io::stdin(), rustix::termios::QueueSelector::IFlush).ok();
     while let Some(answer) = text(&question, out)? {
-        let answer = answer.to_lowercase();
-        let key = match answer.as_str() {
-            "yes" => "y",
-            "no" => "n",
-            other => other,
-        };
-        let is_it = |it: &&(&str, &str, T)| it.0 == key || it.1.to_lowercase() == answer;
-        if let Some((_, _, choice)) = choices.iter().find(is_it) {
-            return Ok(Some(*choice));
+        if let Some(choice) = find_choice(choices, &answer) {
+            return Ok(Some(choice));
         }
     }
     Ok(None)
+}
+
+/// Returns the choice that an answer names. Keys come first, because a label may equal another
+/// choice's key.
+fn find_choice<T: Copy>(choices: &[(&str, &str, T)], answer: &str) -> Option<T> {
+    let answer = answer.to_lowercase();
+    let by_key = |key: &str| choices.iter().find(|it| it.0 == key);
+    let by_label = || choices.iter().find(|it| it.1.to_lowercase() == answer);
+    let by_word = || match answer.as_str() {
+        "yes" => by_key("y"),
+        "no" => by_key("n"),
+        _ => None,
+    };
+    by_key(&answer).or_else(by_label).or_else(by_word).map(|it| it.2)
 }
 
 /// Asks for a line of text; `None` if it is empty.
@@ -68,4 +75,18 @@ fn ask(question: &str, out: &mut Out) -> Result<Option<String>, Failure> {
     let mut answer = String::new();
     let bytes = std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
     Ok((bytes > 0).then(|| answer.trim().to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_searched_before_labels() {
+        let choices = [("1", "2", 'a'), ("2", "4", 'b'), ("y", "Approve", 'c')];
+        for (answer, expected) in [("2", 'b'), ("4", 'b'), ("APPROVE", 'c'), ("Yes", 'c')] {
+            assert_eq!(find_choice(&choices, answer), Some(expected), "{answer}");
+        }
+        assert_eq!(find_choice(&choices, "no"), None);
+    }
 }

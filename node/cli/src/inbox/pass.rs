@@ -249,7 +249,7 @@ async fn vote(caller: &CallerArgs, decision: &Decision, out: &mut Out) -> Result
     let is_voting = decision.state == State::Voting;
     let role = if is_voting { "" } else { ", which you settle" };
     out.line(&format!("{} (vote {}{role})", decision.question, decision.id));
-    let keys: Vec<_> = (1..=decision.options.len()).map(|number| number.to_string()).collect();
+    let keys = vote_keys(&decision.options);
     let options = keys.iter().zip(&decision.options);
     let choices: Vec<_> = options.map(|(key, it)| (key.as_str(), it.as_str(), it)).collect();
     let Some(option) = prompt::choose(&choices, out)? else { return Ok(()) };
@@ -262,6 +262,16 @@ async fn vote(caller: &CallerArgs, decision: &Decision, out: &mut Out) -> Result
     };
     let show = |_, out: &mut Out| out.line(&format!("You chose {option}."));
     caller.call::<Decide>(&input, out, show).await.map(drop)
+}
+
+/// Returns a key for each option: numbers, or letters if an option starts with a digit. No key
+/// equals an option, so an answer has only one meaning.
+fn vote_keys(options: &[String]) -> Vec<String> {
+    if !options.iter().any(|option| option.starts_with(|it: char| it.is_ascii_digit())) {
+        return (1..=options.len()).map(|number| number.to_string()).collect();
+    }
+    let is_free = |key: &String| !options.iter().any(|option| option.eq_ignore_ascii_case(key));
+    ('a'..='z').map(String::from).filter(is_free).take(options.len()).collect()
 }
 
 async fn answer_alert(
@@ -285,4 +295,17 @@ async fn answer_alert(
         out.line(&format!("Task {} is in the merge queue again.", refused.id));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn vote_keys_differ_from_all_options() {
+        let keys = |options: [&str; 3]| vote_keys(&options.map(str::to_owned));
+        assert_eq!(keys(["red", "green", "b"]), ["1", "2", "3"]);
+        assert_eq!(keys(["2", "4", "8"]), ["a", "b", "c"]);
+        assert_eq!(keys(["B", "2 days", "never"]), ["a", "c", "d"]);
+    }
 }
