@@ -63,10 +63,12 @@ pub(crate) async fn ask(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<
             let action = if answer == Answer::Retry { Action::Assign } else { Action::Edit };
             BoardInput { max_tokens: Some(budget), ..shown(action) }
         }
-        Answer::Cancel if prompt::confirm(&format!("Cancel task {id}?"), false, out)? => {
+        Answer::Cancel => {
+            if !prompt::confirm_without_typeahead(&format!("Cancel task {id}?"), false, out)? {
+                return Ok(false);
+            }
             shown(Action::Cancel)
         }
-        Answer::Cancel => return Ok(false),
     };
     change(caller, &input, out).await.map(|_| true)
 }

@@ -119,7 +119,9 @@ pub(crate) async fn check_before_start(
     } else {
         let also = if follows_origin { ", which also pushes them to origin" } else { "" };
         let question = format!("Include them with {share}{also}?");
-        if prompt::confirm(&question, !follows_origin, out)? && !branch.run(&push)? {
+        if prompt::confirm_without_typeahead(&question, !follows_origin, out)?
+            && !branch.run(&push)?
+        {
             return Err(anyhow!("{share} failed, so the task was not started").into());
         }
     }
@@ -157,7 +159,8 @@ pub(super) async fn offer_update(
     };
     let update = branch.update();
     let command = branch.command(&update);
-    if !prompt::confirm(&format!("Update your clone with {command}?"), true, out)? {
+    if !prompt::confirm_without_typeahead(&format!("Update your clone with {command}?"), true, out)?
+    {
         return Ok(false);
     }
     if branch.run(&update)? {

@@ -85,6 +85,32 @@ async fn one_pass_empties_the_inbox() {
     assert_has(&anna(&node, &["task", "1"]).await, "Task 1 is done");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn pasted_lines_are_one_reply() {
+    if let Some(why) = Terminal::missing() {
+        return skip("the Inbox in a terminal", why);
+    }
+    let node = desk().await;
+    let one = Agent::start(&node, "one").await;
+    for question in ["Which port?", "Which host?"] {
+        one.call("send", json!({"to": "anna", "text": question})).await;
+    }
+    let terminal = Terminal::start_and_stay(&node.command(&["inbox", "--as", "anna"]));
+    terminal.shows("Which port?\nReply, or press Enter").await;
+    // As in most pastes, the last line has no line break.
+    terminal.press(&["-l", "8080\nor 8081\nor 8082"]);
+    terminal.answer("or 8082", "").await;
+    terminal.shows("Which host?\nReply, or press Enter").await;
+    terminal.answer("Reply, or press Enter", "").await;
+    terminal.shows("exit code 0").await;
+    let screen = terminal.screen();
+    assert_eq!(screen.matches("Sent to").count(), 1, "{screen}");
+    let received = one.messages().await.concat();
+    for line in ["8080", "or 8081", "or 8082"] {
+        assert_has(&received, line);
+    }
+}
+
 /// Runs `nexus inbox` as anna. Each step is a text to wait for, the question after it, and the
 /// answer.
 async fn pass(node: &Node, steps: &[[&str; 3]]) {

@@ -147,7 +147,8 @@ async fn terminal_goes_from_a_prompt_to_an_updated_clone() {
     terminal.answer("What should change?", "Net after all.").await;
     terminal.shows("+net").await;
     terminal.shows("`cat tax.txt` passed").await;
-    terminal.answer("[y] approve", "y").await;
+    // The second line is typed ahead, so it does not answer the next question.
+    terminal.answer("[y] approve", "y\nn").await;
     terminal.answer("Update your clone with `git pull nexus main`?", "").await;
     terminal.shows("exit code 0").await;
     assert_eq!(desk.read("cart.txt").unwrap(), "net\n");
