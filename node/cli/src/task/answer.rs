@@ -1,8 +1,9 @@
 //! Shows why a task needs a person, and asks for their answer in a terminal.
 //!
 //! Each answer names the epoch and the revision that were shown, so none applies to a newer result.
+//! An edit changes neither, so a task is read again before its start.
 
-use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, NextStep, Situation};
+use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, NextStep, Situation, Work};
 use nexus_contract::tasks::Task;
 use nexus_node_config::value;
 use nexus_node_format::plans::file;
@@ -35,10 +36,7 @@ pub(super) async fn load(caller: &CallerArgs, id: &str) -> Result<BoardOutput, F
 
 /// Shows a task, and applies the person's answer. Returns false if they leave it for later.
 pub(crate) async fn ask(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<bool, Failure> {
-    let found = load(caller, id).await?;
-    let Some(task) = &found.task else { return Ok(false) };
-    present(caller, task, &found, out).await?;
-    let Some(answer) = prompt::choose(&choices(task), out)? else { return Ok(false) };
+    let Some((task, answer)) = Box::pin(choose(caller, id, out)).await? else { return Ok(false) };
     let shown = |action| BoardInput {
         action,
         task_id: Some(task.id.clone()),
@@ -47,7 +45,6 @@ pub(crate) async fn ask(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<
     };
     let input = match answer {
         Answer::Plain(action @ (Action::Confirm | Action::Start)) => {
-            own_clone::check_task(&caller.local, task, out).await?;
             let proposal = task.plan.as_ref().filter(|_| task.has_proposal());
             BoardInput { revision: proposal.map(|plan| plan.revision), ..shown(action) }
         }
@@ -57,7 +54,7 @@ pub(crate) async fn ask(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<
             BoardInput { text: Some(text), ..shown(Action::Return) }
         }
         Answer::EditPlan => return plan::edit(caller, id, out).await.map(|_| true),
-        Answer::Retry if !is_out_of_tokens(task) => shown(Action::Assign),
+        Answer::Retry if !is_out_of_tokens(&task) => shown(Action::Assign),
         Answer::Retry | Answer::RaiseBudget => {
             let Some(budget) = ask_budget(out)? else { return Ok(false) };
             let action = if answer == Answer::Retry { Action::Assign } else { Action::Edit };
@@ -71,6 +68,58 @@ pub(crate) async fn ask(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<
         }
     };
     change(caller, &input, out).await.map(|_| true)
+}
+
+/// Shows a task until the person has answered for its current instructions. Returns the task as it
+/// was shown, with the answer; `None` if they leave it for later.
+async fn choose(
+    caller: &CallerArgs,
+    id: &str,
+    out: &mut Out,
+) -> Result<Option<(Task, Answer)>, Failure> {
+    loop {
+        let found = load(caller, id).await?;
+        let Some(task) = &found.task else { return Ok(None) };
+        present(caller, task, &found, out).await?;
+        let Some(answer) = prompt::choose(&choices(task), out)? else { return Ok(None) };
+        if let Answer::Plain(action @ (Action::Confirm | Action::Start)) = answer {
+            own_clone::check_task(&caller.local, task, out).await?;
+            // An edit keeps the epoch, so the node would start the edited task. If the action is
+            // no longer possible, the node's refusal says why.
+            let current = load(caller, id).await?.task.filter(|it| it.allows(action));
+            let edited = current.map(|it| edited_parts(task, &it).join(", ")).unwrap_or_default();
+            if !edited.is_empty() {
+                out.warning(&format!(
+                    "task {id} was edited, so it was not started: see its {edited}"
+                ));
+                continue;
+            }
+        }
+        return Ok(found.task.map(|task| (task, answer)));
+    }
+}
+
+/// Returns the names of the instructions and settings that have changed since a task was shown.
+fn edited_parts(shown: &Task, current: &Task) -> Vec<&'static str> {
+    let none = Work::default();
+    let (old, new) = (shown.settings().unwrap_or(&none), current.settings().unwrap_or(&none));
+    let parts = [
+        ("title", shown.title != current.title),
+        ("description", shown.text != current.text),
+        ("acceptance criteria", old.criteria != new.criteria),
+        ("metadata", shown.metadata != current.metadata),
+        ("priority", shown.priority != current.priority),
+        ("project", old.project != new.project),
+        ("branch", old.branch != new.branch),
+        ("agent and machine", old.placement != new.placement),
+        ("assignee", old.owner != new.owner),
+        ("approver", old.approver != new.approver),
+        ("dependencies", old.depends_on != new.depends_on || old.stack != new.stack),
+        ("issue", old.issue != new.issue),
+        ("risk", old.risk != new.risk),
+        ("token budget", old.max_tokens != new.max_tokens),
+    ];
+    parts.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
 }
 
 /// Returns whether an action is a verdict on what was shown.
@@ -157,4 +206,28 @@ fn choices(task: &Task) -> Vec<(&'static str, &'static str, Answer)> {
         })
     });
     choices
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn edits_are_named_and_progress_is_not() {
+        let board =
+            json!({"stage": "ready", "criteria": [], "risk": "low", "epoch": 0, "seconds": 0});
+        let shown = json!({
+            "id": "7", "status": "pending", "progress": 0, "created_at": "", "created_by": "",
+            "updated_at": "", "updated_by": "", "text": "Add a cart.", "board": board,
+        });
+        let shown: Task = serde_json::from_value(shown).unwrap();
+        let mut current = Task { updated_at: "later".to_owned(), ..shown.clone() };
+        current.board.as_mut().unwrap().waiting = Some("Its worker is offline.".to_owned());
+        assert!(edited_parts(&shown, &current).is_empty());
+        current.text = Some("Drop the orders.".to_owned());
+        current.board.as_mut().unwrap().project = Some("blog".to_owned());
+        assert_eq!(edited_parts(&shown, &current), ["description", "project"]);
+    }
 }

@@ -92,6 +92,7 @@ async fn pasted_lines_are_one_reply() {
     }
     let node = desk().await;
     let one = Agent::start(&node, "one").await;
+    anna(&node, &["send", "one", "Any questions?"]).await;
     for question in ["Which port?", "Which host?"] {
         one.call("send", json!({"to": "anna", "text": question})).await;
     }
@@ -109,6 +110,24 @@ async fn pasted_lines_are_one_reply() {
     for line in ["8080", "or 8081", "or 8082"] {
         assert_has(&received, line);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_that_is_edited_during_the_question_is_shown_again() {
+    if let Some(why) = Terminal::missing() {
+        return skip("the Inbox in a terminal", why);
+    }
+    let node = desk().await;
+    anna(&node, &["task", "add", "Drop the orders", "-c", "gone", "--high-risk"]).await;
+    let terminal = Terminal::start_and_stay(&node.command(&["inbox", "--as", "anna"]));
+    terminal.shows("[y] start").await;
+    anna(&node, &["task", "edit", "1", "--text", "And the customers."]).await;
+    terminal.answer("[y] start", "y").await;
+    terminal.shows("task 1 was edited").await;
+    terminal.shows("And the customers.").await;
+    terminal.answer("[y] start", "").await;
+    terminal.shows("exit code 0").await;
+    assert_has(&anna(&node, &["inbox"]).await, "(task 1, needs approval)");
 }
 
 /// Runs `nexus inbox` as anna. Each step is a text to wait for, the question after it, and the
